@@ -54,7 +54,7 @@ const ownFetchBuffer = 2 << 20
 
 // forward is broker.Gateway.Dial.
 func (n adminDialer) forward(id int32, who security.Client, fetches bool) (net.Conn, error) {
-	if fetches && id == n.settings.nodeID {
+	if fetches && id == n.settings.nodeID && !n.o.noSocketPairs {
 		here, there, err := env.SocketPair()
 		if err != nil {
 			return nil, err

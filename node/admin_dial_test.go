@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/security"
 )
 
@@ -35,49 +36,51 @@ func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 // The first user comes in by the node's own broker, the partitions' leaders are others, and everywhere the rules are those for this user at
 // this address.
 func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
-	nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
-	admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
-	await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
-	if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
-		t.Fatal(err)
-	}
-	_, err := cli.AddACLs(t.Context(), admin, cli.ACLSelection{
-		Topics: []string{"orders"}, AllowPrincipals: []string{"alice"}, AllowHosts: []string{"10.0.0.7"}, Operations: []string{"read", "write", "describe"},
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
+		admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
+		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
+		if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
+			t.Fatal(err)
+		}
+		_, err := cli.AddACLs(t.Context(), admin, cli.ACLSelection{
+			Topics: []string{"orders"}, AllowPrincipals: []string{"alice"}, AllowHosts: []string{"10.0.0.7"}, Operations: []string{"read", "write", "describe"},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the ACLs on all nodes", nodes[1:], func(img *controller.Image) bool {
+			subject := (&security.Authorizer{}).Subject(img.Rules(), security.User("alice"))
+			return subject.Allows(netip.MustParseAddr("10.0.0.7"), kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
+		})
+		alice := adminTarget(t, nodes[1], "alice", "10.0.0.7")
+		for partition := range int32(3) {
+			r := &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("hello")}
+			if err := alice.Client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Errorf("partition %d: %v", partition, err)
+			}
+		}
+		list, err := cli.DescribeTopics(t.Context(), alice, []string{"orders"})
+		if err != nil || len(list) != 1 {
+			t.Fatal(list, err)
+		}
+		leaders := map[int32]bool{}
+		for _, p := range list[0].Partitions {
+			leaders[p.Leader] = true
+			if p.End == nil || *p.End != 1 || p.Error != "" {
+				t.Errorf("%+v", p)
+			}
+		}
+		if len(leaders) != 3 {
+			t.Errorf("led by %v", leaders)
+		}
+		for _, stranger := range []cli.Target{adminTarget(t, nodes[1], "alice", "10.0.0.8"), adminTarget(t, nodes[1], "bob", "10.0.0.7")} {
+			if _, err := cli.DescribeTopics(t.Context(), stranger, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+				t.Errorf("another user, or another address: %v", err)
+			}
+		}
+		if _, err := (adminDialer{nodes[1]}).call(9, security.Client{Principal: security.User("alice")}); err == nil || !strings.Contains(err.Error(), "node 9") {
+			t.Errorf("a node that is not there: %v", err)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the ACLs on all nodes", nodes[1:], func(img *controller.Image) bool {
-		subject := (&security.Authorizer{}).Subject(img.Rules(), security.User("alice"))
-		return subject.Allows(netip.MustParseAddr("10.0.0.7"), kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
-	})
-	alice := adminTarget(t, nodes[1], "alice", "10.0.0.7")
-	for partition := range int32(3) {
-		r := &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("hello")}
-		if err := alice.Client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
-			t.Errorf("partition %d: %v", partition, err)
-		}
-	}
-	list, err := cli.DescribeTopics(t.Context(), alice, []string{"orders"})
-	if err != nil || len(list) != 1 {
-		t.Fatal(list, err)
-	}
-	leaders := map[int32]bool{}
-	for _, p := range list[0].Partitions {
-		leaders[p.Leader] = true
-		if p.End == nil || *p.End != 1 || p.Error != "" {
-			t.Errorf("%+v", p)
-		}
-	}
-	if len(leaders) != 3 {
-		t.Errorf("led by %v", leaders)
-	}
-	for _, stranger := range []cli.Target{adminTarget(t, nodes[1], "alice", "10.0.0.8"), adminTarget(t, nodes[1], "bob", "10.0.0.7")} {
-		if _, err := cli.DescribeTopics(t.Context(), stranger, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
-			t.Errorf("another user, or another address: %v", err)
-		}
-	}
-	if _, err := (adminDialer{nodes[1]}).call(9, security.Client{Principal: security.User("alice")}); err == nil || !strings.Contains(err.Error(), "node 9") {
-		t.Errorf("a node that is not there: %v", err)
-	}
 }

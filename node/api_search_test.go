@@ -11,9 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+
+	"github.com/streambus/streambus/internal/bubble"
 )
 
 // A search skims long ranges before a client reads the rest. Wherever the first match lies, it finds and counts what a plain reading would.
+//
+// Not in a bubble: it uses the process-wide pools of zstd codecs.
 func TestASearchFindsEachMatchOnce(t *testing.T) {
 	t.Parallel()
 	const each = 3000 // records of a partition; the marker of their transaction follows
@@ -34,7 +38,7 @@ func TestASearchFindsEachMatchOnce(t *testing.T) {
 			}
 		}
 	}
-	records := v1.NewRecordServiceClient(connect.NewClient(connecthttp.NewTransport(overHTTP2(), "http://"+u.address, connecthttp.WithGRPC())))
+	records := v1.NewRecordServiceClient(connect.NewClient(connecthttp.NewTransport(overHTTP2(t), "http://"+u.address, connecthttp.WithGRPC())))
 	for _, c := range []struct {
 		filter, ranges, want string
 		looked               int64
@@ -66,14 +70,16 @@ func TestASearchFindsEachMatchOnce(t *testing.T) {
 
 func TestDescriptionsCanBeNarrowed(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	fill(u)
-	u.must("POST /v1/topics", `{"topic":"other"}`)
-	u.expect("GET /v1/groups/billing?topic=orders", "", 200, `"committed":1`)
-	if got := u.must("GET /v1/groups/billing?topic=other", ""); strings.Contains(got, "billing") {
-		t.Errorf("the groups that read another topic are %s", got)
-	}
-	if got := u.must("GET /v1/topics/orders?withoutConfigs=true", ""); strings.Contains(got, "retention.ms") || !strings.Contains(got, `"end":1`) {
-		t.Errorf("without configs the topic is %s", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		u.must("POST /v1/topics", `{"topic":"other"}`)
+		u.expect("GET /v1/groups/billing?topic=orders", "", 200, `"committed":1`)
+		if got := u.must("GET /v1/groups/billing?topic=other", ""); strings.Contains(got, "billing") {
+			t.Errorf("the groups that read another topic are %s", got)
+		}
+		if got := u.must("GET /v1/topics/orders?withoutConfigs=true", ""); strings.Contains(got, "retention.ms") || !strings.Contains(got, `"end":1`) {
+			t.Errorf("without configs the topic is %s", got)
+		}
+	})
 }

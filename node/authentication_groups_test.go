@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -76,68 +77,75 @@ func authenticateUnframed(t *testing.T, nc net.Conn, c testCredential) {
 
 func TestNewTokenReplacesTheGroups(t *testing.T) {
 	t.Parallel()
-	f, p := startOIDCFixture(t)
-	member := p.bearer(nil)
-	former := p.bearer(claims{"realm": nil})
-	for _, way := range []struct {
-		listener     string
-		authenticate func(*testing.T, net.Conn, testCredential)
-	}{{"CLIENT", authenticateOn}, {"GATEWAY", authenticateOn}, {"GATEWAY", authenticateUnframed}} {
-		listener := way.listener
-		nc, err := tls.Dial("tcp", f.address(listener), f.tlsConfig(t, member))
-		failOn(t, err)
-		defer nc.Close()
-		for i, c := range []testCredential{member, former} {
-			way.authenticate(t, nc, c)
-			response, err := exchangeOn[*kmsg.ListOffsetsResponse](nc, &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{
-				{Topic: "payroll", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}},
-			}})
-			if granted := err == nil && response.Topics[0].Partitions[0].ErrorCode == 0; granted != (i == 0) || err != nil && listener == "CLIENT" {
-				t.Errorf("%s, token %d: %+v, %v", listener, i, response, err)
+	bubble.Test(t, func(t *testing.T) {
+		f, p := startOIDCFixture(t)
+		member := p.bearer(nil)
+		former := p.bearer(claims{"realm": nil})
+		for _, way := range []struct {
+			listener     string
+			authenticate func(*testing.T, net.Conn, testCredential)
+		}{{"CLIENT", authenticateOn}, {"GATEWAY", authenticateOn}, {"GATEWAY", authenticateUnframed}} {
+			listener := way.listener
+			raw, err := bubble.Dial(t, f.address(listener))
+			failOn(t, err)
+			nc := tls.Client(raw, f.tlsConfig(t, member))
+			defer nc.Close()
+			for i, c := range []testCredential{member, former} {
+				way.authenticate(t, nc, c)
+				response, err := exchangeOn[*kmsg.ListOffsetsResponse](nc, &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{
+					{Topic: "payroll", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}},
+				}})
+				if granted := err == nil && response.Topics[0].Partitions[0].ErrorCode == 0; granted != (i == 0) || err != nil && listener == "CLIENT" {
+					t.Errorf("%s, token %d: %+v, %v", listener, i, response, err)
+				}
 			}
 		}
-	}
 
-	consumers := "https://" + f.node.http.restProxy.Addr().String() + "/consumers/g"
-	sendHTTP(t, f.https(t, member, false), http.MethodPost, consumers, `{"name":"one"}`)
-	for i, c := range []testCredential{member, former} {
-		if got, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, consumers+"/instances/one/subscription", ""); (got == accessGranted) != (i == 0) {
-			t.Errorf("REST consumer, token %d: %s", i, got)
+		consumers := "https://" + f.node.http.restProxy.Addr().String() + "/consumers/g"
+		sendHTTP(t, f.https(t, member, false), http.MethodPost, consumers, `{"name":"one"}`)
+		for i, c := range []testCredential{member, former} {
+			if got, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, consumers+"/instances/one/subscription", ""); (got == accessGranted) != (i == 0) {
+				t.Errorf("REST consumer, token %d: %s", i, got)
+			}
 		}
-	}
 
-	c, err := kgo.NewClient(kgo.SeedBrokers(f.address("CLIENT")), kgo.SASL(member.mechanism), kgo.DialTLSConfig(f.tlsConfig(t, member)))
-	failOn(t, err)
-	defer c.Close()
-	if _, err := kadm.NewClient(c).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{}); !errors.Is(err, kerr.DelegationTokenRequestNotAllowed) {
-		t.Errorf("a delegation token, which would shed the groups: %v", err)
-	}
+		c, err := kgo.NewClient(kgo.SeedBrokers(f.address("CLIENT")), kgo.SASL(member.mechanism), dialTLS(t, f.tlsConfig(t, member)))
+		failOn(t, err)
+		defer c.Close()
+		if _, err := kadm.NewClient(c).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{}); !errors.Is(err, kerr.DelegationTokenRequestNotAllowed) {
+			t.Errorf("a delegation token, which would shed the groups: %v", err)
+		}
+	})
 }
 
 func TestHTTPUsesTheGroupsOfAnyListener(t *testing.T) {
 	t.Parallel()
-	p := startProvider(t)
-	f := startGroupFixture(t, "sasl.oauthbearer.issuer.urls="+p.URL, "sasl.oauthbearer.ca.file=ca.pem",
-		"listener.name.gateway.sasl.oauthbearer.groups.claim.name=realm.groups")
-	f.expectAt("of a member", p.bearer(nil), accessGranted, f.byAPI, f.byRESTProxy)
-	f.expectAt("with a malformed claim that the listener ignores", p.bearer(claims{"realm": claims{"groups": 7}, "hasgroups": true}),
-		accessDenied, f.byKafka("CLIENT"))
+	bubble.Test(t, func(t *testing.T) {
+		p := startProvider(t)
+		f := startGroupFixture(t, "sasl.oauthbearer.issuer.urls="+p.URL, "sasl.oauthbearer.ca.file=ca.pem",
+			"listener.name.gateway.sasl.oauthbearer.groups.claim.name=realm.groups")
+		f.expectAt("of a member", p.bearer(nil), accessGranted, f.byAPI, f.byRESTProxy)
+		f.expectAt("with a malformed claim that the listener ignores", p.bearer(claims{"realm": claims{"groups": 7}, "hasgroups": true}),
+			accessDenied, f.byKafka("CLIENT"))
+	})
 }
 
 func TestInvalidLoginSettingsStopTheStart(t *testing.T) {
 	t.Parallel()
-	const ldap = "sasl.enabled.mechanisms=PLAIN sasl.ldap.urls=ldap://127.0.0.1:1 "
-	for settings, want := range map[string]string{
-		ldap: "sasl.ldap.user.search.base",
-		ldap + "sasl.ldap.user.search.base=o=x sasl.ldap.bind.dn=cn=x":                        "set together",
-		ldap + "sasl.ldap.user.search.base=o=x sasl.ldap.user.search.filter=(uid=alice)":      "must contain {user}",
-		"sasl.enabled.mechanisms=OAUTHBEARER sasl.oauthbearer.issuer.urls=http://127.0.0.1:1": "expected.audience",
-		"admin.oidc.issuer.url=http://127.0.0.1:1":                                            "admin.oidc.client.id",
-		"admin.oidc.issuer.url=file:///issuer admin.oidc.client.id=c":                         "https",
-	} {
-		base := "listeners=SASL_PLAINTEXT://127.0.0.1:0 admin.listener=127.0.0.1:0 sasl.enabled.mechanisms=SCRAM-SHA-512 "
-		if _, err := tryNode(t, env.NewMem(), strings.Fields(base+settings)...); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", settings, err, want)
+	bubble.Test(t, func(t *testing.T) {
+		const ldap = "sasl.enabled.mechanisms=PLAIN sasl.ldap.urls=ldap://127.0.0.1:1 "
+		for settings, want := range map[string]string{
+			ldap: "sasl.ldap.user.search.base",
+			ldap + "sasl.ldap.user.search.base=o=x sasl.ldap.bind.dn=cn=x":                        "set together",
+			ldap + "sasl.ldap.user.search.base=o=x sasl.ldap.user.search.filter=(uid=alice)":      "must contain {user}",
+			"sasl.enabled.mechanisms=OAUTHBEARER sasl.oauthbearer.issuer.urls=http://127.0.0.1:1": "expected.audience",
+			"admin.oidc.issuer.url=http://127.0.0.1:1":                                            "admin.oidc.client.id",
+			"admin.oidc.issuer.url=file:///issuer admin.oidc.client.id=c":                         "https",
+		} {
+			base := "listeners=SASL_PLAINTEXT://127.0.0.1:0 admin.listener=127.0.0.1:0 sasl.enabled.mechanisms=SCRAM-SHA-512 "
+			if _, err := tryNode(t, env.NewMem(), strings.Fields(base+settings)...); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", settings, err, want)
+			}
 		}
-	}
+	})
 }

@@ -8,11 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
@@ -31,9 +33,7 @@ type directoryUser struct {
 }
 
 func startLDAPFixture(t *testing.T, extra ...string) (*authFixture, *testDirectory) {
-	l, err := tls.Listen("tcp", "127.0.0.1:0", serverTLS(t))
-	failOn(t, err)
-	t.Cleanup(func() { l.Close() })
+	l := tls.NewListener(bubble.Listen(t), serverTLS(t))
 	d := &testDirectory{listener: l}
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -84,6 +84,7 @@ func ldapEntry(attribute, name string) *ber.Packet {
 
 func (d *testDirectory) serve(c net.Conn) {
 	defer c.Close()
+	time.Sleep(time.Millisecond) // a failure is shared with the attempts that began before the query ended
 	if d.hangs.Load() {
 		d.hanging.Add(1)
 		_, _ = io.Copy(io.Discard, c)
@@ -117,72 +118,78 @@ func (d *testDirectory) respond(op *ber.Packet) (responses []*ber.Packet) {
 
 func TestAuthenticationMatrixLDAP(t *testing.T) {
 	t.Parallel()
-	f, d := startLDAPFixture(t, "sasl.shared.user.names=shared")
-	alice := d.set("alice", "secret", "staff")
-	valid := f.expect("valid", alice, accessGranted)
-	f.expect("without a group", d.set("guest", "secret"), accessDenied)
-	f.expect("of a denied group", d.set("intern", "secret", "staff", "interns"), accessDenied)
-	f.expect("wrong", plainCredential("intern", "wrong"), accessUnauthenticated)
-	f.expectAt("with an empty password", plainCredential("guest", ""), accessUnauthenticated, f.byAPI, f.byConsole) // franz-go sends none
-	d.set("denied", "secret", "staff")
-	f.expect("of a denied user in another spelling", plainCredential(" DENIED", "secret"), accessDenied)
-	f.setScram(kadm.ScramSha512, "shared", "other")
-	f.expect("with a shared name", d.set("shared", "secret", "staff"), accessGranted)
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t, "sasl.shared.user.names=shared")
+		alice := d.set("alice", "secret", "staff")
+		valid := f.expect("valid", alice, accessGranted)
+		f.expect("without a group", d.set("guest", "secret"), accessDenied)
+		f.expect("of a denied group", d.set("intern", "secret", "staff", "interns"), accessDenied)
+		f.expect("wrong", plainCredential("intern", "wrong"), accessUnauthenticated)
+		f.expectAt("with an empty password", plainCredential("guest", ""), accessUnauthenticated, f.byAPI, f.byConsole) // franz-go sends none
+		d.set("denied", "secret", "staff")
+		f.expect("of a denied user in another spelling", plainCredential(" DENIED", "secret"), accessDenied)
+		f.setScram(kadm.ScramSha512, "shared", "other")
+		f.expect("with a shared name", d.set("shared", "secret", "staff"), accessGranted)
 
-	removed := d.set("removed", "secret", "staff")
-	changed := d.set("changed", "secret", "staff")
-	demoted := d.set("demoted", "secret", "staff")
-	sessions := f.expectAllGranted(removed, changed, demoted)
-	d.users.Delete("removed")
-	d.set("changed", "other", "staff")
-	d.set("demoted", "secret")
-	f.expectEnd("removed from the directory", removed, sessions[0])
-	f.expectEnd("changed", changed, sessions[1])
-	f.expectDemotion(demoted, sessions[2])
+		removed := d.set("removed", "secret", "staff")
+		changed := d.set("changed", "secret", "staff")
+		demoted := d.set("demoted", "secret", "staff")
+		sessions := f.expectAllGranted(removed, changed, demoted)
+		d.users.Delete("removed")
+		d.set("changed", "other", "staff")
+		d.set("demoted", "secret")
+		f.expectEnd("removed from the directory", removed, sessions[0])
+		f.expectEnd("changed", changed, sessions[1])
+		f.expectDemotion(demoted, sessions[2])
 
-	d.listener.Close()
-	testwait.Until(t, "the cached login has expired", func() bool {
-		outcome, _ := f.byPath("/metrics")(t, alice)
-		return outcome == accessUnauthenticated
-	})
-	f.expect("during an outage", alice, accessUnauthenticated)
-	delete(valid, "console") // each page needs the current groups
-	for name, ended := range valid {
-		if ended() {
-			t.Errorf("the outage has ended the session at the %s", name)
+		d.listener.Close()
+		testwait.Until(t, "the cached login has expired", func() bool {
+			outcome, _ := f.byPath("/metrics")(t, alice)
+			return outcome == accessUnauthenticated
+		})
+		f.expect("during an outage", alice, accessUnauthenticated)
+		delete(valid, "console") // each page needs the current groups
+		for name, ended := range valid {
+			if ended() {
+				t.Errorf("the outage has ended the session at the %s", name)
+			}
 		}
-	}
+	})
 }
 
 func TestDirectoryUsersCannotTakeLocalNames(t *testing.T) {
 	t.Parallel()
-	f, d := startLDAPFixture(t, "super.users=User:broker;User:root")
-	f.setScram(kadm.ScramSha256, "scram", "other")
-	f.setPlain("plain", "other")
-	for _, name := range []string{"root", "scram", "plain"} {
-		d.set(name, "secret", "staff")
-		for _, spelling := range []string{name, strings.ToUpper(name)} {
-			f.expectAt(spelling, plainCredential(spelling, "secret"), accessUnauthenticated, f.byKafka("CLIENT"), f.byAPI)
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t, "super.users=User:broker;User:root")
+		f.setScram(kadm.ScramSha256, "scram", "other")
+		f.setPlain("plain", "other")
+		for _, name := range []string{"root", "scram", "plain"} {
+			d.set(name, "secret", "staff")
+			for _, spelling := range []string{name, strings.ToUpper(name)} {
+				f.expectAt(spelling, plainCredential(spelling, "secret"), accessUnauthenticated, f.byKafka("CLIENT"), f.byAPI)
+			}
 		}
-	}
+	})
 }
 
 func TestHangingDirectoryStallsNoLocalUser(t *testing.T) {
 	t.Parallel()
-	f, d := startLDAPFixture(t, "super.users=User:broker;User:local")
-	alice := d.set("alice", "secret", "staff")
-	f.expectAt("wrong", plainCredential("alice", "wrong"), accessUnauthenticated, f.byAPI)
-	if n := d.badBinds.Load(); n != 1 {
-		t.Errorf("one wrong password caused %d binds", n)
-	}
-	d.hangs.Store(true)
-	web := f.https(t, alice, false)
-	go func() {
-		if response, err := web.Get(f.adminURL() + "/metrics"); err == nil {
-			response.Body.Close()
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t, "super.users=User:broker;User:local")
+		alice := d.set("alice", "secret", "staff")
+		f.expectAt("wrong", plainCredential("alice", "wrong"), accessUnauthenticated, f.byAPI)
+		if n := d.badBinds.Load(); n != 1 {
+			t.Errorf("one wrong password caused %d binds", n)
 		}
-	}()
-	testwait.Until(t, "a login waits for the directory", func() bool { return d.hanging.Load() > 0 })
-	f.expect("of a local user", f.setScram(kadm.ScramSha512, "local", "secret"), accessGranted)
-	f.node.securityByListener.logins.Close() // or the shutdown would wait for that login
+		d.hangs.Store(true)
+		web := f.https(t, alice, false)
+		go func() {
+			if response, err := web.Get(f.adminURL() + "/metrics"); err == nil {
+				response.Body.Close()
+			}
+		}()
+		testwait.Until(t, "a login waits for the directory", func() bool { return d.hanging.Load() > 0 })
+		f.expect("of a local user", f.setScram(kadm.ScramSha512, "local", "secret"), accessGranted)
+		f.node.securityByListener.logins.Close() // or the shutdown would wait for that login
+	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
@@ -32,7 +33,7 @@ type testProvider struct {
 func startProvider(t *testing.T) *testProvider {
 	p := &testProvider{}
 	p.rotateKey(t)
-	p.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	p.Server = bubble.HTTPServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		switch {
 		case p.down.Load():
@@ -49,7 +50,6 @@ func startProvider(t *testing.T) *testProvider {
 	}))
 	p.TLS = serverTLS(t)
 	p.StartTLS()
-	t.Cleanup(p.Close)
 	return p
 }
 
@@ -122,69 +122,78 @@ var invalidClaims = map[string]claims{
 
 func TestAuthenticationMatrixOIDCTokens(t *testing.T) {
 	t.Parallel()
-	partner := startProvider(t)
-	f, p := startOIDCFixture(t, "partner="+partner.URL)
-	for state, changes := range invalidClaims {
-		f.expect(state, p.bearer(changes), accessUnauthenticated)
-	}
-	f.expect("without the scope", p.bearer(claims{"scope": "streambus-other"}), accessUnauthenticated)
-	f.expect("of a denied group", p.bearer(claims{"realm": claims{"groups": []string{"staff", "interns"}}}), accessDenied)
-	f.expect("of the second issuer's own staff", partner.bearer(nil), accessDenied)
-	f.expect("signed by the second issuer for the first", partner.bearer(claims{"iss": p.URL}), accessUnauthenticated)
-	password := f.setScram(kadm.ScramSha512, "broker", "secret")
-	f.expectAt("password", password, accessGranted, f.byKafka("CLIENT"))
-	f.expectAt("password", password, accessUnauthenticated, f.byAPI, f.byGRPC, f.byConsole, f.byRESTProxy, f.bySchemaRegistry)
+	bubble.Test(t, func(t *testing.T) {
+		partner := startProvider(t)
+		f, p := startOIDCFixture(t, "partner="+partner.URL)
+		for state, changes := range invalidClaims {
+			f.expect(state, p.bearer(changes), accessUnauthenticated)
+		}
+		f.expect("without the scope", p.bearer(claims{"scope": "streambus-other"}), accessUnauthenticated)
+		f.expect("of a denied group", p.bearer(claims{"realm": claims{"groups": []string{"staff", "interns"}}}), accessDenied)
+		f.expect("of the second issuer's own staff", partner.bearer(nil), accessDenied)
+		f.expect("signed by the second issuer for the first", partner.bearer(claims{"iss": p.URL}), accessUnauthenticated)
+		password := f.setScram(kadm.ScramSha512, "broker", "secret")
+		f.expectAt("password", password, accessGranted, f.byKafka("CLIENT"))
+		f.expectAt("password", password, accessUnauthenticated, f.byAPI, f.byGRPC, f.byConsole, f.byRESTProxy, f.bySchemaRegistry)
 
-	old := p.bearer(nil)
-	sessions := f.expect("valid", old, accessGranted)
-	p.rotateKey(t)
-	f.expectEnd("with a rotated key", old, sessions)
-	p.down.Store(true)
-	f.expect("with the new key, during an outage", p.bearer(nil), accessGranted)
+		old := p.bearer(nil)
+		sessions := f.expect("valid", old, accessGranted)
+		p.rotateKey(t)
+		f.expectEnd("with a rotated key", old, sessions)
+		p.down.Store(true)
+		f.expect("with the new key, during an outage", p.bearer(nil), accessGranted)
+	})
 }
 
 func TestAuthenticationMatrixOIDCSessions(t *testing.T) {
 	t.Parallel()
-	f, p := startOIDCFixture(t)
-	invalid := map[string]claims{
-		"with a wrong nonce": {"nonce": "wrong"}, "without a nonce": {"nonce": nil}, "with a wrong state": {"state": "wrong"},
-		"for another client": {"azp": "other"},
-	}
-	maps.Copy(invalid, invalidClaims)
-	for state, changes := range invalid {
-		f.expect(state, p.session(f, changes), accessUnauthenticated)
-	}
-
-	kept := p.session(f, claims{"sub": "kept"})
-	removed := p.session(f, claims{"sub": "removed"})
-	demoted := p.session(f, claims{"sub": "demoted"})
-	sessions := f.expectAllGranted(kept, removed, demoted)
-	p.grants.Store("kept", claims{"sub": "kept"})
-	p.grants.Store("demoted", claims{"sub": "demoted", "realm": nil})
-	p.rotateKey(t) // which forces a refresh
-	f.expectEnd("removed at the provider", removed, sessions[1])
-	f.expectDemotion(demoted, sessions[2])
-	p.down.Store(true)
-	f.expect("new during an outage", p.session(f, nil), accessUnauthenticated)
-	f.expect("refreshed before the outage", kept, accessGranted)
-	for name, ended := range sessions[0] {
-		if ended() {
-			t.Errorf("a refresh has ended the stream at the %s", name)
+	bubble.Test(t, func(t *testing.T) {
+		f, p := startOIDCFixture(t)
+		invalid := map[string]claims{
+			"with a wrong nonce": {"nonce": "wrong"}, "without a nonce": {"nonce": nil}, "with a wrong state": {"state": "wrong"},
+			"for another client": {"azp": "other"},
 		}
-	}
+		maps.Copy(invalid, invalidClaims)
+		for state, changes := range invalid {
+			f.expect(state, p.session(f, changes), accessUnauthenticated)
+		}
+
+		kept := p.session(f, claims{"sub": "kept"})
+		removed := p.session(f, claims{"sub": "removed"})
+		demoted := p.session(f, claims{"sub": "demoted"})
+		sessions := f.expectAllGranted(kept, removed, demoted)
+		p.grants.Store("kept", claims{"sub": "kept"})
+		p.grants.Store("demoted", claims{"sub": "demoted", "realm": nil})
+		p.rotateKey(t) // which forces a refresh
+		f.expectEnd("removed at the provider", removed, sessions[1])
+		f.expectDemotion(demoted, sessions[2])
+		p.down.Store(true)
+		f.expect("new during an outage", p.session(f, nil), accessUnauthenticated)
+		f.expect("refreshed before the outage", kept, accessGranted)
+		for name, ended := range sessions[0] {
+			if ended() {
+				t.Errorf("a refresh has ended the stream at the %s", name)
+			}
+		}
+	})
 }
 
 func TestOIDCSessionEndsWithItsToken(t *testing.T) {
 	t.Parallel()
-	f, p := startOIDCFixture(t)
-	var session testCredential
-	outcome := func() accessOutcome {
-		outcome, _ := f.byPath("/v1/topics")(t, session)
-		return outcome
-	}
-	testwait.Until(t, "a short session has begun", func() bool {
-		session = p.session(f, claims{"exp": time.Now().Unix() + 2})
-		return outcome() == accessGranted
+	bubble.Test(t, func(t *testing.T) {
+		f, p := startOIDCFixture(t)
+		var session testCredential
+		outcome := func() accessOutcome {
+			outcome, _ := f.byPath("/v1/topics")(t, session)
+			return outcome
+		}
+		testwait.Until(t, "a short session has begun", func() bool {
+			session = p.session(f, claims{"exp": time.Now().Unix() + 2})
+			return outcome() == accessGranted
+		})
+		testwait.Until(t, "it has ended", func() bool {
+			time.Sleep(100 * time.Millisecond) // each attempt costs a TLS handshake
+			return outcome() == accessUnauthenticated
+		})
 	})
-	testwait.Until(t, "it has ended", func() bool { return outcome() == accessUnauthenticated })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 )
@@ -256,125 +257,139 @@ func TestAuthenticationMatrix(t *testing.T) {
 	for name, kind := range credentialKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startAuthFixture(t, kind.protocol, kind.settings...)
-			later := time.Now().Add(time.Hour)
-			valid := f.expect("valid", kind.issue(f, "valid", later), accessGranted)
-			f.expect("missing", testCredential{}, accessUnauthenticated)
-			f.expect("wrong", kind.wrong(f, "valid"), accessUnauthenticated)
-			f.expect("denied by ACL", kind.issue(f, "denied", later), accessDenied)
-			for state, invalidate := range map[string]func(*authFixture, string){"removed": kind.remove, "changed": kind.change} {
-				if invalidate != nil {
-					c := kind.issue(f, state, later)
-					sessions := f.expect("not yet "+state, c, accessGranted)
-					invalidate(f, state)
-					f.expectEnd(state, c, sessions)
+			bubble.Test(t, func(t *testing.T) {
+				f := startAuthFixture(t, kind.protocol, kind.settings...)
+				later := time.Now().Add(time.Hour)
+				valid := f.expect("valid", kind.issue(f, "valid", later), accessGranted)
+				f.expect("missing", testCredential{}, accessUnauthenticated)
+				f.expect("wrong", kind.wrong(f, "valid"), accessUnauthenticated)
+				f.expect("denied by ACL", kind.issue(f, "denied", later), accessDenied)
+				for state, invalidate := range map[string]func(*authFixture, string){"removed": kind.remove, "changed": kind.change} {
+					if invalidate != nil {
+						c := kind.issue(f, state, later)
+						sessions := f.expect("not yet "+state, c, accessGranted)
+						invalidate(f, state)
+						f.expectEnd(state, c, sessions)
+					}
 				}
-			}
-			if kind.change == nil {
-				f.expectExpiry(kind)
-			}
-			for name, ended := range valid {
-				if ended() {
-					t.Errorf("the session of a valid credential has ended at the %s", name)
+				if kind.change == nil {
+					f.expectExpiry(kind)
 				}
-			}
+				for name, ended := range valid {
+					if ended() {
+						t.Errorf("the session of a valid credential has ended at the %s", name)
+					}
+				}
+			})
 		})
 	}
 }
 
 func TestHTTPRejectsInterBrokerUsers(t *testing.T) {
 	t.Parallel()
-	f := startAuthFixture(t, "SASL_SSL", "sasl.enabled.mechanisms=PLAIN", "listener.name.internal.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512,OAUTHBEARER")
-	f.expect("of a client", f.setPlain("alice", "secret"), accessGranted)
-	f.expect("of PLAIN", plainCredential("broker", "secret"), accessUnauthenticated)
-	f.expect("of SCRAM", f.setScram(kadm.ScramSha512, "replica", "secret"), accessUnauthenticated)
-	f.expect("of OAUTHBEARER", f.trusted.token("broker", time.Now().Add(time.Hour)), accessUnauthenticated)
+	bubble.Test(t, func(t *testing.T) {
+		f := startAuthFixture(t, "SASL_SSL", "sasl.enabled.mechanisms=PLAIN", "listener.name.internal.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512,OAUTHBEARER")
+		f.expect("of a client", f.setPlain("alice", "secret"), accessGranted)
+		f.expect("of PLAIN", plainCredential("broker", "secret"), accessUnauthenticated)
+		f.expect("of SCRAM", f.setScram(kadm.ScramSha512, "replica", "secret"), accessUnauthenticated)
+		f.expect("of OAUTHBEARER", f.trusted.token("broker", time.Now().Add(time.Hour)), accessUnauthenticated)
+	})
 }
 
 func TestHTTPRejectsInterBrokerCertificates(t *testing.T) {
 	t.Parallel()
-	authority := newTestAuthority(t)
-	f := &authFixture{node: startNode(t, env.NewMem(), append(withTLS(t), "ssl.truststore.certificates="+authority.pem(),
-		"listeners=SSL://127.0.0.1:0,SASL_SSL://127.0.0.1:0", "inter.broker.listener.name=SSL", "sasl.enabled.mechanisms=SCRAM-SHA-512",
-		"admin.listener=127.0.0.1:0", "listener.name.admin.ssl.keystore.key="+pem(t, "key.pem"))...)}
-	for path, want := range map[string]accessOutcome{"/healthz": accessGranted, "/v1/topics": accessUnauthenticated} {
-		if got, _ := f.byPath(path)(t, authority.certificate("broker", time.Now().Add(time.Hour))); got != want {
-			t.Errorf("%s: %s, want %s", path, got, want)
+	bubble.Test(t, func(t *testing.T) {
+		authority := newTestAuthority(t)
+		f := &authFixture{node: startNode(t, env.NewMem(), append(withTLS(t), "ssl.truststore.certificates="+authority.pem(),
+			"listeners=SSL://127.0.0.1:0,SASL_SSL://127.0.0.1:0", "inter.broker.listener.name=SSL", "sasl.enabled.mechanisms=SCRAM-SHA-512",
+			"admin.listener=127.0.0.1:0", "listener.name.admin.ssl.keystore.key="+pem(t, "key.pem"))...)}
+		for path, want := range map[string]accessOutcome{"/healthz": accessGranted, "/v1/topics": accessUnauthenticated} {
+			if got, _ := f.byPath(path)(t, authority.certificate("broker", time.Now().Add(time.Hour))); got != want {
+				t.Errorf("%s: %s, want %s", path, got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestHTTPListenerWithOwnUsers(t *testing.T) {
 	t.Parallel()
-	_, u := startRESTProxy(t, "cluster.scram.users=SCRAM-SHA-512=[name=alice,password=secret]", "listener.name.rest.sasl.enabled.mechanisms=PLAIN",
-		"listener.name.rest.plain.sasl.jaas.config="+security.PlainLoginModule+` required user_sensor="secret";`)
-	u.password = "secret"
-	for user, status := range map[string]int{"": 401, "alice": 401, "sensor": 200} {
-		u.user = user
-		u.expect("GET /topics", "", status, "")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startRESTProxy(t, "cluster.scram.users=SCRAM-SHA-512=[name=alice,password=secret]", "listener.name.rest.sasl.enabled.mechanisms=PLAIN",
+			"listener.name.rest.plain.sasl.jaas.config="+security.PlainLoginModule+` required user_sensor="secret";`)
+		u.password = "secret"
+		for user, status := range map[string]int{"": 401, "alice": 401, "sensor": 200} {
+			u.user = user
+			u.expect("GET /topics", "", status, "")
+		}
+	})
 }
 
 func TestLogoutEndsCopiesOfTheCookie(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers)
-	console := &url.URL{Scheme: "http", Host: u.address}
-	b := newBrowser(t)
-	b.visit(console.String()+"/login", "user", "bob", "password", "b-secret")
-	u.header = http.Header{"Cookie": {b.Jar.Cookies(console)[0].String()}}
-	u.expect("GET /v1/topics", "", 200, "topics")
-	b.visit(console.String()+"/logout", "x", "")
-	u.expect("GET /v1/topics", "", 401, "log in")
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers)
+		console := &url.URL{Scheme: "http", Host: u.address}
+		b := newBrowser(t)
+		b.visit(console.String()+"/login", "user", "bob", "password", "b-secret")
+		u.header = http.Header{"Cookie": {b.Jar.Cookies(console)[0].String()}}
+		u.expect("GET /v1/topics", "", 200, "topics")
+		b.visit(console.String()+"/logout", "x", "")
+		u.expect("GET /v1/topics", "", 401, "log in")
+	})
 }
 
 func TestHTTPBudgetsLeaveRoomForOthers(t *testing.T) {
 	t.Parallel()
-	n, rest := startRESTProxy(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers)
-	bob := apiUser{t: t, address: rest.address, user: "bob", password: "b-secret"}
-	admin := apiUser{t: t, address: rest.address, user: "admin", password: "a-secret"}
-	for range 128 {
-		bob.must("POST /consumers/g", "")
-	}
-	bob.expect("POST /consumers/g", "", 429, "too many consumers")
-	admin.must("POST /consumers/g", "")
-	emptyRecords := `{"records":[` + strings.Repeat("{},", 300_000) + "{}]}"
-	bob.expect("POST /topics/orders", emptyRecords, 413, "list elements")
+	bubble.Test(t, func(t *testing.T) {
+		n, rest := startRESTProxy(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers)
+		bob := apiUser{t: t, address: rest.address, user: "bob", password: "b-secret"}
+		admin := apiUser{t: t, address: rest.address, user: "admin", password: "a-secret"}
+		for range 128 {
+			bob.must("POST /consumers/g", "")
+		}
+		bob.expect("POST /consumers/g", "", 429, "too many consumers")
+		admin.must("POST /consumers/g", "")
+		emptyRecords := `{"records":[` + strings.Repeat("{},", 300_000) + "{}]}"
+		bob.expect("POST /topics/orders", emptyRecords, 413, "list elements")
 
-	bob.address = n.AdminAddr()
-	admin.address = n.AdminAddr()
-	bob.expect("POST /v1/batches", emptyRecords, 413, "list elements")
-	for contentType, body := range map[string]string{"application/json": emptyRecords, "application/proto": strings.Repeat("\x12\x00", 300_000)} {
-		bob.header = http.Header{"Content-Type": {contentType}}
-		bob.expect("POST /streambus.v1.RecordService/Produce", body, 400, "list elements")
-	}
-	admin.must("POST /v1/topics", `{"topic":"orders"}`)
-	admin.must("POST /v1/topics/orders/records", "one")
-	for range 64 {
-		stream := bob.open("GET /v1/topics/orders/records?follow=true", nil)
-		defer stream.Body.Close()
-	}
-	bob.expect("GET /v1/topics/orders/records", "", 429, "too many streams")
-	admin.expect("GET /v1/topics/orders/records", "", 200, "one")
+		bob.address = n.AdminAddr()
+		admin.address = n.AdminAddr()
+		bob.expect("POST /v1/batches", emptyRecords, 413, "list elements")
+		for contentType, body := range map[string]string{"application/json": emptyRecords, "application/proto": strings.Repeat("\x12\x00", 300_000)} {
+			bob.header = http.Header{"Content-Type": {contentType}}
+			bob.expect("POST /streambus.v1.RecordService/Produce", body, 400, "list elements")
+		}
+		admin.must("POST /v1/topics", `{"topic":"orders"}`)
+		admin.must("POST /v1/topics/orders/records", "one")
+		for range 64 {
+			stream := bob.open("GET /v1/topics/orders/records?follow=true", nil)
+			defer stream.Body.Close()
+		}
+		bob.expect("GET /v1/topics/orders/records", "", 429, "too many streams")
+		admin.expect("GET /v1/topics/orders/records", "", 200, "one")
+	})
 }
 
 // An unknown name may be a password in the wrong field.
 func TestFailedAuthenticationNamesOnlyExistingUsers(t *testing.T) {
 	t.Parallel()
-	f := startAuthFixture(t, "SASL_SSL", "audit.file=audit.log")
-	for user, name := range map[string]string{"bob": "PLAIN", "carol": "SCRAM-SHA-256"} {
-		kind := credentialKinds[name]
-		kind.issue(f, user, time.Time{})
-		for _, way := range []wayIn{f.byKafka("CLIENT"), f.byAPI} {
-			way(t, kind.wrong(f, user))
-			way(t, kind.wrong(f, "misplaced-password"))
+	bubble.Test(t, func(t *testing.T) {
+		f := startAuthFixture(t, "SASL_SSL", "audit.file=audit.log")
+		for user, name := range map[string]string{"bob": "PLAIN", "carol": "SCRAM-SHA-256"} {
+			kind := credentialKinds[name]
+			kind.issue(f, user, time.Time{})
+			for _, way := range []wayIn{f.byKafka("CLIENT"), f.byAPI} {
+				way(t, kind.wrong(f, user))
+				way(t, kind.wrong(f, "misplaced-password"))
+			}
 		}
-	}
-	f.node.securityByListener.audit.Close()
-	log, err := f.disk.ReadFile("audit.log")
-	failOn(t, err)
-	for text, want := range map[string]int{`"user":"bob"`: 2, `"user":"carol"`: 2, "misplaced-password": 0} {
-		if got := strings.Count(string(log), text); got != want {
-			t.Errorf("%s occurs %d times, want %d:\n%s", text, got, want, log)
+		f.node.securityByListener.audit.Close()
+		log, err := f.disk.ReadFile("audit.log")
+		failOn(t, err)
+		for text, want := range map[string]int{`"user":"bob"`: 2, `"user":"carol"`: 2, "misplaced-password": 0} {
+			if got := strings.Count(string(log), text); got != want {
+				t.Errorf("%s occurs %d times, want %d:\n%s", text, got, want, log)
+			}
 		}
-	}
+	})
 }

@@ -22,6 +22,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -91,12 +92,13 @@ func authenticateOn(t *testing.T, nc net.Conn, c testCredential) {
 // byKafka uses one raw connection, since a client library would hide its end by reconnecting.
 func (f *authFixture) byKafka(listener string) wayIn {
 	return func(t *testing.T, c testCredential) (accessOutcome, func() bool) {
-		raw, err := net.Dial("tcp", f.address(listener))
+		raw, err := bubble.Dial(t, f.address(listener))
 		failOn(t, err)
 		t.Cleanup(func() { raw.Close() })
 		nc := tls.Client(raw, f.tlsConfig(t, c))
 		if c.mechanism != nil {
 			authenticateOn(t, nc, c)
+			time.Sleep(time.Millisecond) // an expired token within the clock skew gets a session for the instant of the login
 		}
 		fetch := func() accessOutcome {
 			response, err := exchangeOn[*kmsg.FetchResponse](nc, &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: 1 << 16, Topics: []kmsg.FetchRequestTopic{
@@ -130,8 +132,9 @@ func (c credentialTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 }
 
 func (f *authFixture) https(t *testing.T, c testCredential, http2 bool) *http.Client {
-	transport := &http.Transport{TLSClientConfig: f.tlsConfig(t, c), ForceAttemptHTTP2: http2}
-	t.Cleanup(transport.CloseIdleConnections)
+	transport := bubble.Transport(t)
+	transport.TLSClientConfig = f.tlsConfig(t, c)
+	transport.ForceAttemptHTTP2 = http2
 	return &http.Client{Transport: credentialTransport{transport, c}}
 }
 

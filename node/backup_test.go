@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -18,69 +19,71 @@ import (
 // An abort marker and a tombstone are written and expire between two rounds of the backup, as during an outage of the object store.
 func TestBackupOvertakenByCompaction(t *testing.T) {
 	t.Parallel()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	ctx := t.Context()
-	n := startNode(t, env.NewMem(), "transaction.state.log.num.partitions=1")
-	_, err := adminOf(t, n).CreateTopic(ctx, 1, 1, map[string]*string{
-		"cleanup.policy": text("compact"), "segment.ms": text("1"), "delete.retention.ms": text("0"), "min.cleanable.dirty.ratio": text("0"),
-	}, "table")
-	check(err)
-	store := objstore.NewMem(env.System().Clock).Store("", objstore.Options{Env: env.System(), Attempts: 1})
-	var stop context.CancelFunc
-	writer := backup.NewWriter(backup.Options{
-		Env: env.System(), Store: store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image, Leads: func() bool { return true },
-		Interval: 50 * time.Millisecond, Whole: time.Hour, Keep: time.Hour, Events: backup.Events{Done: func(time.Time, int64) { stop() }},
-	})
-	round := func() {
-		limited, cancel := context.WithTimeout(ctx, time.Minute)
-		defer cancel()
-		stop = cancel
-		writer.Run(limited)
-	}
-	write := func(c *kgo.Client, key string, value []byte) {
-		check(c.ProduceSync(ctx, &kgo.Record{Topic: "table", Key: []byte(key), Value: value}).FirstErr())
-	}
-	plain := client(t, n)
-	txn := client(t, n, kgo.TransactionalID("x"))
-	write(plain, "deleted", []byte("v"))
-	check(txn.BeginTransaction())
-	write(txn, "aborted", []byte("v"))
-	round()
-
-	check(txn.EndTransaction(ctx, kgo.TryAbort))
-	write(plain, "deleted", nil)
-	check(txn.BeginTransaction())
-	write(txn, "kept", []byte("v"))
-	check(txn.EndTransaction(ctx, kgo.TryCommit))
-	p := leader(t, n, "table", 0)
-	l, _ := p.Dir().Engine.Log(p.ID())
-	await(t, "the abort marker expires", []*Node{n}, func(*controller.Image) bool {
-		write(plain, "kept", []byte("v"))
-		check(p.Dir().Engine.Clean())
-		aborted, err := l.Aborted(0, l.Ends().Written)
-		return err == nil && len(aborted) == 0
-	})
-	round()
-
-	catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)
-	check(err)
-	point, err := catalog.Point(ctx, time.Time{})
-	check(err)
-	topic, err := catalog.Topic(point, "table")
-	check(err)
-	var keys []string
-	check(topic.Read(ctx, env.System(), t.TempDir(), func(_ int32, r kafkaproto.Record) error {
-		if r.Value != nil {
-			keys = append(keys, string(r.Key))
+		ctx := t.Context()
+		n := startNode(t, env.NewMem(), "transaction.state.log.num.partitions=1")
+		_, err := adminOf(t, n).CreateTopic(ctx, 1, 1, map[string]*string{
+			"cleanup.policy": text("compact"), "segment.ms": text("1"), "delete.retention.ms": text("0"), "min.cleanable.dirty.ratio": text("0"),
+		}, "table")
+		check(err)
+		store := objstore.NewMem(env.System().Clock).Store("", objstore.Options{Env: env.System(), Attempts: 1})
+		var stop context.CancelFunc
+		writer := backup.NewWriter(backup.Options{
+			Env: env.System(), Store: store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image, Leads: func() bool { return true },
+			Interval: 50 * time.Millisecond, Whole: time.Hour, Keep: time.Hour, Events: backup.Events{Done: func(time.Time, int64) { stop() }},
+		})
+		round := func() {
+			limited, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			stop = cancel
+			writer.Run(limited)
 		}
-		return nil
-	}))
-	if !slices.Equal(slices.Compact(keys), []string{"kept"}) {
-		t.Errorf("restored keys %q, want only kept", keys)
-	}
+		write := func(c *kgo.Client, key string, value []byte) {
+			check(c.ProduceSync(ctx, &kgo.Record{Topic: "table", Key: []byte(key), Value: value}).FirstErr())
+		}
+		plain := client(t, n)
+		txn := client(t, n, kgo.TransactionalID("x"))
+		write(plain, "deleted", []byte("v"))
+		check(txn.BeginTransaction())
+		write(txn, "aborted", []byte("v"))
+		round()
+
+		check(txn.EndTransaction(ctx, kgo.TryAbort))
+		write(plain, "deleted", nil)
+		check(txn.BeginTransaction())
+		write(txn, "kept", []byte("v"))
+		check(txn.EndTransaction(ctx, kgo.TryCommit))
+		p := leader(t, n, "table", 0)
+		l, _ := p.Dir().Engine.Log(p.ID())
+		await(t, "the abort marker expires", []*Node{n}, func(*controller.Image) bool {
+			write(plain, "kept", []byte("v"))
+			check(p.Dir().Engine.Clean())
+			aborted, err := l.Aborted(0, l.Ends().Written)
+			return err == nil && len(aborted) == 0
+		})
+		round()
+
+		catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)
+		check(err)
+		point, err := catalog.Point(ctx, time.Time{})
+		check(err)
+		topic, err := catalog.Topic(point, "table")
+		check(err)
+		var keys []string
+		check(topic.Read(ctx, env.System(), t.TempDir(), func(_ int32, r kafkaproto.Record) error {
+			if r.Value != nil {
+				keys = append(keys, string(r.Key))
+			}
+			return nil
+		}))
+		if !slices.Equal(slices.Compact(keys), []string{"kept"}) {
+			t.Errorf("restored keys %q, want only kept", keys)
+		}
+	})
 }

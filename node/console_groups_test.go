@@ -6,42 +6,47 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
 // Users of other consoles see a lag that never ends once the last record of a partition was written in a transaction (kafbat/kafka-ui#1039): what
 // follows it is a marker, which no consumer reads.
 func TestTheConsoleShowsNoLagBehindATransaction(t *testing.T) {
-	n, u := startAPI(t)
-	createOrders(t, n)
-	producer := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
-	transact(t, producer, "one")
-	transact(t, producer, "two")
-	for _, c := range []struct {
-		offset int64
-		want   string
-	}{{1, "1"}, {3, "0"}} { // the markers are at 1 and 3
-		commitAll(t, adminOf(t, n), c.offset, "billing")
-		u.expect("GET /group?name=billing", "", 200, `<dt>Total lag</dt><dd class="number">`+c.want+"<")
-	}
-	u.expect("GET /v1/groups/billing", "", 200, `"committed":3,"logEnd":4,"lag":0`)
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		createOrders(t, n)
+		producer := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
+		transact(t, producer, "one")
+		transact(t, producer, "two")
+		for _, c := range []struct {
+			offset int64
+			want   string
+		}{{1, "1"}, {3, "0"}} { // the markers are at 1 and 3
+			commitAll(t, adminOf(t, n), c.offset, "billing")
+			u.expect("GET /group?name=billing", "", 200, `<dt>Total lag</dt><dd class="number">`+c.want+"<")
+		}
+		u.expect("GET /v1/groups/billing", "", 200, `"committed":3,"logEnd":4,"lag":0`)
+	})
 }
 
 // Other consoles call groups of the newer protocols dead (redpanda-data/console#1815, provectus/kafka-ui#4544).
 func TestTheConsoleShowsMembersOfEachProtocolAlive(t *testing.T) {
-	n, u := startAPI(t, "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
-	createOrders(t, n)
-	const stable = `<span class="badge good">Stable</span>`
-	for group, option := range map[string]kgo.Opt{"classic": kgo.ConsumerGroup("classic"), "consumer": kgo.ConsumerGroup("consumer"), "share": kgo.ShareGroup("share")} {
-		options := []kgo.Opt{option, kgo.ConsumeTopics("orders")}
-		if group == "consumer" {
-			options = append(options, kgo.ServerSideBalancer())
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t, "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
+		createOrders(t, n)
+		const stable = `<span class="badge good">Stable</span>`
+		for group, option := range map[string]kgo.Opt{"classic": kgo.ConsumerGroup("classic"), "consumer": kgo.ConsumerGroup("consumer"), "share": kgo.ShareGroup("share")} {
+			options := []kgo.Opt{option, kgo.ConsumeTopics("orders")}
+			if group == "consumer" {
+				options = append(options, kgo.ServerSideBalancer())
+			}
+			client(t, n, options...)
+			testwait.Until(t, "a member of the "+group+" group reads", func() bool {
+				_, page := u.call("GET /group?name="+group, "")
+				return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
+			})
+			u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
 		}
-		client(t, n, options...)
-		testwait.Until(t, "a member of the "+group+" group reads", func() bool {
-			_, page := u.call("GET /group?name="+group, "")
-			return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
-		})
-		u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
-	}
+	})
 }

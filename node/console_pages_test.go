@@ -9,163 +9,175 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/bubble"
 )
 
 func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	fill(u)
-	u.expect("GET /groups", "", 200, `<a href="/group?name=billing">billing</a>`)
-	u.expect("GET /groups?type=share", "", 200, "No groups found")
-	u.expect("GET /group?name=billing", "", 200, "Offsets")
-	u.expect("GET /group?name=nope", "", 404, "GROUP_ID_NOT_FOUND")
-	status, answer := u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
-	u.expectPage(status, answer, 200, "rewind 1", "streambus group reset-offsets billing --topic=orders:0 --to-earliest --execute")
-	u.expect("GET /v1/groups/billing", "", 200, `"totalLag":0`)
-	status, answer = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
-	u.expectPage(status, answer, 200, `Total lag</dt><dd class="number">1<`)
-	status, answer = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
-	u.expectPage(status, answer, 400, "soon", `name="to" value="soon"`)
-	status, answer = u.post("/group:delete", "name", "billing")
-	u.expectPage(status, answer, 200, "will be deleted")
-	u.expect("GET /v1/groups/billing", "", 200, "")
-	u.post("/group:delete", "name", "billing", "sure", "yes")
-	u.expect("GET /v1/groups/billing", "", 404, "")
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		u.expect("GET /groups", "", 200, `<a href="/group?name=billing">billing</a>`)
+		u.expect("GET /groups?type=share", "", 200, "No groups found")
+		u.expect("GET /group?name=billing", "", 200, "Offsets")
+		u.expect("GET /group?name=nope", "", 404, "GROUP_ID_NOT_FOUND")
+		status, answer := u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
+		u.expectPage(status, answer, 200, "rewind 1", "streambus group reset-offsets billing --topic=orders:0 --to-earliest --execute")
+		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":0`)
+		status, answer = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
+		u.expectPage(status, answer, 200, `Total lag</dt><dd class="number">1<`)
+		status, answer = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
+		u.expectPage(status, answer, 400, "soon", `name="to" value="soon"`)
+		status, answer = u.post("/group:delete", "name", "billing")
+		u.expectPage(status, answer, 200, "will be deleted")
+		u.expect("GET /v1/groups/billing", "", 200, "")
+		u.post("/group:delete", "name", "billing", "sure", "yes")
+		u.expect("GET /v1/groups/billing", "", 404, "")
+	})
 }
 
 func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	fill(u)
-	u.expect("GET /brokers", "", 200, "metadata.version")
-	u.expect("GET /brokers/7", "", 404, "node 7 is not in the cluster")
-	u.expect("GET /brokers/x", "", 400, "invalid node ID")
-	u.expect("GET /?range=1y", "", 200, "Unknown time range")
-	for _, page := range []string{"/access", "/audit", "/backups", "/tiered-storage", "/schemas"} {
-		u.expect("GET "+page, "", 200, "not enabled")
-	}
-	status, answer := u.post("/brokers:elect")
-	u.expectPage(status, answer, 200, "No leader can move")
-	u.expect("GET /configs", "", 200, "streambus config describe broker --default")
-	u.expect("GET /configs?kind=broker&name=1&filter=log.retention", "", 200, "log.retention.ms")
-	u.expect("GET /configs?kind=topic&name=orders", "", 200, "100000000")
-	u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown resource type")
-	u.must("POST /v1/topics", `{"topic":"payments"}`)
-	u.expect("GET /configs?kind=topic&name=orders&other=payments", "", 200, "retention.ms")
-	status, answer = u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "7000000")
-	u.expectPage(status, answer, 200, "streambus config set broker log.retention.ms=7000000 --default")
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		u.expect("GET /brokers", "", 200, "metadata.version")
+		u.expect("GET /brokers/7", "", 404, "node 7 is not in the cluster")
+		u.expect("GET /brokers/x", "", 400, "invalid node ID")
+		u.expect("GET /?range=1y", "", 200, "Unknown time range")
+		for _, page := range []string{"/access", "/audit", "/backups", "/tiered-storage", "/schemas"} {
+			u.expect("GET "+page, "", 200, "not enabled")
+		}
+		status, answer := u.post("/brokers:elect")
+		u.expectPage(status, answer, 200, "No leader can move")
+		u.expect("GET /configs", "", 200, "streambus config describe broker --default")
+		u.expect("GET /configs?kind=broker&name=1&filter=log.retention", "", 200, "log.retention.ms")
+		u.expect("GET /configs?kind=topic&name=orders", "", 200, "100000000")
+		u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown resource type")
+		u.must("POST /v1/topics", `{"topic":"payments"}`)
+		u.expect("GET /configs?kind=topic&name=orders&other=payments", "", 200, "retention.ms")
+		status, answer = u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "7000000")
+		u.expectPage(status, answer, 200, "streambus config set broker log.retention.ms=7000000 --default")
+	})
 }
 
 func TestTheOverviewHasTheLastChanges(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t, "audit.file=audit.log", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
-		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
-	admin, bob := u, u
-	admin.user, admin.password = "admin", "admin-secret"
-	bob.user, bob.password = "bob", "bob-secret"
-	for i := range 11 {
-		admin.must("POST /v1/topics", fmt.Sprintf(`{"topic":"t%02d","configs":{"retention.ms":"1000000"}}`, i))
-	}
-	admin.must("DELETE /v1/topics/t09", "")
-	admin.call("POST /v1/topics", `{"topic":"t02"}`)
-	page := html.UnescapeString(admin.must("GET /", ""))
-	for _, text := range []string{
-		`<a href="/topics/t10">t10,retention.ms</a>`, `<a href="/audit?event=changed&filter=DeleteTopics+t09">t09</a>`, `<a href="/audit?event=changed&filter=CreateTopics+t09%2Cretention.ms">t09,retention.ms</a>`, "TOPIC_ALREADY_EXISTS",
-	} {
-		if !strings.Contains(page, text) {
-			t.Errorf("%q is missing in %s", text, page)
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "audit.file=audit.log", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
+			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
+		admin, bob := u, u
+		admin.user, admin.password = "admin", "admin-secret"
+		bob.user, bob.password = "bob", "bob-secret"
+		for i := range 11 {
+			admin.must("POST /v1/topics", fmt.Sprintf(`{"topic":"t%02d","configs":{"retention.ms":"1000000"}}`, i))
 		}
-	}
-	if n := strings.Count(page, "<td>User:admin</td>"); n != 10 {
-		t.Errorf("%d changes, want %d", n, 10)
-	}
-	if page := bob.must("GET /", ""); strings.Contains(page, "User:admin") || strings.Contains(page, "changes") {
-		t.Errorf("bob sees %s", page)
-	}
-	admin.must("POST /v1/acls", `{"cluster":true,"allowPrincipals":["bob"],"operations":["describe"]}`)
-	bob.expect("GET /", "", 200, "User:admin")
+		admin.must("DELETE /v1/topics/t09", "")
+		admin.call("POST /v1/topics", `{"topic":"t02"}`)
+		page := html.UnescapeString(admin.must("GET /", ""))
+		for _, text := range []string{
+			`<a href="/topics/t10">t10,retention.ms</a>`, `<a href="/audit?event=changed&filter=DeleteTopics+t09">t09</a>`, `<a href="/audit?event=changed&filter=CreateTopics+t09%2Cretention.ms">t09,retention.ms</a>`, "TOPIC_ALREADY_EXISTS",
+		} {
+			if !strings.Contains(page, text) {
+				t.Errorf("%q is missing in %s", text, page)
+			}
+		}
+		if n := strings.Count(page, "<td>User:admin</td>"); n != 10 {
+			t.Errorf("%d changes, want %d", n, 10)
+		}
+		if page := bob.must("GET /", ""); strings.Contains(page, "User:admin") || strings.Contains(page, "changes") {
+			t.Errorf("bob sees %s", page)
+		}
+		admin.must("POST /v1/acls", `{"cluster":true,"allowPrincipals":["bob"],"operations":["describe"]}`)
+		bob.expect("GET /", "", 200, "User:admin")
+	})
 }
 
 func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
-		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
-	u.user, u.password = "admin", "admin-secret"
-	fill(u)
-	status, answer := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
-	u.expectPage(status, answer, 200, "User:alice", "prefixed")
-	u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
-	u.expect("GET /access?topic=orders", "", 200, "User:alice")
-	u.expect("GET /access?topic=payments", "", 200, "No ACLs found")
-	_, rest, _ := strings.Cut(u.must("GET /access?principal=alice", ""), `<a href="/access/remove?`)
-	query, _, _ := strings.Cut(rest, `"`)
-	query = strings.ReplaceAll(query, "&amp;", "&")
-	u.expect("GET /access/remove?"+query, "", 200, "Remove 1 ACL<")
-	values, err := url.ParseQuery(query)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pairs := []string{"sure", "yes"}
-	for name := range values {
-		pairs = append(pairs, name, values.Get(name))
-	}
-	status, answer = u.post("/access/remove", pairs...)
-	if u.expectPage(status, answer, 200, "User:bob"); strings.Contains(answer, "User:alice") {
-		t.Errorf("alice's ACL is still there: %s", answer)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
+			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
+		u.user, u.password = "admin", "admin-secret"
+		fill(u)
+		status, answer := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		u.expectPage(status, answer, 200, "User:alice", "prefixed")
+		u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		u.expect("GET /access?topic=orders", "", 200, "User:alice")
+		u.expect("GET /access?topic=payments", "", 200, "No ACLs found")
+		_, rest, _ := strings.Cut(u.must("GET /access?principal=alice", ""), `<a href="/access/remove?`)
+		query, _, _ := strings.Cut(rest, `"`)
+		query = strings.ReplaceAll(query, "&amp;", "&")
+		u.expect("GET /access/remove?"+query, "", 200, "Remove 1 ACL<")
+		values, err := url.ParseQuery(query)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pairs := []string{"sure", "yes"}
+		for name := range values {
+			pairs = append(pairs, name, values.Get(name))
+		}
+		status, answer = u.post("/access/remove", pairs...)
+		if u.expectPage(status, answer, 200, "User:bob"); strings.Contains(answer, "User:alice") {
+			t.Errorf("alice's ACL is still there: %s", answer)
+		}
 
-	status, answer = u.post("/access/users", "user", "carol", "password", "carol-secret")
-	if u.expectPage(status, answer, 200, "carol", "SCRAM-SHA-512"); strings.Contains(answer, "carol-secret") {
-		t.Error("the page has the password")
-	}
-	u.expect("GET /access/users/remove?user=carol", "", 200, "credentials of carol will be deleted")
-	u.post("/access/users/remove", "user", "carol", "sure", "yes")
-	if answer := u.must("GET /v1/users", ""); strings.Contains(answer, "carol") {
-		t.Errorf("carol is still there: %s", answer)
-	}
+		status, answer = u.post("/access/users", "user", "carol", "password", "carol-secret")
+		if u.expectPage(status, answer, 200, "carol", "SCRAM-SHA-512"); strings.Contains(answer, "carol-secret") {
+			t.Error("the page has the password")
+		}
+		u.expect("GET /access/users/remove?user=carol", "", 200, "credentials of carol will be deleted")
+		u.post("/access/users/remove", "user", "carol", "sure", "yes")
+		if answer := u.must("GET /v1/users", ""); strings.Contains(answer, "carol") {
+			t.Errorf("carol is still there: %s", answer)
+		}
 
-	u.expect("GET /access/quotas", "", 200, "1000000")
-	status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "value", "5000")
-	u.expectPage(status, answer, 200, "streambus quota set --user=alice --client-defaults producer_byte_rate=5000", "1000000")
-	status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
-	u.expectPage(status, answer, 200, "streambus quota remove --user=alice --client-defaults producer_byte_rate")
-	status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "sure", "yes")
-	u.expectPage(status, answer, 200, "No quotas")
+		u.expect("GET /access/quotas", "", 200, "1000000")
+		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "value", "5000")
+		u.expectPage(status, answer, 200, "streambus quota set --user=alice --client-defaults producer_byte_rate=5000", "1000000")
+		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
+		u.expectPage(status, answer, 200, "streambus quota remove --user=alice --client-defaults producer_byte_rate")
+		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "sure", "yes")
+		u.expectPage(status, answer, 200, "No quotas")
+	})
 }
 
 func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
 	t.Parallel()
-	n, u := startAPI(t)
-	fill(u)
-	u.expect("GET /transactions", "", 200, "transactional.id")
-	u.expect("GET /transactions?filter=x&state=PrepareEpochFence", "", 200, "<option selected>PrepareEpochFence<")
-	u.expect("GET /transactions/hanging", "", 200, "No hanging transactions")
-	producer := client(t, n, kgo.TransactionalID("billing-1"), kgo.DefaultProduceTopic("orders"))
-	if err := producer.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	u.expect("GET /transactions", "", 200, `<a href="/transactions/abort?id=billing-1">`)
-	offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/producers", ""))
-	if offset == nil || offset[1] != "1" {
-		t.Fatalf("no open transaction: %v", offset)
-	}
-	u.expect("GET /topics/orders/producers?partition="+offset[2], "", 200, ">"+offset[1]+"</a>")
-	u.expect("GET /topics/orders?from="+offset[1]+"&partition="+offset[2], "", 200, "open")
-	u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a valid partition number")
-	u.expect("GET /topics/orders/producers?partition=7", "", 400, "topic orders has no partition 7")
-	u.must("POST /v1/topics", `{"topic":"quiet"}`)
-	u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
-	u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
-	u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
-	status, answer := u.post("/transactions/abort", "id", "billing-1", "sure", "yes")
-	u.expectPage(status, answer, 200, "billing-1")
-	if answer := u.must("GET /v1/transactions/billing-1", ""); strings.Contains(answer, "Ongoing") {
-		t.Errorf("it is still open: %s", answer)
-	}
-	u.expect("GET /transactions/hanging/abort?topic=orders&partition=x&offset=0", "", 400, "is not a number")
-	status, answer = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
-	u.expectPage(status, answer, 400, "no open transaction")
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		fill(u)
+		u.expect("GET /transactions", "", 200, "transactional.id")
+		u.expect("GET /transactions?filter=x&state=PrepareEpochFence", "", 200, "<option selected>PrepareEpochFence<")
+		u.expect("GET /transactions/hanging", "", 200, "No hanging transactions")
+		producer := client(t, n, kgo.TransactionalID("billing-1"), kgo.DefaultProduceTopic("orders"))
+		if err := producer.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		u.expect("GET /transactions", "", 200, `<a href="/transactions/abort?id=billing-1">`)
+		offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/producers", ""))
+		if offset == nil || offset[1] != "1" {
+			t.Fatalf("no open transaction: %v", offset)
+		}
+		u.expect("GET /topics/orders/producers?partition="+offset[2], "", 200, ">"+offset[1]+"</a>")
+		u.expect("GET /topics/orders?from="+offset[1]+"&partition="+offset[2], "", 200, "open")
+		u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a valid partition number")
+		u.expect("GET /topics/orders/producers?partition=7", "", 400, "topic orders has no partition 7")
+		u.must("POST /v1/topics", `{"topic":"quiet"}`)
+		u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
+		u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
+		u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
+		status, answer := u.post("/transactions/abort", "id", "billing-1", "sure", "yes")
+		u.expectPage(status, answer, 200, "billing-1")
+		if answer := u.must("GET /v1/transactions/billing-1", ""); strings.Contains(answer, "Ongoing") {
+			t.Errorf("it is still open: %s", answer)
+		}
+		u.expect("GET /transactions/hanging/abort?topic=orders&partition=x&offset=0", "", 400, "is not a number")
+		status, answer = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
+		u.expectPage(status, answer, 400, "no open transaction")
+	})
 }

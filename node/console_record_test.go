@@ -1,10 +1,16 @@
 package node
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/streambus/streambus/internal/bubble"
+)
 
 func TestThePageOfARecordHasTheCommandThatReadsIt(t *testing.T) {
-	n, u := startAPI(t)
-	u.must("POST /v1/topics", `{"topic":"orders"}`)
-	u.must("POST /v1/records?topic=orders", `{"value":"1"}`)
-	u.expect("GET /topics/orders/records/0/0", "", 200, "kcat -b "+n.Addr()+" -C -t orders -p 0 -o 0 -c 1")
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"orders"}`)
+		u.must("POST /v1/records?topic=orders", `{"value":"1"}`)
+		u.expect("GET /topics/orders/records/0/0", "", 200, "kcat -b "+n.Addr()+" -C -t orders -p 0 -o 0 -c 1")
+	})
 }

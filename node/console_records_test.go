@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/streambus/streambus/internal/bubble"
 )
 
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]*)" value="([^"]*)">`)
@@ -28,55 +30,57 @@ func fieldsOf(page string) (pairs []string) {
 // Users of other consoles ask for this, for many records at once (kafbat/kafka-ui#1920, tchiotludo/akhq#579).
 func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	for _, topic := range []string{"dead", "orders", "payments"} {
-		u.must("POST /v1/topics", `{"topic":"`+topic+`"}`)
-	}
-	const records = 15_000 // a third of them name no topic that exists
-	want := map[string][]string{}
-	var lines strings.Builder
-	for i := range records {
-		topic := []string{"orders", "payments", "gone"}[i%3]
-		want[topic] = append(want[topic], fmt.Sprintf("k%d v%d %d", i, i, i))
-		fmt.Fprintf(&lines, `{"key":"k%d","value":"v%d","headers":[{"key":"from","value":%q},{"key":"n","value":"%d"}]}`+"\n", i, i, topic, i)
-	}
-	u.must("POST /v1/records?topic=dead", lines.String())
-	u.expect("GET /topics/dead/replay", "", 200, "<option>from</option>")
-	plan := u.must("GET /topics/dead/replay?header=from", "")
-	if !strings.Contains(plan, "Replay 10,000 records") || !strings.Contains(plan, "topic not found") {
-		t.Fatalf("the plan is %s", plan)
-	}
-	status, answer := u.post("/topics/dead/replay", fieldsOf(plan)...)
-	u.expectPage(status, answer, 200, "Done: 10,000 records produced", "resume from here")
-	status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...) // somebody loads the page again
-	u.expectPage(status, answer, 400, "has already run")
-	for _, topic := range []string{"orders", "payments"} {
-		var got []string
-		for line := range strings.Lines(u.must("GET /v1/topics/"+topic+"/records", "")) {
-			var r struct {
-				Key, Value string
-				Headers    []struct{ Key, Value string }
-			}
-			if err := json.Unmarshal([]byte(line), &r); err != nil || len(r.Headers) != 2 {
-				t.Fatal(line, err)
-			}
-			got = append(got, r.Key+" "+r.Value+" "+r.Headers[1].Value)
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		for _, topic := range []string{"dead", "orders", "payments"} {
+			u.must("POST /v1/topics", `{"topic":"`+topic+`"}`)
 		}
-		if !slices.Equal(got, want[topic]) {
-			t.Errorf("%s has %d records, want %d: %.200q", topic, len(got), len(want[topic]), got)
+		const records = 15_000 // a third of them name no topic that exists
+		want := map[string][]string{}
+		var lines strings.Builder
+		for i := range records {
+			topic := []string{"orders", "payments", "gone"}[i%3]
+			want[topic] = append(want[topic], fmt.Sprintf("k%d v%d %d", i, i, i))
+			fmt.Fprintf(&lines, `{"key":"k%d","value":"v%d","headers":[{"key":"from","value":%q},{"key":"n","value":"%d"}]}`+"\n", i, i, topic, i)
 		}
-	}
+		u.must("POST /v1/records?topic=dead", lines.String())
+		u.expect("GET /topics/dead/replay", "", 200, "<option>from</option>")
+		plan := u.must("GET /topics/dead/replay?header=from", "")
+		if !strings.Contains(plan, "Replay 10,000 records") || !strings.Contains(plan, "topic not found") {
+			t.Fatalf("the plan is %s", plan)
+		}
+		status, answer := u.post("/topics/dead/replay", fieldsOf(plan)...)
+		u.expectPage(status, answer, 200, "Done: 10,000 records produced", "resume from here")
+		status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...) // somebody loads the page again
+		u.expectPage(status, answer, 400, "has already run")
+		for _, topic := range []string{"orders", "payments"} {
+			var got []string
+			for line := range strings.Lines(u.must("GET /v1/topics/"+topic+"/records", "")) {
+				var r struct {
+					Key, Value string
+					Headers    []struct{ Key, Value string }
+				}
+				if err := json.Unmarshal([]byte(line), &r); err != nil || len(r.Headers) != 2 {
+					t.Fatal(line, err)
+				}
+				got = append(got, r.Key+" "+r.Value+" "+r.Headers[1].Value)
+			}
+			if !slices.Equal(got, want[topic]) {
+				t.Errorf("%s has %d records, want %d: %.200q", topic, len(got), len(want[topic]), got)
+			}
+		}
 
-	plan = u.must("GET /topics/dead/replay?record=0:3&record=0:900&into=payments", "")
-	status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...)
-	u.expectPage(status, answer, 200, "Done: 2 records produced")
-	if got := u.must("GET /v1/topics/payments/records?from=-2", ""); !strings.Contains(got, `"v3"`) || !strings.Contains(got, `"v900"`) {
-		t.Errorf("the ticked records are %s", got)
-	}
-	u.expect("GET /topics/dead", "", 200, `name="selected"`)
-	u.expect("GET /topics/dead/replay?selected=true", "", 400, "no records selected")
-	u.expect("GET /topics/dead/replay?record=x", "", 400, "is not PARTITION:OFFSET")
-	u.expect("GET /topics/dead/replay?record=0:1&into=nope", "", 200, "topic not found")
+		plan = u.must("GET /topics/dead/replay?record=0:3&record=0:900&into=payments", "")
+		status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...)
+		u.expectPage(status, answer, 200, "Done: 2 records produced")
+		if got := u.must("GET /v1/topics/payments/records?from=-2", ""); !strings.Contains(got, `"v3"`) || !strings.Contains(got, `"v900"`) {
+			t.Errorf("the ticked records are %s", got)
+		}
+		u.expect("GET /topics/dead", "", 200, `name="selected"`)
+		u.expect("GET /topics/dead/replay?selected=true", "", 400, "no records selected")
+		u.expect("GET /topics/dead/replay?record=x", "", 400, "is not PARTITION:OFFSET")
+		u.expect("GET /topics/dead/replay?record=0:1&into=nope", "", 200, "topic not found")
+	})
 }
 
 // found is an event of the console's stream of records.
@@ -116,57 +120,61 @@ func events(t *testing.T, u apiUser, path string, enough func(found) bool) (last
 // A search that stops and goes on, in either direction, finds each record once; so does who follows a topic, stops and follows again.
 func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	u.must("POST /v1/topics", `{"topic":"orders","partitions":3}`)
-	var lines strings.Builder
-	want := map[string]bool{}
-	for i := range 3000 {
-		value := "other"
-		if i%7 == 0 {
-			value, want[fmt.Sprintf("%d:%d", i%3, i/3)] = "wanted", true
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"orders","partitions":3}`)
+		var lines strings.Builder
+		want := map[string]bool{}
+		for i := range 3000 {
+			value := "other"
+			if i%7 == 0 {
+				value, want[fmt.Sprintf("%d:%d", i%3, i/3)] = "wanted", true
+			}
+			fmt.Fprintf(&lines, `{"partition":%d,"value":"%s"}`+"\n", i%3, value)
 		}
-		fmt.Fprintf(&lines, `{"partition":%d,"value":"%s"}`+"\n", i%3, value)
-	}
-	u.must("POST /v1/records?topic=orders", lines.String())
-	for _, back := range []string{"", "&back=true"} {
-		all, at := map[string]bool{}, "0:0-1000,1:0-1000,2:0-1000"
-		for at != "" {
-			last, places := events(t, u, "/topics/orders/stream?filter=wanted&at="+url.QueryEscape(at)+back, nil)
-			for _, p := range places {
-				if all[p] {
-					t.Errorf("%s comes twice", p)
+		u.must("POST /v1/records?topic=orders", lines.String())
+		for _, back := range []string{"", "&back=true"} {
+			all, at := map[string]bool{}, "0:0-1000,1:0-1000,2:0-1000"
+			for at != "" {
+				last, places := events(t, u, "/topics/orders/stream?filter=wanted&at="+url.QueryEscape(at)+back, nil)
+				for _, p := range places {
+					if all[p] {
+						t.Errorf("%s comes twice", p)
+					}
+					all[p] = true
 				}
-				all[p] = true
+				if at = last.At; last.State == "done" {
+					break
+				}
 			}
-			if at = last.At; last.State == "done" {
-				break
+			if !maps.Equal(all, want) {
+				t.Errorf("back=%q: found %d of %d", back, len(all), len(want))
 			}
 		}
-		if !maps.Equal(all, want) {
-			t.Errorf("back=%q: found %d of %d", back, len(all), len(want))
+		next := "0:1000-,1:1000-,2:1000-"
+		for i := range 3 { // what is written while nobody follows comes later
+			u.must("POST /v1/records?topic=orders", fmt.Sprintf(`{"partition":%d,"value":"new"}`, i)+"\n"+`{"partition":0,"value":"new"}`+"\n")
+			want := 2
+			count := 0
+			last, _ := events(t, u, "/topics/orders/stream?follow=true&at="+next, func(f found) bool {
+				count += strings.Count(f.Rows, "<tr>")
+				return count >= want
+			})
+			if count != want {
+				t.Errorf("%d new records, want %d", count, want)
+			}
+			next = fmt.Sprintf("0:%d-,1:%d-,2:%d-", last.Next["0"], last.Next["1"], last.Next["2"])
 		}
-	}
-	next := "0:1000-,1:1000-,2:1000-"
-	for i := range 3 { // what is written while nobody follows comes later
-		u.must("POST /v1/records?topic=orders", fmt.Sprintf(`{"partition":%d,"value":"new"}`, i)+"\n"+`{"partition":0,"value":"new"}`+"\n")
-		want := 2
-		count := 0
-		last, _ := events(t, u, "/topics/orders/stream?follow=true&at="+next, func(f found) bool {
-			count += strings.Count(f.Rows, "<tr>")
-			return count >= want
-		})
-		if count != want {
-			t.Errorf("%d new records, want %d", count, want)
-		}
-		next = fmt.Sprintf("0:%d-,1:%d-,2:%d-", last.Next["0"], last.Next["1"], last.Next["2"])
-	}
+	})
 }
 
 func TestTheConsoleShowsWhatNodesSayOfThemselves(t *testing.T) {
 	t.Parallel()
-	_, u := startAPI(t)
-	fill(u)
-	u.expect("GET /diagnostics", "", 200, "slow.request.ms")
-	u.expect("GET /diagnostics/metrics?filter=streambus_partitions", "", 200, "streambus_partitions")
-	u.expect("GET /audit?event=login", "", 200, "<h1>Audit log</h1>")
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		u.expect("GET /diagnostics", "", 200, "slow.request.ms")
+		u.expect("GET /diagnostics/metrics?filter=streambus_partitions", "", 200, "streambus_partitions")
+		u.expect("GET /audit?event=login", "", 200, "<h1>Audit log</h1>")
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -59,49 +60,51 @@ func awaitShares(t *testing.T, admin *kadm.Client, members, each int) {
 
 // One member speaks the consumer protocol, one does so with a regular expression, and one speaks the classic protocol.
 func TestMembersOfBothProtocolsShareAGroup(t *testing.T) {
-	n := startNode(t, env.NewMem(), "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
-	admin := adminOf(t, n)
-	if _, err := admin.CreateTopic(t.Context(), 6, 1, nil, "shared"); err != nil {
-		t.Fatal(err)
-	}
-	readers := []*reader{startReader(t, n, kgo.ConsumeTopics("shared"), kgo.ServerSideBalancer())}
-	awaitShares(t, admin, 1, 6)
-	readers = append(readers, startReader(t, n, kgo.ConsumeRegex(), kgo.ConsumeTopics("^sha.*$"), kgo.ServerSideBalancer()))
-	awaitShares(t, admin, 2, 3)
-	readers = append(readers, startReader(t, n, kgo.ConsumeTopics("shared")))
-	awaitShares(t, admin, 3, 2)
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem(), "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
+		admin := adminOf(t, n)
+		if _, err := admin.CreateTopic(t.Context(), 6, 1, nil, "shared"); err != nil {
+			t.Fatal(err)
+		}
+		readers := []*reader{startReader(t, n, kgo.ConsumeTopics("shared"), kgo.ServerSideBalancer())}
+		awaitShares(t, admin, 1, 6)
+		readers = append(readers, startReader(t, n, kgo.ConsumeRegex(), kgo.ConsumeTopics("^sha.*$"), kgo.ServerSideBalancer()))
+		awaitShares(t, admin, 2, 3)
+		readers = append(readers, startReader(t, n, kgo.ConsumeTopics("shared")))
+		awaitShares(t, admin, 3, 2)
 
-	producer, want := client(t, n, kgo.RecordPartitioner(kgo.RoundRobinPartitioner())), 0
-	send := func() {
-		t.Helper()
-		for range 60 {
-			if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "shared", Value: fmt.Append(nil, want)}).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
-			want++
-		}
-		testwait.Until(t, "every record is read once", func() bool {
-			times := map[string]int{}
-			for _, r := range readers {
-				r.mu.Lock()
-				for _, value := range r.read {
-					if times[value]++; times[value] > 1 {
-						t.Fatalf("%s was read twice", value)
-					}
+		producer, want := client(t, n, kgo.RecordPartitioner(kgo.RoundRobinPartitioner())), 0
+		send := func() {
+			t.Helper()
+			for range 60 {
+				if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "shared", Value: fmt.Append(nil, want)}).FirstErr(); err != nil {
+					t.Fatal(err)
 				}
-				r.mu.Unlock()
+				want++
 			}
-			return len(times) == want
-		})
-	}
-	send()
-	for i, r := range readers {
-		if r.mu.Lock(); len(r.read) != 20 {
-			t.Errorf("reader %d has read %d of 60 records", i, len(r.read))
+			testwait.Until(t, "every record is read once", func() bool {
+				times := map[string]int{}
+				for _, r := range readers {
+					r.mu.Lock()
+					for _, value := range r.read {
+						if times[value]++; times[value] > 1 {
+							t.Fatalf("%s was read twice", value)
+						}
+					}
+					r.mu.Unlock()
+				}
+				return len(times) == want
+			})
 		}
-		r.mu.Unlock()
-	}
-	readers[0].Close() // which commits and leaves
-	awaitShares(t, admin, 2, 3)
-	send()
+		send()
+		for i, r := range readers {
+			if r.mu.Lock(); len(r.read) != 20 {
+				t.Errorf("reader %d has read %d of 60 records", i, len(r.read))
+			}
+			r.mu.Unlock()
+		}
+		readers[0].Close() // which commits and leaves
+		awaitShares(t, admin, 2, 3)
+		send()
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -134,67 +135,69 @@ func refusesWrites(t *testing.T, n *Node, topic string, acks int16) {
 
 // A minority can't know what the others decide: it takes no writes and changes no metadata, and what was committed can be read.
 func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
-	const session = 4 * time.Second // must not expire on the nodes that stay connected
-	lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
-	var nodes [4]*Node
-	join := "num.partitions=1"
-	for id := 1; id <= 3; id++ {
-		e := env.System()
-		e.FS, e.Net = env.NewMem(), spot{e.Net, lan, id}
-		n, err := tryNodeIn(t, e, fmt.Sprintf("node.id=%d", id), join, fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()))
-		if err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		const session = 4 * time.Second // must not expire on the nodes that stay connected
+		lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
+		var nodes [4]*Node
+		join := "num.partitions=1"
+		for id := 1; id <= 3; id++ {
+			e := bubble.Env(t)
+			e.FS, e.Net = env.NewMem(), spot{e.Net, lan, id}
+			n, err := tryNodeIn(t, e, fmt.Sprintf("node.id=%d", id), join, fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { stopNode(t, n) })
+			if nodes[id] = n; id == 1 {
+				join = "controller.quorum.bootstrap.servers=" + clusterAddr(t, n)
+			}
+		}
+		all := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
+		two := "2"
+		if _, err := kadm.NewClient(all).CreateTopic(t.Context(), 1, 3, map[string]*string{"min.insync.replicas": &two}, "orders"); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { stopNode(t, n) })
-		if nodes[id] = n; id == 1 {
-			join = "controller.quorum.bootstrap.servers=" + clusterAddr(t, n)
-		}
-	}
-	all := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-	two := "2"
-	if _, err := kadm.NewClient(all).CreateTopic(t.Context(), 1, 3, map[string]*string{"min.insync.replicas": &two}, "orders"); err != nil {
-		t.Fatal(err)
-	}
-	produce(t, all, "orders", "one", "two")
-	await(t, "the topic", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders") != nil })
-	lone := nodes[partitionOf(nodes[1].quorum.Image(), "orders").Leader]
-	others := slices.DeleteFunc(slices.Clone(nodes[1:]), func(n *Node) bool { return n == lone })
+		produce(t, all, "orders", "one", "two")
+		await(t, "the topic", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders") != nil })
+		lone := nodes[partitionOf(nodes[1].quorum.Image(), "orders").Leader]
+		others := slices.DeleteFunc(slices.Clone(nodes[1:]), func(n *Node) bool { return n == lone })
 
-	lan.isolate(int(lone.settings.nodeID))
-	began := time.Now()
-	refusesWrites(t, lone, "orders", -1)
-	await(t, "another leader", others, func(img *controller.Image) bool {
-		p := partitionOf(img, "orders")
-		return p.Leader >= 0 && p.Leader != lone.settings.nodeID
+		lan.isolate(int(lone.settings.nodeID))
+		began := time.Now()
+		refusesWrites(t, lone, "orders", -1)
+		await(t, "another leader", others, func(img *controller.Image) bool {
+			p := partitionOf(img, "orders")
+			return p.Leader >= 0 && p.Leader != lone.settings.nodeID
+		})
+		if !lone.quorum.Lease().Before(time.Now()) {
+			t.Errorf("another leads after %v, and the lease of the one that is cut off goes on for %v", time.Since(began), time.Until(lone.quorum.Lease()))
+		}
+		refusesWrites(t, lone, "orders", -1)
+		refusesWrites(t, lone, "orders", 1)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		_, err := lone.quorum.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "lost", NumPartitions: 1, ReplicationFactor: 1}}})
+		cancel()
+		if err == nil {
+			t.Error("a topic was made without a majority")
+		}
+		if got := values(t, leader(t, lone, "orders", 0)); len(got) != 2 || got[0] != "one" || got[1] != "two" {
+			t.Errorf("what is committed reads as %v", got)
+		}
+		produce(t, client(t, others[0], kgo.SeedBrokers(others[0].Addr(), others[1].Addr())), "orders", "three")
+
+		lan.isolate(0)
+		await(t, "all in sync again", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
+		produce(t, all, "orders", "four")
+		if _, err := lone.quorum.Submit(t.Context(), controller.ElectLeaders{}); err != nil { // it is the preferred one
+			t.Fatal(err)
+		}
+		await(t, "it leads again", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders").Leader == lone.settings.nodeID })
+		produce(t, all, "orders", "five")
+		got := values(t, leader(t, lone, "orders", 0))
+		for i, want := range []string{"one", "two", "three", "four", "five"} {
+			if v := got[kafkaproto.Offset(i)]; v != want || len(got) != 5 {
+				t.Fatalf("healed, it has %v", got)
+			}
+		}
 	})
-	if !lone.quorum.Lease().Before(time.Now()) {
-		t.Errorf("another leads after %v, and the lease of the one that is cut off goes on for %v", time.Since(began), time.Until(lone.quorum.Lease()))
-	}
-	refusesWrites(t, lone, "orders", -1)
-	refusesWrites(t, lone, "orders", 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	_, err := lone.quorum.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "lost", NumPartitions: 1, ReplicationFactor: 1}}})
-	cancel()
-	if err == nil {
-		t.Error("a topic was made without a majority")
-	}
-	if got := values(t, leader(t, lone, "orders", 0)); len(got) != 2 || got[0] != "one" || got[1] != "two" {
-		t.Errorf("what is committed reads as %v", got)
-	}
-	produce(t, client(t, others[0], kgo.SeedBrokers(others[0].Addr(), others[1].Addr())), "orders", "three")
-
-	lan.isolate(0)
-	await(t, "all in sync again", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
-	produce(t, all, "orders", "four")
-	if _, err := lone.quorum.Submit(t.Context(), controller.ElectLeaders{}); err != nil { // it is the preferred one
-		t.Fatal(err)
-	}
-	await(t, "it leads again", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders").Leader == lone.settings.nodeID })
-	produce(t, all, "orders", "five")
-	got := values(t, leader(t, lone, "orders", 0))
-	for i, want := range []string{"one", "two", "three", "four", "five"} {
-		if v := got[kafkaproto.Offset(i)]; v != want || len(got) != 5 {
-			t.Fatalf("healed, it has %v", got)
-		}
-	}
 }

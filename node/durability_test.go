@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -23,53 +24,55 @@ var (
 )
 
 func TestUnderAlwaysNothingIsToldBeforeTheSync(t *testing.T) {
-	fs := env.NewFaultFS(env.NewMem())
-	n := startNode(t, fs)
-	c := client(t, n)
-	produce(t, c, "orders", "one")
-	p := leader(t, n, "orders", 0)
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewFaultFS(env.NewMem())
+		n := startNode(t, fs)
+		c := client(t, n)
+		produce(t, c, "orders", "one")
+		p := leader(t, n, "orders", 0)
 
-	held, release := make(chan struct{}), make(chan struct{})
-	var once sync.Once
-	fs.Change(func(h *env.FaultHooks) {
-		h.SyncData = func(string) error {
-			once.Do(func() { close(held) })
-			<-release
-			return nil
+		held, release := make(chan struct{}), make(chan struct{})
+		var once sync.Once
+		fs.Change(func(h *env.FaultHooks) {
+			h.SyncData = func(string) error {
+				once.Do(func() { close(held) })
+				<-release
+				return nil
+			}
+		})
+		answered := make(chan error, 2)
+		for _, acks := range []kgo.Acks{kgo.AllISRAcks(), kgo.LeaderAck()} {
+			c := client(t, n, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite())
+			c.Produce(context.Background(), &kgo.Record{Topic: "orders", Value: []byte("two")}, func(_ *kgo.Record, err error) { answered <- err })
+		}
+		<-held
+		for p.Status().End < 3 { // both are written; only the sync is missing
+			time.Sleep(time.Millisecond)
+		}
+		if got := p.Status().HighWatermark; got != 1 {
+			t.Errorf("the high watermark is %d before the sync, want 1", got)
+		}
+		if got := values(t, p); len(got) != 1 {
+			t.Errorf("a consumer sees %v before the sync", got)
+		}
+		if got := latest(t, c); got != 1 {
+			t.Errorf("ListOffsets says %d before the sync, want 1", got)
+		}
+		select {
+		case err := <-answered:
+			t.Errorf("an acknowledgement left before the sync (error %v)", err)
+		case <-time.After(50 * time.Millisecond):
+		}
+		close(release)
+		for range 2 {
+			if err := <-answered; err != nil {
+				t.Error(err)
+			}
+		}
+		if got := latest(t, c); got != 3 {
+			t.Errorf("ListOffsets says %d after the sync, want 3", got)
 		}
 	})
-	answered := make(chan error, 2)
-	for _, acks := range []kgo.Acks{kgo.AllISRAcks(), kgo.LeaderAck()} {
-		c := client(t, n, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite())
-		c.Produce(context.Background(), &kgo.Record{Topic: "orders", Value: []byte("two")}, func(_ *kgo.Record, err error) { answered <- err })
-	}
-	<-held
-	for p.Status().End < 3 { // both are written; only the sync is missing
-		time.Sleep(time.Millisecond)
-	}
-	if got := p.Status().HighWatermark; got != 1 {
-		t.Errorf("the high watermark is %d before the sync, want 1", got)
-	}
-	if got := values(t, p); len(got) != 1 {
-		t.Errorf("a consumer sees %v before the sync", got)
-	}
-	if got := latest(t, c); got != 1 {
-		t.Errorf("ListOffsets says %d before the sync, want 1", got)
-	}
-	select {
-	case err := <-answered:
-		t.Errorf("an acknowledgement left before the sync (error %v)", err)
-	case <-time.After(50 * time.Millisecond):
-	}
-	close(release)
-	for range 2 {
-		if err := <-answered; err != nil {
-			t.Error(err)
-		}
-	}
-	if got := latest(t, c); got != 3 {
-		t.Errorf("ListOffsets says %d after the sync, want 3", got)
-	}
 }
 
 // latest asks ListOffsets for the end of orders.
@@ -180,6 +183,8 @@ func crashPoints() int {
 
 // The power goes at random moments, and of what was not synced any subset of blocks survives: in the WAL, in the index, in
 // the metadata. What was acknowledged before must be there, at its offset, and nothing that was never sent.
+//
+// Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
 func TestNothingAcknowledgedIsLostWhenPowerGoes(t *testing.T) {
 	const perRun = 20
 	for done, seed := 0, uint64(1); done < crashPoints(); seed++ {

@@ -8,89 +8,95 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
 func TestCrashDuringRegistrationIsNotTakenForASnapshot(t *testing.T) {
 	t.Parallel()
-	disk := env.NewMem()
-	stopNode(t, startNode(t, disk))
-	n := startNode(t, disk)
-	d := n.dirs[0]
-	latest, _ := n.quorum.Image().Broker(n.settings.nodeID)
-	storeEpochBefore := func() {
-		if err := d.epochNotes().StoreEpoch(latest.Epoch-1, true); err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		disk := env.NewMem()
+		stopNode(t, startNode(t, disk))
+		n := startNode(t, disk)
+		d := n.dirs[0]
+		latest, _ := n.quorum.Image().Broker(n.settings.nodeID)
+		storeEpochBefore := func() {
+			if err := d.epochNotes().StoreEpoch(latest.Epoch-1, true); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
 
-	storeEpochBefore() // the registration is committed, but its epoch is not stored
-	for crash := range byte(3) {
-		if run, _ := n.session.previousRun(); run != (controller.PreviousRun{Epoch: latest.Epoch}) {
-			t.Errorf("after %d further crashes: %+v, want an unclean run in epoch %d", crash, run, latest.Epoch)
+		storeEpochBefore() // the registration is committed, but its epoch is not stored
+		for crash := range byte(3) {
+			if run, _ := n.session.previousRun(); run != (controller.PreviousRun{Epoch: latest.Epoch}) {
+				t.Errorf("after %d further crashes: %+v, want an unclean run in epoch %d", crash, run, latest.Epoch)
+			}
+			n.session.storeIncarnation(d, [16]byte{crash}) // this start crashes before its registration is sent
 		}
-		n.session.storeIncarnation(d, [16]byte{crash}) // this start crashes before its registration is sent
-	}
 
-	storeEpochBefore()
-	if run, _ := n.session.previousRun(); !run.Stale(latest) {
-		t.Errorf("a snapshot from before the last start passes as %+v", run)
-	}
+		storeEpochBefore()
+		if run, _ := n.session.previousRun(); !run.Stale(latest) {
+			t.Errorf("a snapshot from before the last start passes as %+v", run)
+		}
+	})
 }
 
 func TestAbortedStartDoesNotHideACrash(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, env.NewMem())
-	d := &directory{dir: n.dirs[0].dir, clean: true} // its log was closed by a start that did not register
-	if !d.mayHaveLostWrites() {
-		t.Error("the crash of the last registered run is forgotten")
-	}
-	n.session.storeEpoch(d, true)
-	if d.mayHaveLostWrites() {
-		t.Error("a clean shutdown counts as a crash")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem())
+		d := &directory{dir: n.dirs[0].dir, clean: true} // its log was closed by a start that did not register
+		if !d.mayHaveLostWrites() {
+			t.Error("the crash of the last registered run is forgotten")
+		}
+		n.session.storeEpoch(d, true)
+		if d.mayHaveLostWrites() {
+			t.Error("a clean shutdown counts as a crash")
+		}
+	})
 }
 
 func TestUncleanElectionAndItsDryRunChooseTheLongestLog(t *testing.T) {
 	t.Parallel()
-	first := startNode(t, env.NewMem(), "node.id=1", "admin.listener=127.0.0.1:0")
-	disks := map[int]env.FS{}
-	brokers := map[int]*Node{}
-	start := func(id int) {
-		brokers[id] = startNode(t, disks[id], fmt.Sprint("node.id=", id), "process.roles=broker", "controller.quorum.bootstrap.servers="+clusterAddr(t, first))
-	}
-	for id := 2; id <= 4; id++ {
-		disks[id] = env.NewMem()
-		start(id)
-	}
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{
-		Topic: "orders", NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2, 3, 4}}},
-	}}
-	if resp, err := create.RequestWith(t.Context(), client(t, first)); err != nil || resp.Topics[0].ErrorCode != 0 {
-		t.Fatal(resp, err)
-	}
-	for id := 2; id <= 4; id++ {
-		produce(t, client(t, first), "orders", fmt.Sprint("before ", id))
-		stopNode(t, brokers[id])
-	}
-	start(2)
-	start(3)
-	onCallAt(t, first).finds("partition_offline waits for broker 4")
+	bubble.Test(t, func(t *testing.T) {
+		first := startNode(t, env.NewMem(), "node.id=1", "admin.listener=127.0.0.1:0")
+		disks := map[int]env.FS{}
+		brokers := map[int]*Node{}
+		start := func(id int) {
+			brokers[id] = startNode(t, disks[id], fmt.Sprint("node.id=", id), "process.roles=broker", "controller.quorum.bootstrap.servers="+clusterAddr(t, first))
+		}
+		for id := 2; id <= 4; id++ {
+			disks[id] = env.NewMem()
+			start(id)
+		}
+		create := kmsg.NewPtrCreateTopicsRequest()
+		create.Topics = []kmsg.CreateTopicsRequestTopic{{
+			Topic: "orders", NumPartitions: -1, ReplicationFactor: -1,
+			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2, 3, 4}}},
+		}}
+		if resp, err := create.RequestWith(t.Context(), client(t, first)); err != nil || resp.Topics[0].ErrorCode != 0 {
+			t.Fatal(resp, err)
+		}
+		for id := 2; id <= 4; id++ {
+			produce(t, client(t, first), "orders", fmt.Sprint("before ", id))
+			stopNode(t, brokers[id])
+		}
+		start(2)
+		start(3)
+		onCallAt(t, first).finds("partition_offline waits for broker 4")
 
-	var to cli.Target
-	to.Bootstrap = []string{first.Addr()}
-	for _, dryRun := range []bool{true, false} {
-		if p := partitionOf(first.quorum.Image(), "orders"); p.Leader != controller.NoLeader {
-			t.Fatalf("broker %d leads before the election", p.Leader)
+		to := target(t, first)
+		for _, dryRun := range []bool{true, false} {
+			if p := partitionOf(first.quorum.Image(), "orders"); p.Leader != controller.NoLeader {
+				t.Fatalf("broker %d leads before the election", p.Leader)
+			}
+			list, err := cli.ElectLeaders(t.Context(), to, cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: "orders"}}, Type: "unclean", DryRun: dryRun})
+			if err != nil || len(list) != 1 || list[0].Next != 3 {
+				t.Fatalf("dry run %v: %+v, %v; want broker 3", dryRun, list, err)
+			}
 		}
-		list, err := cli.ElectLeaders(t.Context(), to, cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: "orders"}}, Type: "unclean", DryRun: dryRun})
-		if err != nil || len(list) != 1 || list[0].Next != 3 {
-			t.Fatalf("dry run %v: %+v, %v; want broker 3", dryRun, list, err)
+		if got := values(t, leader(t, brokers[3], "orders", 0)); len(got) != 2 || got[1] != "before 3" {
+			t.Errorf("the new leader has %v", got)
 		}
-	}
-	if got := values(t, leader(t, brokers[3], "orders", 0)); len(got) != 2 || got[1] != "before 3" {
-		t.Errorf("the new leader has %v", got)
-	}
+	})
 }

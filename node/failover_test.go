@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -40,36 +41,38 @@ func startThreeWithTopic(t *testing.T, topic string) (nodes [4]*Node, leader *No
 // A metadata answer that names a leader whose process is dead is held back until it is fenced: the client may not ask again
 // for seconds.
 func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
-	_, leader, others := startThreeWithTopic(t, "orders")
-	id := leader.settings.nodeID
-	c := client(t, others[0])
-	c.PurgeTopicsFromClient()
-	askMetadata(t, c, others[0]) // connects
-	await(t, "a connection to the leader", others[:1], func(*controller.Image) bool { return slices.Contains(others[0].peers.Connected(), id) })
-	// Its Kafka side dies. That its cluster side lives keeps the controller from seeing it, until it is told.
-	for _, l := range leader.clients {
-		_ = l.Close()
-	}
-	leader.server.Close()
-	const later = 300 * time.Millisecond
-	go func() {
-		time.Sleep(later)
-		_, _ = others[1].quorum.Submit(context.Background(), controller.FenceBroker{ID: id, Epoch: leader.session.epoch.Load()})
-	}()
-	began := time.Now()
-	resp := askMetadata(t, c, others[0])
-	took := time.Since(began)
-	for _, topic := range resp.Topics {
-		for _, p := range topic.Partitions {
-			if p.Leader == id {
-				t.Errorf("after %v the dead broker %d still leads %s", took, id, *topic.Topic)
+	bubble.Test(t, func(t *testing.T) {
+		_, leader, others := startThreeWithTopic(t, "orders")
+		id := leader.settings.nodeID
+		c := client(t, others[0])
+		c.PurgeTopicsFromClient()
+		askMetadata(t, c, others[0]) // connects
+		await(t, "a connection to the leader", others[:1], func(*controller.Image) bool { return slices.Contains(others[0].peers.Connected(), id) })
+		// Its Kafka side dies. That its cluster side lives keeps the controller from seeing it, until it is told.
+		for _, l := range leader.clients {
+			_ = l.Close()
+		}
+		leader.server.Close()
+		const later = 300 * time.Millisecond
+		go func() {
+			time.Sleep(later)
+			_, _ = others[1].quorum.Submit(context.Background(), controller.FenceBroker{ID: id, Epoch: leader.session.epoch.Load()})
+		}()
+		began := time.Now()
+		resp := askMetadata(t, c, others[0])
+		took := time.Since(began)
+		for _, topic := range resp.Topics {
+			for _, p := range topic.Partitions {
+				if p.Leader == id {
+					t.Errorf("after %v the dead broker %d still leads %s", took, id, *topic.Topic)
+				}
 			}
 		}
-	}
-	// Clients that wait for a connection to the dead broker go on only while it is named.
-	if !tellsOf(resp, id) {
-		t.Errorf("broker %d has just died, and is not named any more", id)
-	}
+		// Clients that wait for a connection to the dead broker go on only while it is named.
+		if !tellsOf(resp, id) {
+			t.Errorf("broker %d has just died, and is not named any more", id)
+		}
+	})
 }
 
 func tellsOf(m *kmsg.MetadataResponse, id int32) bool {
@@ -87,31 +90,33 @@ func askMetadata(t *testing.T, c *kgo.Client, n *Node) *kmsg.MetadataResponse {
 
 // A producer that comes while its leader stops is told who leads now, instead of being hung up on.
 func TestProducersAreToldOfTheNewLeaderBeforeTheDoorsClose(t *testing.T) {
-	_, leader, others := startThreeWithTopic(t, "orders")
-	id := leader.settings.nodeID
-	c := client(t, others[0])
-	topic, _ := leader.quorum.Image().Topic("orders")
-	toOld := c.Broker(int(id))
-	if code, _ := emptyProduce(t, toOld, topic.ID); code == kafkaproto.ErrNotLeaderOrFollower.Num {
-		t.Fatal("it is not the leader")
-	}
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		stopNode(t, leader)
-	}()
-	defer func() { <-stopped }()
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		code, named := emptyProduce(t, toOld, topic.ID)
-		if code != kafkaproto.ErrNotLeaderOrFollower.Num {
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		_, leader, others := startThreeWithTopic(t, "orders")
+		id := leader.settings.nodeID
+		c := client(t, others[0])
+		topic, _ := leader.quorum.Image().Topic("orders")
+		toOld := c.Broker(int(id))
+		if code, _ := emptyProduce(t, toOld, topic.ID); code == kafkaproto.ErrNotLeaderOrFollower.Num {
+			t.Fatal("it is not the leader")
 		}
-		if named == id || named < 0 {
-			t.Errorf("leader %d is named", named)
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			stopNode(t, leader)
+		}()
+		defer func() { <-stopped }()
+		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+			code, named := emptyProduce(t, toOld, topic.ID)
+			if code != kafkaproto.ErrNotLeaderOrFollower.Num {
+				continue
+			}
+			if named == id || named < 0 {
+				t.Errorf("leader %d is named", named)
+			}
+			return
 		}
-		return
-	}
-	t.Error("the leader never said that it isn't one any more")
+		t.Error("the leader never said that it isn't one any more")
+	})
 }
 
 // emptyProduce asks to append nothing, which a leader refuses for other reasons than others do.
@@ -162,52 +167,56 @@ func createAt(t *testing.T, n *Node, topic string) {
 
 // A producer that another node has sent to the new leader, before that one has heard of it, is taken all the same.
 func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
-	allowSlowCatchUp(t)
-	nodes, leader, others := startThreeWithTopic(t, "orders")
-	again := deafen(t, leader, others...)
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		stopNode(t, leader)
-	}()
-	defer func() {
-		again()
-		<-stopped
-	}()
-	var now int32
-	await(t, "another leader, as the old one sees it", []*Node{leader}, func(img *controller.Image) bool {
-		now = partitionOf(img, "orders").Leader
-		return now != leader.settings.nodeID
+	bubble.Test(t, func(t *testing.T) {
+		allowSlowCatchUp(t)
+		nodes, leader, others := startThreeWithTopic(t, "orders")
+		again := deafen(t, leader, others...)
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			stopNode(t, leader)
+		}()
+		defer func() {
+			again()
+			<-stopped
+		}()
+		var now int32
+		await(t, "another leader, as the old one sees it", []*Node{leader}, func(img *controller.Image) bool {
+			now = partitionOf(img, "orders").Leader
+			return now != leader.settings.nodeID
+		})
+		if partitionOf(nodes[now].quorum.Image(), "orders").Leader == now {
+			t.Fatal("the new leader has heard of it")
+		}
+		topic, _ := leader.quorum.Image().Topic("orders")
+		time.AfterFunc(10*time.Millisecond, again)
+		code, _ := emptyProduce(t, client(t, nodes[now]).Broker(int(now)), topic.ID)
+		if code == kafkaproto.ErrNotLeaderOrFollower.Num {
+			t.Errorf("the new leader says: %v", kafkaproto.ErrorForCode(code))
+		}
 	})
-	if partitionOf(nodes[now].quorum.Image(), "orders").Leader == now {
-		t.Fatal("the new leader has heard of it")
-	}
-	topic, _ := leader.quorum.Image().Topic("orders")
-	time.AfterFunc(10*time.Millisecond, again)
-	code, _ := emptyProduce(t, client(t, nodes[now]).Broker(int(now)), topic.ID)
-	if code == kafkaproto.ErrNotLeaderOrFollower.Num {
-		t.Errorf("the new leader says: %v", kafkaproto.ErrorForCode(code))
-	}
 }
 
 // Whoever has created a topic by way of one node finds it on every other.
 func TestATopicIsFoundOnANodeThatHasNotHeardOfItYet(t *testing.T) {
-	allowSlowCatchUp(t)
-	nodes, _, _ := startThree(t)
-	late := nodes[3]
-	again := deafen(t, nodes[1], late)
-	createAt(t, nodes[1], "orders")
-	c := client(t, late)
-	time.AfterFunc(10*time.Millisecond, again)
-	req := kmsg.NewPtrMetadataRequest()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr("orders")
-	req.Topics = append(req.Topics, topic)
-	resp, err := c.Broker(int(late.settings.nodeID)).Request(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if code := resp.(*kmsg.MetadataResponse).Topics[0].ErrorCode; code != 0 {
-		t.Errorf("told %v", kafkaproto.ErrorForCode(code))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		allowSlowCatchUp(t)
+		nodes, _, _ := startThree(t)
+		late := nodes[3]
+		again := deafen(t, nodes[1], late)
+		createAt(t, nodes[1], "orders")
+		c := client(t, late)
+		time.AfterFunc(10*time.Millisecond, again)
+		req := kmsg.NewPtrMetadataRequest()
+		topic := kmsg.NewMetadataRequestTopic()
+		topic.Topic = kmsg.StringPtr("orders")
+		req.Topics = append(req.Topics, topic)
+		resp, err := c.Broker(int(late.settings.nodeID)).Request(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if code := resp.(*kmsg.MetadataResponse).Topics[0].ErrorCode; code != 0 {
+			t.Errorf("told %v", kafkaproto.ErrorForCode(code))
+		}
+	})
 }

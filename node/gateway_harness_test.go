@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -69,7 +70,7 @@ func (g *gateways) client(opts ...kgo.Opt) *kgo.Client {
 				g.t.Errorf("a client was told of %s", address)
 				return nil, errors.New("no way there")
 			}
-			return net.Dial("tcp", g.nodes[1+turn.Add(1)%3].clients[1].Addr().String())
+			return bubble.Dial(g.t, g.nodes[1+turn.Add(1)%3].clients[1].Addr().String())
 		}))...)
 }
 
@@ -80,7 +81,7 @@ type gatewayConn struct {
 }
 
 func (g *gateways) dial(node int) gatewayConn {
-	nc, err := net.Dial("tcp", g.nodes[node].clients[1].Addr().String())
+	nc, err := bubble.Dial(g.t, g.nodes[node].clients[1].Addr().String())
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -20,11 +20,14 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
 // Every version of every API that names a partition, a group or a transaction: a new one that lacks its route fails here.
+//
+// Not in a bubble: a gateway splices fetched records only between real sockets.
 func TestNoRequestThroughAGatewayEndsAtTheWrongNode(t *testing.T) {
 	g := startGateways(t)
 	c := g.dial(1)
@@ -54,34 +57,37 @@ func TestNoRequestThroughAGatewayEndsAtTheWrongNode(t *testing.T) {
 }
 
 func TestAGatewayShowsAllNodesAsOneBroker(t *testing.T) {
-	g := startGateways(t)
-	admin, ctx := kadm.NewClient(g.client()), t.Context()
-	m, err := admin.Metadata(ctx)
-	if p := m.Topics["orders"].Partitions[2]; err != nil || len(m.Brokers) != 1 || m.Controller != kafkaproto.GatewayID || p.Leader != m.Controller || p.ISR[0] != 3 {
-		t.Fatalf("%+v, %v", m, err)
-	}
-	for n := range 3 {
-		g.await("a commit", func() bool {
-			return admin.CommitAllOffsets(ctx, fmt.Sprint("id", n), kadm.Offsets{"orders": {0: {Topic: "orders", LeaderEpoch: -1}}}) == nil
-		})
-	}
-	if groups, err := admin.ListGroups(ctx); err != nil || len(groups) != 3 {
-		t.Errorf("groups: %v, %v", groups, err)
-	}
-	if dirs, err := admin.DescribeBrokerLogDirs(ctx, m.Controller, nil); err != nil || len(dirs) != 3 {
-		t.Errorf("directories: %v, %v", dirs, err)
-	}
-	if configs, err := admin.DescribeBrokerConfigs(ctx, m.Controller); err != nil || len(configs[0].Configs) == 0 {
-		t.Errorf("configs: %v, %v", configs, err)
-	}
-	if changed, err := admin.AlterBrokerConfigs(ctx, nil, m.Controller); err != nil || !strings.Contains(changed[0].ErrMessage, "gateway") {
-		t.Errorf("a change of one broker: %v, %v", changed, err)
-	}
-	if _, err := cli.Balance(ctx, cli.Target{Client: g.client()}, cli.MoveOptions{}); err == nil || !strings.Contains(err.Error(), "gateway") {
-		t.Errorf("balancing: %v", err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t)
+		admin, ctx := kadm.NewClient(g.client()), t.Context()
+		m, err := admin.Metadata(ctx)
+		if p := m.Topics["orders"].Partitions[2]; err != nil || len(m.Brokers) != 1 || m.Controller != kafkaproto.GatewayID || p.Leader != m.Controller || p.ISR[0] != 3 {
+			t.Fatalf("%+v, %v", m, err)
+		}
+		for n := range 3 {
+			g.await("a commit", func() bool {
+				return admin.CommitAllOffsets(ctx, fmt.Sprint("id", n), kadm.Offsets{"orders": {0: {Topic: "orders", LeaderEpoch: -1}}}) == nil
+			})
+		}
+		if groups, err := admin.ListGroups(ctx); err != nil || len(groups) != 3 {
+			t.Errorf("groups: %v, %v", groups, err)
+		}
+		if dirs, err := admin.DescribeBrokerLogDirs(ctx, m.Controller, nil); err != nil || len(dirs) != 3 {
+			t.Errorf("directories: %v, %v", dirs, err)
+		}
+		if configs, err := admin.DescribeBrokerConfigs(ctx, m.Controller); err != nil || len(configs[0].Configs) == 0 {
+			t.Errorf("configs: %v, %v", configs, err)
+		}
+		if changed, err := admin.AlterBrokerConfigs(ctx, nil, m.Controller); err != nil || !strings.Contains(changed[0].ErrMessage, "gateway") {
+			t.Errorf("a change of one broker: %v, %v", changed, err)
+		}
+		if _, err := cli.Balance(ctx, cli.Target{Client: g.client()}, cli.MoveOptions{}); err == nil || !strings.Contains(err.Error(), "gateway") {
+			t.Errorf("balancing: %v", err)
+		}
+	})
 }
 
+// Not in a bubble: a gateway splices fetched records only between real sockets.
 func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
 	g := startGateways(t)
 	consumer, producer := g.dial(1), g.dial(2)
@@ -115,6 +121,7 @@ func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
 	}
 }
 
+// Not in a bubble: a gateway splices fetched records only between real sockets.
 func TestANodeThatIsGoneCostsAGatewaysClientOnlyItsPartitions(t *testing.T) {
 	g := startGateways(t)
 	c, req := g.dial(1), fetchAt([3]int64{})
@@ -135,65 +142,70 @@ func TestANodeThatIsGoneCostsAGatewaysClientOnlyItsPartitions(t *testing.T) {
 }
 
 func TestRecordsWithoutAcksPassAGatewayInOrder(t *testing.T) {
-	g := startGateways(t, "queued.max.request.bytes=1000", "socket.request.max.bytes=1000")
-	before, c := g.nodes[2].server.Stats().Connections, g.dial(1)
-	for i := range 500 {
-		c.send(oneRecordEach(0, strconv.Itoa(i), 0, 1, 2))
-	}
-	c.Close()
-	for p, n := range g.nodes[1:] {
-		part := leader(t, n, "orders", kafkaproto.PartitionID(p))
-		g.await("all records", func() bool { return part.Status().HighWatermark == 500 })
-		for offset, value := range values(t, part) {
-			if value != strconv.Itoa(int(offset)) {
-				t.Fatalf("%s is at offset %d", value, offset)
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t, "queued.max.request.bytes=1000", "socket.request.max.bytes=1000")
+		before, c := g.nodes[2].server.Stats().Connections, g.dial(1)
+		for i := range 500 {
+			c.send(oneRecordEach(0, strconv.Itoa(i), 0, 1, 2))
+		}
+		c.Close()
+		for p, n := range g.nodes[1:] {
+			part := leader(t, n, "orders", kafkaproto.PartitionID(p))
+			g.await("all records", func() bool { return part.Status().HighWatermark == 500 })
+			for offset, value := range values(t, part) {
+				if value != strconv.Itoa(int(offset)) {
+					t.Fatalf("%s is at offset %d", value, offset)
+				}
 			}
 		}
-	}
-	g.await("nothing is left of the client", func() bool {
-		return g.nodes[2].server.Stats().Connections <= before && g.nodes[1].server.Stats().HeldBytes == 0 &&
-			g.nodes[1].server.Stats().ResponseBytes == 0
+		g.await("nothing is left of the client", func() bool {
+			return g.nodes[2].server.Stats().Connections <= before && g.nodes[1].server.Stats().HeldBytes == 0 &&
+				g.nodes[1].server.Stats().ResponseBytes == 0
+		})
+		c, bad := g.dial(1), oneRecordEach(0, "x", 2)
+		bad.Topics[0].Partitions[0].Records[30]++
+		c.send(bad)
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("the connection must end after a batch that was refused: %v", err)
+		}
 	})
-	c, bad := g.dial(1), oneRecordEach(0, "x", 2)
-	bad.Topics[0].Partitions[0].Records[30]++
-	c.send(bad)
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the connection must end after a batch that was refused: %v", err)
-	}
 }
 
 func TestRulesAndQuotasBehindAGatewayAreTheClientsOwn(t *testing.T) {
-	g := startGateways(t, withSecret, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
-		strings.Replace(plainUsers, "sasl_plaintext", "one", 1), "super.users=User:ANONYMOUS",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-	direct := client(t, g.nodes[1])
-	for user, host := range map[string]string{"bob": "127.0.0.1", "admin": "10.0.0.7"} {
-		acl := cli.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{user}, AllowHosts: []string{host}, Operations: []string{"write"}}
-		if _, err := cli.AddACLs(t.Context(), cli.Target{Client: direct}, acl); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t, withSecret, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+			strings.Replace(plainUsers, "sasl_plaintext", "one", 1), "super.users=User:ANONYMOUS",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+		direct := client(t, g.nodes[1])
+		for user, host := range map[string]string{"bob": "127.0.0.1", "admin": "10.0.0.7"} {
+			acl := cli.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{user}, AllowHosts: []string{host}, Operations: []string{"write"}}
+			if _, err := cli.AddACLs(t.Context(), cli.Target{Client: direct}, acl); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := kadm.NewClient(direct).AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("bob")}, {Type: "client-id", Name: new("slow")}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 100}},
+		}}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := kadm.NewClient(direct).AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
-		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("bob")}, {Type: "client-id", Name: new("slow")}},
-		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 100}},
-	}}); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the quota", g.nodes[1:], func(img *controller.Image) bool { return img.Quotas().Any(security.ProducerByteRate) })
-	for _, test := range []struct {
-		user, id string
-		code     int64
-	}{{"bob", "fast", 0}, {"bob", "slow", 0}, {"admin", "fast", int64(kerr.TopicAuthorizationFailed.Code)}} {
-		c := g.client(kgo.ClientID(test.id), kgo.SASL(plain.Auth{User: test.user, Pass: test.user[:1] + "-secret"}.AsMechanism()))
-		req := oneRecordEach(-1, strings.Repeat("x", 5000), 0, 1, 2)
-		req.Topics[0].TopicID = g.orders.ID
-		resp, err := req.RequestWith(t.Context(), c.SeedBrokers()[0])
-		if err != nil || !slices.Equal(fieldsCalled("ErrorCode", resp), slices.Repeat([]int64{test.code}, 3)) || resp.ThrottleMillis > 0 != (test.id == "slow") {
-			t.Errorf("%+v: %+v, %v", test, resp, err)
+		await(t, "the quota", g.nodes[1:], func(img *controller.Image) bool { return img.Quotas().Any(security.ProducerByteRate) })
+		for _, test := range []struct {
+			user, id string
+			code     int64
+		}{{"bob", "fast", 0}, {"bob", "slow", 0}, {"admin", "fast", int64(kerr.TopicAuthorizationFailed.Code)}} {
+			c := g.client(kgo.ClientID(test.id), kgo.SASL(plain.Auth{User: test.user, Pass: test.user[:1] + "-secret"}.AsMechanism()))
+			req := oneRecordEach(-1, strings.Repeat("x", 5000), 0, 1, 2)
+			req.Topics[0].TopicID = g.orders.ID
+			resp, err := req.RequestWith(t.Context(), c.SeedBrokers()[0])
+			if err != nil || !slices.Equal(fieldsCalled("ErrorCode", resp), slices.Repeat([]int64{test.code}, 3)) || resp.ThrottleMillis > 0 != (test.id == "slow") {
+				t.Errorf("%+v: %+v, %v", test, resp, err)
+			}
 		}
-	}
+	})
 }
 
+// Not in a bubble: a gateway splices fetched records only between real sockets.
 func TestTransactionsAndShareGroupsPassAGateway(t *testing.T) {
 	g := startGateways(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

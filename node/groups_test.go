@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -64,23 +65,27 @@ func createOrders(t testing.TB, n *Node) *kadm.Client {
 }
 
 func TestTheFirstCommitOnAFreshBrokerSucceedsAndIsKeptByAStop(t *testing.T) {
-	fs := env.NewMem()
-	n, err := tryNode(t, fs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := createOrders(t, n)
-	if err := commit(t.Context(), c, "g", 7); err != nil {
-		t.Fatal(err)
-	}
-	stopNode(t, n)
-	n = startNode(t, fs)
-	if got := committed(t, adminOf(t, n), "g"); got != 7 {
-		t.Errorf("the committed offset is %d, want 7", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		n, err := tryNode(t, fs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := createOrders(t, n)
+		if err := commit(t.Context(), c, "g", 7); err != nil {
+			t.Fatal(err)
+		}
+		stopNode(t, n)
+		n = startNode(t, fs)
+		if got := committed(t, adminOf(t, n), "g"); got != 7 {
+			t.Errorf("the committed offset is %d, want 7", got)
+		}
+	})
 }
 
 // Groups commit while the process is killed, or the power goes: what was acknowledged is the least that a start knows.
+//
+// Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
 func TestNoAcknowledgedCommitIsLost(t *testing.T) {
 	for _, power := range []bool{false, true} {
 		t.Run(fmt.Sprintf("power=%v", power), func(t *testing.T) {
@@ -142,8 +147,8 @@ func checkCommits(t *testing.T, i int, fs env.FS, least []int64) {
 }
 
 func TestAGroupOfConsumersSharesPartitionsAndResumes(t *testing.T) {
-	t.Run("classic", func(t *testing.T) { shareAndResume(t) })
-	t.Run("consumer", func(t *testing.T) { shareAndResume(t, kgo.ServerSideBalancer()) })
+	bubble.Run(t, "classic", func(t *testing.T) { shareAndResume(t) })
+	bubble.Run(t, "consumer", func(t *testing.T) { shareAndResume(t, kgo.ServerSideBalancer()) })
 }
 
 func shareAndResume(t *testing.T, options ...kgo.Opt) {
@@ -209,15 +214,17 @@ func shareAndResume(t *testing.T, options ...kgo.Opt) {
 }
 
 func TestDeletingATopicTakesItsCommittedOffsetsAlong(t *testing.T) {
-	n := startNode(t, env.NewMem())
-	c := createOrders(t, n)
-	if err := commit(t.Context(), c, "g", 7); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.DeleteTopic(t.Context(), "orders"); err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "the offset of the deleted topic is gone", func() bool { return committed(t, c, "g") == -1 })
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem())
+		c := createOrders(t, n)
+		if err := commit(t.Context(), c, "g", 7); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.DeleteTopic(t.Context(), "orders"); err != nil {
+			t.Fatal(err)
+		}
+		testwait.Until(t, "the offset of the deleted topic is gone", func() bool { return committed(t, c, "g") == -1 })
+	})
 }
 
 func TestDeletedTopicsAreFoundInEveryKindOfChange(t *testing.T) {
@@ -256,46 +263,52 @@ func TestDeletedTopicsAreFoundInEveryKindOfChange(t *testing.T) {
 }
 
 func TestACodecThatDoesNotExistIsRefusedAtTheStart(t *testing.T) {
-	if _, err := tryNode(t, env.NewMem(), "offsets.topic.compression.codec=5"); err == nil || !strings.Contains(err.Error(), "offsets.topic.compression.codec") {
-		t.Errorf("got %v, want an error that names the property", err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		if _, err := tryNode(t, env.NewMem(), "offsets.topic.compression.codec=5"); err == nil || !strings.Contains(err.Error(), "offsets.topic.compression.codec") {
+			t.Errorf("got %v, want an error that names the property", err)
+		}
+	})
 }
 
 // A member that waits for others to join can wait for minutes: a stop does not.
 func TestAStopDoesNotWaitForMembersThatWaitToJoin(t *testing.T) {
-	n, err := tryNode(t, env.NewMem(), "group.initial.rebalance.delay.ms=300000")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := createOrders(t, n)
-	member := client(t, n, kgo.ConsumerGroup("waiting"), kgo.ConsumeTopics("orders"), kgo.RebalanceTimeout(5*time.Minute))
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	go member.PollFetches(ctx)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-		groups, err := c.DescribeGroups(t.Context(), "waiting")
-		if err == nil && groups["waiting"].State == "PreparingRebalance" {
-			break
+	bubble.Test(t, func(t *testing.T) {
+		n, err := tryNode(t, env.NewMem(), "group.initial.rebalance.delay.ms=300000")
+		if err != nil {
+			t.Fatal(err)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("no member came: %+v, %v", groups, err)
+		c := createOrders(t, n)
+		member := client(t, n, kgo.ConsumerGroup("waiting"), kgo.ConsumeTopics("orders"), kgo.RebalanceTimeout(5*time.Minute))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go member.PollFetches(ctx)
+		for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+			groups, err := c.DescribeGroups(t.Context(), "waiting")
+			if err == nil && groups["waiting"].State == "PreparingRebalance" {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("no member came: %+v, %v", groups, err)
+			}
 		}
-	}
-	stopBeforeDeadline(t, n)
+		stopBeforeDeadline(t, n)
+	})
 }
 
 func TestGroupsAreCountedByState(t *testing.T) {
-	n := startNode(t, env.NewMem(), quick...)
-	if got := n.countGroups(); len(got) != 0 {
-		t.Errorf("without groups: %v", got)
-	}
-	c := createOrders(t, n)
-	for i := range 3 {
-		if err := commit(t.Context(), c, fmt.Sprint("g", i), 1); err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem(), quick...)
+		if got := n.countGroups(); len(got) != 0 {
+			t.Errorf("without groups: %v", got)
 		}
-	}
-	if got := n.countGroups(); got["Empty"] != 3 || len(got) != 1 {
-		t.Errorf("with three groups without members: %v", got)
-	}
+		c := createOrders(t, n)
+		for i := range 3 {
+			if err := commit(t.Context(), c, fmt.Sprint("g", i), 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := n.countGroups(); got["Empty"] != 3 || len(got) != 1 {
+			t.Errorf("with three groups without members: %v", got)
+		}
+	})
 }

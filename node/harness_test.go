@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -11,13 +13,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
 
-// startNode starts a whole node on fs, with listeners on free ports of the loopback, and stops it with the test.
+// startNode starts a whole node on fs, with listeners on free ports of the test's network, and stops it with the test.
 func startNode(t testing.TB, fs env.FS, settings ...string) *Node {
 	t.Helper()
 	n, err := tryNode(t, fs, settings...)
@@ -31,7 +35,7 @@ func startNode(t testing.TB, fs env.FS, settings ...string) *Node {
 // tryNode is startNode for those who expect an error or stop the node themselves.
 func tryNode(t testing.TB, fs env.FS, settings ...string) (*Node, error) {
 	t.Helper()
-	e := env.System()
+	e := bubble.Env(t)
 	e.FS = fs
 	return tryNodeIn(t, e, settings...)
 }
@@ -46,6 +50,7 @@ func tryNodeIn(t testing.TB, e env.Env, settings ...string) (*Node, error) {
 		return nil, err
 	}
 	o := Options{Config: cfg, Env: e, Logger: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	o.noSocketPairs = bubble.Inside(t)
 	if _, slow := slowCatchUps.Load(t); slow {
 		o.catchUpTimeout = 3 * time.Second
 	}
@@ -93,12 +98,40 @@ func stopBeforeDeadline(t testing.TB, n *Node) {
 // client is a franz-go client of the node, closed with the test.
 func client(t testing.TB, n *Node, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(n.Addr()), kgo.AllowAutoTopicCreation()}, opts...)...)
+	c, err := kgo.NewClient(append([]kgo.Opt{dial(t), kgo.SeedBrokers(n.Addr()), kgo.AllowAutoTopicCreation()}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// dial makes a client use the test's network.
+func dial(t testing.TB) kgo.Opt { return kgo.Dialer(bubble.Dialer(t)) }
+
+// dialTLS is kgo.DialTLSConfig for the test's network.
+func dialTLS(t testing.TB, c *tls.Config) kgo.Opt {
+	dial := bubble.Dialer(t)
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		raw, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		c := c.Clone()
+		if c.ServerName == "" {
+			c.ServerName, _, _ = net.SplitHostPort(address)
+		}
+		conn := tls.Client(raw, c)
+		if err := conn.HandshakeContext(ctx); err != nil {
+			return nil, errors.Join(err, raw.Close())
+		}
+		return conn, nil
+	})
+}
+
+// target is the node as the functions of package cli reach it.
+func target(t testing.TB, n *Node) cli.Target {
+	return cli.Target{Bootstrap: []string{n.Addr()}, Options: []kgo.Opt{dial(t)}}
 }
 
 // leader finds a partition that the node leads.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -22,11 +23,11 @@ func TestHealthNamesNodeWithClockSkew(t *testing.T) {
 		"cluster listener":      nil,
 		"inter-broker listener": append(withTLS(t), enforceACLs, "allow.everyone.if.no.acl.found=true"),
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
 			settings := append(security, "process.roles=broker", "controller.quorum.bootstrap.servers="+clusterAddr(t, controller))
 			correct := startNode(t, env.NewMem(), append(settings, "node.id=1")...)
-			e := env.System()
+			e := bubble.Env(t)
 			e.FS = env.NewMem()
 			e.Clock = minuteAhead{e.Clock}
 			skewed, err := tryNodeIn(t, e, append(settings, "node.id=2")...)

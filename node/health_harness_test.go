@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -28,7 +29,7 @@ type onCall struct {
 }
 
 func onCallAt(t *testing.T, n *Node) onCall {
-	return onCall{apiUser{t: t, address: n.AdminAddr()}, cli.Target{Bootstrap: []string{n.Addr()}}}
+	return onCall{apiUser{t: t, address: n.AdminAddr()}, target(t, n)}
 }
 
 func startOnCall(t *testing.T, fs env.FS, settings ...string) (*Node, onCall) {
@@ -47,7 +48,7 @@ func (o onCall) check(err error) {
 // await waits until both reports satisfy ok.
 func (o onCall) await(what any, ok func(*health.Report) bool) {
 	o.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		fromCommand, err := cli.CheckHealth(o.t.Context(), o.target, nil)
 		o.check(err)
 		var fromAPI health.Report
@@ -119,7 +120,7 @@ type healthCluster struct {
 }
 
 func startHealthCluster(t *testing.T, settings ...string) (*healthCluster, onCall) {
-	c := &healthCluster{t: t, settings: slices.Concat(healthSettings, settings), firewall: firewall{Net: env.System().Net}}
+	c := &healthCluster{t: t, settings: slices.Concat(healthSettings, settings), firewall: firewall{Net: bubble.Net(t)}}
 	for id := 1; id <= 3; id++ {
 		c.disks[id] = env.NewMem()
 		c.start(id)
@@ -136,7 +137,7 @@ func startHealthCluster(t *testing.T, settings ...string) (*healthCluster, onCal
 
 func (c *healthCluster) start(id int) {
 	c.t.Helper()
-	e := env.System()
+	e := bubble.Env(c.t)
 	e.FS = c.disks[id]
 	e.Net = &c.firewall
 	n, err := tryNodeIn(c.t, e, append([]string{fmt.Sprintf("node.id=%d", id)}, c.settings...)...)

@@ -18,6 +18,7 @@ import (
 )
 
 func TestIcebergTableOutlivesItsTopic(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)
@@ -35,6 +36,7 @@ func TestIcebergTableOutlivesItsTopic(t *testing.T) {
 }
 
 func TestIcebergTableResumesAfterItWasDisabled(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)
@@ -48,6 +50,7 @@ func TestIcebergTableResumesAfterItWasDisabled(t *testing.T) {
 }
 
 func TestIcebergTableThatIsMissingIsRecreatedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)
@@ -67,6 +70,7 @@ func TestIcebergTableThatIsMissingIsRecreatedOnlyOnRequest(t *testing.T) {
 func TestIcebergCloneGetsItsOwnTableAfterAFork(t *testing.T) {
 	for name, tiers := range map[string]bool{"only a warehouse": false, "and a store of its own": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			original := newIcebergTest(t)
 			disk := env.NewMem()
 			original.startOn(disk)
@@ -93,6 +97,7 @@ func TestIcebergCloneGetsItsOwnTableAfterAFork(t *testing.T) {
 }
 
 func TestIcebergRestoreDrillGetsItsOwnTable(t *testing.T) {
+	t.Parallel()
 	original := newIcebergTest(t)
 	original.start(env.NewMem(), original.settings()...)
 	original.create(1, 1)
@@ -111,6 +116,7 @@ func TestIcebergRestoreDrillGetsItsOwnTable(t *testing.T) {
 }
 
 func TestIcebergModeNeedsAWarehouseAndARegistry(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	expectRejected := func(topic, mode, reason string) {
 		t.Helper()
@@ -132,6 +138,7 @@ func TestIcebergModeNeedsAWarehouseAndARegistry(t *testing.T) {
 }
 
 func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(diskWith(t, oldSecret))
 	w.create(1, 1)
@@ -155,6 +162,7 @@ func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
 }
 
 func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)

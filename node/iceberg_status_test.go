@@ -10,6 +10,7 @@ import (
 )
 
 func TestIcebergLagGrowsWhileTheWarehouseIsUnavailable(t *testing.T) {
+	t.Parallel()
 	w := newIcebergTest(t)
 	nodes, _, _ := startThree(t, w.settings()...)
 	w.use(nodes[1])

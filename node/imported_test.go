@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -38,7 +39,7 @@ func importedDisk(t *testing.T, id int32) (*env.FaultFS, []string) {
 		files.AddSegment("/kafka/orders-0", kafka.Batch(0, 3, -1, []byte("one")), second)
 		files["/kafka/orders-0/leader-epoch-checkpoint"] = fmt.Appendf(nil, "0\n2\n3 0\n%d 1\n", second.PartitionLeaderEpoch())
 	}
-	e, f := env.System(), env.NewFaultFS(env.NewMem())
+	e, f := bubble.Env(t), env.NewFaultFS(env.NewMem())
 	e.FS = f
 	cfg, _, err := config.Load(config.Sources{Set: settings})
 	if err == nil {
@@ -54,73 +55,75 @@ func importedDisk(t *testing.T, id int32) (*env.FaultFS, []string) {
 }
 
 func TestAnImportedClusterGoesBackOnlyAsAWhole(t *testing.T) {
-	var nodes [5]*Node
-	var disks [5]*env.FaultFS
-	var settings [5][]string
-	for id := int32(1); id <= 4; id++ {
-		if disks[id], settings[id] = importedDisk(t, id); id > 1 {
-			settings[id] = append(settings[id], "controller.quorum.bootstrap.servers="+clusterAddr(t, nodes[1]))
+	bubble.Test(t, func(t *testing.T) {
+		var nodes [5]*Node
+		var disks [5]*env.FaultFS
+		var settings [5][]string
+		for id := int32(1); id <= 4; id++ {
+			if disks[id], settings[id] = importedDisk(t, id); id > 1 {
+				settings[id] = append(settings[id], "controller.quorum.bootstrap.servers="+clusterAddr(t, nodes[1]))
+			}
+			nodes[id] = startNode(t, disks[id], settings[id]...)
 		}
-		nodes[id] = startNode(t, disks[id], settings[id]...)
-	}
-	c := client(t, nodes[2])
-	goBack := func(want string) {
-		t.Helper()
-		_, err := cli.ImportBack(t.Context(), cli.Target{Bootstrap: []string{nodes[2].Addr()}}, cli.ImportBackOptions{Confirm: func() error { return nil }})
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Fatalf("want %s, got %v", want, err)
+		c := client(t, nodes[2])
+		goBack := func(want string) {
+			t.Helper()
+			_, err := cli.ImportBack(t.Context(), target(t, nodes[2]), cli.ImportBackOptions{Confirm: func() error { return nil }})
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Fatalf("want %s, got %v", want, err)
+			}
 		}
-	}
-	restart := func(id int, meanwhile func()) {
-		stopNode(t, nodes[id])
-		meanwhile()
-		nodes[id] = startNode(t, disks[id], settings[id]...)
-		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return img.Active(2) && img.Active(3) && img.Active(4) })
-	}
-	produce(t, c, "orders", "three")
-	restart(4, func() { goBack("node 4: it is down") })
+		restart := func(id int, meanwhile func()) {
+			stopNode(t, nodes[id])
+			meanwhile()
+			nodes[id] = startNode(t, disks[id], settings[id]...)
+			await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return img.Active(2) && img.Active(3) && img.Active(4) })
+		}
+		produce(t, c, "orders", "three")
+		restart(4, func() { goBack("node 4: it is down") })
 
-	disks[3].Set(env.FaultHooks{Create: func(name string) error { return map[bool]error{true: syscall.ENOSPC}[strings.Contains(name, "/back/")] }})
-	goBack("node 3: orders-0: no space left on device. Nothing was written to Kafka")
-	disks[3].Set(env.FaultHooks{})
-	produce(t, c, "orders", "four")
+		disks[3].Set(env.FaultHooks{Create: func(name string) error { return map[bool]error{true: syscall.ENOSPC}[strings.Contains(name, "/back/")] }})
+		goBack("node 3: orders-0: no space left on device. Nothing was written to Kafka")
+		disks[3].Set(env.FaultHooks{})
+		produce(t, c, "orders", "four")
 
-	// As a command leaves it that was killed.
-	if _, err := kadm.NewClient(c).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "import.back.step", Value: kadm.StringPtr(cli.BackStage)}}); err != nil {
-		t.Fatal(err)
-	}
-	restart(3, func() {})
-	await(t, "the leader refuses writes", nodes[1:2], func(img *controller.Image) bool {
-		p := partitionOf(img, "orders")
-		if p.Leader < 0 {
-			return false
+		// As a command leaves it that was killed.
+		if _, err := kadm.NewClient(c).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "import.back.step", Value: kadm.StringPtr(cli.BackStage)}}); err != nil {
+			t.Fatal(err)
 		}
-		here, err := nodes[p.Leader].manager.Partition(kafkaproto.TopicPartition{Topic: kafka.ID("orders")})
-		if err == nil {
-			_, _, err = here.AppendRecords(partition.CoordinatorAppend{Records: kafka.Batch(0, 0, -1, nil), Epoch: p.LeaderEpoch, Written: func(error) {}})
+		restart(3, func() {})
+		await(t, "the leader refuses writes", nodes[1:2], func(img *controller.Image) bool {
+			p := partitionOf(img, "orders")
+			if p.Leader < 0 {
+				return false
+			}
+			here, err := nodes[p.Leader].manager.Partition(kafkaproto.TopicPartition{Topic: kafka.ID("orders")})
+			if err == nil {
+				_, _, err = here.AppendRecords(partition.CoordinatorAppend{Records: kafka.Batch(0, 0, -1, nil), Epoch: p.LeaderEpoch, Written: func(error) {}})
+			}
+			return strings.Contains(fmt.Sprint(err), "import back")
+		})
+
+		for _, n := range nodes[2:] {
+			go func() { // as the end of its process would
+				_ = n.Wait()
+				n.server.Close()
+			}()
 		}
-		return strings.Contains(fmt.Sprint(err), "import back")
+		goBack("<nil>")
+		select {
+		case <-nodes[1].ending.Done():
+		case <-time.After(time.Minute):
+			t.Error("the controller does not end")
+		}
+		for id := 2; id <= 4; id++ {
+			got, stored := map[kafkaproto.Offset]string{}, segmentsOf(disks[id])
+			if collect(t, stored, got); !maps.Equal(got, map[kafkaproto.Offset]string{0: "one", 1: "two", 2: "three", 3: "four"}) || string(stored) != string(segmentsOf(disks[2])) {
+				t.Errorf("Kafka's node %d has %v: %x", id, got, stored)
+			}
+			stopNode(t, nodes[id])
+		}
 	})
-
-	for _, n := range nodes[2:] {
-		go func() { // as the end of its process would
-			_ = n.Wait()
-			n.server.Close()
-		}()
-	}
-	goBack("<nil>")
-	select {
-	case <-nodes[1].ending.Done():
-	case <-time.After(time.Minute):
-		t.Error("the controller does not end")
-	}
-	for id := 2; id <= 4; id++ {
-		got, stored := map[kafkaproto.Offset]string{}, segmentsOf(disks[id])
-		if collect(t, stored, got); !maps.Equal(got, map[kafkaproto.Offset]string{0: "one", 1: "two", 2: "three", 3: "four"}) || string(stored) != string(segmentsOf(disks[2])) {
-			t.Errorf("Kafka's node %d has %v: %x", id, got, stored)
-		}
-		stopNode(t, nodes[id])
-	}
 }
 
 func segmentsOf(f env.FS) (all []byte) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log"
 )
@@ -36,7 +37,7 @@ func TestDirectoriesOfKafkaAreRefusedAndLeftAsTheyAre(t *testing.T) {
 		"ZooKeeper":        {"data/meta.properties": "version=0\nbroker.id=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\n"},
 		"metadata apart":   {"metadata/__cluster_metadata-0/" + segment: "x"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			fs := env.NewMem()
 			if _, ok := files["data/meta.properties"]; !ok {
 				put(t, fs, map[string]string{"data/meta.properties": kafkaMeta})
@@ -72,7 +73,7 @@ func TestDirectoriesWithOtherFilesOpen(t *testing.T) {
 		"stray files": {"data/lost+found/x": "", "data/.DS_Store": "", "data/notes-1/todo.log": "", "data/.lock": ""},
 		"formatted":   {"data/meta.properties": kafkaMeta, "data/__cluster_metadata-0/00000000000000000000-0000000000.checkpoint": "x"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			fs := env.NewMem()
 			put(t, fs, files)
 			n := startNode(t, fs)
@@ -85,68 +86,76 @@ func TestDirectoriesWithOtherFilesOpen(t *testing.T) {
 
 // An operator put Kafka's files beside what StreamBus has.
 func TestADirectoryInUseOpensThoughKafkasFilesAreThere(t *testing.T) {
-	fs := env.NewMem()
-	n, err := tryNode(t, fs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	produce(t, client(t, n), "orders", "one")
-	stopNode(t, n)
-	put(t, fs, map[string]string{"data/old-0/00000000000000000000.log": "x"})
-	n = startNode(t, fs)
-	if got := values(t, leader(t, n, "orders", 0)); got[0] != "one" {
-		t.Errorf("%v", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		n, err := tryNode(t, fs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		produce(t, client(t, n), "orders", "one")
+		stopNode(t, n)
+		put(t, fs, map[string]string{"data/old-0/00000000000000000000.log": "x"})
+		n = startNode(t, fs)
+		if got := values(t, leader(t, n, "orders", 0)); got[0] != "one" {
+			t.Errorf("%v", got)
+		}
+	})
 }
 
 // An earlier version started there once, and left directories that keep Kafka from starting.
 func TestAnEmptyClusterInKafkasDirectoryIsRefused(t *testing.T) {
-	fs := env.NewMem()
-	n, err := tryNode(t, fs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	stopNode(t, n)
-	put(t, fs, map[string]string{"data/orders-0/00000000000000000000.log": "x"})
-	if n, err = tryNode(t, fs); err == nil {
-		stopNode(t, n)
-	}
-	if !errors.Is(err, errKafkaData) || !strings.Contains(err.Error(), "move wal, index, raft") {
-		t.Errorf("%v", err)
-	}
-}
-
-func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
-	fs := env.NewMem()
-	for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text: a=b"} {
+	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
-		n, err := tryNode(t, fs, "cluster.id="+id)
+		n, err := tryNode(t, fs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		stopNode(t, n)
-		if n = startNode(t, fs); n.quorum.Image().ClusterID() != id || n.dirs[0].dir.ClusterID() != id {
-			t.Errorf("%q became %q", id, n.quorum.Image().ClusterID())
-		}
-	}
-	stopNode(t, startNode(t, fs, "cluster.id=one"))
-	if n, err := tryNode(t, fs, "cluster.id=another"); !errors.Is(err, log.ErrOtherCluster) || !strings.Contains(err.Error(), "CLUSTER_ID") {
-		t.Errorf("%v", err)
-		if err == nil {
+		put(t, fs, map[string]string{"data/orders-0/00000000000000000000.log": "x"})
+		if n, err = tryNode(t, fs); err == nil {
 			stopNode(t, n)
 		}
-	}
+		if !errors.Is(err, errKafkaData) || !strings.Contains(err.Error(), "move wal, index, raft") {
+			t.Errorf("%v", err)
+		}
+	})
+}
+
+func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text: a=b"} {
+			fs := env.NewMem()
+			n, err := tryNode(t, fs, "cluster.id="+id)
+			if err != nil {
+				t.Fatal(err)
+			}
+			stopNode(t, n)
+			if n = startNode(t, fs); n.quorum.Image().ClusterID() != id || n.dirs[0].dir.ClusterID() != id {
+				t.Errorf("%q became %q", id, n.quorum.Image().ClusterID())
+			}
+		}
+		stopNode(t, startNode(t, fs, "cluster.id=one"))
+		if n, err := tryNode(t, fs, "cluster.id=another"); !errors.Is(err, log.ErrOtherCluster) || !strings.Contains(err.Error(), "CLUSTER_ID") {
+			t.Errorf("%v", err)
+			if err == nil {
+				stopNode(t, n)
+			}
+		}
+	})
 }
 
 func TestANodeThatWasGivenAnotherClusterDoesNotJoin(t *testing.T) {
-	first := startNode(t, env.NewMem(), "cluster.id=one")
-	fs := env.NewMem()
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
-	n, err := tryNode(t, fs, "node.id=2", "cluster.id=another", join)
-	if err == nil {
-		stopNode(t, n)
-	}
-	if err == nil || !strings.Contains(err.Error(), "cluster another") || !strings.Contains(err.Error(), "cluster one") {
-		t.Errorf("%v", err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		first := startNode(t, env.NewMem(), "cluster.id=one")
+		fs := env.NewMem()
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
+		n, err := tryNode(t, fs, "node.id=2", "cluster.id=another", join)
+		if err == nil {
+			stopNode(t, n)
+		}
+		if err == nil || !strings.Contains(err.Error(), "cluster another") || !strings.Contains(err.Error(), "cluster one") {
+			t.Errorf("%v", err)
+		}
+	})
 }

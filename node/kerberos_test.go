@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/kerberostest"
 	"github.com/streambus/streambus/internal/testwait"
@@ -35,65 +36,71 @@ func tryKerberosNode(t *testing.T, settings ...string) (*Node, error) {
 
 func TestInvalidKerberosSettingsStopTheStart(t *testing.T) {
 	t.Parallel()
-	for setting, want := range map[string]string{
-		kerberosJAAS + `keyTab="keytab";`:                    "needs the options keyTab and principal",
-		kerberosJAAS + `keyTab="missing" principal="a/b@C";`: "keytab missing",
-		kerberosJAAS + `keyTab="keytab" principal="a/b@C";`:  "no key for a/b@C",
-		kerberosJAAS + `keyTab="keytab" principal="a/b";`:    "has no realm",
-		"sasl.kerberos.service.name=other":                   "does not match the principal",
-		"sasl.kerberos.config.file=missing":                  "krb5.conf",
-		kerberosRules + "=RULE:[1:$2]":                       "invalid rule",
-	} {
-		if _, err := tryKerberosNode(t, setting); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", setting, err, want)
+	bubble.Test(t, func(t *testing.T) {
+		for setting, want := range map[string]string{
+			kerberosJAAS + `keyTab="keytab";`:                    "needs the options keyTab and principal",
+			kerberosJAAS + `keyTab="missing" principal="a/b@C";`: "keytab missing",
+			kerberosJAAS + `keyTab="keytab" principal="a/b@C";`:  "no key for a/b@C",
+			kerberosJAAS + `keyTab="keytab" principal="a/b";`:    "has no realm",
+			"sasl.kerberos.service.name=other":                   "does not match the principal",
+			"sasl.kerberos.config.file=missing":                  "krb5.conf",
+			kerberosRules + "=RULE:[1:$2]":                       "invalid rule",
+		} {
+			if _, err := tryKerberosNode(t, setting); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %s", setting, err, want)
+			}
 		}
-	}
+	})
 }
 
 func TestKerberosRulesChangeAtRunTime(t *testing.T) {
 	t.Parallel()
-	n, err := tryKerberosNode(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	as := func(principal string) *kgo.Client {
-		return client(t, n, kgo.SASL(kerberostest.NewTicket(principal, time.Now())), kgo.RequestRetries(0))
-	}
-	setRules := func(rules string) error {
-		change := []kadm.AlterConfig{{Name: "listener.name.sasl_plaintext." + kerberosRules, Value: &rules}}
-		results, err := kadm.NewClient(as("alice@EXAMPLE.COM")).AlterBrokerConfigs(t.Context(), change, n.settings.nodeID)
+	bubble.Test(t, func(t *testing.T) {
+		n, err := tryKerberosNode(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return results[0].Err
-	}
-	if as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil {
-		t.Error("DEFAULT accepted a foreign realm")
-	}
-	if setRules("RULE:broken") == nil {
-		t.Error("an invalid rule was accepted")
-	}
-	if err := setRules("RULE:[1:$1]"); err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "the new rule has an effect", func() bool { return as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil })
+		as := func(principal string) *kgo.Client {
+			return client(t, n, kgo.SASL(kerberostest.NewTicket(principal, time.Now())), kgo.RequestRetries(0))
+		}
+		setRules := func(rules string) error {
+			change := []kadm.AlterConfig{{Name: "listener.name.sasl_plaintext." + kerberosRules, Value: &rules}}
+			results, err := kadm.NewClient(as("alice@EXAMPLE.COM")).AlterBrokerConfigs(t.Context(), change, n.settings.nodeID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return results[0].Err
+		}
+		if as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil {
+			t.Error("DEFAULT accepted a foreign realm")
+		}
+		if setRules("RULE:broken") == nil {
+			t.Error("an invalid rule was accepted")
+		}
+		if err := setRules("RULE:[1:$1]"); err != nil {
+			t.Fatal(err)
+		}
+		testwait.Until(t, "the new rule has an effect", func() bool { return as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil })
+	})
 }
 
 func TestSwitchingKeytabEndsSessions(t *testing.T) {
 	t.Parallel()
-	n, err := tryKerberosNode(t)
-	failOn(t, err)
-	session := client(t, n, kgo.SASL(ticketFor("alice")), kgo.RequestRetries(0), kgo.ConnIdleTimeout(5*time.Minute))
-	failOn(t, session.Ping(t.Context()))
-	name, entry, _ := strings.Cut(strings.Replace(kerberosEntry, `"keytab"`, `"other-keytab"`, 1), "=")
-	// The change may end this session before its response arrives.
-	results, err := kadm.NewClient(session).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &entry}}, n.settings.nodeID)
-	for deadline := time.Now().Add(time.Minute); session.Ping(t.Context()) == nil; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the session outlives its keytab; result of the change: %v, %v", results, err)
+	bubble.Test(t, func(t *testing.T) {
+		n, err := tryKerberosNode(t)
+		failOn(t, err)
+		session := client(t, n, kgo.SASL(ticketFor("alice")), kgo.RequestRetries(0), kgo.ConnIdleTimeout(5*time.Minute))
+		failOn(t, session.Ping(t.Context()))
+		name, entry, _ := strings.Cut(strings.Replace(kerberosEntry, `"keytab"`, `"other-keytab"`, 1), "=")
+		// The change may end this session before its response arrives.
+		results, err := kadm.NewClient(session).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &entry}}, n.settings.nodeID)
+		for deadline := time.Now().Add(time.Minute); session.Ping(t.Context()) == nil; time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("the session outlives its keytab; result of the change: %v, %v", results, err)
+			}
 		}
-	}
-	failOn(t, client(t, n, kgo.SASL(ticketFor("removed"))).Ping(t.Context()))
+		failOn(t, client(t, n, kgo.SASL(ticketFor("removed"))).Ping(t.Context()))
+	})
 }
 
 // ticketFor gives the user "removed" a ticket under a service key of its own.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security/certs"
@@ -55,48 +55,52 @@ func clientTLS(t testing.TB) *tls.Config {
 }
 
 func TestBrokersReplicateOverTLS(t *testing.T) {
-	nodes, _, _ := startThree(t, append(withTLS(t), "listener.security.protocol.map=CONTROLLER:SSL,SSL:SSL")...)
-	c := client(t, nodes[1], kgo.DialTLSConfig(clientTLS(t)))
-	ordersOnThree(t, c, nodes)
-	produce(t, c, "orders", "one", "two")
-	await(t, "all replicas are in sync", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
-	for _, n := range nodes[1:] {
-		if b, ok := n.quorum.Image().Broker(n.settings.nodeID); !ok || b.Listeners[0].Protocol != "SSL" {
-			t.Errorf("registered as %+v", b)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t, append(withTLS(t), "listener.security.protocol.map=CONTROLLER:SSL,SSL:SSL")...)
+		c := client(t, nodes[1], dialTLS(t, clientTLS(t)))
+		ordersOnThree(t, c, nodes)
+		produce(t, c, "orders", "one", "two")
+		await(t, "all replicas are in sync", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
+		for _, n := range nodes[1:] {
+			if b, ok := n.quorum.Image().Broker(n.settings.nodeID); !ok || b.Listeners[0].Protocol != "SSL" {
+				t.Errorf("registered as %+v", b)
+			}
 		}
-	}
+	})
 }
 
 func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
-	disk := env.NewMem()
-	write := func(name, text string) {
-		if err := disk.WriteFileAtomic(name, []byte(text)); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		disk := env.NewMem()
+		write := func(name, text string) {
+			if err := disk.WriteFileAtomic(name, []byte(text)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write("old.pem", pem(t, "chain.pem", "key.pem"))
+		write("new.pem", pem(t, "chain.pem", "key-sec1.pem"))
+		write("bad.pem", "nonsense")
+		n := startNode(t, disk, "listeners=SSL://127.0.0.1:0", "ssl.keystore.location=old.pem")
+		before := n.securityByListener.tls["SSL"].Server()
+		admin := kadm.NewClient(client(t, n, dialTLS(t, clientTLS(t))))
+		set := func(file string) error {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			answers, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &file}}, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if answers[0].Err == nil {
+				return nil
+			}
+			return &config.Error{Text: answers[0].ErrMessage}
+		}
+		if err := set("bad.pem"); err == nil || !strings.Contains(err.Error(), "neither JKS nor PKCS12 nor PEM") {
+			t.Errorf("a bad store is taken: %v", err)
+		}
+		if err := set("new.pem"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	write("old.pem", pem(t, "chain.pem", "key.pem"))
-	write("new.pem", pem(t, "chain.pem", "key-sec1.pem"))
-	write("bad.pem", "nonsense")
-	n := startNode(t, disk, "listeners=SSL://127.0.0.1:0", "ssl.keystore.location=old.pem")
-	before := n.securityByListener.tls["SSL"].Server()
-	admin := kadm.NewClient(client(t, n, kgo.DialTLSConfig(clientTLS(t))))
-	set := func(file string) error {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		answers, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &file}}, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if answers[0].Err == nil {
-			return nil
-		}
-		return &config.Error{Text: answers[0].ErrMessage}
-	}
-	if err := set("bad.pem"); err == nil || !strings.Contains(err.Error(), "neither JKS nor PKCS12 nor PEM") {
-		t.Errorf("a bad store is taken: %v", err)
-	}
-	if err := set("new.pem"); err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "the new store is used", func() bool { return n.securityByListener.tls["SSL"].Server() != before })
+		testwait.Until(t, "the new store is used", func() bool { return n.securityByListener.tls["SSL"].Server() != before })
+	})
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/bubble"
 )
 
 // metricSum adds up a metric without labels, or with the labels given, over nodes.
@@ -29,28 +31,30 @@ func metricSum(t *testing.T, nodes []*Node, name string) (sum float64) {
 }
 
 func TestMetricsAddUpOverTheNodes(t *testing.T) {
-	nodes, _, _ := startThree(t)
-	c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-	ordersOnThree(t, c, nodes)
-	produce(t, c, "orders", "one", "two")
-	bytes := metricSum(t, nodes[1:], `streambus_topic_bytes_in_total{topic="orders"}`)
-	for name, want := range map[string]float64{
-		"streambus_active_controller":                                 1,
-		`streambus_cluster_brokers{state="active"}`:                   3,
-		"streambus_cluster_partitions":                                1,
-		"streambus_partitions":                                        3,
-		"streambus_leader_partitions":                                 1,
-		"streambus_under_replicated_partitions":                       0,
-		`streambus_topic_records_in_total{topic="orders"}`:            2,
-		`streambus_topic_replication_bytes_in_total{topic="orders"}`:  2 * bytes,
-		`streambus_partition_log_bytes{topic="orders",partition="0"}`: 3 * bytes,
-	} {
-		got := metricSum(t, nodes[1:], name)
-		for end := time.Now().Add(20 * time.Second); got != want && time.Now().Before(end); got = metricSum(t, nodes[1:], name) {
-			time.Sleep(5 * time.Millisecond) // a node may not know yet what another one has done
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t)
+		c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
+		ordersOnThree(t, c, nodes)
+		produce(t, c, "orders", "one", "two")
+		bytes := metricSum(t, nodes[1:], `streambus_topic_bytes_in_total{topic="orders"}`)
+		for name, want := range map[string]float64{
+			"streambus_active_controller":                                 1,
+			`streambus_cluster_brokers{state="active"}`:                   3,
+			"streambus_cluster_partitions":                                1,
+			"streambus_partitions":                                        3,
+			"streambus_leader_partitions":                                 1,
+			"streambus_under_replicated_partitions":                       0,
+			`streambus_topic_records_in_total{topic="orders"}`:            2,
+			`streambus_topic_replication_bytes_in_total{topic="orders"}`:  2 * bytes,
+			`streambus_partition_log_bytes{topic="orders",partition="0"}`: 3 * bytes,
+		} {
+			got := metricSum(t, nodes[1:], name)
+			for end := time.Now().Add(20 * time.Second); got != want && time.Now().Before(end); got = metricSum(t, nodes[1:], name) {
+				time.Sleep(5 * time.Millisecond) // a node may not know yet what another one has done
+			}
+			if got != want {
+				t.Errorf("%s: %v, want %v", name, got, want)
+			}
 		}
-		if got != want {
-			t.Errorf("%s: %v, want %v", name, got, want)
-		}
-	}
+	})
 }

@@ -48,6 +48,7 @@ type Options struct {
 	QuorumTimeout time.Duration
 
 	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
+	noSocketPairs  bool          // for tests in virtual time, which stands still while a goroutine waits on a socket
 }
 
 // Node is one StreamBus process: a broker, a controller or both.

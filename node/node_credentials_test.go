@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/security/nodes"
@@ -25,7 +26,7 @@ func acceptsNode(t *testing.T, l net.Listener, password string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	socket, err := net.Dial("tcp", l.Addr().String())
+	socket, err := bubble.Dial(t, l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,17 +45,19 @@ func acceptsNode(t *testing.T, l net.Listener, password string) bool {
 
 func TestNodeSecretWorksOnlyOnListenersForNodes(t *testing.T) {
 	t.Parallel()
-	settings := append(brokersLogin("old"), "listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,NEXT://127.0.0.1:0",
-		"listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,NEXT:PLAINTEXT")
-	n := startNode(t, env.NewMem(), append(settings, "cluster.secret.listeners=next")...)
-	for i, want := range []bool{true, false, true} {
-		if got := acceptsNode(t, n.clients[i], "old"); got != want {
-			t.Errorf("listener %s accepts the secret: %v", n.settings.listeners[i].Name, got)
+	bubble.Test(t, func(t *testing.T) {
+		settings := append(brokersLogin("old"), "listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,NEXT://127.0.0.1:0",
+			"listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,NEXT:PLAINTEXT")
+		n := startNode(t, env.NewMem(), append(settings, "cluster.secret.listeners=next")...)
+		for i, want := range []bool{true, false, true} {
+			if got := acceptsNode(t, n.clients[i], "old"); got != want {
+				t.Errorf("listener %s accepts the secret: %v", n.settings.listeners[i].Name, got)
+			}
 		}
-	}
-	if _, err := tryNode(t, env.NewMem(), append(settings, "cluster.secret.listeners=TYPO")...); err == nil || !strings.Contains(err.Error(), "TYPO") {
-		t.Errorf("an unknown listener: %v", err)
-	}
+		if _, err := tryNode(t, env.NewMem(), append(settings, "cluster.secret.listeners=TYPO")...); err == nil || !strings.Contains(err.Error(), "TYPO") {
+			t.Errorf("an unknown listener: %v", err)
+		}
+	})
 }
 
 func TestReplacedNodePasswordIsRevokedOrRejected(t *testing.T) {
@@ -98,24 +101,26 @@ func TestReplacedNodePasswordIsRevokedOrRejected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			settings := append(brokersLogin("old"), c.settings...)
-			disk := env.NewMem()
-			single := startNode(t, disk, settings...)
-			if err := c.change(t, single); err != nil {
-				t.Fatal(err)
-			}
-			before := acceptsNode(t, single.clients[0], "old")
-			stopNode(t, single)
-			after := acceptsNode(t, startNode(t, disk, settings...).clients[0], "old")
-			if before == c.replaces || after == c.replaces {
-				t.Errorf("a single node accepts the old password: %v, after a restart: %v", before, after)
-			}
+			bubble.Test(t, func(t *testing.T) {
+				settings := append(brokersLogin("old"), c.settings...)
+				disk := env.NewMem()
+				single := startNode(t, disk, settings...)
+				if err := c.change(t, single); err != nil {
+					t.Fatal(err)
+				}
+				before := acceptsNode(t, single.clients[0], "old")
+				stopNode(t, single)
+				after := acceptsNode(t, startNode(t, disk, settings...).clients[0], "old")
+				if before == c.replaces || after == c.replaces {
+					t.Errorf("a single node accepts the old password: %v, after a restart: %v", before, after)
+				}
 
-			first := startNode(t, env.NewMem(), settings...)
-			startNode(t, env.NewMem(), append(settings, "node.id=2", "controller.quorum.bootstrap.servers="+clusterAddr(t, first))...)
-			if err := c.change(t, first); (err != nil) != c.replaces {
-				t.Errorf("the change in a cluster: %v", err)
-			}
+				first := startNode(t, env.NewMem(), settings...)
+				startNode(t, env.NewMem(), append(settings, "node.id=2", "controller.quorum.bootstrap.servers="+clusterAddr(t, first))...)
+				if err := c.change(t, first); (err != nil) != c.replaces {
+					t.Errorf("the change in a cluster: %v", err)
+				}
+			})
 		})
 	}
 }

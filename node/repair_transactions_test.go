@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -45,26 +46,28 @@ func TestRepairOfLostAbortMarkerKeepsTransactionAborted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startReplicaFixture(t, "transaction.state.log.num.partitions=1")
-			f.create("orders", "delete", "")
-			c := client(t, f.nodes[1], kgo.TransactionalID("writer"))
-			for _, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
-				f.onCall.check(c.BeginTransaction())
-				produce(t, c, "orders", "value")
-				f.onCall.check(c.EndTransaction(t.Context(), outcome))
-			}
-			intact := func() error {
-				l := logOf(f)
-				_, damaged := l.FirstHole()
-				aborted, err := l.Aborted(0, end)
-				if damaged || l.Ends().Flushed != end || len(aborted) != 1 || aborted[0].First != first || aborted[0].Last != marker {
-					return fmt.Errorf("damaged: %v, ends %+v, aborted %+v, error %v", damaged, l.Ends(), aborted, err)
+			bubble.Test(t, func(t *testing.T) {
+				f := startReplicaFixture(t, "transaction.state.log.num.partitions=1")
+				f.create("orders", "delete", "")
+				c := client(t, f.nodes[1], kgo.TransactionalID("writer"))
+				for _, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
+					f.onCall.check(c.BeginTransaction())
+					produce(t, c, "orders", "value")
+					f.onCall.check(c.EndTransaction(t.Context(), outcome))
 				}
-				return nil
-			}
-			testwait.NoError(t, intact)
-			loseMarker(f)
-			testwait.NoError(t, intact)
+				intact := func() error {
+					l := logOf(f)
+					_, damaged := l.FirstHole()
+					aborted, err := l.Aborted(0, end)
+					if damaged || l.Ends().Flushed != end || len(aborted) != 1 || aborted[0].First != first || aborted[0].Last != marker {
+						return fmt.Errorf("damaged: %v, ends %+v, aborted %+v, error %v", damaged, l.Ends(), aborted, err)
+					}
+					return nil
+				}
+				testwait.NoError(t, intact)
+				loseMarker(f)
+				testwait.NoError(t, intact)
+			})
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
@@ -142,96 +143,104 @@ func TestVerifyFindsAndRepairsWrongReplicas(t *testing.T) {
 	for role, broker := range map[string]int{"leader": 2, "follower": 3} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
-			f := startReplicaFixture(t)
-			edits := map[string]batchEdit{}
-			for _, policy := range []string{"delete", "compact"} {
-				edits[policy+"-missing"] = dropAt(2)
-				edits[policy+"-changed"] = changeAt(2, 'x')
-			}
-			for topic := range edits {
-				f.create(topic, strings.Split(topic, "-")[0], "abcab")
-			}
-			f.create("delete-overwritten", "delete", "abcab")
-			f.create("compact-overwritten", "compact", "abcab")
-			edits["delete-overwritten"] = dropAt(1)
-			edits["compact-overwritten"] = dropAt(1)
-			f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
+			bubble.Test(t, func(t *testing.T) {
+				f := startReplicaFixture(t)
+				edits := map[string]batchEdit{}
+				for _, policy := range []string{"delete", "compact"} {
+					edits[policy+"-missing"] = dropAt(2)
+					edits[policy+"-changed"] = changeAt(2, 'x')
+				}
+				for topic := range edits {
+					f.create(topic, strings.Split(topic, "-")[0], "abcab")
+				}
+				f.create("delete-overwritten", "delete", "abcab")
+				f.create("compact-overwritten", "compact", "abcab")
+				edits["delete-overwritten"] = dropAt(1)
+				edits["compact-overwritten"] = dropAt(1)
+				f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
 
-			f.tamper(broker, edits)
-			f.lead()
-			others := fmt.Sprint("present on brokers 1 and ", 5-broker)
-			missing := fmt.Sprint(others, ", missing on broker ", broker)
-			changed := fmt.Sprint(others, ", different on broker ", broker)
-			f.expect(cli.VerifyReplicasOptions{}, false, "1 consistent, 0 repaired, 5 different",
-				"delete-missing:0 different\n  the record at offset 2: "+missing, "compact-missing:0 different\n  the record at offset 2: "+missing,
-				"delete-changed:0 different\n  the record at offset 2: "+changed, "compact-changed:0 different\n  the record at offset 2: "+changed,
-				"delete-overwritten:0 different\n  the record at offset 1: "+missing)
-			f.onCall.finds("replicas_differ offset 2: "+missing, "replicas_differ delete-overwritten:0")
-			f.onCall.await("each partition is listed once", func(r *health.Report) bool { return len(r.Findings) > 0 && r.Findings[0].Count == 5 })
+				f.tamper(broker, edits)
+				f.lead()
+				others := fmt.Sprint("present on brokers 1 and ", 5-broker)
+				missing := fmt.Sprint(others, ", missing on broker ", broker)
+				changed := fmt.Sprint(others, ", different on broker ", broker)
+				f.expect(cli.VerifyReplicasOptions{}, false, "1 consistent, 0 repaired, 5 different",
+					"delete-missing:0 different\n  the record at offset 2: "+missing, "compact-missing:0 different\n  the record at offset 2: "+missing,
+					"delete-changed:0 different\n  the record at offset 2: "+changed, "compact-changed:0 different\n  the record at offset 2: "+changed,
+					"delete-overwritten:0 different\n  the record at offset 1: "+missing)
+				f.onCall.finds("replicas_differ offset 2: "+missing, "replicas_differ delete-overwritten:0")
+				f.onCall.await("each partition is listed once", func(r *health.Report) bool { return len(r.Findings) > 0 && r.Findings[0].Count == 5 })
 
-			f.expect(cli.VerifyReplicasOptions{Repair: true}, true, "1 consistent, 5 repaired", fmt.Sprint("replicated again on broker ", broker))
-			f.onCall.clears()
-			f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
-			f.lead()
-			for _, topic := range []string{"delete-missing", "delete-changed", "compact-missing", "compact-changed"} {
-				want := map[kafkaproto.Offset]string{0: "0", 1: "1", 2: "2", 3: "3", 4: "4"}
-				testwait.Until(t, topic+" has its records", func() bool { return maps.Equal(values(t, leader(t, f.nodes[2], topic, 0)), want) })
-			}
+				f.expect(cli.VerifyReplicasOptions{Repair: true}, true, "1 consistent, 5 repaired", fmt.Sprint("replicated again on broker ", broker))
+				f.onCall.clears()
+				f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
+				f.lead()
+				for _, topic := range []string{"delete-missing", "delete-changed", "compact-missing", "compact-changed"} {
+					want := map[kafkaproto.Offset]string{0: "0", 1: "1", 2: "2", 3: "3", 4: "4"}
+					testwait.Until(t, topic+" has its records", func() bool { return maps.Equal(values(t, leader(t, f.nodes[2], topic, 0)), want) })
+				}
+			})
 		})
 	}
 }
 
 func TestVerifyRepairsOnlyWithMajority(t *testing.T) {
 	t.Parallel()
-	f := startReplicaFixture(t)
-	f.create("extra", "delete", "abcd")
-	f.create("compact-extra", "compact", "abcd")
-	f.create("three-versions", "delete", "abcd")
-	f.create("two-wrong", "delete", "abcd")
-	f.tamper(2, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'x'), "two-wrong": dropAt(1)})
-	f.tamper(3, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'y'), "two-wrong": dropAt(2)})
+	bubble.Test(t, func(t *testing.T) {
+		f := startReplicaFixture(t)
+		f.create("extra", "delete", "abcd")
+		f.create("compact-extra", "compact", "abcd")
+		f.create("three-versions", "delete", "abcd")
+		f.create("two-wrong", "delete", "abcd")
+		f.tamper(2, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'x'), "two-wrong": dropAt(1)})
+		f.tamper(3, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'y'), "two-wrong": dropAt(2)})
 
-	extra := "the record at offset 1: present on broker 1, missing on brokers 2 and 3\n"
-	f.expect(cli.VerifyReplicasOptions{Repair: true}, false, "0 repaired, 4 different", "compact-extra:0 different\n  "+extra,
-		"\nextra:0 different\n  "+extra, "add --discard-extra", "no majority of the 3 replicas agrees on offset 1", "no majority is intact")
-	f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, extra)
-	f.expect(cli.VerifyReplicasOptions{Topic: "extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
-	f.expect(cli.VerifyReplicasOptions{Topic: "compact-extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
+		extra := "the record at offset 1: present on broker 1, missing on brokers 2 and 3\n"
+		f.expect(cli.VerifyReplicasOptions{Repair: true}, false, "0 repaired, 4 different", "compact-extra:0 different\n  "+extra,
+			"\nextra:0 different\n  "+extra, "add --discard-extra", "no majority of the 3 replicas agrees on offset 1", "no majority is intact")
+		f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, extra)
+		f.expect(cli.VerifyReplicasOptions{Topic: "extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
+		f.expect(cli.VerifyReplicasOptions{Topic: "compact-extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
 
-	// The two remaining replicas are no majority if they disagree.
-	stopNode(t, f.nodes[3])
-	await(t, "broker 3 is out of sync", f.nodes[1:3], func(img *controller.Image) bool { return !img.Active(3) })
-	f.expect(cli.VerifyReplicasOptions{Topic: "two-wrong", Repair: true}, false, "1 different", "broker 3 was not compared", "no majority")
-	f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, "1 incomplete", "broker 3 was not compared: it is not in the ISR")
-	f.start(3)
-	if findings := f.nodes[3].monitor.LocalStatus(t.Context()).ReplicaFaults.Differing; len(findings) != 2 {
-		t.Errorf("findings after a restart: %v", findings)
-	}
+		// The two remaining replicas are no majority if they disagree.
+		stopNode(t, f.nodes[3])
+		await(t, "broker 3 is out of sync", f.nodes[1:3], func(img *controller.Image) bool { return !img.Active(3) })
+		f.expect(cli.VerifyReplicasOptions{Topic: "two-wrong", Repair: true}, false, "1 different", "broker 3 was not compared", "no majority")
+		f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, "1 incomplete", "broker 3 was not compared: it is not in the ISR")
+		f.start(3)
+		if findings := f.nodes[3].monitor.LocalStatus(t.Context()).ReplicaFaults.Differing; len(findings) != 2 {
+			t.Errorf("findings after a restart: %v", findings)
+		}
+	})
 }
 
 func TestBackgroundCheckReportsAndClearsDifferences(t *testing.T) {
 	t.Parallel()
-	f := startReplicaFixture(t, "replica.verify.interval.ms=100")
-	f.create("orders", "delete", "abcd")
-	f.tamper(3, map[string]batchEdit{"orders": changeAt(1, 'x')})
-	f.onCall.finds("replicas_differ offset 1: present on brokers 1 and 2, different on broker 3")
-	f.tamper(3, map[string]batchEdit{"orders": changeAt(1, '1')})
-	f.onCall.clears()
+	bubble.Test(t, func(t *testing.T) {
+		f := startReplicaFixture(t, "replica.verify.interval.ms=100")
+		f.create("orders", "delete", "abcd")
+		f.tamper(3, map[string]batchEdit{"orders": changeAt(1, 'x')})
+		f.onCall.finds("replicas_differ offset 1: present on brokers 1 and 2, different on broker 3")
+		f.tamper(3, map[string]batchEdit{"orders": changeAt(1, '1')})
+		f.onCall.clears()
+	})
 }
 
 // The gap stands for a compacted copy, whose log has no trace of the compaction.
 func TestVerifyRemembersFormerCompaction(t *testing.T) {
 	t.Parallel()
-	f := startReplicaFixture(t)
-	f.create("orders", "compact", "abab")
-	f.onCall.check(alterPolicy(f, "orders", "delete"))
-	f.tamper(2, nil)
-	f.tamper(3, map[string]batchEdit{"orders": dropAt(1)})
-	f.reassign("orders", 2, 3)
-	await(t, "only restarted brokers have replicas", f.nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").Replicas) == 2 })
-	if report := f.expect(cli.VerifyReplicasOptions{}, true); !report.Partitions[0].Compacted {
-		t.Errorf("got %+v, want a logical comparison", report)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := startReplicaFixture(t)
+		f.create("orders", "compact", "abab")
+		f.onCall.check(alterPolicy(f, "orders", "delete"))
+		f.tamper(2, nil)
+		f.tamper(3, map[string]batchEdit{"orders": dropAt(1)})
+		f.reassign("orders", 2, 3)
+		await(t, "only restarted brokers have replicas", f.nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").Replicas) == 2 })
+		if report := f.expect(cli.VerifyReplicasOptions{}, true); !report.Partitions[0].Compacted {
+			t.Errorf("got %+v, want a logical comparison", report)
+		}
+	})
 }
 
 func alterPolicy(f replicaFixture, topic, policy string) error {
@@ -244,33 +253,37 @@ func alterPolicy(f replicaFixture, topic, policy string) error {
 
 func TestVerifyFailsIfNothingIsCompared(t *testing.T) {
 	t.Parallel()
-	n, o := startOnCall(t, env.NewMem())
-	f := replicaFixture{&healthCluster{t: t}, o}
-	createOrders(t, n)
-	f.expect(cli.VerifyReplicasOptions{}, false, "nothing was compared")
-	f.expect(cli.VerifyReplicasOptions{Topic: "missing"}, false, `topic "missing" does not exist`)
-	f.expect(cli.VerifyReplicasOptions{Repair: true, DiscardExtra: true}, false, "requires --repair and a topic")
+	bubble.Test(t, func(t *testing.T) {
+		n, o := startOnCall(t, env.NewMem())
+		f := replicaFixture{&healthCluster{t: t}, o}
+		createOrders(t, n)
+		f.expect(cli.VerifyReplicasOptions{}, false, "nothing was compared")
+		f.expect(cli.VerifyReplicasOptions{Topic: "missing"}, false, `topic "missing" does not exist`)
+		f.expect(cli.VerifyReplicasOptions{Repair: true, DiscardExtra: true}, false, "requires --repair and a topic")
+	})
 }
 
 func TestVerifyReportsTopicsHiddenByACLs(t *testing.T) {
 	t.Parallel()
-	as := startWithACLUsers(t)
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "secret", NumPartitions: 1, ReplicationFactor: 1}}
-	if resp, err := create.RequestWith(t.Context(), as["admin"]); err != nil || resp.Topics[0].ErrorCode != 0 {
-		t.Fatal(resp, err)
-	}
-	for user, visible := range map[string]int{"admin": 1, "viewer": 0} {
-		var plan consistency.Plan
-		err := extension.Verify.Do(t.Context(), as[user], consistency.Request{Op: consistency.OpPlan}, &plan)
-		if err != nil || len(plan.Topics) != visible || plan.Hidden != (visible == 0) {
-			t.Errorf("plan for %s: %+v, %v", user, plan, err)
+	bubble.Test(t, func(t *testing.T) {
+		as := startWithACLUsers(t)
+		create := kmsg.NewPtrCreateTopicsRequest()
+		create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "secret", NumPartitions: 1, ReplicationFactor: 1}}
+		if resp, err := create.RequestWith(t.Context(), as["admin"]); err != nil || resp.Topics[0].ErrorCode != 0 {
+			t.Fatal(resp, err)
 		}
-	}
-	for _, op := range []string{consistency.OpPlan, consistency.OpCheck} {
-		err := extension.Verify.Do(t.Context(), as["viewer"], consistency.Request{Op: op, Topic: "secret"}, new(consistency.Result))
-		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
-			t.Errorf("%s of a hidden topic: %v", op, err)
+		for user, visible := range map[string]int{"admin": 1, "viewer": 0} {
+			var plan consistency.Plan
+			err := extension.Verify.Do(t.Context(), as[user], consistency.Request{Op: consistency.OpPlan}, &plan)
+			if err != nil || len(plan.Topics) != visible || plan.Hidden != (visible == 0) {
+				t.Errorf("plan for %s: %+v, %v", user, plan, err)
+			}
 		}
-	}
+		for _, op := range []string{consistency.OpPlan, consistency.OpCheck} {
+			err := extension.Verify.Do(t.Context(), as["viewer"], consistency.Request{Op: op, Topic: "secret"}, new(consistency.Result))
+			if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+				t.Errorf("%s of a hidden topic: %v", op, err)
+			}
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -20,8 +21,9 @@ func (c *heldClock) Now() time.Time {
 	return c.Clock.Now()
 }
 
+// Not in a bubble: it makes the node hang on a mutex.
 func TestANodeThatHangsDoesNotRespond(t *testing.T) {
-	e := env.System()
+	e := bubble.Env(t)
 	e.FS = env.NewMem()
 	clock := &heldClock{Clock: e.Clock}
 	e.Clock = clock
@@ -49,19 +51,23 @@ func TestANodeThatHangsDoesNotRespond(t *testing.T) {
 }
 
 func TestAStoppedNodeDoesNotRespond(t *testing.T) {
-	n, err := tryNode(t, env.NewMem())
-	if err != nil {
-		t.Fatal(err)
-	}
-	stopNode(t, n)
-	if n.Responds() == nil {
-		t.Error("it responds")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		n, err := tryNode(t, env.NewMem())
+		if err != nil {
+			t.Fatal(err)
+		}
+		stopNode(t, n)
+		if n.Responds() == nil {
+			t.Error("it responds")
+		}
+	})
 }
 
 func TestAControllerResponds(t *testing.T) {
-	n := startNode(t, env.NewMem(), "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
-	if err := n.Responds(); err != nil {
-		t.Error(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem(), "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+		if err := n.Responds(); err != nil {
+			t.Error(err)
+		}
+	})
 }

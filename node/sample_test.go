@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/telemetry/lag"
 )
@@ -29,30 +30,32 @@ func lagOf(t *testing.T, samplers []*lag.Sampler, group string) lag.Partition {
 
 // In a cluster of three, most groups have another coordinator than the leader of what they read.
 func TestLagIsToldByTheCoordinatorWhoeverLeadsThePartition(t *testing.T) {
-	nodes, _, _ := startThree(t)
-	c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-	ordersOnThree(t, c, nodes)
-	stopped := time.Now().Add(-time.Minute)
-	for _, at := range []time.Time{stopped.Add(-time.Hour), stopped, time.Now()} {
-		if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("v"), Timestamp: at}).FirstErr(); err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t)
+		c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
+		ordersOnThree(t, c, nodes)
+		stopped := time.Now().Add(-time.Minute)
+		for _, at := range []time.Time{stopped.Add(-time.Hour), stopped, time.Now()} {
+			if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("v"), Timestamp: at}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	admin := kadm.NewClient(c)
-	commitAll(t, admin, 1, "a", "b", "c", "d")
-	samplers := []*lag.Sampler{lagSampler(nodes[1]), lagSampler(nodes[2]), lagSampler(nodes[3])}
-	for _, group := range []string{"a", "b", "c", "d"} {
-		p := lagOf(t, samplers, group)
-		if behind := p.Behind(time.Now()); p.Records != 2 || p.End != 3 || behind < 60*time.Second || behind > 90*time.Second {
-			t.Errorf("group %s: %+v, behind by %s", group, p, behind)
+		admin := kadm.NewClient(c)
+		commitAll(t, admin, 1, "a", "b", "c", "d")
+		samplers := []*lag.Sampler{lagSampler(nodes[1]), lagSampler(nodes[2]), lagSampler(nodes[3])}
+		for _, group := range []string{"a", "b", "c", "d"} {
+			p := lagOf(t, samplers, group)
+			if behind := p.Behind(time.Now()); p.Records != 2 || p.End != 3 || behind < 60*time.Second || behind > 90*time.Second {
+				t.Errorf("group %s: %+v, behind by %s", group, p, behind)
+			}
 		}
-	}
-	commitAll(t, admin, 3, "a", "b", "c", "d")
-	for _, group := range []string{"a", "b", "c", "d"} {
-		if p := lagOf(t, samplers, group); p.Records != 0 || p.Behind(time.Now()) != 0 {
-			t.Errorf("group %s has read all, and is behind: %+v", group, p)
+		commitAll(t, admin, 3, "a", "b", "c", "d")
+		for _, group := range []string{"a", "b", "c", "d"} {
+			if p := lagOf(t, samplers, group); p.Records != 0 || p.Behind(time.Now()) != 0 {
+				t.Errorf("group %s has read all, and is behind: %+v", group, p)
+			}
 		}
-	}
+	})
 }
 
 func commitAll(t *testing.T, admin *kadm.Client, offset int64, groups ...string) {
@@ -68,17 +71,19 @@ func commitAll(t *testing.T, admin *kadm.Client, offset int64, groups ...string)
 
 // A member that commits the offset behind the last record of a transaction has read all: only the marker follows.
 func TestBehindACommittedTransactionTheLagIsZero(t *testing.T) {
-	n := startNode(t, env.NewMem())
-	createOrders(t, n)
-	c := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
-	transact(t, c, "one")
-	transact(t, c, "two")
-	admin := adminOf(t, n)
-	s := lagSampler(n)
-	for offset, want := range map[int64]int64{1: 1, 2: 1, 3: 0, 4: 0} {
-		commitAll(t, admin, offset, "billing")
-		if p := lagOf(t, []*lag.Sampler{s}, "billing"); p.Records != want || (p.Since >= 0) != (want > 0) {
-			t.Errorf("at offset %d: %+v, want %d records", offset, p, want)
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem())
+		createOrders(t, n)
+		c := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
+		transact(t, c, "one")
+		transact(t, c, "two")
+		admin := adminOf(t, n)
+		s := lagSampler(n)
+		for offset, want := range map[int64]int64{1: 1, 2: 1, 3: 0, 4: 0} {
+			commitAll(t, admin, offset, "billing")
+			if p := lagOf(t, []*lag.Sampler{s}, "billing"); p.Records != want || (p.Since >= 0) != (want > 0) {
+				t.Errorf("at offset %d: %+v, want %d records", offset, p, want)
+			}
 		}
-	}
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -38,8 +38,8 @@ func issuerOfTokens(t *testing.T) (url string, token func(user string) string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(keys) }))
-	t.Cleanup(server.Close)
+	server := bubble.HTTPServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(keys) }))
+	server.Start()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -56,105 +56,111 @@ func issuerOfTokens(t *testing.T) (url string, token func(user string) string) {
 }
 
 func TestClientsLogInByEachMechanism(t *testing.T) {
-	url, token := issuerOfTokens(t)
-	n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,GSSAPI",
-		plainUsers, "sasl.oauthbearer.jwks.endpoint.url="+url, "sasl.oauthbearer.expected.audience=kafka", "sasl.oauthbearer.expected.issuer=i",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin;User:carol;User:dave",
-		"delegation.token.secret.key=x", "connection.failed.authentication.delay.ms=0")
-	with := func(m sasl.Mechanism) *kadm.Client {
-		return kadm.NewClient(client(t, n, kgo.SASL(m), kgo.RequestRetries(0), kgo.RetryTimeout(5*time.Second)))
-	}
-	ask := func(who string, a *kadm.Client) error {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		_, err := a.CreateTopic(ctx, 1, 1, nil, "topic-of-"+who)
-		return err
-	}
-	admin := with(plain.Auth{User: "admin", Pass: "a-secret"}.AsMechanism())
-	if err := ask("admin", admin); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-		set, err := admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "carol", Mechanism: m, Iterations: 4096, Password: "c-secret"}})
-		if err != nil || set.Error() != nil {
-			t.Fatal(err, set.Error())
+	bubble.Test(t, func(t *testing.T) {
+		url, token := issuerOfTokens(t)
+		n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,GSSAPI",
+			plainUsers, "sasl.oauthbearer.jwks.endpoint.url="+url, "sasl.oauthbearer.expected.audience=kafka", "sasl.oauthbearer.expected.issuer=i",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin;User:carol;User:dave",
+			"delegation.token.secret.key=x", "connection.failed.authentication.delay.ms=0")
+		with := func(m sasl.Mechanism) *kadm.Client {
+			return kadm.NewClient(client(t, n, kgo.SASL(m), kgo.RequestRetries(0), kgo.RetryTimeout(5*time.Second)))
 		}
-	}
-	carol := scram.Auth{User: "carol", Pass: "c-secret"}
-	asDave := oauth.Auth{Token: token("dave")}
-	for who, m := range map[string]sasl.Mechanism{"carol256": carol.AsSha256Mechanism(), "carol512": carol.AsSha512Mechanism(), "dave": asDave.AsMechanism()} {
-		if err := ask(who, with(m)); err != nil {
-			t.Errorf("%s: %v", who, err)
+		ask := func(who string, a *kadm.Client) error {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			_, err := a.CreateTopic(ctx, 1, 1, nil, "topic-of-"+who)
+			return err
 		}
-	}
-	made, err := with(carol.AsSha512Mechanism()).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	byToken := scram.Auth{User: made.TokenID, Pass: base64.StdEncoding.EncodeToString(made.HMAC), IsToken: true}
-	if err := ask("token", with(byToken.AsSha256Mechanism())); err != nil {
-		t.Errorf("with a token: %v", err)
-	}
-	for want, m := range map[string]sasl.Mechanism{
-		"AUTHORIZATION_FAILED": plain.Auth{User: "bob", Pass: "b-secret"}.AsMechanism(),
-		"Invalid username":     plain.Auth{User: "bob", Pass: "x"}.AsMechanism(),
-		"invalid credentials":  scram.Auth{User: "carol", Pass: "x"}.AsSha256Mechanism(),
-		"oauth response":       oauth.Auth{Token: "a.b.c"}.AsMechanism(),
-	} {
-		if err := ask("none", with(m)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %s", err, want)
+		admin := with(plain.Auth{User: "admin", Pass: "a-secret"}.AsMechanism())
+		if err := ask("admin", admin); err != nil {
+			t.Fatal(err)
 		}
-	}
-}
-
-func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
-	n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers, "connection.failed.authentication.delay.ms=0")
-	as := func(user, password string) *kadm.Client {
-		return kadm.NewClient(client(t, n, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()), kgo.RetryTimeout(5*time.Second)))
-	}
-	key := strings.SplitN(plainUsers, "=", 2)[0]
-	set := func(value string) error {
-		answers, err := as("admin", "a-secret").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, 1)
+		for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+			set, err := admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "carol", Mechanism: m, Iterations: 4096, Password: "c-secret"}})
+			if err != nil || set.Error() != nil {
+				t.Fatal(err, set.Error())
+			}
+		}
+		carol := scram.Auth{User: "carol", Pass: "c-secret"}
+		asDave := oauth.Auth{Token: token("dave")}
+		for who, m := range map[string]sasl.Mechanism{"carol256": carol.AsSha256Mechanism(), "carol512": carol.AsSha512Mechanism(), "dave": asDave.AsMechanism()} {
+			if err := ask(who, with(m)); err != nil {
+				t.Errorf("%s: %v", who, err)
+			}
+		}
+		made, err := with(carol.AsSha512Mechanism()).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answers[0].Err
-	}
-	if err := set("nonsense"); err == nil {
-		t.Error("nonsense is taken")
-	}
-	if err := set(`org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a-secret" user_eve="e-secret";`); err != nil {
-		t.Fatal(err)
-	}
-	testwait.NoError(t, func() error {
-		_, err := as("eve", "e-secret").ListBrokers(t.Context())
-		return err
+		byToken := scram.Auth{User: made.TokenID, Pass: base64.StdEncoding.EncodeToString(made.HMAC), IsToken: true}
+		if err := ask("token", with(byToken.AsSha256Mechanism())); err != nil {
+			t.Errorf("with a token: %v", err)
+		}
+		for want, m := range map[string]sasl.Mechanism{
+			"AUTHORIZATION_FAILED": plain.Auth{User: "bob", Pass: "b-secret"}.AsMechanism(),
+			"Invalid username":     plain.Auth{User: "bob", Pass: "x"}.AsMechanism(),
+			"invalid credentials":  scram.Auth{User: "carol", Pass: "x"}.AsSha256Mechanism(),
+			"oauth response":       oauth.Auth{Token: "a.b.c"}.AsMechanism(),
+		} {
+			if err := ask("none", with(m)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, want %s", err, want)
+			}
+		}
 	})
-	if _, err := as("bob", "b-secret").ListBrokers(t.Context()); err == nil {
-		t.Error("a removed user logs in")
-	}
+}
+
+func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers, "connection.failed.authentication.delay.ms=0")
+		as := func(user, password string) *kadm.Client {
+			return kadm.NewClient(client(t, n, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()), kgo.RetryTimeout(5*time.Second)))
+		}
+		key := strings.SplitN(plainUsers, "=", 2)[0]
+		set := func(value string) error {
+			answers, err := as("admin", "a-secret").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return answers[0].Err
+		}
+		if err := set("nonsense"); err == nil {
+			t.Error("nonsense is taken")
+		}
+		if err := set(`org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a-secret" user_eve="e-secret";`); err != nil {
+			t.Fatal(err)
+		}
+		testwait.NoError(t, func() error {
+			_, err := as("eve", "e-secret").ListBrokers(t.Context())
+			return err
+		})
+		if _, err := as("bob", "b-secret").ListBrokers(t.Context()); err == nil {
+			t.Error("a removed user logs in")
+		}
+	})
 }
 
 func TestListenersToWhichNobodyCanLogInAreRefused(t *testing.T) {
-	for _, row := range []struct {
-		settings []string
-		want     string
-	}{
-		{nil, "has no usable SASL mechanism: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to one or more of PLAIN"},
-		{[]string{"sasl.enabled.mechanisms=PLAIN"}, "set listener.name.sasl_plaintext.plain.sasl.jaas.config to org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME"},
-		{[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.file=none"}, "sasl.jaas.file: "},
-		{[]string{"sasl.enabled.mechanisms=PLAIN", plainUsers, "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.1:2"}, "brokers can't authenticate to each other"},
-		{[]string{"sasl.enabled.mechanisms=MINE"}, "sasl.enabled.mechanisms: MINE is not supported"},
-		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER"}, "set sasl.oauthbearer.jwks.endpoint.url"},
-		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file:///x"}, "set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true"},
-		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "listener.name.sasl_plaintext.oauthbearer.sasl.server.callback.handler.class=com.example.Mine"}, "Java classes can't be loaded"},
-	} {
-		n, err := tryNode(t, env.NewMem(), append(row.settings, "listeners=SASL_PLAINTEXT://127.0.0.1:0")...)
-		if err == nil {
-			stopNode(t, n)
+	bubble.Test(t, func(t *testing.T) {
+		for _, row := range []struct {
+			settings []string
+			want     string
+		}{
+			{nil, "has no usable SASL mechanism: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to one or more of PLAIN"},
+			{[]string{"sasl.enabled.mechanisms=PLAIN"}, "set listener.name.sasl_plaintext.plain.sasl.jaas.config to org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME"},
+			{[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.file=none"}, "sasl.jaas.file: "},
+			{[]string{"sasl.enabled.mechanisms=PLAIN", plainUsers, "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.1:2"}, "brokers can't authenticate to each other"},
+			{[]string{"sasl.enabled.mechanisms=MINE"}, "sasl.enabled.mechanisms: MINE is not supported"},
+			{[]string{"sasl.enabled.mechanisms=OAUTHBEARER"}, "set sasl.oauthbearer.jwks.endpoint.url"},
+			{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file:///x"}, "set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true"},
+			{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "listener.name.sasl_plaintext.oauthbearer.sasl.server.callback.handler.class=com.example.Mine"}, "Java classes can't be loaded"},
+		} {
+			n, err := tryNode(t, env.NewMem(), append(row.settings, "listeners=SASL_PLAINTEXT://127.0.0.1:0")...)
+			if err == nil {
+				stopNode(t, n)
+			}
+			if err == nil || !strings.Contains(err.Error(), row.want) {
+				t.Errorf("%v: %v, want %s", row.settings, err, row.want)
+			}
 		}
-		if err == nil || !strings.Contains(err.Error(), row.want) {
-			t.Errorf("%v: %v, want %s", row.settings, err, row.want)
-		}
-	}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -34,68 +35,74 @@ func setSecret(t *testing.T, d *env.MemFS, secrets ...string) {
 }
 
 func TestOnlyNodesWithTheSecretJoin(t *testing.T) {
-	const file = "cluster.secret.file=secret"
-	first := startNode(t, diskWith(t, oldSecret), "node.id=1", file)
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
-	startNode(t, diskWith(t, newSecret, oldSecret), "node.id=2", file, join)
-	for _, stranger := range []struct {
-		settings []string
-		disk     *env.MemFS
-		says     string
-	}{
-		{[]string{"node.id=3", join}, env.NewMem(), "cluster.secret.file"},
-		{[]string{"node.id=3", join, file}, diskWith(t, newSecret), "cluster.secret.file"},
-		{[]string{"node.id=3", join, file}, env.NewMem(), "cluster.secret.file"},
-		{[]string{"node.id=3", join, file}, diskWith(t, "short"), "characters"},
-	} {
-		n, err := tryNode(t, stranger.disk, stranger.settings...)
-		if err == nil {
-			stopNode(t, n)
+	bubble.Test(t, func(t *testing.T) {
+		const file = "cluster.secret.file=secret"
+		first := startNode(t, diskWith(t, oldSecret), "node.id=1", file)
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
+		startNode(t, diskWith(t, newSecret, oldSecret), "node.id=2", file, join)
+		for _, stranger := range []struct {
+			settings []string
+			disk     *env.MemFS
+			says     string
+		}{
+			{[]string{"node.id=3", join}, env.NewMem(), "cluster.secret.file"},
+			{[]string{"node.id=3", join, file}, diskWith(t, newSecret), "cluster.secret.file"},
+			{[]string{"node.id=3", join, file}, env.NewMem(), "cluster.secret.file"},
+			{[]string{"node.id=3", join, file}, diskWith(t, "short"), "characters"},
+		} {
+			n, err := tryNode(t, stranger.disk, stranger.settings...)
+			if err == nil {
+				stopNode(t, n)
+			}
+			if err == nil || !strings.Contains(err.Error(), stranger.says) {
+				t.Errorf("%v: %v", stranger.settings, err)
+			}
 		}
-		if err == nil || !strings.Contains(err.Error(), stranger.says) {
-			t.Errorf("%v: %v", stranger.settings, err)
-		}
-	}
+	})
 }
 
 // A cluster without a secret gets one node by node: first all may use it, then all must.
 func TestASecretIsIntroducedNodeByNode(t *testing.T) {
-	disk := diskWith(t, oldSecret)
-	first := startNode(t, env.NewMem(), "node.id=1")
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
-	second := startNode(t, disk, "node.id=2", "cluster.secret.file=secret", "cluster.secret.optional=true", join)
-	startNode(t, env.NewMem(), "node.id=3", "controller.quorum.bootstrap.servers="+clusterAddr(t, second))
+	bubble.Test(t, func(t *testing.T) {
+		disk := diskWith(t, oldSecret)
+		first := startNode(t, env.NewMem(), "node.id=1")
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
+		second := startNode(t, disk, "node.id=2", "cluster.secret.file=secret", "cluster.secret.optional=true", join)
+		startNode(t, env.NewMem(), "node.id=3", "controller.quorum.bootstrap.servers="+clusterAddr(t, second))
+	})
 }
 
 // Brokers replicate and write markers to each other, and whoever only claims to be one is refused.
 func TestOnlyNodesWithTheSecretActAsBrokers(t *testing.T) {
-	const file = "cluster.secret.file=secret"
-	var disks [4]env.FS
-	for id := 1; id <= 3; id++ {
-		disks[id] = diskWith(t, oldSecret)
-	}
-	nodes, _ := startThreeOn(t, disks, file)
-	c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-	ordersOnThree(t, c, nodes)
-	produce(t, c, "orders", "one", "two")
+	bubble.Test(t, func(t *testing.T) {
+		const file = "cluster.secret.file=secret"
+		var disks [4]env.FS
+		for id := 1; id <= 3; id++ {
+			disks[id] = diskWith(t, oldSecret)
+		}
+		nodes, _ := startThreeOn(t, disks, file)
+		c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
+		ordersOnThree(t, c, nodes)
+		produce(t, c, "orders", "one", "two")
 
-	fetch := kmsg.NewPtrFetchRequest()
-	fetch.ReplicaID, fetch.ReplicaState.ID = 2, 2
-	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "orders", TopicID: topicID(t, nodes[1], "orders"), Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}
-	leader := partitionOf(nodes[1].quorum.Image(), "orders").Leader
-	resp, err := c.Broker(int(leader)).RetriableRequest(t.Context(), fetch)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kafkaproto.ErrTopicAuthorizationFailed.Num || len(p.RecordBatches) > 0 {
-		t.Errorf("a client that calls itself replica 2 gets %+v", p)
-	}
-	markers := kmsg.NewPtrAddPartitionsToTxnRequest()
-	markers.Transactions = []kmsg.AddPartitionsToTxnRequestTransaction{{TransactionalID: "x"}}
-	resp, err = c.Broker(int(leader)).RetriableRequest(t.Context(), markers)
-	if err != nil || resp.(*kmsg.AddPartitionsToTxnResponse).ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
-		t.Errorf("a request that only nodes send: %+v, %v", resp, err)
-	}
+		fetch := kmsg.NewPtrFetchRequest()
+		fetch.ReplicaID, fetch.ReplicaState.ID = 2, 2
+		fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "orders", TopicID: topicID(t, nodes[1], "orders"), Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}
+		leader := partitionOf(nodes[1].quorum.Image(), "orders").Leader
+		resp, err := c.Broker(int(leader)).RetriableRequest(t.Context(), fetch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kafkaproto.ErrTopicAuthorizationFailed.Num || len(p.RecordBatches) > 0 {
+			t.Errorf("a client that calls itself replica 2 gets %+v", p)
+		}
+		markers := kmsg.NewPtrAddPartitionsToTxnRequest()
+		markers.Transactions = []kmsg.AddPartitionsToTxnRequestTransaction{{TransactionalID: "x"}}
+		resp, err = c.Broker(int(leader)).RetriableRequest(t.Context(), markers)
+		if err != nil || resp.(*kmsg.AddPartitionsToTxnResponse).ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
+			t.Errorf("a request that only nodes send: %+v, %v", resp, err)
+		}
+	})
 }
 
 func topicID(t *testing.T, n *Node, name string) [16]byte {
@@ -121,49 +128,57 @@ func brokersJAAS(password string) string {
 
 // Configured as for Apache Kafka, brokers log in to each other with a user and a password.
 func TestTheLoginOfKafkasBrokersIsASecretToo(t *testing.T) {
-	first := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1")...)
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
-	second := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=2", join)...)
-	c := client(t, second, kgo.SASL(plain.Auth{User: "admin", Pass: "admin-secret"}.AsMechanism()))
-	if _, err := kadm.NewClient(c).CreateTopic(t.Context(), 1, 2, nil, "orders"); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
-		t.Error(err)
-	}
-	if n, err := tryNode(t, env.NewMem(), append(brokersLogin("another"), "node.id=3", join)...); err == nil {
-		stopNode(t, n)
-		t.Error("a node with another password joins")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		first := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1")...)
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
+		second := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=2", join)...)
+		c := client(t, second, kgo.SASL(plain.Auth{User: "admin", Pass: "admin-secret"}.AsMechanism()))
+		if _, err := kadm.NewClient(c).CreateTopic(t.Context(), 1, 2, nil, "orders"); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
+			t.Error(err)
+		}
+		if n, err := tryNode(t, env.NewMem(), append(brokersLogin("another"), "node.id=3", join)...); err == nil {
+			stopNode(t, n)
+			t.Error("a node with another password joins")
+		}
+	})
 }
 
 // Controllers that nobody logs in to don't know how brokers log in to each other.
 func TestBrokersThatLogInToEachOtherFindOpenControllers(t *testing.T) {
-	controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
-	startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1", "process.roles=broker", join)...)
+	bubble.Test(t, func(t *testing.T) {
+		controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
+		startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1", "process.roles=broker", join)...)
+	})
 }
 
 // Where the controllers have a listener with SASL, what nodes log in to it with is the secret.
 func TestTheLoginToKafkasControllersIsASecretToo(t *testing.T) {
-	settings := func(role, password string) []string {
-		return []string{
-			"process.roles=" + role, "controller.listener.names=QUORUM", "listener.security.protocol.map=QUORUM:SASL_SSL,PLAINTEXT:PLAINTEXT", "sasl.mechanism.controller.protocol=PLAIN",
-			"listener.name.quorum.plain.sasl.jaas.config=" + brokersJAAS(password),
+	bubble.Test(t, func(t *testing.T) {
+		settings := func(role, password string) []string {
+			return []string{
+				"process.roles=" + role, "controller.listener.names=QUORUM", "listener.security.protocol.map=QUORUM:SASL_SSL,PLAINTEXT:PLAINTEXT", "sasl.mechanism.controller.protocol=PLAIN",
+				"listener.name.quorum.plain.sasl.jaas.config=" + brokersJAAS(password),
+			}
 		}
-	}
-	controller := startNode(t, env.NewMem(), append(settings("controller", "admin-secret"), "node.id=100", "listeners=QUORUM://127.0.0.1:0")...)
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
-	startNode(t, env.NewMem(), append(settings("broker", "admin-secret"), "node.id=1", join)...)
-	if n, err := tryNode(t, env.NewMem(), append(settings("broker", "another"), "node.id=2", join)...); err == nil {
-		stopNode(t, n)
-		t.Error("a node with another password joins")
-	}
+		controller := startNode(t, env.NewMem(), append(settings("controller", "admin-secret"), "node.id=100", "listeners=QUORUM://127.0.0.1:0")...)
+		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
+		startNode(t, env.NewMem(), append(settings("broker", "admin-secret"), "node.id=1", join)...)
+		if n, err := tryNode(t, env.NewMem(), append(settings("broker", "another"), "node.id=2", join)...); err == nil {
+			stopNode(t, n)
+			t.Error("a node with another password joins")
+		}
+	})
 }
 
 func TestNodesWithoutACommonSecretAreToldToMakeOne(t *testing.T) {
-	_, err := tryNode(t, env.NewMem(), "node.id=2", "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT", "controller.quorum.bootstrap.servers=127.0.0.1:1")
-	if err == nil || !strings.Contains(err.Error(), "set cluster.secret.file") {
-		t.Error(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		_, err := tryNode(t, env.NewMem(), "node.id=2", "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT", "controller.quorum.bootstrap.servers=127.0.0.1:1")
+		if err == nil || !strings.Contains(err.Error(), "set cluster.secret.file") {
+			t.Error(err)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -75,69 +76,73 @@ func (c *stallCluster) setTopicConfig(via *Node, topic, key, value string) {
 
 func TestSlowDiskGivesWayAndReturns(t *testing.T) {
 	t.Parallel()
-	c := startSlowDiskCluster(t)
-	id := c.controller()
-	next, third := id%3+1, (id+1)%3+1
-	good := c.nodes[next]
-	c.createTopic("led", id, next, third)
-	c.createTopic("followed", next, third, id)
-	c.createTopic("pair", id, next)
-	c.createTopic("unsynced", id, next, third)
-	c.setTopicConfig(good, "unsynced", "flush.ms", "3600000")
-	await(t, "the topic is not synced", c.nodes[1:], func(img *controller.Image) bool { return len(img.Config(controller.TopicConfig, "unsynced")) > 0 })
-	c.write(good, "led", "before")
+	bubble.Test(t, func(t *testing.T) {
+		c := startSlowDiskCluster(t)
+		id := c.controller()
+		next, third := id%3+1, (id+1)%3+1
+		good := c.nodes[next]
+		c.createTopic("led", id, next, third)
+		c.createTopic("followed", next, third, id)
+		c.createTopic("pair", id, next)
+		c.createTopic("unsynced", id, next, third)
+		c.setTopicConfig(good, "unsynced", "flush.ms", "3600000")
+		await(t, "the topic is not synced", c.nodes[1:], func(img *controller.Image) bool { return len(img.Config(controller.TopicConfig, "unsynced")) > 0 })
+		c.write(good, "led", "before")
 
-	repair := c.slowDown(id, "data")
-	c.write(good, "led", "slow") // the only write: from here on the node measures its disk by itself
-	c.awaitState("led", next, next, third)
-	c.awaitState("followed", next, next, third)
-	c.awaitState("pair", next, next, id)
-	c.awaitState("unsynced", id, id, next, third)
-	c.write(good, "led", "during")
-	testwait.Until(t, "health names the disk", func() bool {
-		report, err := good.monitor.Report(t.Context(), health.Options{})
-		return err == nil && slices.ContainsFunc(report.Findings, func(f health.Finding) bool {
-			return f.Check == "disk_slow" && *f.Objects[0].Node == id && strings.HasSuffix(f.Objects[0].Name, "data")
+		repair := c.slowDown(id, "data")
+		c.write(good, "led", "slow") // the only write: from here on the node measures its disk by itself
+		c.awaitState("led", next, next, third)
+		c.awaitState("followed", next, next, third)
+		c.awaitState("pair", next, next, id)
+		c.awaitState("unsynced", id, id, next, third)
+		c.write(good, "led", "during")
+		testwait.Until(t, "health names the disk", func() bool {
+			report, err := good.monitor.Report(t.Context(), health.Options{})
+			return err == nil && slices.ContainsFunc(report.Findings, func(f health.Finding) bool {
+				return f.Check == "disk_slow" && *f.Objects[0].Node == id && strings.HasSuffix(f.Objects[0].Name, "data")
+			})
 		})
+		if err := good.monitor.MayRestart(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "would_lose_min_isr") {
+			t.Errorf("restart check of a good node: %v", err)
+		}
+		if n := metricSum(t, c.nodes[id:id+1], "streambus_slow_directories"); n != 1 {
+			t.Errorf("%v slow directories", n)
+		}
+
+		c.setTopicConfig(good, "followed", "min.insync.replicas", "3")
+		c.awaitState("followed", next, id, next, third)
+		c.setTopicConfig(good, "followed", "min.insync.replicas", "2")
+		c.awaitState("followed", next, next, third)
+
+		repair()
+		c.awaitState("led", id, id, next, third)
+		c.awaitState("followed", next, id, next, third)
+		c.awaitState("pair", id, next, id)
+		c.write(good, "led", "after")
+		c.awaitValues(id, "led", "before", "slow", "during", "after")
+		await(t, "no mark is left", c.nodes[1:], func(img *controller.Image) bool { return !controller.SlowReplicas{Image: img}.Exist() })
 	})
-	if err := good.monitor.MayRestart(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "would_lose_min_isr") {
-		t.Errorf("restart check of a good node: %v", err)
-	}
-	if n := metricSum(t, c.nodes[id:id+1], "streambus_slow_directories"); n != 1 {
-		t.Errorf("%v slow directories", n)
-	}
-
-	c.setTopicConfig(good, "followed", "min.insync.replicas", "3")
-	c.awaitState("followed", next, id, next, third)
-	c.setTopicConfig(good, "followed", "min.insync.replicas", "2")
-	c.awaitState("followed", next, next, third)
-
-	repair()
-	c.awaitState("led", id, id, next, third)
-	c.awaitState("followed", next, id, next, third)
-	c.awaitState("pair", id, next, id)
-	c.write(good, "led", "after")
-	c.awaitValues(id, "led", "before", "slow", "during", "after")
-	await(t, "no mark is left", c.nodes[1:], func(img *controller.Image) bool { return !controller.SlowReplicas{Image: img}.Exist() })
 }
 
 func TestSlowDirectoryLeavesOthersAlone(t *testing.T) {
 	t.Parallel()
-	c := startSlowDiskCluster(t, twoDirs)
-	topicIn := map[string]string{}
-	for _, name := range []string{"a", "b"} {
-		c.createTopic(name, 1, 2, 3)
-		topic, _ := c.nodes[1].quorum.Image().Topic(name)
-		p, err := c.nodes[1].manager.Partition(kafkaproto.TopicPartition{Topic: topic.ID})
-		if err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		c := startSlowDiskCluster(t, twoDirs)
+		topicIn := map[string]string{}
+		for _, name := range []string{"a", "b"} {
+			c.createTopic(name, 1, 2, 3)
+			topic, _ := c.nodes[1].quorum.Image().Topic(name)
+			p, err := c.nodes[1].manager.Partition(kafkaproto.TopicPartition{Topic: topic.ID})
+			if err != nil {
+				t.Fatal(err)
+			}
+			topicIn[p.Dir().Path] = name
 		}
-		topicIn[p.Dir().Path] = name
-	}
-	c.slowDown(1, "other")
-	c.write(c.nodes[1], topicIn["other"], "slow")
-	c.awaitState(topicIn["other"], 2, 2, 3)
-	if p := partitionOf(c.nodes[1].quorum.Image(), topicIn["data"]); p.PartitionEpoch != 0 {
-		t.Errorf("the partition in the fast directory has changed: %+v", p)
-	}
+		c.slowDown(1, "other")
+		c.write(c.nodes[1], topicIn["other"], "slow")
+		c.awaitState(topicIn["other"], 2, 2, 3)
+		if p := partitionOf(c.nodes[1].quorum.Image(), topicIn["data"]); p.PartitionEpoch != 0 {
+			t.Errorf("the partition in the fast directory has changed: %+v", p)
+		}
+	})
 }

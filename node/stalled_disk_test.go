@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -79,7 +80,7 @@ func (c *stallCluster) hang(id int32, matches func(string) bool) (resume func())
 // write sends a value with acks=all through the given node, until it is acknowledged.
 func (c *stallCluster) write(via *Node, topic, value string) {
 	testwait.NoError(c.t, func() error {
-		client, err := kgo.NewClient(kgo.SeedBrokers(via.Addr()), kgo.DisableIdempotentWrite())
+		client, err := kgo.NewClient(dial(c.t), kgo.SeedBrokers(via.Addr()), kgo.DisableIdempotentWrite())
 		if err != nil {
 			return err
 		}
@@ -149,65 +150,67 @@ func TestStalledNodeHandsOverAndReturns(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			c := startStallCluster(t)
-			id := c.controller()
-			if !test.controller {
-				id = id%3 + 1
-			}
-			next, third := id%3+1, (id+1)%3+1
-			good := c.nodes[next]
-			c.createTopic("led", id, next, third)
-			c.createTopic("followed", next, third, id)
-			c.createTopic("alone", id)
-			c.write(good, "led", "before")
-			c.write(good, "alone", "before")
+			bubble.Test(t, func(t *testing.T) {
+				c := startStallCluster(t)
+				id := c.controller()
+				if !test.controller {
+					id = id%3 + 1
+				}
+				next, third := id%3+1, (id+1)%3+1
+				good := c.nodes[next]
+				c.createTopic("led", id, next, third)
+				c.createTopic("followed", next, third, id)
+				c.createTopic("alone", id)
+				c.write(good, "led", "before")
+				c.write(good, "alone", "before")
 
-			resume := c.hang(id, test.hangs)
-			c.write(good, "led", "during")
-			c.write(good, "followed", "during")
-			await(t, "the node has withdrawn", c.others(id), func(img *controller.Image) bool {
-				return !slices.Contains(partitionOf(img, "led").ISR, id) && !slices.Contains(partitionOf(img, "followed").ISR, id)
-			})
-			testwait.Until(t, "another node is the controller", func() bool {
-				active, _, ok := good.quorum.Leader()
-				return ok && active != id
-			})
-			if p := partitionOf(good.quorum.Image(), "alone"); p.Leader != id {
-				t.Errorf("the last in-sync replica was abandoned: %+v", p)
-			}
-			followed := leader(t, good, "followed", 0)
-			if _, err := followed.DeleteRecords(1); err != nil {
-				t.Fatal(err)
-			}
-			testwait.Until(t, "DeleteRecords completes without the stalled follower", func() bool {
-				low, err := followed.LowWatermark()
-				return err == nil && low == 1
-			})
-			if err := c.nodes[id].serving(); err == nil || !strings.Contains(err.Error(), "disk_stalled") {
-				t.Errorf("readiness: %v", err)
-			}
-			if err := c.nodes[id].Responds(); err != nil {
-				t.Errorf("watchdog: %v", err)
-			}
-			testwait.Until(t, "health reports the disk", func() bool {
-				report, err := good.monitor.Report(t.Context(), health.Options{})
-				return err == nil && slices.ContainsFunc(report.Findings, func(f health.Finding) bool { return f.Check == "disk_stalled" })
-			})
-			if err := good.monitor.MayRestart(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "would_lose_quorum") {
-				t.Errorf("restart check of a good node: %v", err)
-			}
-			const metric = "streambus_directory_pending_write_seconds"
-			if n := c.nodes[id : id+1]; metricSum(t, n, metric+`{directory="data"}`)+metricSum(t, n, metric+`{directory="data/raft"}`) < 1 {
-				t.Errorf("%s is below the limit", metric)
-			}
+				resume := c.hang(id, test.hangs)
+				c.write(good, "led", "during")
+				c.write(good, "followed", "during")
+				await(t, "the node has withdrawn", c.others(id), func(img *controller.Image) bool {
+					return !slices.Contains(partitionOf(img, "led").ISR, id) && !slices.Contains(partitionOf(img, "followed").ISR, id)
+				})
+				testwait.Until(t, "another node is the controller", func() bool {
+					active, _, ok := good.quorum.Leader()
+					return ok && active != id
+				})
+				if p := partitionOf(good.quorum.Image(), "alone"); p.Leader != id {
+					t.Errorf("the last in-sync replica was abandoned: %+v", p)
+				}
+				followed := leader(t, good, "followed", 0)
+				if _, err := followed.DeleteRecords(1); err != nil {
+					t.Fatal(err)
+				}
+				testwait.Until(t, "DeleteRecords completes without the stalled follower", func() bool {
+					low, err := followed.LowWatermark()
+					return err == nil && low == 1
+				})
+				if err := c.nodes[id].serving(); err == nil || !strings.Contains(err.Error(), "disk_stalled") {
+					t.Errorf("readiness: %v", err)
+				}
+				if err := c.nodes[id].Responds(); err != nil {
+					t.Errorf("watchdog: %v", err)
+				}
+				testwait.Until(t, "health reports the disk", func() bool {
+					report, err := good.monitor.Report(t.Context(), health.Options{})
+					return err == nil && slices.ContainsFunc(report.Findings, func(f health.Finding) bool { return f.Check == "disk_stalled" })
+				})
+				if err := good.monitor.MayRestart(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "would_lose_quorum") {
+					t.Errorf("restart check of a good node: %v", err)
+				}
+				const metric = "streambus_directory_pending_write_seconds"
+				if n := c.nodes[id : id+1]; metricSum(t, n, metric+`{directory="data"}`)+metricSum(t, n, metric+`{directory="data/raft"}`) < 1 {
+					t.Errorf("%s is below the limit", metric)
+				}
 
-			resume()
-			c.awaitReturn(id, "led")
-			c.awaitReturn(id, "followed")
-			c.write(good, "led", "after")
-			c.write(good, "alone", "after")
-			c.awaitValues(id, "led", "before", "during", "after")
-			c.awaitValues(id, "alone", "before", "after")
+				resume()
+				c.awaitReturn(id, "led")
+				c.awaitReturn(id, "followed")
+				c.write(good, "led", "after")
+				c.write(good, "alone", "after")
+				c.awaitValues(id, "led", "before", "during", "after")
+				c.awaitValues(id, "alone", "before", "after")
+			})
 		})
 	}
 }
@@ -218,38 +221,40 @@ func TestStalledLeaderRedirectsConnectedClients(t *testing.T) {
 	for name, distance := range map[string]int32{"controller": 0, "broker": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startStallCluster(t)
-			id := (c.controller()-1+distance)%3 + 1
-			c.createTopic("orders", id, id%3+1, (id+1)%3+1)
-			cl := client(t, c.nodes[id], kgo.ConsumeTopics("orders"), kgo.ProduceRequestTimeout(time.Hour),
-				kgo.MetadataMaxAge(time.Hour), kgo.MetadataMinAge(100*time.Millisecond))
-			roundTrip := func(value string) {
-				cl.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}, nil)
-				testwait.Until(t, "the client consumes "+value, func() bool {
-					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-					defer cancel()
-					records := cl.PollFetches(ctx).Records()
-					return len(records) == 1 && string(records[0].Value) == value
-				})
-			}
-			roundTrip("before")
-			resume := c.hang(id, allFiles)
-			defer resume()
-			roundTrip("during")
-
-			testwait.NoError(t, func() error {
-				resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), cl.Broker(int(id)))
-				if err == nil && resp.Topics[0].Partitions[0].Leader == id {
-					return errors.New("the stalled broker names itself as the leader")
+			bubble.Test(t, func(t *testing.T) {
+				c := startStallCluster(t)
+				id := (c.controller()-1+distance)%3 + 1
+				c.createTopic("orders", id, id%3+1, (id+1)%3+1)
+				cl := client(t, c.nodes[id], kgo.ConsumeTopics("orders"), kgo.ProduceRequestTimeout(time.Hour),
+					kgo.MetadataMaxAge(time.Hour), kgo.MetadataMinAge(100*time.Millisecond))
+				roundTrip := func(value string) {
+					cl.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}, nil)
+					testwait.Until(t, "the client consumes "+value, func() bool {
+						ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+						defer cancel()
+						records := cl.PollFetches(ctx).Records()
+						return len(records) == 1 && string(records[0].Value) == value
+					})
 				}
-				return err
-			})
-			topic, _ := c.nodes[id].quorum.Image().Topic("orders")
-			fetch := kmsg.NewPtrFetchRequest()
-			fetch.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
-			testwait.Until(t, "the stalled broker rejects fetches", func() bool {
-				resp, err := fetch.RequestWith(t.Context(), cl.Broker(int(id)))
-				return err == nil && resp.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
+				roundTrip("before")
+				resume := c.hang(id, allFiles)
+				defer resume()
+				roundTrip("during")
+
+				testwait.NoError(t, func() error {
+					resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), cl.Broker(int(id)))
+					if err == nil && resp.Topics[0].Partitions[0].Leader == id {
+						return errors.New("the stalled broker names itself as the leader")
+					}
+					return err
+				})
+				topic, _ := c.nodes[id].quorum.Image().Topic("orders")
+				fetch := kmsg.NewPtrFetchRequest()
+				fetch.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+				testwait.Until(t, "the stalled broker rejects fetches", func() bool {
+					resp, err := fetch.RequestWith(t.Context(), cl.Broker(int(id)))
+					return err == nil && resp.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
+				})
 			})
 		})
 	}
@@ -257,56 +262,60 @@ func TestStalledLeaderRedirectsConnectedClients(t *testing.T) {
 
 func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 	t.Parallel()
-	c := startStallCluster(t)
-	c.createTopic("orders", 1, 2, 3)
-	c.write(c.nodes[1], "orders", "before")
-	var resumes []func()
-	for id := range int32(3) {
-		resumes = append(resumes, c.hang(id+1, logFiles))
-	}
-	// Each node writes to its own log, because followers have nothing to fetch.
-	for _, n := range c.nodes[1:] {
-		go func() { _ = n.o.Env.FS.SyncDir("data") }()
-	}
-	await(t, "all brokers have withdrawn", c.nodes[1:2], func(*controller.Image) bool {
-		img := c.nodes[1].quorum.LatestImage()
-		return !img.Active(1) && !img.Active(2) && !img.Active(3)
+	bubble.Test(t, func(t *testing.T) {
+		c := startStallCluster(t)
+		c.createTopic("orders", 1, 2, 3)
+		c.write(c.nodes[1], "orders", "before")
+		var resumes []func()
+		for id := range int32(3) {
+			resumes = append(resumes, c.hang(id+1, logFiles))
+		}
+		// Each node writes to its own log, because followers have nothing to fetch.
+		for _, n := range c.nodes[1:] {
+			go func() { _ = n.o.Env.FS.SyncDir("data") }()
+		}
+		await(t, "all brokers have withdrawn", c.nodes[1:2], func(*controller.Image) bool {
+			img := c.nodes[1].quorum.LatestImage()
+			return !img.Active(1) && !img.Active(2) && !img.Active(3)
+		})
+		for _, resume := range resumes {
+			resume()
+		}
+		c.awaitReturn(1, "orders")
+		c.write(c.nodes[1], "orders", "after")
+		c.awaitValues(1, "orders", "before", "after")
 	})
-	for _, resume := range resumes {
-		resume()
-	}
-	c.awaitReturn(1, "orders")
-	c.write(c.nodes[1], "orders", "after")
-	c.awaitValues(1, "orders", "before", "after")
 }
 
 func TestStopOfStalledNodeFails(t *testing.T) {
 	t.Parallel()
-	memory := env.NewMem()
-	disk := env.NewFaultFS(memory)
-	n, err := tryNode(t, disk, "log.dir.stall.timeout.ms=500")
-	if err != nil {
-		t.Fatal(err)
-	}
-	produce(t, client(t, n), "orders", "one")
-	resume := disk.Hang(allFiles)
-	defer resume()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-	defer cancel()
-	if err := n.Stop(ctx); err == nil || !strings.Contains(err.Error(), "the disk of data is stalled") {
-		t.Errorf("got %v", err)
-	}
-	if second, err := tryNode(t, memory); err == nil {
-		stopNode(t, second)
-		t.Error("the directory was unlocked while a write was pending")
-	}
-	resume()
-	testwait.NoError(t, func() (err error) {
-		n, err = tryNode(t, disk)
-		return err
+	bubble.Test(t, func(t *testing.T) {
+		memory := env.NewMem()
+		disk := env.NewFaultFS(memory)
+		n, err := tryNode(t, disk, "log.dir.stall.timeout.ms=500")
+		if err != nil {
+			t.Fatal(err)
+		}
+		produce(t, client(t, n), "orders", "one")
+		resume := disk.Hang(allFiles)
+		defer resume()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if err := n.Stop(ctx); err == nil || !strings.Contains(err.Error(), "the disk of data is stalled") {
+			t.Errorf("got %v", err)
+		}
+		if second, err := tryNode(t, memory); err == nil {
+			stopNode(t, second)
+			t.Error("the directory was unlocked while a write was pending")
+		}
+		resume()
+		testwait.NoError(t, func() (err error) {
+			n, err = tryNode(t, disk)
+			return err
+		})
+		defer stopNode(t, n)
+		if got := values(t, leader(t, n, "orders", 0)); got[0] != "one" {
+			t.Errorf("after the restart: %v", got)
+		}
 	})
-	defer stopNode(t, n)
-	if got := values(t, leader(t, n, "orders", 0)); got[0] != "one" {
-		t.Errorf("after the restart: %v", got)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -22,39 +23,41 @@ import (
 // On a node without others, the coordinator's record and the batch that follows it are flushed by one sync, and so are the decision and its
 // markers.
 func TestTheStepsOfATransactionShareSyncs(t *testing.T) {
-	fs := env.NewFaultFS(env.NewMem())
-	n := startNode(t, fs)
-	c := client(t, n, kgo.TransactionalID("mover"), kgo.DefaultProduceTopic("orders"))
-	transact(t, c, "first")
-	p := leader(t, n, "orders", 0)
-	testwait.Until(t, "the first marker is committed", func() bool { return p.Status().HighWatermark == 2 })
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewFaultFS(env.NewMem())
+		n := startNode(t, fs)
+		c := client(t, n, kgo.TransactionalID("mover"), kgo.DefaultProduceTopic("orders"))
+		transact(t, c, "first")
+		p := leader(t, n, "orders", 0)
+		testwait.Until(t, "the first marker is committed", func() bool { return p.Status().HighWatermark == 2 })
 
-	share := func(what string, step func() error) {
-		t.Helper()
-		before, release := p.Status().End, make(chan struct{})
-		fs.Change(func(h *env.FaultHooks) { h.SyncData = func(string) error { <-release; return nil } })
-		ended := make(chan error, 1)
-		go func() { ended <- step() }()
-		for deadline := time.Now().Add(20 * time.Second); p.Status().End == before; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Errorf("%s is not written before the coordinator's record is flushed", what)
-				break
+		share := func(what string, step func() error) {
+			t.Helper()
+			before, release := p.Status().End, make(chan struct{})
+			fs.Change(func(h *env.FaultHooks) { h.SyncData = func(string) error { <-release; return nil } })
+			ended := make(chan error, 1)
+			go func() { ended <- step() }()
+			for deadline := time.Now().Add(20 * time.Second); p.Status().End == before; time.Sleep(time.Millisecond) {
+				if time.Now().After(deadline) {
+					t.Errorf("%s is not written before the coordinator's record is flushed", what)
+					break
+				}
+			}
+			if got := p.Status().HighWatermark; got > before || len(ended) > 0 {
+				t.Errorf("%s is told before it is flushed", what)
+			}
+			fs.Change(func(h *env.FaultHooks) { h.SyncData = nil })
+			close(release)
+			if err := <-ended; err != nil {
+				t.Error(err)
 			}
 		}
-		if got := p.Status().HighWatermark; got > before || len(ended) > 0 {
-			t.Errorf("%s is told before it is flushed", what)
+		if err := c.BeginTransaction(); err != nil {
+			t.Fatal(err)
 		}
-		fs.Change(func(h *env.FaultHooks) { h.SyncData = nil })
-		close(release)
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}
-	if err := c.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	share("the batch", func() error { return c.ProduceSync(t.Context(), kgo.StringRecord("second")).FirstErr() })
-	share("the marker", func() error { return c.EndTransaction(t.Context(), kgo.TryCommit) })
+		share("the batch", func() error { return c.ProduceSync(t.Context(), kgo.StringRecord("second")).FirstErr() })
+		share("the marker", func() error { return c.EndTransaction(t.Context(), kgo.TryCommit) })
+	})
 }
 
 func transact(t testing.TB, c *kgo.Client, value string) {
@@ -150,6 +153,8 @@ func (m *mover) moved() moved {
 
 // The power goes at random moments, and of what was not synced any subset of blocks survives. Each transaction is there with its records in
 // all partitions and its offset, or with none of them, and none stays open for ever.
+//
+// Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
 func TestTransactionsAreWholeAfterThePowerHasGone(t *testing.T) {
 	for seed, dirs := range []string{"data", "data,more"} {
 		t.Run(dirs, func(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"testing"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -25,7 +25,7 @@ const dedicatedController = 4
 func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *network) {
 	lan = &network{owner: map[string]int{}, calls: map[*call]bool{}}
 	start := func(id int, settings ...string) {
-		e := env.System()
+		e := bubble.Env(t)
 		e.FS, e.Net = env.NewMem(), spot{e.Net, lan, id}
 		n, err := tryNodeIn(t, e, append(settings, fmt.Sprintf("node.id=%d", id), "broker.session.timeout.ms=4000", "min.insync.replicas=2",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0")...)
@@ -66,154 +66,162 @@ func findingsOf(t *testing.T, n *Node) (checks []string) {
 
 func TestClientsAreServedWithoutAController(t *testing.T) {
 	t.Parallel()
-	nodes, lan := startWithDedicatedController(t)
-	transact := func(id, value string) {
-		t.Helper()
-		c := client(t, nodes[2], kgo.TransactionalID(id))
-		if err := c.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		produce(t, c, "orders", value)
-		if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-			t.Fatal(err)
-		}
-	}
-	consume := func(group string, want int) {
-		t.Helper()
-		c := client(t, nodes[3], kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-		for got := 0; got < want; {
-			fetches := c.PollFetches(t.Context())
-			if err := fetches.Err(); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, lan := startWithDedicatedController(t)
+		transact := func(id, value string) {
+			t.Helper()
+			c := client(t, nodes[2], kgo.TransactionalID(id))
+			if err := c.BeginTransaction(); err != nil {
 				t.Fatal(err)
 			}
-			got += fetches.NumRecords()
+			produce(t, c, "orders", value)
+			if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := c.CommitUncommittedOffsets(t.Context()); err != nil {
-			t.Fatal(err)
+		consume := func(group string, want int) {
+			t.Helper()
+			c := client(t, nodes[3], kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+			for got := 0; got < want; {
+				fetches := c.PollFetches(t.Context())
+				if err := fetches.Err(); err != nil {
+					t.Fatal(err)
+				}
+				got += fetches.NumRecords()
+			}
+			if err := c.CommitUncommittedOffsets(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			c.Close()
 		}
-		c.Close()
-	}
-	transact("before", "one") // creates the internal topics
-	consume("before", 1)
-	await(t, "producer ids on all brokers", nodes[1:], func(img *controller.Image) bool { return img.NextProducerID() >= 3000 })
+		transact("before", "one") // creates the internal topics
+		consume("before", 1)
+		await(t, "producer ids on all brokers", nodes[1:], func(img *controller.Image) bool { return img.NextProducerID() >= 3000 })
 
-	lan.isolate(dedicatedController)
-	for _, n := range nodes[1:4] {
-		testwait.Until(t, "the lease expires", n.manager.LeaseExpired)
-		testwait.Until(t, "the broker is ready", func() bool { return n.serving() == nil })
-		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), client(t, n).SeedBrokers()[0])
-		if err != nil || resp.ErrorCode != 0 {
-			t.Errorf("a producer id from broker %d: %+v, %v", n.settings.nodeID, resp, err)
+		lan.isolate(dedicatedController)
+		for _, n := range nodes[1:4] {
+			testwait.Until(t, "the lease expires", n.manager.LeaseExpired)
+			testwait.Until(t, "the broker is ready", func() bool { return n.serving() == nil })
+			resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), client(t, n).SeedBrokers()[0])
+			if err != nil || resp.ErrorCode != 0 {
+				t.Errorf("a producer id from broker %d: %+v, %v", n.settings.nodeID, resp, err)
+			}
 		}
-	}
-	testwait.Until(t, "idle partitions are confirmed", func() bool {
-		led, _ := nodes[1].manager.Leaderships()
-		return led.Confirmed >= 8 && led.Suspended == 0
-	})
-	produce(t, client(t, nodes[3]), "orders", "two")
-	produce(t, client(t, nodes[3], kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())), "orders", "three")
-	transact("during", "four")
-	consume("during", 4)
-	testwait.Until(t, "health reports the controller, and no partition", func() bool {
-		checks := findingsOf(t, nodes[2])
-		return slices.Contains(checks, "quorum_lost") && !slices.Contains(checks, "partition_awaits_controller")
+		testwait.Until(t, "idle partitions are confirmed", func() bool {
+			led, _ := nodes[1].manager.Leaderships()
+			return led.Confirmed >= 8 && led.Suspended == 0
+		})
+		produce(t, client(t, nodes[3]), "orders", "two")
+		produce(t, client(t, nodes[3], kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())), "orders", "three")
+		transact("during", "four")
+		consume("during", 4)
+		testwait.Until(t, "health reports the controller, and no partition", func() bool {
+			checks := findingsOf(t, nodes[2])
+			return slices.Contains(checks, "quorum_lost") && !slices.Contains(checks, "partition_awaits_controller")
+		})
 	})
 }
 
 func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 	t.Parallel()
-	nodes, lan := startWithDedicatedController(t)
-	consumer := client(t, nodes[1], kgo.ConsumeTopics("orders"))
-	producer := client(t, nodes[1])
-	awaitValue := func(want string) {
-		t.Helper()
-		for {
-			fetches := consumer.PollFetches(t.Context())
-			if slices.ContainsFunc(fetches.Records(), func(r *kgo.Record) bool { return string(r.Value) == want }) {
-				return
+	bubble.Test(t, func(t *testing.T) {
+		nodes, lan := startWithDedicatedController(t)
+		consumer := client(t, nodes[1], kgo.ConsumeTopics("orders"))
+		producer := client(t, nodes[1])
+		awaitValue := func(want string) {
+			t.Helper()
+			for {
+				fetches := consumer.PollFetches(t.Context())
+				if slices.ContainsFunc(fetches.Records(), func(r *kgo.Record) bool { return string(r.Value) == want }) {
+					return
+				}
 			}
 		}
-	}
-	produce(t, producer, "orders", "before")
-	awaitValue("before")
+		produce(t, producer, "orders", "before")
+		awaitValue("before")
 
-	lan.isolate(1)
-	produce(t, producer, "orders", "after") // waits at broker 1 at first
-	awaitValue("after")
+		lan.isolate(1)
+		produce(t, producer, "orders", "after") // waits at broker 1 at first
+		awaitValue("after")
 
-	testwait.Until(t, "broker 1 is not ready", func() bool { return nodes[1].serving() != nil })
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("orders")}}
-	metadata, err := request.RequestWith(t.Context(), client(t, nodes[1]).SeedBrokers()[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	if slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 1 }) || metadata.ControllerID == 1 ||
-		slices.ContainsFunc(metadata.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == 1 }) {
-		t.Errorf("broker 1 names itself: %+v", metadata)
-	}
-	if checks := findingsOf(t, nodes[1]); !slices.Contains(checks, "partition_awaits_controller") {
-		t.Errorf("health on broker 1 reports %v", checks)
-	}
+		testwait.Until(t, "broker 1 is not ready", func() bool { return nodes[1].serving() != nil })
+		request := kmsg.NewPtrMetadataRequest()
+		request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("orders")}}
+		metadata, err := request.RequestWith(t.Context(), client(t, nodes[1]).SeedBrokers()[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 1 }) || metadata.ControllerID == 1 ||
+			slices.ContainsFunc(metadata.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == 1 }) {
+			t.Errorf("broker 1 names itself: %+v", metadata)
+		}
+		if checks := findingsOf(t, nodes[1]); !slices.Contains(checks, "partition_awaits_controller") {
+			t.Errorf("health on broker 1 reports %v", checks)
+		}
 
-	lan.isolate(0)
-	testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].serving() == nil })
-	if brokers, err := kadm.NewClient(client(t, nodes[1])).ListBrokers(t.Context()); err != nil || !slices.Contains(brokers.NodeIDs(), 1) {
-		t.Errorf("after its return, the brokers are %v: %v", brokers, err)
-	}
+		lan.isolate(0)
+		testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].serving() == nil })
+		if brokers, err := kadm.NewClient(client(t, nodes[1])).ListBrokers(t.Context()); err != nil || !slices.Contains(brokers.NodeIDs(), 1) {
+			t.Errorf("after its return, the brokers are %v: %v", brokers, err)
+		}
+	})
 }
 
 func TestIsolatedGatewayDisconnectsItsClients(t *testing.T) {
 	t.Parallel()
-	nodes, lan := startWithDedicatedController(t, "listeners=PLAINTEXT://127.0.0.1:0,ONE://127.0.0.1:0", "advertised.listeners=ONE://"+frontAddress,
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT", "listener.name.one.gateway=true")
-	lan.isolate(2) // it leads nothing, so no Metadata response would end a connection
+	bubble.Test(t, func(t *testing.T) {
+		nodes, lan := startWithDedicatedController(t, "listeners=PLAINTEXT://127.0.0.1:0,ONE://127.0.0.1:0", "advertised.listeners=ONE://"+frontAddress,
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT", "listener.name.one.gateway=true")
+		lan.isolate(2) // it leads nothing, so no Metadata response would end a connection
 
-	for range 2 { // the second client has reconnected before the load balancer noticed
-		conn, err := net.Dial("tcp", nodes[2].clients[1].Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		context.AfterFunc(t.Context(), func() { _ = conn.Close() })
-		if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)); err != nil {
-			t.Fatal(err)
-		}
-		closed := make(chan struct{})
-		go func() {
-			defer close(closed)
-			_, _ = io.Copy(io.Discard, conn)
-		}()
-		testwait.Until(t, "the gateway closes the connection", func() bool {
-			select {
-			case <-closed:
-				return true
-			default:
-				return false
+		for range 2 { // the second client has reconnected before the load balancer noticed
+			conn, err := bubble.Dial(t, nodes[2].clients[1].Addr().String())
+			if err != nil {
+				t.Fatal(err)
 			}
-		})
-		if nodes[2].serving() == nil {
-			t.Fatal("a node that is ready has disconnected its client")
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() })
+			if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)); err != nil {
+				t.Fatal(err)
+			}
+			closed := make(chan struct{})
+			go func() {
+				defer close(closed)
+				_, _ = io.Copy(io.Discard, conn)
+			}()
+			testwait.Until(t, "the gateway closes the connection", func() bool {
+				select {
+				case <-closed:
+					return true
+				default:
+					return false
+				}
+			})
+			if nodes[2].serving() == nil {
+				t.Fatal("a node that is ready has disconnected its client")
+			}
 		}
-	}
+	})
 }
 
 func TestISROfOneServesWhileTheControllersHaveStopped(t *testing.T) {
 	t.Parallel()
-	nodes, lan := startWithDedicatedController(t)
-	create, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "pair", -1, -1
-	topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 3}}}
-	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kmsg.StringPtr("1")}}
-	create.Topics = append(create.Topics, topic)
-	if resp, err := create.RequestWith(t.Context(), client(t, nodes[1])); err != nil || resp.Topics[0].ErrorCode != 0 {
-		t.Fatal(resp, err)
-	}
-	lan.isolate(3)
-	await(t, "an ISR of one", nodes[1:2], func(img *controller.Image) bool {
-		p := partitionOf(img, "pair")
-		return p != nil && p.Leader == 1 && len(p.ISR) == 1
+	bubble.Test(t, func(t *testing.T) {
+		nodes, lan := startWithDedicatedController(t)
+		create, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
+		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "pair", -1, -1
+		topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 3}}}
+		topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kmsg.StringPtr("1")}}
+		create.Topics = append(create.Topics, topic)
+		if resp, err := create.RequestWith(t.Context(), client(t, nodes[1])); err != nil || resp.Topics[0].ErrorCode != 0 {
+			t.Fatal(resp, err)
+		}
+		lan.isolate(3)
+		await(t, "an ISR of one", nodes[1:2], func(img *controller.Image) bool {
+			p := partitionOf(img, "pair")
+			return p != nil && p.Leader == 1 && len(p.ISR) == 1
+		})
+		stopNode(t, nodes[dedicatedController])
+		testwait.Until(t, "the lease expires", nodes[1].manager.LeaseExpired)
+		produce(t, client(t, nodes[1]), "pair", "one")
 	})
-	stopNode(t, nodes[dedicatedController])
-	testwait.Until(t, "the lease expires", nodes[1].manager.LeaseExpired)
-	produce(t, client(t, nodes[1]), "pair", "one")
 }

@@ -70,6 +70,12 @@ func Net(t testing.TB) env.Net {
 	return env.System().Net
 }
 
+// Inside reports whether the test runs in a bubble of this package.
+func Inside(t testing.TB) bool {
+	_, ok := networks.Load(t.Context())
+	return ok
+}
+
 // Env returns env.System with the test's network.
 func Env(t testing.TB) env.Env {
 	e := env.System()
