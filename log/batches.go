@@ -39,12 +39,10 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 			data, err = read.verifiedPrefix(data[:0], next)
 			next = read.Next
 			read.Release()
-			for rest := data; len(rest) > 0; {
-				b := kafkaproto.Batch(rest[:batchSize(rest)])
+			for b := range splitBatches(data) {
 				if !yield(b, nil) {
 					return
 				}
-				rest = rest[len(b):]
 			}
 			if err != nil {
 				yield(nil, err)
@@ -57,25 +55,48 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 }
 
 // verifiedPrefix reads the batches of a read that began at from into the empty slice buf. With an error, it returns those before the
-// first corrupt one. The checksum of a batch does not cover its base offset, so that is compared with its neighbours and the index.
+// first corrupt one.
 func (r *Read) verifiedPrefix(buf []byte, from offset) ([]byte, error) {
 	data, err := r.Append(buf)
 	if err != nil {
 		return buf, err
 	}
-	for size := 0; size < len(data); {
+	size, cause := verifyBatches(data, from, r.Next)
+	if cause != nil {
+		return data[:size], r.corruptAt(size, cause)
+	}
+	return data, nil
+}
+
+// verifyBatches returns the size of the valid batches at the beginning of data, and what is wrong with the next one. A checksum does not
+// cover the base offset, so the batches must also be in order, and end in [from, upTo).
+func verifyBatches(data []byte, from, upTo offset) (size int, cause error) {
+	for size < len(data) {
 		b, _, err := kafkaproto.NextBatch(data[size:])
 		if err == nil {
 			err = b.CheckCRC()
 		}
-		if err == nil && (b.BaseOffset() < 0 || size > 0 && b.BaseOffset() < from || b.LastOffset() < from || b.LastOffset() >= r.Next) {
-			err = errBatchOffsets
-		}
 		if err != nil {
-			return data[:size], r.corruptAt(size, err)
+			return size, err
+		}
+		if b.BaseOffset() < 0 || size > 0 && b.BaseOffset() < from || b.LastOffset() < from || b.LastOffset() >= upTo {
+			return size, errBatchOffsets
 		}
 		size += len(b)
 		from = b.NextOffset()
 	}
-	return data, nil
+	return size, nil
+}
+
+// splitBatches iterates over batches that verifyBatches has accepted.
+func splitBatches(data []byte) iter.Seq[kafkaproto.Batch] {
+	return func(yield func(kafkaproto.Batch) bool) {
+		for len(data) > 0 {
+			size := batchSize(data)
+			if !yield(data[:size]) {
+				return
+			}
+			data = data[size:]
+		}
+	}
 }

@@ -24,7 +24,7 @@
 //	moves        marks a replica that moves between log directories. The type move in compact_plan.go is a run to copy.
 //	positions    says how far a log is queued, in the file and durable. The type position in position.go is a place in the WAL.
 //	recover      is the startup as a whole; replay* is its part that applies unsealed files.
-//	repair       corrects transaction state that older releases stored.
+//	repair*      corrects transaction state that older releases stored.
 //	check        checks a range of a running log; scrub checks all its files in the background; verify* checks a stopped directory.
 //	read_errors  turns failed reads, inside the engine or through spans, into holes if they persist.
 //	damage       handles a corrupt index; holes are offsets whose records were lost to corruption.
@@ -35,7 +35,7 @@
 //	Directory       directory*, moves, disk (free space and the reserve)
 //	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), positions, truncate*
 //	Reading         read*, batches (verified), recent (from memory), find (by timestamp), walk (the batches of an index entry)
-//	Log state       state, epochs, producers*, transactions, repair
+//	Log state       state, epochs, producers*, transactions, repair*
 //	Files           frame, control, position (formats), scan, span (the table of open files), file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)

@@ -21,7 +21,8 @@ type indexChange struct {
 	unlinked []uint32             // files that the change removes from the index
 	contents []byte               // the extents of f
 	growth   map[tp]int64         // see indexWrite
-	deleted  map[tp]bool          // logs of which the change removes everything that the index has
+	markers  markerFinder
+	deleted  map[tp]bool // logs of which the change removes everything that the index has
 }
 
 // newChange returns an empty change of the index.
@@ -91,6 +92,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	for _, h := range holes {
 		b.set(offsetKey(nil, keyHole, h.log, h.hole.last), h.hole.encode())
 	}
+	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
 	b.setFiles()
 	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}

@@ -16,6 +16,7 @@ const (
 	keyEntry    = 'e' // log, last offset -> where the frame's batches are
 	keyRun      = 'r' // log, last offset -> what a log has in one file
 	keyAborted  = 'a' // log, offset of the marker -> aborted transaction
+	keyChecked  = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
 	keyMeta     = 'm' // log -> meta
 	keyState    = 'p' // log -> epochs and producers
 	keyHole     = 'h' // log, last offset -> range of offsets that was lost to damage
@@ -29,7 +30,7 @@ const (
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.
-var logKeyKinds = []byte{keyAborted, keyEntry, keySegment, keyHole, keyMeta, keyState, keyDelta, keyRun, keyTiered}
+var logKeyKinds = []byte{keyAborted, keyChecked, keyEntry, keySegment, keyHole, keyMeta, keyState, keyDelta, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 

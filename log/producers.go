@@ -358,8 +358,8 @@ func (t *producerTable) expire(before int64) {
 	}
 }
 
-// forgetAborted forgets aborted transactions whose marker is below an offset. It makes a new slice, because readers may use the old one.
-func (t *producerTable) forgetAborted(below offset) {
+// forgetAbortedBelow forgets aborted transactions whose marker is below an offset. It makes a new slice, because readers may use the old one.
+func (t *producerTable) forgetAbortedBelow(below offset) {
 	if t == nil || len(t.aborted) == 0 {
 		return
 	}

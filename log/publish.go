@@ -306,7 +306,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 	l.e.unlink.noteDeletion(l, l.start, to)
 	l.start = to
 	l.unsealed.dropBelow(to)
-	l.state.table.forgetAborted(to)
+	l.state.table.forgetAbortedBelow(to)
 	if l.written < to {
 		l.written, l.next = to, max(l.next, to)
 		l.truncations++
@@ -368,7 +368,7 @@ func (l *Log) restore(cp *checkpoint) error {
 	if !l.e.fresh {
 		// For sealed files the index is right, and the checkpoint may be outdated: compaction by key may have dropped markers since. An aborted
 		// transaction without its marker would make all later records of its producer count as aborted.
-		s.table.forgetAborted(l.sealed)
+		s.table.forgetAbortedBelow(l.sealed)
 	}
 	l.state = s
 	return nil

@@ -8,37 +8,21 @@ import (
 
 // Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
 // rebuild can reopen a compacted transaction. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
-func Repair(l *Log) {
+func Repair(l *Log) { repairTransactions(l, true) }
+
+// RepairOnce is Repair for every start: it does not read transaction markers that have been checked before.
+func RepairOnce(l *Log) { repairTransactions(l, false) }
+
+func repairTransactions(l *Log, force bool) {
 	if l.Ends().Written == 0 {
 		return
 	}
 	if err := repairOpen(l); err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
-	if err := repairAborted(l); err != nil {
+	if err := repairAborted(l, force); err != nil {
 		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
 	}
-}
-
-// repairAborted removes aborted transactions from the index whose markers compaction has emptied. They would hide the later records of
-// their producers from read_committed consumers.
-func repairAborted(l *Log) error {
-	e := l.e
-	end, err := CleanedEnd(l, 0, l.Ends().Written)
-	if err != nil {
-		return err
-	}
-	aborted, _, err := l.sealedAborted(0, end, end)
-	if err != nil || len(aborted) == 0 {
-		return err
-	}
-	return e.seal.runJob(func() error {
-		change := e.seal.newChange()
-		if err := change.dropAbortedWithoutMarker(l.id, aborted[0].Last, end); err != nil || len(change.sets) == 0 {
-			return err
-		}
-		return e.index.ingest(change.write())
-	})
 }
 
 // repairOpen checks the open transactions that may have no remembered batch in the log. Nothing may append meanwhile.

@@ -218,10 +218,10 @@ func (r *replay) insertRuns(before uint32) error {
 	}
 }
 
-// forgetAborted removes aborted transactions from a rebuilt index whose markers compaction by key has removed. sealer.commit has done
+// dropRevivedAborted removes aborted transactions from a rebuilt index whose markers compaction by key has removed. sealer.commit has done
 // that already, but a checkpoint that is older than the compaction may have added them again. So this runs when all replayed files
 // are sealed.
-func (r *replay) forgetAborted() error {
+func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
 		err := r.e.index.scan(offsetKey(nil, keyAborted, x.log, x.first), offsetKey(nil, keyAborted, x.log, x.last+1), func(k, v []byte) (bool, error) {

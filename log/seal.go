@@ -49,6 +49,8 @@ type sealer struct {
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending    []*sortedFile
 	hasPending atomic.Bool // for other goroutines
+	// checked has the values of keyChecked that the next seal stores. Only the sealer's goroutine uses it.
+	checked map[tp][]uint32
 
 	catalog catalog
 }
@@ -378,6 +380,6 @@ func (l *Log) forget(sealed uint32) {
 		l.unsealed.dropFirst(len(known))
 	}
 	if l.state != nil {
-		l.state.table.forgetAborted(l.sealed)
+		l.state.table.forgetAbortedBelow(l.sealed)
 	}
 }

@@ -2,8 +2,6 @@ package log
 
 import (
 	"slices"
-
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 // How the copies that compaction made replace the originals.
@@ -143,66 +141,24 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 		if err := p.insertRun(i, start, end); err != nil {
 			return err
 		}
-		if err := b.forgetAborted(f, i, end); err != nil {
+		if err := b.dropCleanedAborted(f, i, end); err != nil {
 			return err
 		}
 	}
-	return nil
+	if rebuilding || p.end < 0 || !slices.ContainsFunc(runs, func(i int) bool { return f.table[i].cleaned }) {
+		return nil
+	}
+	return b.extendChecked(p.id, f.id)
 }
 
-// forgetAborted removes the aborted transactions whose markers compaction by key has removed. This must be in the same change of the
+// dropCleanedAborted removes the aborted transactions whose markers compaction by key has removed. This must be in the same change of the
 // index: without the marker, a reader would take everything that the producer wrote later for aborted.
-func (b *indexChange) forgetAborted(f *sortedFile, i int, end offset) error {
+func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error {
 	r := &f.table[i]
 	if !r.cleaned {
 		return nil
 	}
 	return b.dropAborted(r.log, r.first, min(r.last+1, end), f.entries[i])
-}
-
-// dropAborted drops the aborted transactions that end between from and to, if their markers are not among the entries.
-func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error {
-	if from >= to {
-		return nil
-	}
-	return b.s.e.index.scan(offsetKey(nil, keyAborted, id, from), offsetKey(nil, keyAborted, id, to), func(k, _ []byte) (bool, error) {
-		_, marker, err := decodeOffsetKey(k)
-		if err != nil {
-			return false, err
-		}
-		there, err := b.s.e.hasMarker(entries, marker)
-		if err == nil && !there {
-			b.set(slices.Clone(k), nil)
-		}
-		return true, err
-	})
-}
-
-// dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
-func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
-	var entries []entry
-	err := b.s.e.index.entries(id, from, to, func(e *entry) (bool, error) {
-		entries = append(entries, *e)
-		return true, nil
-	})
-	if err != nil {
-		return err
-	}
-	return b.dropAborted(id, from, to, entries)
-}
-
-// hasMarker tells whether the transaction marker at an offset still has its record. Compaction may keep only the batch header, which
-// ends no transaction for a client.
-func (e *Engine) hasMarker(entries []entry, at offset) (found bool, err error) {
-	i := search(entries, at)
-	if i == len(entries) || entries[i].base > at {
-		return false, nil
-	}
-	err = e.walk(&entries[i], func(b kafkaproto.Batch, _ int64) (bool, error) {
-		found = b.BaseOffset() == at && b.NumRecords() > 0
-		return !found && b.BaseOffset() < at, nil
-	})
-	return found, err
 }
 
 // findReplaced finds the runs that are replaced: older ones with the same offsets.

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -247,44 +246,16 @@ func TestInterruptedOrOutdatedPlanDoesNoHarm(t *testing.T) {
 	wantStable(t, 6)("after an append", l)
 }
 
-// byteMeter counts the bytes that are read from data files.
-type byteMeter struct {
-	env.FS
-	bytes atomic.Int64
-}
-
-type byteMeterFile struct {
-	env.File
-	meter *byteMeter
-}
-
-func (m *byteMeter) wrap(f env.File, err error) (env.File, error) {
-	if err != nil {
-		return nil, err
-	}
-	return byteMeterFile{f, m}, nil
-}
-
-func (m *byteMeter) Create(name string) (env.File, error) { return m.wrap(m.FS.Create(name)) }
-func (m *byteMeter) Open(name string) (env.File, error)   { return m.wrap(m.FS.Open(name)) }
-func (m *byteMeter) OpenReadWrite(name string) (env.File, error) {
-	return m.wrap(m.FS.OpenReadWrite(name))
-}
-
-func (f byteMeterFile) ReadAt(p []byte, pos int64) (int, error) {
-	f.meter.bytes.Add(int64(len(p)))
-	return f.File.ReadAt(p, pos)
-}
-
-func (m *byteMeter) during(do func()) int64 {
-	before := m.bytes.Load()
+func bytesRead(meter *readMeter, do func()) int64 {
+	meter.reset()
 	do()
-	return m.bytes.Load() - before
+	return meter.bytes.Load()
 }
 
-func worldWithByteMeter(t *testing.T) (*world, *byteMeter) {
+func meteredWorld(t *testing.T) (*world, *readMeter) {
 	w := newWorld(t)
-	meter := &byteMeter{FS: w.mem}
+	meter := &readMeter{FS: w.mem}
+	meter.reset()
 	w.fault = env.NewFaultFS(meter)
 	return w, meter
 }
@@ -294,7 +265,7 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 	t.Parallel()
 	const batchBytes, batches = 32 << 10, 400
 	for restart, maxBytes := range map[bool]int64{false: batchBytes, true: 4 << 20} {
-		w, meter := worldWithByteMeter(t)
+		w, meter := meteredWorld(t)
 		l := mustLog(t, w.open(compacting), topic(1, 0))
 		for range batches {
 			mustAppend(t, l, spec{size: batchBytes})
@@ -305,7 +276,7 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 		if restart {
 			l = restarted(t, w, l)
 		}
-		read := meter.during(func() { must(t, l.Truncate(batches+1)) })
+		read := bytesRead(meter, func() { must(t, l.Truncate(batches+1)) })
 		if restart && read == 0 || read > maxBytes {
 			t.Errorf("restart %v: read %d bytes of %d, want at most %d", restart, read, batches*batchBytes, maxBytes)
 		}

@@ -259,7 +259,7 @@ func (s *step) open() {
 		}
 		for i, w := range list {
 			delete(s.m.lostLogs, w.id)
-			log.Repair(logs[i])
+			log.RepairOnce(logs[i])
 			w.into.partitions[w.id.Partition] = s.m.newPartition(w.id, stored{logs[i], k.dir}, w.into.settings)
 		}
 	}

@@ -252,7 +252,7 @@ func (f *following) dropUnverified(leaderStart kafkaproto.Offset) error {
 		if err := f.p.log().AdvanceStart(leaderStart); err != nil {
 			return err
 		}
-		log.Repair(f.p.log())
+		log.RepairOnce(f.p.log())
 		return nil
 	})
 }

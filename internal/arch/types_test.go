@@ -85,7 +85,7 @@ var (
 		"link.Service":             97,
 		"link.source":              89,
 		"log.Engine":               71,
-		"log.Log":                  101,
+		"log.Log":                  103,
 		"node.Node":                102,
 		"partition.Partition":      106,
 	}

@@ -1,0 +1,192 @@
+package log
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep only the marker's
+// batch header, which ends no transaction for a client: if the transaction were still listed, a read_committed consumer would drop all
+// later records of the producer. So the change of the index that commits a cleaned run also drops these transactions.
+//
+// Releases up to 8e9ee6e did not always do so, and Repair makes up for it by reading the markers. To do that only once, the index
+// records for each log the sorted files whose cleaned runs were checked (keyChecked). A flag would not do: an older release may run
+// again and leave it set. But whatever that release compacts goes to a new file, which the record does not list.
+//
+// The record only saves work. A rebuilt index starts without it.
+
+// repairAborted drops the aborted transactions of a log that have no marker. Unless force is set, it trusts the record of earlier checks.
+func repairAborted(l *Log, force bool) error {
+	e := l.e
+	end, err := CleanedEnd(l, 0, l.Ends().Written)
+	if err != nil || end == 0 {
+		return err
+	}
+	first := offset(-1)
+	err = e.index.scan(offsetKey(nil, keyAborted, l.id, 0), offsetKey(nil, keyAborted, l.id, end), func(k, _ []byte) (_ bool, err error) {
+		_, first, err = decodeOffsetKey(k)
+		return false, err
+	})
+	if err != nil || first < 0 {
+		return err
+	}
+	if _, checked, err := e.index.cleanedFiles(l.id, nil); err != nil || checked && !force {
+		return err
+	}
+	return e.seal.runJob(func() error {
+		files, _, err := e.index.cleanedFiles(l.id, nil)
+		if err != nil {
+			return err
+		}
+		change := e.seal.newChange()
+		if err := change.dropAbortedWithoutMarker(l.id, first, end); err != nil {
+			return err
+		}
+		if len(change.sets) > 0 {
+			if err := e.index.ingest(change.write()); err != nil {
+				return err
+			}
+		}
+		if change.markers.anyCorrupt {
+			return nil
+		}
+		// The next seal stores the record. A change of the index for each log would slow down the first start after an upgrade.
+		if e.seal.checked == nil {
+			e.seal.checked = map[tp][]uint32{}
+		}
+		e.seal.checked[l.id] = files
+		return nil
+	})
+}
+
+// cleanedFiles returns the files that have cleaned runs of a log, and whether all of them are checked: by the index's record, or by
+// being in unstored.
+func (x *index) cleanedFiles(id tp, unstored []uint32) (files []uint32, checked bool, err error) {
+	stored, err := x.get(logKey(nil, keyChecked, id))
+	if err != nil {
+		return nil, false, err
+	}
+	known := slices.Clone(unstored)
+	for ; len(stored) >= 4; stored = stored[4:] {
+		known = append(known, binary.BigEndian.Uint32(stored))
+	}
+	checked = true
+	err = x.runs(id, 0, 1<<62, func(r *run) (bool, error) {
+		if r.cleaned && !slices.Contains(files, r.file) {
+			files = append(files, r.file)
+			checked = checked && slices.Contains(known, r.file)
+		}
+		return r.cleaned, nil // like CleanedEnd
+	})
+	return files, checked, err
+}
+
+// extendChecked adds a file to a log's record when its cleaned runs are committed, provided that the log's earlier ones are checked.
+func (b *indexChange) extendChecked(id tp, file uint32) error {
+	files, checked, err := b.s.e.index.cleanedFiles(id, b.s.checked[id])
+	if err == nil && checked {
+		delete(b.s.checked, id)
+		b.setChecked(id, append(files, file))
+	}
+	return err
+}
+
+// storeChecked adds the records of the repairs since the last seal.
+func (b *indexChange) storeChecked() {
+	for id, files := range b.s.checked {
+		if b.s.e.lookup(id) != nil {
+			b.setChecked(id, files)
+		}
+	}
+	b.s.checked = nil
+}
+
+func (b *indexChange) setChecked(id tp, files []uint32) {
+	var value []byte
+	for _, file := range files {
+		value = binary.BigEndian.AppendUint32(value, file)
+	}
+	b.set(logKey(nil, keyChecked, id), value)
+}
+
+// dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
+func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
+	var entries []entry
+	err := b.s.e.index.entries(id, from, to, func(e *entry) (bool, error) {
+		entries = append(entries, *e)
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	return b.dropAborted(id, from, to, entries)
+}
+
+// dropAborted drops the aborted transactions that end between from and to, if their markers are not among the entries.
+func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error {
+	if from >= to {
+		return nil
+	}
+	return b.s.e.index.scan(offsetKey(nil, keyAborted, id, from), offsetKey(nil, keyAborted, id, to), func(k, _ []byte) (bool, error) {
+		_, marker, err := decodeOffsetKey(k)
+		if err != nil {
+			return false, err
+		}
+		removed, err := b.markers.isRemoved(b.s.e, entries, marker)
+		if err == nil && removed {
+			b.set(slices.Clone(k), nil)
+		}
+		return true, err
+	})
+}
+
+// markerFinder looks up transaction markers. It remembers those of the last entry, so lookups in offset order read each entry once.
+type markerFinder struct {
+	entry      entry
+	markers    []offset // that have their record
+	corrupt    bool
+	anyCorrupt bool // of all entries so far
+	buf        []byte
+}
+
+// isRemoved reports whether the marker at an offset is known to have no record. A corrupt entry proves nothing, and dropping the
+// transaction would expose aborted records.
+func (m *markerFinder) isRemoved(e *Engine, entries []entry, at offset) (bool, error) {
+	i := search(entries, at)
+	if i == len(entries) || entries[i].base > at {
+		return true, nil
+	}
+	if m.entry != entries[i] {
+		if err := m.load(e, &entries[i]); err != nil {
+			return false, err
+		}
+	}
+	_, found := slices.BinarySearch(m.markers, at)
+	return !found && !m.corrupt, nil
+}
+
+func (m *markerFinder) load(e *Engine, of *entry) error {
+	f, err := e.files.acquireFor(of)
+	if err != nil {
+		return err
+	}
+	defer e.files.release(f)
+	m.entry = entry{}
+	m.markers = m.markers[:0]
+	m.buf = slices.Grow(m.buf[:0], int(of.length))[:of.length]
+	if err := readFull(f.handle, m.buf, int64(of.pos)); err != nil {
+		return failedEntry(f, of, int64(of.pos), err)
+	}
+	size, cause := verifyBatches(m.buf, of.base, of.last+1)
+	if m.corrupt = cause != nil; m.corrupt {
+		m.anyCorrupt = true
+		f.readFailed(int64(of.pos), int64(of.length), cause)
+	}
+	for b := range splitBatches(m.buf[:size]) {
+		if b.IsControl() && b.NumRecords() > 0 {
+			m.markers = append(m.markers, b.BaseOffset())
+		}
+	}
+	m.entry = *of
+	return nil
+}
