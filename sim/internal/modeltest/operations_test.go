@@ -99,7 +99,7 @@ var livenessOperations = []operationKind{
 }
 
 var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
-	livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
+	uncleanOperations, livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
 
 type operationKind struct {
 	prototype operation

@@ -172,6 +172,9 @@ func generatePlan(seed uint64) plan {
 			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(icebergOperations))
 		}
 	}
+	if hasUncleanElections(seed) {
+		p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(uncleanOperations))
+	}
 	if hasLiveness(seed) {
 		if g.oneIn(2) {
 			p = append(p, &dedicateControllers{})
