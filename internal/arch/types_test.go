@@ -17,7 +17,7 @@ const (
 // has now: it may only go down, and an entry that is no longer needed fails the test.
 var (
 	typesWithMoreMethods = map[string]int{
-		"log.Engine":          63,
+		"log.Engine":          62,
 		"log.Log":             85,
 		"partition.Partition": 82,
 	}
@@ -84,7 +84,7 @@ var (
 		"groups/streams.Group":     71,
 		"link.Service":             97,
 		"link.source":              89,
-		"log.Engine":               71,
+		"log.Engine":               70,
 		"log.Log":                  103,
 		"node.Node":                102,
 		"partition.Partition":      106,
