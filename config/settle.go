@@ -92,6 +92,11 @@ func (c *Config) shadowed() []Warning {
 	if c.Int64(beat)*2 > c.Int64(session) {
 		warnings = append(warnings, Warning{Key: beat, Text: "it is too close to " + session + ": brokers will send heartbeats more often"})
 	}
+	const deadline, delay = "log.deletion.deadline.ms", "log.deletion.expiry.delay.ms"
+	if c.Origin(deadline) != OriginDefault && c.Origin(delay) == OriginDefault {
+		warnings = append(warnings, Warning{Key: deadline, Text: "records that expire by retention may stay on disk 15 times as long: set " +
+			delay + " to 0 to apply the deadline to them as release 0.4.0 did, or to -1 to accept the delay"})
+	}
 	for _, names := range [][]string{
 		brokerSynonyms["log.retention.ms"], brokerSynonyms["log.roll.ms"], brokerSynonyms["log.roll.jitter.ms"],
 		brokerSynonyms["log.flush.interval.ms"],

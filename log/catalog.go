@@ -14,24 +14,30 @@ type catalog struct {
 
 	unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
 	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again, in seconds since 1970
+	waiting  map[uint32]int64  // files whose rest is about to expire too, and their live bytes when that was found
 
 	present     fileQueue // all files on the disk
 	empty       fileQueue // without live records
-	reclaimable fileQueue // ranked by their share of live bytes
-	deleted     fileQueue // with deleted records, ranked by the time of the first deletion
+	reclaimable fileQueue // ranked by their share of live bytes; without those in expired
+	expired     fileQueue // reclaimable files whose removed records have all merely expired; see expiredRank
+	outliving   fileQueue // those of them that are not waiting
+	deleted     fileQueue // with removed records, ranked by the start of their deletion deadline
 	fragmented  fileQueue // WAL files with short runs or small frames
 	small       fileQueue // worth copying only together with others
 	postponed   fileQueue // ranked by retryAt
 
 	live, dead int64
+	// Dead bytes of the files whose removed records have all merely expired, and live bytes of the queue expired.
+	expiredDead, expiredLive int64
 	// Live bytes of the reclaimable files, of those among them that are mostly dead, and of the fragmented files.
 	reclaimableLive, mostlyDeadLive, fragmentedLive int64
 }
 
 // fileLimits are the thresholds that make a file a candidate.
 type fileLimits struct {
-	runBytes  int64 // Options.CompactRunBytes
-	deadBytes int64 // Options.CompactDeadBytes
+	runBytes    int64         // Options.CompactRunBytes
+	deadBytes   int64         // Options.CompactDeadBytes
+	expiryDelay time.Duration // Options.ExpiryDelay
 }
 
 const (
@@ -39,13 +45,25 @@ const (
 	framesPerRun = 32
 	// maxCopyPerFreed is how many live bytes reclamation copies at most to free one byte.
 	maxCopyPerFreed = 15
+	// largeFrameBytes is the mean size of frames from which a file is not sorted, however short its runs: that would write bulk data
+	// twice, to save few reads.
+	largeFrameBytes = 32 << 10
+	// expiredRanks is the number of ranks in catalog.expired.
+	expiredRanks = 8
 )
 
 func (m fileLimits) smallFrames(f *fileInfo) bool {
 	return f.frames > 0 && f.payload/f.frames < m.runBytes/framesPerRun
 }
 
-func (m fileLimits) shortRuns(f *fileInfo) bool { return f.live < m.runBytes*int64(f.runs) }
+func (m fileLimits) shortRuns(f *fileInfo) bool {
+	largeFrames := f.frames > 0 && f.payload/f.frames >= largeFrameBytes
+	return f.live < m.runBytes*int64(f.runs) && !largeFrames
+}
+
+// expiredRank ranks a file by its share of dead bytes. The ranks are coarse, and the queue is read backwards, so that the newest of
+// similar files comes first: its records have the longest to live, so copying them frees the space for the longest time.
+func expiredRank(live, dead int64) uint32 { return uint32(expiredRanks * dead / (live + dead)) }
 
 // deadBytes estimates the space that rewriting the file would free. The header of a live frame and the sync mark after it don't
 // count: removing those is left to sorting.
@@ -65,14 +83,21 @@ func (f *fileInfo) deadBytes() int64 {
 }
 
 func newCatalog(limits fileLimits) catalog {
-	return catalog{limits: limits, infos: map[uint32]*fileInfo{}, unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}}
+	return catalog{
+		limits: limits, infos: map[uint32]*fileInfo{},
+		unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}, waiting: map[uint32]int64{},
+	}
 }
 
-// put adds or replaces a file. A change ends its postponement.
+// put adds or replaces a file. A change ends its postponement. Its wait ends only when a quarter of the live bytes are gone, because
+// a file changes once for each of its logs, and each new decision reads all its runs.
 func (c *catalog) put(f *fileInfo) {
 	c.update(f.id, func() {
 		c.infos[f.id] = f
 		delete(c.retryAt, f.id)
+		if f.live < c.waiting[f.id]/4*3 {
+			delete(c.waiting, f.id)
+		}
 	})
 }
 
@@ -80,11 +105,19 @@ func (c *catalog) remove(id uint32) {
 	c.update(id, func() {
 		delete(c.infos, id)
 		delete(c.unlinked, id)
+		delete(c.waiting, id)
 		delete(c.retryAt, id)
 	})
 }
 
 func (c *catalog) markUnlinked(id uint32) { c.update(id, func() { c.unlinked[id] = true }) }
+
+// wait leaves a file to retention, unless the deletion deadline or the limit of dead bytes forbids that.
+func (c *catalog) wait(id uint32) {
+	if f := c.infos[id]; f != nil {
+		c.update(id, func() { c.waiting[id] = f.live })
+	}
+}
 
 // postpone hides a file with live records from the picker.
 func (c *catalog) postpone(id uint32, until time.Time) {
@@ -116,6 +149,9 @@ func (c *catalog) account(id uint32, sign int64) {
 	dead := f.deadBytes()
 	c.live += sign * f.live
 	c.dead += sign * dead
+	if f.onlyExpired() && f.live > 0 && f.kind != fileLinked {
+		c.expiredDead += sign * dead
+	}
 	c.present.change(sign, 0, id)
 	if f.live == 0 {
 		c.empty.change(sign, 0, id)
@@ -125,17 +161,15 @@ func (c *catalog) account(id uint32, sign int64) {
 		return // it stays until all of it is dead, as in Kafka
 	}
 	if f.deletedAt > 0 {
-		c.deleted.change(sign, f.deletedAt, id)
+		c.deleted.change(sign, c.limits.deadlineStart(f), id)
 	}
 	if until, ok := c.retryAt[id]; ok {
 		c.postponed.change(sign, until, id)
 		return
 	}
 	if dead >= c.limits.deadBytes && dead*maxCopyPerFreed >= f.live {
-		c.reclaimable.change(sign, uint32(100*f.live/(f.live+dead)), id)
-		c.reclaimableLive += sign * f.live
+		c.accountReclaimable(f, dead, sign)
 		if dead > f.live {
-			c.mostlyDeadLive += sign * f.live
 			return
 		}
 	}
@@ -145,6 +179,33 @@ func (c *catalog) account(id uint32, sign int64) {
 		c.fragmentedLive += sign * f.live
 	case f.live < c.limits.runBytes || dead > f.live:
 		c.small.change(sign, 0, id)
+	}
+}
+
+func (c *catalog) accountReclaimable(f *fileInfo, dead, sign int64) {
+	if f.onlyExpired() {
+		c.expired.change(sign, expiredRank(f.live, dead), f.id)
+		c.expiredLive += sign * f.live
+		if _, waits := c.waiting[f.id]; !waits {
+			c.outliving.change(sign, expiredRank(f.live, dead), f.id)
+		}
+		return
+	}
+	c.reclaimable.change(sign, uint32(100*f.live/(f.live+dead)), f.id)
+	c.reclaimableLive += sign * f.live
+	if dead > f.live {
+		c.mostlyDeadLive += sign * f.live
+	}
+}
+
+// backward yields the files of a queue in reverse order.
+func (c *catalog) backward(q fileQueue) iter.Seq[*fileInfo] {
+	return func(yield func(*fileInfo) bool) {
+		for _, key := range slices.Backward(q) {
+			if !yield(c.infos[uint32(key)]) {
+				return
+			}
+		}
 	}
 }
 

@@ -118,7 +118,7 @@ func (c *compactor) picker() picker {
 	}
 	return picker{
 		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2),
-		reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
+		fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
 }

@@ -18,6 +18,7 @@ type move struct {
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
 	class   retentionClass
+	group   int // within the class, by expiry (compact_groups.go)
 	// filter returns what is copied of a batch. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
 	cancelled func() bool // reports that the filter's result must not be installed; nil without a filter
@@ -31,6 +32,8 @@ func (m *move) extend(r *run) {
 	m.sources = append(m.sources, &source{run: *r})
 	m.bytes += r.bytes
 }
+
+func (m *move) sharesFile(o *move) bool { return m.class == o.class && m.group == o.group }
 
 // retentionClass groups logs whose records live for a similar time. A sorted file holds one class, so it tends to die as a whole.
 type retentionClass int
@@ -58,15 +61,16 @@ func (c *LogConfig) class() retentionClass {
 }
 
 func sortByClass(moves []move) {
-	slices.SortStableFunc(moves, func(a, b move) int { return cmp.Compare(a.class, b.class) })
+	slices.SortStableFunc(moves, func(a, b move) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.group, b.group)) })
 }
 
-// maxExpiryWait is how long reclamation waits for the remaining records of a file to expire. Partitions with equal retention delete
-// their segments at different moments; without the wait, most records would be copied just before their deletion.
+// maxExpiryWait is how long reclamation waits for the remaining records of a file with deleted ones to expire. Without the wait, many
+// records would be copied just before their deletion.
 const maxExpiryWait = time.Hour
 
 // sourceLog is a log's state at the time of planning.
 type sourceLog struct {
+	log         *Log
 	cfg         *LogConfig
 	incarnation uint64
 	end         offset
@@ -82,7 +86,7 @@ func (c *compactor) sourceLog(id tp) sourceLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h hole) bool { return h.last < l.start })
-	return sourceLog{l.cfg, l.incarnation, l.written, l.dead == nil && l.created, holes}
+	return sourceLog{l, l.cfg, l.incarnation, l.written, l.dead == nil && l.created, holes}
 }
 
 // movable reports whether a run may be copied. Runs around a hole stay: their copy would claim its offsets, and a rebuild of the index
@@ -129,36 +133,48 @@ func (c *compactor) plan(s step) ([]move, error) {
 		return stays
 	})
 	limits := c.e.opts.fileLimits()
-	low := c.e.disk.low.Load()
+	waiting := map[uint32]bool{}
+	for _, f := range s.files {
+		waiting[f.id] = s.mayWait && worthWaiting(f, expiring[f.id], now)
+		if waiting[f.id] && f.onlyExpired() {
+			c.e.seal.mu.Lock()
+			c.e.seal.catalog.wait(f.id)
+			c.e.seal.mu.Unlock()
+		}
+	}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
 		f := files[r.file]
-		switch {
-		case s.kind == jobSort:
+		if s.kind == jobSort {
 			return r.bytes >= limits.runBytes && (pinned[f.id] || !limits.smallFrames(f))
-		case s.kind == jobReclaim && !low && worthWaiting(f, expiring[f.id], now):
-			return true
 		}
-		return pinned[f.id] // copying the other runs would free nothing
+		return waiting[f.id] || pinned[f.id] // copying the other runs of a pinned file would free nothing
 	})
-	return joinRuns(runs, logs, c.e.opts.SortedFileBytes), nil
+	groups := make([]int, len(runs))
+	if s.kind != jobMerge { // which must reduce the number of files
+		if groups, err = c.expiryGroups(runs, logs); err != nil {
+			return nil, err
+		}
+	}
+	return joinRuns(runs, groups, logs, c.e.opts.SortedFileBytes), nil
 }
 
-// worthWaiting reports whether to leave a file to retention. A file that is nearly empty is cheap enough to copy in any case.
+// worthWaiting reports whether to leave a file to retention. One with deleted records waits only briefly, and not if it is nearly empty.
 func worthWaiting(f *fileInfo, expiring int64, now time.Time) bool {
-	return expiring > f.live/2 && f.live > f.end/16 && now.Sub(time.Unix(int64(f.deletedAt), 0)) < maxExpiryWait
+	return expiring > f.live/2 && (f.onlyExpired() || f.live > f.end/16 && now.Sub(time.Unix(int64(f.deletedAt), 0)) < maxExpiryWait)
 }
 
-func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (moves []move) {
+func joinRuns(runs []sourceRun, groups []int, logs map[tp]sourceLog, maxBytes int64) (moves []move) {
 	for i := range runs {
 		r := &runs[i]
 		if n := len(moves); n > 0 {
-			if m := &moves[n-1]; m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.bytes+r.bytes <= maxBytes {
+			m := &moves[n-1]
+			if m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.group == groups[i] && m.bytes+r.bytes <= maxBytes {
 				m.extend(&r.run)
 				continue
 			}
 		}
 		l := logs[r.log]
-		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class()}
+		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class(), group: groups[i]}
 		m.extend(&r.run)
 		moves = append(moves, m)
 	}

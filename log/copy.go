@@ -82,7 +82,7 @@ func (j *job) copy(moves []move) error {
 
 // nextFile returns how many moves go into the next file, and their size.
 func nextFile(moves []move, maxBytes int64) (n int, bytes int64) {
-	for n < len(moves) && (n == 0 || moves[n].sameFile || moves[n].class == moves[0].class && bytes+moves[n].bytes <= maxBytes) {
+	for n < len(moves) && (n == 0 || moves[n].sameFile || moves[n].sharesFile(&moves[0]) && bytes+moves[n].bytes <= maxBytes) {
 		bytes += moves[n].bytes
 		n++
 	}

@@ -39,7 +39,7 @@
 //	Files           frame, control, position (formats), scan, span (the table of open files), file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
-//	Deleting        retain, segments (Kafka's segment boundaries), unlink*
+//	Deleting        retain, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
 //	Startup         recover, replay*, incarnations, damage
 //	Corruption      check, read_errors, scrub, holes, verify*, dump
 //	Tiered storage  carry, tiered, store_check

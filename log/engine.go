@@ -80,6 +80,8 @@ func (o *Options) setDefaults() error {
 	setDefault(&o.CleanInterval, DefaultCleanInterval)
 	setDefault(&o.CleanMapBytes, DefaultCleanMap)
 	setDefault(&o.DeletionDeadline, DefaultDeletionDeadline)
+	setDefault(&o.ExpiryDelay, defaultExpiryDelay(o.DeletionDeadline))
+	o.ExpiryDelay = max(o.ExpiryDelay, 0)
 	setDefault(&o.QuarantineTime, QuarantineTime)
 	setDefault(&o.CopyBufferBytes, DefaultCopyBuffer)
 	if o.WALIO == WALDirect {
@@ -99,7 +101,9 @@ func (o *Options) setDefaults() error {
 	return nil
 }
 
-func (o *Options) fileLimits() fileLimits { return fileLimits{o.CompactRunBytes, o.CompactDeadBytes} }
+func (o *Options) fileLimits() fileLimits {
+	return fileLimits{o.CompactRunBytes, o.CompactDeadBytes, o.ExpiryDelay}
+}
 
 func setDefault[T ~int64](v *T, def T) {
 	if *v == 0 {

@@ -23,6 +23,7 @@ type indexChange struct {
 	growth   map[tp]int64         // see indexWrite
 	markers  markerFinder
 	deleted  map[tp]bool // logs of which the change removes everything that the index has
+	erased   topicSet    // topics with explicit deletions, of logs that may have expired records on the disk
 }
 
 // newChange returns an empty change of the index.
@@ -54,18 +55,6 @@ func (b *indexChange) updateCatalog() {
 	}
 }
 
-// markDeleted starts the deletion deadline of a file that keeps bytes of a log which the index no longer points to. Internal topics are
-// exempt: nearly every WAL file has an outdated offset commit, so all data would be written twice.
-func (b *indexChange) markDeleted(id tp, file uint32) {
-	info := b.info(file)
-	if info == nil || info.deletedAt != 0 {
-		return
-	}
-	if l := b.s.e.lookup(id); l == nil || !isInternal(l) {
-		info.deletedAt = uint32(max(b.s.e.env.Clock.Now().Unix(), 1))
-	}
-}
-
 // countRun adds a run to the sizes of its file and its log (sign +1), or subtracts it (-1).
 func (b *indexChange) countRun(id tp, r *run, sign int) {
 	b.growth[id] += int64(sign) * r.bytes
@@ -94,6 +83,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
+	b.endDelays()
 	b.setFiles()
 	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
 	if newest := max(s.e.sync.position().file(), s.newestNamed); newest > f.id {
@@ -144,12 +134,15 @@ func (b *indexChange) addCapture(c *capture) error {
 		return err
 	}
 	if c.changes.dropped {
-		b.markDeleted(id, b.f.id)
+		b.markRemoved(c, b.f.id)
 	}
 	if c.meta == nil {
 		return nil
 	}
 	b.set(logKey(nil, keyMeta, id), c.meta)
+	if c.retention != nil {
+		b.set(logKey(nil, keyRetention, id), c.retention)
+	}
 	if c.changes.started {
 		b.del(logKey(nil, keySegment, id), afterLog(nil, keySegment, id))
 		if c.cut != nil {
@@ -213,6 +206,9 @@ func (b *indexChange) removeVoid(c *capture) error {
 	if err != nil {
 		return err
 	}
+	if (ch.deleted || ch.erased) && oldStart > 0 {
+		b.erased |= topicSetOf(id)
+	}
 	upTo := offset(math.MaxInt64)
 	if !ch.deleted && ch.truncated < 0 {
 		upTo = c.start
@@ -225,7 +221,7 @@ func (b *indexChange) removeVoid(c *capture) error {
 		}
 		b.countRun(id, r, -1)
 		if ch.deleted || cutOff || c.start != oldStart {
-			b.markDeleted(id, r.file)
+			b.markRemoved(c, r.file)
 		}
 		if ch.deleted || cutOff && r.base >= ch.truncated || below && r.last < c.start {
 			return true, nil

@@ -13,24 +13,25 @@ import (
 // The offset is the last one of an entry, not its base. So everything from an offset on is a single range of keys, and the same holds
 // for everything below it: truncation and a new log start delete one range for each kind.
 const (
-	keyEntry    = 'e' // log, last offset -> where the frame's batches are
-	keyRun      = 'r' // log, last offset -> what a log has in one file
-	keyAborted  = 'a' // log, offset of the marker -> aborted transaction
-	keyChecked  = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
-	keyMeta     = 'm' // log -> meta
-	keyState    = 'p' // log -> epochs and producers
-	keyHole     = 'h' // log, last offset -> range of offsets that was lost to damage
-	keySegment  = 'g' // log -> the segment that its start lies in
-	keyTiered   = 't' // log -> what an object store has of it
-	keyFile     = 'f' // file -> fileInfo
-	keyDelta    = 'q' // log -> epochs, and the producers that changed since keyState
-	keyStats    = 'n' // file -> fileStats
-	keyContents = 'l' // file -> extents that it was written with
-	keyEngine   = 's' // -> engineState
+	keyEntry     = 'e' // log, last offset -> where the frame's batches are
+	keyRun       = 'r' // log, last offset -> what a log has in one file
+	keyAborted   = 'a' // log, offset of the marker -> aborted transaction
+	keyChecked   = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
+	keyMeta      = 'm' // log -> meta
+	keyState     = 'p' // log -> epochs and producers
+	keyHole      = 'h' // log, last offset -> range of offsets that was lost to damage
+	keySegment   = 'g' // log -> the segment that its start lies in
+	keyTiered    = 't' // log -> what an object store has of it
+	keyRetention = 'k' // log -> storedRetention
+	keyFile      = 'f' // file -> fileInfo
+	keyDelta     = 'q' // log -> epochs, and the producers that changed since keyState
+	keyStats     = 'n' // file -> fileStats
+	keyContents  = 'l' // file -> extents that it was written with
+	keyEngine    = 's' // -> engineState
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.
-var logKeyKinds = []byte{keyAborted, keyChecked, keyEntry, keySegment, keyHole, keyMeta, keyState, keyDelta, keyRun, keyTiered}
+var logKeyKinds = []byte{keyAborted, keyChecked, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 

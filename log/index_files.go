@@ -17,18 +17,28 @@ import (
 // fileStats supplements fileInfo.
 type fileStats struct {
 	frames, payload int64  // live data frames of a WAL file when it was sealed, and the bytes of their batches
-	deletedAt       uint32 // since when the file contains deleted records, in seconds since 1970; 0: it has none
+	deletedAt       uint32 // since when the file contains removed records, in seconds since 1970; 0: it has none
+	// expiredTopics has the topics of those records while all of them have merely expired (expiry.go). Release 0.4.0 ignores it, and so
+	// applies its own, stricter rule.
+	expiredTopics topicSet
 }
 
 func (s *fileStats) encode() []byte {
 	b := binary.AppendUvarint(nil, uint64(s.frames))
 	b = binary.AppendUvarint(b, uint64(s.payload))
-	return binary.AppendUvarint(b, uint64(s.deletedAt))
+	b = binary.AppendUvarint(b, uint64(s.deletedAt))
+	if s.onlyExpired() {
+		b = binary.AppendUvarint(b, uint64(s.expiredTopics))
+	}
+	return b
 }
 
 func (s *fileStats) decode(v []byte) error {
 	r := reader{b: v}
 	*s = fileStats{frames: int64(r.uint()), payload: int64(r.uint()), deletedAt: uint32(r.uint())}
+	if len(r.b) > 0 {
+		s.expiredTopics = topicSet(r.uint())
+	}
 	if r.bad {
 		return errIndex
 	}

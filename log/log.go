@@ -41,6 +41,7 @@ type Log struct {
 	touched       uint32     // file with changes of this log that are in no capture yet; 0: none
 	changes       changes
 	retentionSkip retentionSkip
+	expiry        expiryState
 	rareState     *rareState // nil: none of it, as nearly always
 
 	// Used by the syncer, guarded by its lock.
@@ -92,6 +93,7 @@ func (e *Engine) newLog(id tp) *Log {
 	return &Log{
 		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pending: epochEntry{epoch: -1}, changes: noChanges,
 		offsets: offsets{ringStart: nothingInRing},
+		expiry:  expiryState{stored: unlimitedRetention},
 	}
 }
 
@@ -127,6 +129,7 @@ func (e *Engine) config(c LogConfig) *LogConfig {
 }
 
 func (l *Log) setConfig(c *LogConfig) {
+	l.changes.retention = l.expiry.configure(c, l.next) || l.changes.retention
 	l.cfg, l.policy, l.retentionSkip = c, c.Policy, retentionSkip{}
 	if l.policy == FlushDefault {
 		l.policy = l.e.opts.FlushPolicy

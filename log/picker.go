@@ -22,6 +22,9 @@ const (
 	maxStepFiles = 32
 	// maxDeadPercent is the ratio of dead to live bytes in a directory above which files are reclaimed that are mostly live.
 	maxDeadPercent = 15
+	// Expired records have limits of their own, as ratios to the directory's live bytes. See reclaimExpired.
+	targetExpiredPercent = 60
+	maxExpiredPercent    = 80
 )
 
 // schedule says which job has priority in each turn. Reclamation gets most turns, and those that another job has no use for.
@@ -29,9 +32,10 @@ var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSor
 
 // step is a bounded unit of work.
 type step struct {
-	kind  jobKind
-	files []*fileInfo
-	bytes int64 // live in files
+	kind    jobKind
+	files   []*fileInfo
+	bytes   int64 // live in files
+	mayWait bool  // files whose rest is about to expire are left alone
 }
 
 func (s *step) add(f *fileInfo) {
@@ -45,6 +49,7 @@ type picker struct {
 	turn        int       // number of steps so far
 	purgeBefore time.Time // files with deletions up to this time must be rewritten
 	lowSpace    bool
+	fileBytes   int64 // Options.FileBytes
 	// A step ends at about these sizes.
 	reclaimBytes, sortBytes int64
 	// Free space with and without the part of the reserve that reclamation may use. No step exceeds it.
@@ -79,17 +84,72 @@ func (p *picker) pick() step {
 
 // needsSpace reports whether it pays to copy more bytes than that frees.
 func (p *picker) needsSpace() bool {
-	return p.lowSpace || p.catalog.dead*100 > p.catalog.live*maxDeadPercent
+	return p.lowSpace || (p.catalog.dead-p.catalog.expiredDead)*100 > p.catalog.live*maxDeadPercent
 }
 
 // reclaim takes the emptiest files first: they free the most space for each byte copied.
-func (p *picker) reclaim() (s step) {
+func (p *picker) reclaim() step {
+	deleted, expired := p.reclaimDeleted(), p.reclaimExpired()
+	if len(deleted.files) == 0 || len(expired.files) > 0 && liveShare(expired.files[0]) < liveShare(deleted.files[0]) {
+		return expired
+	}
+	return deleted
+}
+
+func liveShare(f *fileInfo) float64 { return float64(f.live) / float64(f.live+f.deadBytes()) }
+
+func (p *picker) reclaimDeleted() (s step) {
+	s.mayWait = !p.lowSpace
 	for f := range p.catalog.files(p.catalog.reclaimable) {
 		if f.deadBytes() <= f.live && !p.needsSpace() || !p.extend(&s, f) {
 			break
 		}
 	}
 	return s
+}
+
+// reclaimExpired trades disk space for writes in files that hold expired records. Retention empties those by itself in the end, so a
+// copy only frees their space earlier:
+//
+//   - A nearly empty file is cheap, and is always copied.
+//   - Above targetExpiredPercent, files that are a third dead are copied until the target is met. Whatever the mix of short and long
+//     retention, that copies at most 24% of the bytes produced. Copying every file that is half dead would copy up to 50%.
+//   - Both leave a file alone if its rest is about to expire too. Under one retention that holds for all files.
+//   - Above maxExpiredPercent, and when space is low, no file waits. One WAL file is added to that limit, so that a small directory
+//     does not copy its oldest file each time.
+func (p *picker) reclaimExpired() (s step) {
+	c := p.catalog
+	if excess := p.expiredExcess(); excess > 0 || p.lowSpace {
+		for f := range c.backward(c.expired) {
+			if excess <= 0 && !p.lowSpace || !p.extend(&s, f) {
+				break
+			}
+			excess -= f.deadBytes()
+		}
+		return s
+	}
+	s.mayWait = true
+	excess := c.expiredDead - c.live*targetExpiredPercent/100
+	for f := range c.backward(c.outliving) {
+		dead := f.deadBytes()
+		rank := expiredRank(f.live, dead)
+		if rank < expiredRanks-1 && excess <= 0 || rank < expiredRanks/3 {
+			break
+		}
+		if dead*2 < f.live {
+			continue
+		}
+		if !p.extend(&s, f) {
+			break
+		}
+		excess -= dead
+	}
+	return s
+}
+
+// expiredExcess returns by how many bytes the expired records exceed their limit.
+func (p *picker) expiredExcess() int64 {
+	return p.catalog.expiredDead - p.catalog.live*maxExpiredPercent/100 - p.fileBytes
 }
 
 func (p *picker) purge() (s step) {
@@ -148,6 +208,11 @@ func (p *picker) backlogs() (reclaim, sort int64) {
 	reclaim = p.catalog.mostlyDeadLive
 	if p.needsSpace() {
 		reclaim = p.catalog.reclaimableLive
+	}
+	if p.lowSpace {
+		reclaim += p.catalog.expiredLive
+	} else {
+		reclaim += max(p.reclaimExpired().bytes, min(p.expiredExcess(), p.catalog.expiredLive))
 	}
 	if p.catalog.fragmentedLive > p.sortSpace || len(p.sort().files) > 0 {
 		sort = p.catalog.fragmentedLive

@@ -13,9 +13,11 @@ import (
 type changes struct {
 	truncated offset // lowest offset that the log was truncated to in this file, -1: none
 	started   bool   // the start has moved
+	erased    bool   // and not only by expiry (expiry.go)
 	tiered    bool   // Log.Tiered has changed
 	deleted   bool   // the log was deleted; what older files have of it is void
 	dropped   bool   // records that are in this file were deleted
+	retention bool   // the limits changed, perhaps before this file; see storedRetention
 	state     bool   // epochs or producers changed
 }
 
@@ -304,6 +306,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 		return // only cut is new: a checkpoint was written or replayed
 	}
 	l.e.unlink.noteDeletion(l, l.start, to)
+	l.changes.erased = l.changes.erased || !l.expiry.covers(l.start, to)
 	l.start = to
 	l.unsealed.dropBelow(to)
 	l.state.table.forgetAbortedBelow(to)

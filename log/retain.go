@@ -106,6 +106,9 @@ func (m *maintenance) retain(now time.Time) {
 
 // moveStart adds the record of a log's new start to those that the caller will push. If there are many, it pushes them itself.
 func (m *maintenance) moveStart(body []byte, l *Log, start offset) []byte {
+	l.mu.Lock()
+	l.expiry.upTo = max(l.expiry.upTo, start)
+	l.mu.Unlock()
 	body = appendStart(body, l.id, start, nil)
 	if m.e.opts.Events.Retained != nil {
 		m.e.opts.Events.Retained(l.id, start)
@@ -204,15 +207,18 @@ func (r *retention) mayExpire() bool {
 // expire decides about a whole segment. It returns false if the segment stays. The last segment can be deleted too: Kafka begins a new
 // one then.
 func (r *retention) expire() bool {
-	limit, bytes := r.cfg.RetentionTime, r.cfg.RetentionBytes
-	tooOld := limit >= 0 && r.now-millis(r.segment.maxTime) > limit.Milliseconds()
-	tooMuch := bytes >= 0 && r.remaining >= bytes
 	held := r.next > r.held && r.remaining < r.cfg.HoldBytes
-	if r.next > r.bound || held || !tooOld && !tooMuch {
+	if r.next > r.bound || held || !r.cfg.exceeded(r.now-millis(r.segment.maxTime), r.remaining) {
 		return false
 	}
 	r.start = r.next
 	return true
+}
+
+// exceeded reports whether a segment is beyond a limit of retention. age is that of its newest record in milliseconds, and following the
+// size of the segments after it.
+func (c *LogConfig) exceeded(age, following int64) bool {
+	return c.RetentionTime >= 0 && age > c.RetentionTime.Milliseconds() || c.RetentionBytes >= 0 && following >= c.RetentionBytes
 }
 
 // newRetention returns nil if retention has nothing to do. It also forgets producers that were idle for too long.

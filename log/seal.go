@@ -67,6 +67,8 @@ type capture struct {
 	tiered  *Tiered
 	entries []entry
 	aborted []AbortedTxn
+
+	retention []byte // see storedRetention; nil if unchanged
 }
 
 // logHole is a range of a log's offsets whose records were lost by damage to a file.
@@ -103,6 +105,9 @@ func (s *sealer) capture(l *Log) {
 	if l.dead == nil {
 		m := l.meta()
 		c.meta = m.encode()
+		if l.changes.retention {
+			c.retention = l.expiry.stored.Value().encode(l.incarnation)
+		}
 		c.entries = l.unsealed.upTo(id)
 		if l.changes.state && l.state != nil {
 			c.state, c.delta = l.state.snapshot()

@@ -83,15 +83,19 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 
 // AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
 // is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
-func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
-	if err := writeStart(l, to); err != nil || l.Ends().Start >= to {
+//
+// This is an explicit deletion, to which Options.DeletionDeadline applies without a delay. See also FollowStart.
+func (l *Log) AdvanceStart(to kafkaproto.Offset) error { return moveLogStart(l, to, false) }
+
+func moveLogStart(l *Log, to offset, expired bool) error {
+	if err := writeStart(l, to, expired); err != nil || l.Ends().Start >= to {
 		return err
 	}
 	// The record that makes the log tiered was queued but not yet applied, so only the local start has moved.
-	return writeStart(l, to)
+	return writeStart(l, to, expired)
 }
 
-func writeStart(l *Log, to kafkaproto.Offset) error {
+func writeStart(l *Log, to offset, expired bool) error {
 	cut := segmentBelow(l, to)
 	beyond := func() bool { return to > l.written }
 	return l.control(beyond, func() ([]byte, error) {
@@ -101,6 +105,11 @@ func writeStart(l *Log, to kafkaproto.Offset) error {
 		}
 		if to <= l.start {
 			return body, nil
+		}
+		if expired {
+			l.expiry.upTo = max(l.expiry.upTo, to)
+		} else {
+			l.expiry.upTo = 0
 		}
 		l.next = max(l.next, to)
 		return appendStart(body, l.id, to, cut), nil

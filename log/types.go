@@ -77,6 +77,8 @@ type Options struct {
 	SortedFileBytes int64
 	// DeletionDeadline is the time within which deleted records leave the disk, even if space is plentiful (24 h).
 	DeletionDeadline time.Duration
+	// ExpiryDelay is the additional time for records that have merely expired (14 times DeletionDeadline). Negative: none.
+	ExpiryDelay time.Duration
 	// QuarantineTime is how long a quarantined log is kept (7 days).
 	QuarantineTime time.Duration
 	// CopyBufferBytes is the read buffer of reclamation and sorting (32 MiB). Each cleaner thread uses another quarter of that.
@@ -148,7 +150,7 @@ type LogConfig struct {
 	// Hold, unless nil, protects the newest HoldBytes of the records that its reader needs.
 	Hold      CleanupHold
 	HoldBytes int64
-	// SuspendRetention leaves deletion to AdvanceStart. The two limits then only predict how long records live.
+	// SuspendRetention leaves deletion to AdvanceStart and FollowStart. The two limits then only predict how long records live.
 	SuspendRetention bool
 	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
 	Tiered  bool

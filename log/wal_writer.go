@@ -431,9 +431,9 @@ const (
 	zerosAhead = 512 << 10
 	// maxWriteWithZeros is the largest write that zeros are added to. The sync of a larger one takes its time for the bytes.
 	maxWriteWithZeros = 256 << 10
-	// maxSyncWithZeros is the mean size of syncs above which zeros cost more CPU time than they save, however small each write is. They
-	// also double the bytes that reach the disk.
-	maxSyncWithZeros = 64 << 10
+	// maxSyncWithZeros is the mean size of syncs above which no zeros are written. Zeros double the bytes that reach the disk. Without
+	// them each sync writes the inode or a journal commit instead, which takes one to three blocks, so they pay only for syncs of that size.
+	maxSyncWithZeros = 8 << 10
 )
 
 // zeros are written ahead of the frames, and as padding between them.

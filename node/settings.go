@@ -196,6 +196,11 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		QuarantineTime:     c.Duration("log.quarantine.ms"),
 		AcceptCorruption:   c.Bool("unsafe.accept.corruption"),
 	}
+	if d := c.Duration("log.deletion.expiry.delay.ms"); d > 0 {
+		o.ExpiryDelay = d
+	} else if d == 0 {
+		o.ExpiryDelay = -1
+	}
 	if o.RecycleBytes == 0 {
 		o.RecycleBytes = -1
 	}

@@ -233,7 +233,7 @@ func (f *following) advanceStart() error {
 	if to <= min(f.sent.LogStart, p.log().Ends().Start) {
 		return nil
 	}
-	if err := f.change(func() error { return p.log().AdvanceStart(to) }); err != nil {
+	if err := f.change(func() error { return p.log().FollowStart(to) }); err != nil {
 		return err
 	}
 	local := p.localLog()

@@ -159,7 +159,7 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 
 // AdvanceStart moves the log start offset up.
 func (m Mirror) AdvanceStart(to kafkaproto.Offset) error {
-	return m.change(func(l *log.Log) error { return l.AdvanceStart(to) })
+	return m.change(func(l *log.Log) error { return l.FollowStart(to) })
 }
 
 // CommonEnd returns from where on the log is not the source's, which has answered a fetch with a diverging epoch.

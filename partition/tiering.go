@@ -116,7 +116,7 @@ func (t *tiering) Stable() kafkaproto.Offset {
 
 // MoveStart implements carrier.Source.
 func (t *tiering) MoveStart(to kafkaproto.Offset) error {
-	return t.change(func(l *log.Log) error { return l.AdvanceStart(to) })
+	return t.change(func(l *log.Log) error { return l.FollowStart(to) })
 }
 
 // Tiered implements carrier.Source.

@@ -18,10 +18,12 @@ const (
 var (
 	typesWithMoreMethods = map[string]int{
 		"log.Engine":          62,
-		"log.Log":             85,
+		"log.Log":             86,
 		"partition.Partition": 82,
 	}
 	structsWithMoreFields = map[string]int{
+		"log.Log":           31,
+		"log.Options":       31,
 		"partition.Manager": 34,
 	}
 )
@@ -56,7 +58,8 @@ var (
 	effectiveFields = map[string]int{
 		"broker.Server":     48,
 		"broker.conn":       53,
-		"log.Log":           36,
+		"log.Log":           38,
+		"log.Options":       31,
 		"partition.Manager": 34,
 		"sim.Sim":           35,
 		"sim.process":       43,
@@ -85,7 +88,7 @@ var (
 		"link.Service":             97,
 		"link.source":              89,
 		"log.Engine":               70,
-		"log.Log":                  103,
+		"log.Log":                  106,
 		"node.Node":                102,
 		"partition.Partition":      106,
 	}

@@ -1,0 +1,132 @@
+package log
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Copies are grouped by the time at which they expire, so that a sorted file dies as a whole.
+//
+// A retention class alone is not enough. Logs with equal retention roll their segments at different times, so a file that holds them
+// all is partly dead again soon after it was written, and its records would be copied once for each log that expires before them.
+//
+// The time is an estimate. The exact end of a segment takes a walk over the log's runs, and for the active one it lies in the future.
+// A wrong estimate costs another copy, and nothing else.
+
+// maxExpiryGroups limits the number of files into which a step is divided by expiry.
+const maxExpiryGroups = 32
+
+// expiryForecast estimates when the records of a log expire, assuming a steady rate. All values are in milliseconds.
+type expiryForecast struct {
+	first    float64 // time of the first segment's first batch
+	segment  float64 // time that a segment spans
+	retained float64 // from the end of a segment to its deletion; infinite if retention deletes nothing
+}
+
+var neverExpires = expiryForecast{retained: math.Inf(1)}
+
+// newExpiryForecast takes the size of a log, and the time of its first batch.
+func newExpiryForecast(c *LogConfig, size, first, now int64) expiryForecast {
+	f := expiryForecast{first: float64(first), segment: math.Inf(1), retained: math.Inf(1)}
+	timePerByte := float64(max(now-first, 1)) / float64(max(size, 1))
+	if c.SegmentTime > 0 {
+		f.segment = float64(c.SegmentTime.Milliseconds())
+	}
+	if c.SegmentBytes > 0 {
+		f.segment = min(f.segment, float64(c.SegmentBytes)*timePerByte)
+	}
+	if c.RetentionTime >= 0 {
+		f.retained = float64(c.RetentionTime.Milliseconds())
+	}
+	if c.RetentionBytes >= 0 {
+		f.retained = min(f.retained, float64(c.RetentionBytes)*timePerByte)
+	}
+	return f
+}
+
+// remaining returns how long a record with the time t has left.
+func (f expiryForecast) remaining(t, now int64) float64 {
+	end := float64(now)
+	if f.segment > 0 && !math.IsInf(f.segment, 1) {
+		end = f.first + max(math.Ceil((float64(t)-f.first)/f.segment), 1)*f.segment
+	}
+	return max(end+f.retained-float64(now), 0)
+}
+
+func (c *compactor) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
+	l.mu.Lock()
+	cfg, start, sealed, cut := l.cfg, l.start, l.sealed, l.rare().cutSegment
+	l.mu.Unlock()
+	if cfg.class() < classBySize {
+		return neverExpires, nil
+	}
+	if cut != nil {
+		return newExpiryForecast(cfg, l.Size()+cut.bytes, millis(cut.first), now), nil
+	}
+	first := now
+	err := c.e.index.entries(l.id, start, sealed, func(e *entry) (bool, error) {
+		first = millis(e.maxTime)
+		return false, nil
+	})
+	return newExpiryForecast(cfg, l.Size(), first, now), c.e.indexDamage(err)
+}
+
+// expiringRun is what grouping needs to know of a run. Times are in milliseconds.
+type expiringRun struct {
+	class     retentionClass
+	bytes     int64
+	remaining float64 // until it expires
+}
+
+// expiryGroups returns the group of each run. The runs are ordered by log and offset.
+func (c *compactor) expiryGroups(runs []sourceRun, logs map[tp]sourceLog) ([]int, error) {
+	o, now := &c.e.opts, c.e.env.Clock.Now().UnixMilli()
+	expiring := make([]expiringRun, len(runs))
+	var forecast expiryForecast
+	total := int64(0)
+	for i := range runs {
+		r, x := &runs[i], &expiring[i]
+		if i > 0 && r.log == runs[i-1].log {
+			x.remaining = expiring[i-1].remaining // a log is deleted in order, whatever its timestamps
+		} else {
+			var err error
+			if forecast, err = c.forecastExpiry(logs[r.log].log, now); err != nil {
+				return nil, err
+			}
+		}
+		x.class = logs[r.log].cfg.class()
+		x.bytes = r.bytes
+		x.remaining = max(x.remaining, forecast.remaining(millis(r.maxTime), now))
+		total += r.bytes
+	}
+	// A file is rewritten halfway to the deadline. Half of that time is left for the error of the estimate.
+	slack := float64(o.ExpiryDelay.Milliseconds() + o.DeletionDeadline.Milliseconds()/4)
+	return groupByExpiry(expiring, slack, max(o.CompactRunBytes, total/maxExpiryGroups)), nil
+}
+
+// groupByExpiry numbers the groups of each class in the order of their expiry. A group ends before a run that would keep an earlier
+// one on the disk for more than slack, or more than twice its remaining time, but not before it has minBytes.
+func groupByExpiry(runs []expiringRun, slack float64, minBytes int64) []int {
+	order := make([]int, len(runs))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(runs[a].class, runs[b].class), cmp.Compare(runs[a].remaining, runs[b].remaining))
+	})
+	groups := make([]int, len(runs))
+	group, bytes, limit := 0, int64(0), math.Inf(1)
+	for n, i := range order {
+		r := &runs[i]
+		if n > 0 && (r.class != runs[order[n-1]].class || r.remaining > limit && bytes >= minBytes) {
+			group++
+			bytes = 0
+			limit = math.Inf(1)
+		}
+		groups[i] = group
+		bytes += r.bytes
+		limit = min(limit, r.remaining+min(slack, r.remaining))
+	}
+	return groups
+}

@@ -1,0 +1,223 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/fnv"
+	"math"
+	"time"
+	"unique"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Expiry and deletion: when the bytes of a removed record must leave the disk.
+//
+// A file is shared by many logs, and their segments expire at different times. If each expiry started the deletion deadline, the rest
+// of the file would be copied shortly before it expires too. But a record is gone at most retention.ms + segment.ms after it was
+// written, as in Kafka, and with it the whole file if no neighbour has longer limits. So there are two rules:
+//
+//   - A record that has merely expired starts the deadline after Options.ExpiryDelay. The default is the sum of Kafka's default
+//     limits, so by then the file is usually dead, and nothing is copied.
+//   - Every other removal starts the deadline at once: a deleted log, AdvanceStart, truncation, compaction by key, and the expiry of
+//     records that the log had when its retention was lowered, which is how operators purge a topic.
+//
+// An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for days. The index
+// no longer knows where those are, so each file remembers their topics (fileStats.expiredTopics).
+//
+// A new start counts as expiry only if this process has found it to be one. The WAL does not store the reason, so whatever is replayed
+// after a crash or for a rebuild of the index counts as deleted. Each doubt thus costs a copy, and never the deadline.
+
+// expiryState tells a log's expired records from its deleted ones. Log.mu guards it.
+type expiryState struct {
+	stored unique.Handle[storedRetention] // most logs have equal ones
+	upTo   offset                         // a move of the start up to here is an expiry
+}
+
+// storedRetention is kept in the index, to notice a retention that was lowered around a restart. Without the key, as in the data of
+// older releases, the retention counts as lowered from no limit.
+type storedRetention struct {
+	time, bytes int64  // the limits of the last configuration; math.MaxInt64: none
+	loweredAt   offset // the log's end when a limit was last lowered
+}
+
+var unlimitedRetention = unique.Make(storedRetention{time: math.MaxInt64, bytes: math.MaxInt64})
+
+// configure notes the limits of a new configuration. end is the end of the log.
+func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
+	last, next := x.stored.Value(), unlimitedRetention.Value()
+	if c.Delete && c.RetentionTime >= 0 {
+		next.time = c.RetentionTime.Milliseconds()
+	}
+	if c.Delete && c.RetentionBytes >= 0 {
+		next.bytes = c.RetentionBytes
+	}
+	next.loweredAt = last.loweredAt
+	if next.time < last.time || next.bytes < last.bytes {
+		next.loweredAt = end
+	}
+	x.stored = unique.Make(next)
+	return next != last
+}
+
+// covers reports whether a move of the log's start is an ordinary expiry.
+func (x *expiryState) covers(from, to offset) bool {
+	return from >= x.stored.Value().loweredAt && to <= x.upTo
+}
+
+func (s storedRetention) encode(incarnation uint64) []byte {
+	b := binary.AppendUvarint(nil, incarnation)
+	for _, v := range [...]int64{s.time, s.bytes, int64(s.loweredAt)} {
+		b = binary.AppendUvarint(b, uint64(v))
+	}
+	return b
+}
+
+func decodeRetention(v []byte) (s storedRetention, incarnation uint64, err error) {
+	r := reader{b: v}
+	incarnation = r.uint()
+	s = storedRetention{time: int64(r.uint()), bytes: int64(r.uint()), loweredAt: offset(r.uint())}
+	if r.bad {
+		return s, 0, errIndex
+	}
+	return s, incarnation, nil
+}
+
+// loadRetention sets the stored retention of each log. It ignores the key of an earlier incarnation, which an older release has left.
+func (x *index) loadRetention(logs map[tp]*Log) error {
+	return x.scan([]byte{keyRetention}, []byte{keyRetention + 1}, func(k, v []byte) (bool, error) {
+		id, keyErr := decodeLogKey(k)
+		stored, incarnation, err := decodeRetention(v)
+		if err := errors.Join(keyErr, err); err != nil {
+			return false, err
+		}
+		if l := logs[id]; l != nil && l.incarnation == incarnation {
+			l.expiry.stored = unique.Make(stored)
+		}
+		return true, nil
+	})
+}
+
+// expiryDelayDeadlines is the default of Options.ExpiryDelay in deletion deadlines, so that a shorter deadline shortens both.
+const expiryDelayDeadlines = 14
+
+func defaultExpiryDelay(deadline time.Duration) time.Duration {
+	return min(deadline, math.MaxInt64/expiryDelayDeadlines) * expiryDelayDeadlines
+}
+
+// FollowStart is AdvanceStart for a log that takes its start from another one, such as the leader's. The reason for the move is not
+// known then. It counts as an expiry if the log's own retention is about to delete exactly the same segments.
+func (l *Log) FollowStart(to kafkaproto.Offset) error { return moveLogStart(l, to, expiresUpTo(l, to)) }
+
+// The leader's retention may be this far ahead of a follower's, because their clocks differ and the leader has more records.
+const (
+	maxExpiryLead     = time.Minute
+	expiryLeadDivisor = 64 // of the limit
+)
+
+// expiresUpTo reports whether a segment ends at the offset to, and is due for retention with all before it. In doubt it returns false.
+func expiresUpTo(l *Log, to offset) (expires bool) {
+	l.mu.Lock()
+	if !l.cfg.Delete || to <= l.start || to > l.next || l.usable() != nil {
+		l.mu.Unlock()
+		return false
+	}
+	w := newSegmentWalk(l)
+	l.mu.Unlock()
+	now, cfg := l.e.env.Clock.Now().UnixMilli(), *w.cfg
+	if cfg.RetentionTime > 0 {
+		cfg.RetentionTime -= min(cfg.RetentionTime/expiryLeadDivisor, maxExpiryLead)
+	}
+	cfg.RetentionBytes -= cfg.RetentionBytes / expiryLeadDivisor
+	w.added = func() bool { return w.next <= to }
+	w.ended = func() bool {
+		due := cfg.exceeded(now-millis(w.segment.maxTime), w.remaining)
+		expires = due && w.next == to
+		return due && w.next < to
+	}
+	return w.measure() == nil && w.run() == nil && expires
+}
+
+// topicSet is a Bloom filter of topics with one bit for each. A false match only makes a file be rewritten earlier.
+type topicSet uint64
+
+func topicSetOf(id tp) topicSet {
+	h := fnv.New32a()
+	_, _ = h.Write(id.Topic[:])
+	return 1 << (h.Sum32() % 64)
+}
+
+// onlyExpired reports whether the file has removed records, and all of them have merely expired.
+func (s *fileStats) onlyExpired() bool { return s.expiredTopics != 0 }
+
+// deadlineStart returns when the deletion deadline of a file with removed records starts, in seconds since 1970.
+func (m fileLimits) deadlineStart(f *fileInfo) uint32 {
+	if !f.onlyExpired() {
+		return f.deletedAt
+	}
+	return uint32(min(int64(f.deletedAt)+int64(m.expiryDelay/time.Second), math.MaxUint32))
+}
+
+func (b *indexChange) now() uint32 { return uint32(max(b.s.e.env.Clock.Now().Unix(), 1)) }
+
+// exempt reports whether a log has no deletion deadline. Internal topics have none: nearly every WAL file has an outdated offset commit,
+// so all data would be written twice.
+func (b *indexChange) exempt(id tp) bool {
+	l := b.s.e.lookup(id)
+	return l != nil && isInternal(l)
+}
+
+// markRemoved notes that a file keeps bytes of records which a captured change has removed.
+func (b *indexChange) markRemoved(c *capture, file uint32) {
+	if c.changes.deleted || c.changes.erased || c.changes.truncated >= 0 {
+		b.markDeleted(c.log.id, file)
+	} else {
+		b.markExpired(c.log.id, file)
+	}
+}
+
+// markDeleted starts the deletion deadline of a file that keeps bytes of a log which the index no longer points to.
+func (b *indexChange) markDeleted(id tp, file uint32) {
+	if info := b.info(file); info != nil && (info.deletedAt == 0 || info.onlyExpired()) && !b.exempt(id) {
+		b.startDeadline(info)
+	}
+}
+
+func (b *indexChange) startDeadline(info *fileInfo) {
+	start := b.now()
+	if info.deletedAt != 0 {
+		start = min(start, b.s.e.opts.fileLimits().deadlineStart(info))
+	}
+	info.deletedAt = start
+	info.expiredTopics = 0
+}
+
+// markExpired starts the deletion deadline of a file after the delay, unless it starts earlier anyway.
+func (b *indexChange) markExpired(id tp, file uint32) {
+	info := b.info(file)
+	if info == nil || info.deletedAt != 0 && !info.onlyExpired() || b.exempt(id) {
+		return
+	}
+	if info.deletedAt == 0 {
+		info.deletedAt = b.now()
+	}
+	info.expiredTopics |= topicSetOf(id)
+}
+
+// endDelays starts the deletion deadline of the files with expired records of the topics in which the change deletes explicitly.
+func (b *indexChange) endDelays() {
+	if b.erased == 0 {
+		return
+	}
+	var ids []uint32
+	b.s.mu.Lock()
+	for f := range b.s.catalog.files(b.s.catalog.deleted) {
+		if f.expiredTopics&b.erased != 0 {
+			ids = append(ids, f.id)
+		}
+	}
+	b.s.mu.Unlock()
+	for _, id := range ids {
+		b.startDeadline(b.info(id))
+	}
+}
