@@ -19,13 +19,14 @@ type fsm struct {
 	publish func(*controller.Image, controller.Changes)
 	fatal   *fatal
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
-	pending atomic.Int64  // bytes of batches since the last snapshot
+	trigger snapshotTrigger
 
 	snapshotSenders chan struct{} // holds a token for each snapshot that is sent to a follower
 }
 
 func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm {
 	m := &fsm{publish: publish, fatal: f, snapshotSenders: make(chan struct{}, maxSnapshotSenders)}
+	m.trigger.due = make(chan struct{}, 1)
 	m.image.Store(controller.NewImage())
 	return m
 }
@@ -40,6 +41,9 @@ func (m *fsm) Apply(l *raft.Log) any {
 	if err != nil && !errors.Is(err, controller.ErrStale) {
 		m.fatal.reportAndBlock(err)
 	}
+	if err == nil {
+		m.trigger.applied(len(l.Data))
+	}
 	return err
 }
 
@@ -50,7 +54,6 @@ func (m *fsm) applyBatch(index, term uint64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	m.pending.Add(int64(len(data)))
 	m.image.Store(next)
 	m.publish(next, changes)
 	m.recent.add(index, term, data)
@@ -73,7 +76,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	if img.LastIndex() < m.image.Load().LastIndex() {
 		return nil // a follower that becomes a member is ahead of raft's snapshot
 	}
-	m.pending.Store(0)
+	m.trigger.pending.Store(0)
 	m.image.Store(img)
 	m.recent.restart(img.LastIndex())
 	m.publish(img, controller.Changes{All: true})
@@ -87,9 +90,12 @@ type fsmSnapshot struct {
 
 // Persist is as raft.FSMSnapshot says.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	s.fsm.pending.Store(0)
+	s.fsm.trigger.pending.Store(0)
 	if err := s.image.WriteSnapshot(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
+	}
+	if file, ok := sink.(*snapshotSink); ok {
+		s.fsm.trigger.lastSize.Store(file.size)
 	}
 	return sink.Close()
 }

@@ -25,9 +25,8 @@ const (
 	commitTimeout = 50 * time.Millisecond
 
 	snapshotInterval  = 30 * time.Second
-	snapshotThreshold = 4096     // entries since the last snapshot
-	snapshotBytes     = 16 << 20 // or bytes of batches
-	trailingLogs      = 256      // entries kept behind a snapshot for followers that are a little late
+	snapshotThreshold = 4096 // entries since the last snapshot; see also snapshotTrigger
+	trailingLogs      = 256  // entries kept behind a snapshot for followers that are a little late
 
 	stepDownTimeout = time.Second // without the time for the network
 	stepDownPoll    = 10 * time.Millisecond
@@ -178,6 +177,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.running.Add(1)
 	go q.driver.run()
 	q.spawn(votes.run)
+	q.spawn(func() { q.fsm.trigger.run(r, q.closing) })
 	q.spawn(q.stream.standby.run)
 	q.spawn(q.transport.elections.run)
 	q.spawn(q.stream.standby.resignIfUnreachable)

@@ -353,10 +353,6 @@ func (q *Quorum) committed(r *round) {
 	if f := q.options.Events.BatchCommitted; f != nil {
 		f(len(r.events), r.bytes, q.options.Env.Clock.Now().Sub(r.started))
 	}
-	if q.fsm.pending.Load() > snapshotBytes {
-		q.fsm.pending.Store(0)
-		q.raft.Load().Snapshot() // its own goroutine takes it; a failure is logged there and tried again by count
-	}
 }
 
 // hasDiskSpace returns true if there is room for another batch. It is checked before each round, because raft's writes block on a full

@@ -40,9 +40,11 @@ const (
 var errNotFound = errors.New("not found")
 
 const (
-	storeMemTable = 1 << 20
-	storeCache    = 1 << 20
-	storeFiles    = 64
+	// Pebble keeps up to storeMemTables+1 files of its own WAL for reuse, each a little larger than a memtable.
+	storeMemTable  = 256 << 10
+	storeMemTables = 8
+	storeCache     = 1 << 20
+	storeFiles     = 64
 )
 
 // storeFormat is named, not FormatNewest: a new Pebble must not make directories that the last release can't open. It may only rise
@@ -55,7 +57,7 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		FS:                          fs,
 		Cache:                       cache,
 		MemTableSize:                storeMemTable,
-		MemTableStopWritesThreshold: 4,
+		MemTableStopWritesThreshold: storeMemTables,
 		MaxOpenFiles:                storeFiles,
 		FormatMajorVersion:          storeFormat,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
