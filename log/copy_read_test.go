@@ -116,7 +116,8 @@ func TestCopyingReadsItsInputOnce(t *testing.T) {
 				t.Skip("creates 30,000 logs")
 			}
 			w := newWorld(t)
-			meter := &readMeter{FS: w.fault}
+			index := &indexMeter{FS: w.fault}
+			meter := &readMeter{FS: index}
 			meter.reset()
 			e := w.open(func(o *Options) {
 				o.Env.FS = meter
@@ -138,9 +139,13 @@ func TestCopyingReadsItsInputOnce(t *testing.T) {
 			}
 			live := e.Stats().LiveBytes
 			meter.reset()
+			index.read.Store(0)
 			must(t, e.Compact())
 			copied, read := e.Stats().Compacted, meter.bytes.Load()
-			t.Logf("%d live bytes, %d copied, %d read, %d disk reads", live, copied, read, meter.diskReads)
+			t.Logf("%d live bytes, %d copied, %d read, %d disk reads, %d of the index", live, copied, read, meter.diskReads, index.read.Load())
+			if index.read.Load() > copied {
+				t.Errorf("copying %d bytes read %d of the index", copied, index.read.Load())
+			}
 			if copied < live*8/10 || copied > live {
 				t.Fatalf("%d of %d live bytes were copied", copied, live)
 			}

@@ -25,7 +25,7 @@ type index struct {
 	db    pebbledb.Handle
 	fs    vfs.FS
 	dir   string
-	table string // path of the sstable that is ingested next
+	table string // path of the first sstable that is ingested next
 	// changes rises before and after each change, so it is odd during one.
 	changes   atomic.Uint32
 	sizes     sizeCache
@@ -95,6 +95,8 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 	// With statistics, Pebble counts each range deletion as at least a block of the level below, and hurries to compact it. Every new log
 	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions.
 	o.DisableTableStats = true
+	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
+	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}
 	// By default Pebble calls Fatalf when a read finds damage. With this listener the read only returns an error.
 	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
 	o.EnsureDefaults()

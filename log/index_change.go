@@ -114,6 +114,14 @@ func (b *indexChange) del(start, end []byte) {
 	}
 }
 
+// delExisting is del for a range that is often empty. Range deletions are costly for all readers (maxTableDeletions).
+func (b *indexChange) delExisting(start, end []byte) error {
+	return b.s.e.index.scan(start, end, func(_, _ []byte) (bool, error) {
+		b.del(start, end)
+		return false, nil
+	})
+}
+
 // setFiles writes the info of each file that changed, and removes the files that were unlinked.
 func (b *indexChange) setFiles() {
 	for id, info := range b.infos {
@@ -144,13 +152,13 @@ func (b *indexChange) addCapture(c *capture) error {
 		b.set(logKey(nil, keyRetention, id), c.retention)
 	}
 	if c.changes.started {
-		b.del(logKey(nil, keySegment, id), afterLog(nil, keySegment, id))
+		b.set(logKey(nil, keySegment, id), nil)
 		if c.cut != nil {
 			b.set(logKey(nil, keySegment, id), c.cut.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
 		}
 	}
 	if c.changes.tiered {
-		b.del(logKey(nil, keyTiered, id), afterLog(nil, keyTiered, id))
+		b.set(logKey(nil, keyTiered, id), nil)
 		if c.tiered != nil {
 			b.set(logKey(nil, keyTiered, id), c.tiered.encode())
 		}
@@ -235,12 +243,16 @@ func (b *indexChange) removeVoid(c *capture) error {
 	case ch.deleted:
 		b.deleted[id] = true
 		for _, kind := range logKeyKinds {
-			b.del(logKey(nil, kind, id), afterLog(nil, kind, id))
+			if err := b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id)); err != nil {
+				return err
+			}
 		}
 		return nil
 	case ch.started:
 		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			b.del(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
+			if err := b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start)); err != nil {
+				return err
+			}
 		}
 	}
 	if ch.truncated >= 0 {

@@ -1,6 +1,6 @@
 package log
 
-// How a change gets into the index: it is written as an sstable, which Pebble then ingests.
+// How a change gets into the index: it is written as one or more sstables, which Pebble then ingests atomically.
 
 import (
 	"bytes"
@@ -19,6 +19,10 @@ import (
 
 // keysPerPause is how many keys are written between two pauses: about a quarter of a millisecond of work.
 const keysPerPause = 1024
+
+// maxTableDeletions is the most range deletions in an ingested table. Pebble stores all those of a table in one block, which every lookup
+// in the table needs. If that is too large for the cache, it is read again each time.
+const maxTableDeletions = 4096
 
 // indexWrite is one change of the index: ranges to delete, and keys to set, both sorted. Keys in a deleted range are set all the same.
 type indexWrite struct {
@@ -41,40 +45,74 @@ type keyValue struct{ key, value []byte } // a nil value deletes
 
 // ingest applies the change. It is durable when ingest returns, and after a crash the index has all of it or nothing.
 func (x *index) ingest(w *indexWrite) error {
-	if err := x.build(w); err != nil {
-		return errors.Join(fmt.Errorf("build an index table: %w", err), x.discard())
+	tables := make([]string, max((len(w.dels)+maxTableDeletions-1)/maxTableDeletions, 1))
+	tables[0] = x.table
+	for i := 1; i < len(tables); i++ {
+		tables[i] = fmt.Sprintf("%s.%d", x.table, i)
+	}
+	if err := x.build(w, tables); err != nil {
+		return errors.Join(fmt.Errorf("build an index table: %w", err), x.discard(tables))
 	}
 	x.changes.Add(1)
 	defer x.changes.Add(1)
-	if err := x.unlessFatal(func() error { return pebbledb.DB(x.db).Ingest(context.Background(), []string{x.table}) }); err != nil {
-		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
+	if err := x.unlessFatal(func() error { return pebbledb.DB(x.db).Ingest(context.Background(), tables) }); err != nil {
+		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard(tables))
 	}
 	x.sizes.apply(w.growth)
 	return nil
 }
 
-func (x *index) discard() error {
-	if err := x.fs.Remove(x.table); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+func (x *index) discard(tables []string) (err error) {
+	for _, path := range tables {
+		if failed := x.fs.Remove(path); !errors.Is(failed, fs.ErrNotExist) {
+			err = errors.Join(err, failed)
+		}
 	}
-	return nil
+	return err
 }
 
-func (x *index) build(w *indexWrite) (err error) {
-	f, err := x.fs.Create(x.table, vfs.WriteCategoryUnspecified)
-	if err != nil {
+// build writes the change. The tables must not overlap, so each has the keys from its first range deletion up to that of the next.
+func (x *index) build(w *indexWrite, tables []string) (err error) {
+	var t *sstable.Writer
+	closeTable := func() (err error) {
+		if t != nil {
+			err = t.Close()
+			t = nil
+		}
 		return err
 	}
-	o := pebbledb.Options(x.db).MakeWriterOptions(0, pebbledb.DB(x.db).TableFormat())
-	t := sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)
-	defer func() { err = errors.Join(err, t.Close()) }()
-	for _, d := range w.dels {
-		if err := t.DeleteRange(d.start, d.end); err != nil {
+	defer func() { err = errors.Join(err, closeTable()) }()
+	dels := w.dels // of the tables that are not begun
+	nextTable := func() error {
+		if err := closeTable(); err != nil {
 			return err
 		}
+		f, err := x.fs.Create(tables[0], vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		o := pebbledb.Options(x.db).MakeWriterOptions(0, pebbledb.DB(x.db).TableFormat())
+		t = sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)
+		n := min(len(dels), maxTableDeletions)
+		for _, d := range dels[:n] {
+			if err := t.DeleteRange(d.start, d.end); err != nil {
+				return err
+			}
+		}
+		tables = tables[1:]
+		dels = dels[n:]
+		return nil
+	}
+	if err := nextTable(); err != nil {
+		return err
 	}
 	written := 0
 	for key, value := range w.keys() {
+		for len(dels) > 0 && bytes.Compare(key, dels[0].start) >= 0 {
+			if err := nextTable(); err != nil {
+				return err
+			}
+		}
 		if value == nil {
 			err = t.Delete(key)
 		} else {
@@ -87,7 +125,10 @@ func (x *index) build(w *indexWrite) (err error) {
 			w.pause()
 		}
 	}
-	return nil
+	for len(dels) > 0 && err == nil {
+		err = nextTable()
+	}
+	return err
 }
 
 // keys yields sets and entries together, in the order of their keys. The bytes are valid until the next ones are yielded.

@@ -211,7 +211,7 @@ func (p *replacement) removeReplaced() error {
 		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
 		b.set(offsetKey(nil, keyRun, p.id, o.last), nil)
 		var left run
-		first := offset(-1) // first and last are the keys of neighbouring entries to remove
+		first := offset(-1) // from first to last are neighbouring entries to remove
 		flush := func() {
 			left.runOrigin = o.runOrigin
 			b.addRun(p.id, &left)
@@ -224,7 +224,7 @@ func (p *replacement) removeReplaced() error {
 			case p.replaces(o, e):
 				flush()
 				if first < 0 {
-					first = e.last
+					first = e.base // no key is between the two; the ranges of adjacent runs can then be joined
 				}
 				last = e.last
 				p.end = max(p.end, e.last+1)
