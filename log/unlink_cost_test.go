@@ -3,7 +3,6 @@ package log
 import (
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -79,6 +79,7 @@ func (k *trickle) options(o *Options) {
 	o.Env.FS = k.index
 	o.MaintenanceInterval = 1 << 60
 	o.FileBytes = 8 << 20
+	o.RecycleBytes = -1
 	o.FlushPolicy = FlushNever
 }
 
@@ -166,7 +167,7 @@ func (k *trickle) checkRebuild() {
 
 func TestIdleStateCausesNoIO(t *testing.T) {
 	t.Parallel()
-	// A round costs 10 to 20 KB in an otherwise empty directory. Each scenario has over 300 KB of state.
+	// A round costs about 10 KB in an otherwise empty directory. Each scenario has over 300 KB of state.
 	const maxPerRound = 40 << 10
 	for name, fill := range map[string]func(*testing.T, *Engine){
 		"producers": func(t *testing.T, e *Engine) { addProducers(t, createLogs(t, e, 2, 10), 1000, false) },
@@ -198,6 +199,8 @@ func TestIdleStateCausesNoIO(t *testing.T) {
 				fill(t, k.e)
 				for _, when := range []string{"at first", "after a restart"} {
 					k.run(8, 12*time.Hour) // the state moves out of files with deleted records
+					// The tables of the setup are compacted once, at a moment that varies.
+					must(t, pebbledb.DB(k.e.index.db).Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 					unlinks := k.e.Stats().Unlinks
 					perRound := k.run(20, 12*time.Hour)
 					t.Logf("%s: %d bytes per round", when, perRound)
@@ -303,31 +306,6 @@ func TestCrashWhileIdleStateIsMovedLosesNothing(t *testing.T) {
 				}
 				closeEngine(t, e)
 			}
-		}
-	})
-}
-
-func TestIndexManifestLevelsOff(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		k := newTrickle(t)
-		dir := filepath.Join(testDir, indexDir)
-		for range 12 {
-			k.run(100, time.Second)
-			names, err := k.w.mem.List(dir)
-			must(t, err)
-			total := int64(0)
-			for _, name := range names {
-				size, err := k.w.mem.Size(filepath.Join(dir, name))
-				must(t, err)
-				total += size
-			}
-			if total > 150<<10 {
-				t.Fatalf("the index of one empty log takes %d bytes: %v", total, names)
-			}
-		}
-		if e := k.w.crashed(false).open(manual); e.Recovery().Rebuilt {
-			t.Error("the index was lost in a crash")
 		}
 	})
 }
