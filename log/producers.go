@@ -187,6 +187,12 @@ type openTxn struct {
 	first    offset
 }
 
+// closedTxn is a committed or aborted transaction.
+type closedTxn struct {
+	AbortedTxn
+	lastBatch offset // the last offset of its last data batch; -1: unknown
+}
+
 // producerTable has the producers of one log. The log's lock guards it. Some methods also work on nil, which stands for an empty table.
 type producerTable struct {
 	byID   map[kafkaproto.ProducerID]*producer // those that are not packed
@@ -194,7 +200,7 @@ type producerTable struct {
 	added  int                                 // new producers since the table was last packed
 	open   []openTxn                           // written, sorted by first offset
 	// closing has transactions whose marker may still be above the high watermark. Until it is below, they limit the last stable offset.
-	closing []AbortedTxn
+	closing []closedTxn
 	// closingFrom is the offset from which closing has every marker. It is not stored; 0: no batch was added since the table was loaded.
 	closingFrom offset
 	// aborted has the aborted transactions whose marker is in an unsealed file, in the order of their markers.
@@ -235,6 +241,10 @@ func (t *producerTable) publish(b *batchInfo) {
 		t.changed[b.producer] = p
 	}
 	wasOpen := p.written.txnStart >= 0
+	lastBatch := offset(-1) // a marker with a new epoch makes update forget it
+	if d := &p.written; d.n > 0 {
+		lastBatch = d.batches[d.n-1].last
+	}
 	closed := p.written.update(b)
 	if p.inFlight > 0 {
 		p.inFlight--
@@ -243,7 +253,7 @@ func (t *producerTable) publish(b *batchInfo) {
 	}
 	switch {
 	case closed >= 0:
-		t.close(b, closed)
+		t.close(b, closed, lastBatch)
 	case !wasOpen && p.written.txnStart >= 0:
 		t.open = append(t.open, openTxn{b.producer, b.first})
 	}
@@ -253,10 +263,10 @@ func (t *producerTable) publish(b *batchInfo) {
 }
 
 // close ends the producer's transaction, which began at first; b is its marker.
-func (t *producerTable) close(b *batchInfo, first offset) {
+func (t *producerTable) close(b *batchInfo, first, lastBatch offset) {
 	t.open = slices.DeleteFunc(slices.Clone(t.open), func(o openTxn) bool { return o.producer == b.producer })
 	done := AbortedTxn{Producer: b.producer, First: first, Last: b.last}
-	t.closing = append(t.closing, done)
+	t.closing = append(t.closing, closedTxn{done, lastBatch})
 	if b.commit {
 		return
 	}
@@ -317,10 +327,9 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 	for _, a := range reopened {
 		t.reopen(a)
 	}
-	truncated := func(a AbortedTxn) bool { return a.Last >= to }
-	t.closing = slices.DeleteFunc(slices.Clone(t.closing), truncated)
+	t.closing = slices.DeleteFunc(slices.Clone(t.closing), func(c closedTxn) bool { return c.Last >= to })
 	t.closingFrom = min(t.closingFrom, to)
-	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), truncated)
+	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), func(a AbortedTxn) bool { return a.Last >= to })
 }
 
 // reopen makes a transaction open again.
@@ -377,11 +386,11 @@ func (t *producerTable) forgetClosed(hw offset) {
 }
 
 // closedFrom returns the transactions whose marker is at or above an offset, and false if the table may have forgotten some.
-func (t *producerTable) closedFrom(from offset) (closed []AbortedTxn, complete bool) {
+func (t *producerTable) closedFrom(from offset) (closed []closedTxn, complete bool) {
 	if t.closingFrom == 0 || from < t.closingFrom {
 		return nil, false
 	}
-	return slices.DeleteFunc(slices.Clone(t.closing), func(a AbortedTxn) bool { return a.Last < from }), true
+	return slices.DeleteFunc(slices.Clone(t.closing), func(c closedTxn) bool { return c.Last < from }), true
 }
 
 // lastStable returns the last stable offset: the first offset of the oldest transaction that is open or whose marker is not below hw. Without

@@ -17,7 +17,7 @@ func repairTransactions(l *Log, force bool) {
 	if l.Ends().Written == 0 {
 		return
 	}
-	if err := repairOpen(l); err != nil {
+	if err := repairOpen(l, nil); err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
 	if err := repairAborted(l, force); err != nil {
@@ -32,7 +32,10 @@ func repairTransactions(l *Log, force bool) {
 //   - If it has none, because they were deleted or compacted away, this replica may never receive the transaction's marker. It is
 //     closed, or it could hold back the last stable offset forever. That is safe even if it is still running: no record of it can be
 //     read, and its next batch opens it again. A newly added replica has the same state.
-func repairOpen(l *Log) error {
+//
+// lastBatches has the last offsets of some transactions that had ended before a truncation. Only that batch is read, not the whole
+// range of the transaction: its producer resends nothing, and needs only its epoch and sequence number.
+func repairOpen(l *Log, lastBatches map[kafkaproto.ProducerID]offset) error {
 	if _, open := l.FirstUnstable(); !open {
 		return nil
 	}
@@ -43,11 +46,18 @@ func repairOpen(l *Log) error {
 	if _, corrupt := l.FirstHole(); corrupt {
 		cleanedEnd = 0 // a missing batch proves nothing
 	}
-	found, from := uncheckedTxns(l, cleanedEnd)
+	found, from := uncheckedTxns(l, cleanedEnd, lastBatches)
 	if len(found) == 0 {
 		return nil
 	}
-	if err := readLastBatches(l, from, found); err != nil {
+	for id, d := range found {
+		if last, known := lastBatches[id]; known && max(d.txnStart, l.Ends().Local) <= last && last < from && d.txnStart >= cleanedEnd {
+			if err := readLastBatches(l, last, last+1, found); err != nil {
+				return err
+			}
+		}
+	}
+	if err := readLastBatches(l, from, l.Ends().Written, found); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -66,8 +76,10 @@ func repairOpen(l *Log) error {
 	return l.e.waitWritten(item{build: func() []byte { return appendCheckpoint(nil, l) }})
 }
 
-// uncheckedTxns returns an empty state for each producer that repairOpen must check, and the lowest offset that their batches can have.
-func uncheckedTxns(l *Log, cleanedEnd offset) (found map[kafkaproto.ProducerID]*producerData, from offset) {
+// uncheckedTxns returns an empty state for each producer that repairOpen must check, and the offset from which the log must be read.
+func uncheckedTxns(
+	l *Log, cleanedEnd offset, lastBatches map[kafkaproto.ProducerID]offset,
+) (found map[kafkaproto.ProducerID]*producerData, from offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.load() != nil || len(l.state.producers().open) == 0 {
@@ -78,7 +90,7 @@ func uncheckedTxns(l *Log, cleanedEnd offset) (found map[kafkaproto.ProducerID]*
 	for _, txn := range l.state.table.open {
 		d := &l.state.table.find(txn.producer).written
 		mustRead := d.n == 0 || txn.first < cleanedEnd // compaction may have removed the remembered batches
-		if mustRead {
+		if _, known := lastBatches[txn.producer]; mustRead && (!known || txn.first < cleanedEnd) {
 			from = min(from, max(txn.first, l.start))
 		}
 		if mustRead || d.batches[d.n-1].last < l.start {
@@ -88,9 +100,9 @@ func uncheckedTxns(l *Log, cleanedEnd offset) (found map[kafkaproto.ProducerID]*
 	return found, from
 }
 
-// readLastBatches adds the data batches of the producers' open transactions to their states, from an offset to the end of the log.
-func readLastBatches(l *Log, from offset, producers map[kafkaproto.ProducerID]*producerData) error {
-	for b, err := range l.Batches(from, l.Ends().Written) {
+// readLastBatches adds the data batches of the producers' open transactions between two offsets to their states.
+func readLastBatches(l *Log, from, upTo offset, producers map[kafkaproto.ProducerID]*producerData) error {
+	for b, err := range l.Batches(from, upTo) {
 		if err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (t *Truncation) write() error {
 		return appendTruncate(nil, l.id, end, t.reopenedBelow(end)), nil
 	})
 	if err == nil && removed {
-		if err := repairOpen(l); err != nil { // the truncation has succeeded, and the next start repeats the repair
+		if err := repairOpen(l, t.lastBatches); err != nil { // the truncation has succeeded, and the next start repeats the repair
 			l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 		}
 	}

@@ -50,6 +50,7 @@ type Truncation struct {
 	truncations uint32 // likewise
 
 	committed   map[kafkaproto.ProducerID]offset // the first offsets of the committed transactions to reopen
+	lastBatches map[kafkaproto.ProducerID]offset // of reopened transactions, where known; see repairOpen
 	lowest      offset
 	needsTiered bool
 }
@@ -58,6 +59,7 @@ type Truncation struct {
 // between reads, and its error ends the search.
 func (l *Log) PlanTruncation(to kafkaproto.Offset, interrupt func() error) (*Truncation, error) {
 	t := &Truncation{log: l, to: to, lowest: to, committed: map[kafkaproto.ProducerID]offset{}}
+	t.lastBatches = map[kafkaproto.ProducerID]offset{}
 	s, err := t.planFromState()
 	if err != nil {
 		return nil, err
@@ -101,11 +103,15 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 		for _, txn := range closed {
 			if txn.First < t.to {
 				t.committed[txn.Producer] = txn.First // an aborted one does no harm here
+				if txn.First <= txn.lastBatch && txn.lastBatch < t.to {
+					t.lastBatches[txn.Producer] = txn.lastBatch
+				}
 			}
 		}
 		return nil, nil
 	}
 	s := &txnSearch{log: l, lookBehind: uncommittedLookBehind, producers: map[kafkaproto.ProducerID]*txnStart{}}
+	s.lastBatches = map[kafkaproto.ProducerID]offset{}
 	switch {
 	case l.cfg.Internal: // coordinators do not number their batches, and their logs are small
 		s.lookBehind = math.MaxInt64 / 2
@@ -127,6 +133,9 @@ func (t *Truncation) planFromBatches(s *txnSearch) error {
 	for id, txn := range s.producers {
 		if txn.first >= 0 {
 			t.committed[id] = txn.first
+			if !s.anyProducer { // or the transaction may not have ended, and its producer may resend earlier batches
+				t.lastBatches[id] = s.lastBatches[id]
+			}
 		}
 		if !txn.exact && txn.searchUntil == math.MaxInt64 {
 			t.lowest = min(t.lowest, ends.Start)
@@ -177,11 +186,12 @@ func (t *Truncation) reopenedBelow(end offset) (reopen []AbortedTxn) {
 
 // txnSearch finds the first offsets of transactions in the batches of a log.
 type txnSearch struct {
-	log        *Log
-	interrupt  func() error
-	lookBehind int64
-	producers  map[kafkaproto.ProducerID]*txnStart
-	bytes      int64 // read by the backward search
+	log         *Log
+	interrupt   func() error
+	lookBehind  int64
+	producers   map[kafkaproto.ProducerID]*txnStart
+	lastBatches map[kafkaproto.ProducerID]offset // of these producers, below the truncation
+	bytes       int64                            // read by the backward search
 
 	anyProducer   bool // removed batches are unreadable, so the search adds every producer that it meets
 	transactional bool // the log is known to have had a transaction
@@ -298,6 +308,9 @@ func (s *txnSearch) scanWindow(from, upTo offset) (corrupt bool, err error) {
 		id := b.ProducerID()
 		if !b.IsTransactional() || s.producers[id] == nil && !s.anyProducer {
 			return
+		}
+		if !b.IsControl() {
+			s.lastBatches[id] = max(s.lastBatches[id], b.LastOffset())
 		}
 		switch txn := found[id]; {
 		case b.IsControl():

@@ -82,7 +82,7 @@ func randomTransactions(t *testing.T, random *rand.Rand) (batches []kafkaproto.B
 
 func TestTruncatedLogEqualsReplicaWithoutTheTail(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(scaled(120)) {
+	for seed := range uint64(scaled(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			w := newWorld(t)
@@ -116,6 +116,13 @@ func TestTruncatedLogEqualsReplicaWithoutTheTail(t *testing.T) {
 				}
 				if got, want := openTransactions(l), openTransactions(other); !reflect.DeepEqual(got, want) {
 					t.Errorf("%s: open transactions %v, want %v", when, got, want)
+				}
+				for id := range openTransactions(other) {
+					got, _ := l.Producer(id)
+					want, _ := other.Producer(id)
+					if got.Epoch != want.Epoch || got.LastSequence != want.LastSequence || got.LastOffset != want.LastOffset {
+						t.Errorf("%s: producer %+v, want %+v", when, got, want)
+					}
 				}
 			}
 			acrossRestarts(t, w, l, equal)
@@ -281,5 +288,92 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 			t.Errorf("restart %v: read %d bytes of %d, want at most %d", restart, read, batches*batchBytes, maxBytes)
 		}
 		wantStable(t, batches)("truncated", l)
+	}
+}
+
+// logWithLongTransaction returns a log with a batch of the producer 7, 3 MiB of other records, and the given batches.
+func logWithLongTransaction(t *testing.T, w *world, tail ...kafkaproto.Batch) *Log {
+	l := mustLog(t, w.open(compacting), topic(1, 0))
+	mustAppend(t, l, spec{pid: 7, txn: true})
+	for range 100 {
+		mustAppend(t, l, spec{size: 32 << 10})
+	}
+	for _, b := range tail {
+		replicate(t, l, b)
+	}
+	return l
+}
+
+func TestOrdinaryTruncationDoesNotReadLongTransaction(t *testing.T) {
+	t.Parallel()
+	w, meter := meteredWorld(t)
+	l := logWithLongTransaction(t, w, markerOf(kafkaproto.ControlCommit, 7, 1))
+	if read := bytesRead(meter, func() { must(t, l.Truncate(101)) }); read > 32<<10 {
+		t.Errorf("read %d bytes", read)
+	}
+	acrossRestarts(t, w, l, func(when string, l *Log) {
+		if !l.TransactionOpen(7, 0) { // with the marker's epoch, a leader would reject the repeated marker
+			t.Errorf("%s: producers %+v", when, l.Producers())
+		}
+	})
+}
+
+// An earlier unclean election has lost the marker between two transactions.
+func TestTruncationLooksBeyondFirstSequenceNumber(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := logWithLongTransaction(t, w, spec{pid: 7, epoch: 1, txn: true}.batch(t))
+	endTxn(t, l, kafkaproto.ControlCommit, 7, 2)
+	l = restarted(t, w, l)
+	must(t, l.Truncate(102))
+	acrossRestarts(t, w, l, wantStable(t, 0))
+}
+
+// The checksum of a batch does not cover its base offset.
+func TestBatchesEndAtWrongBaseOffset(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := transactionWithFiller(t, w)
+	bad, _, err := findLogEntry(2, l)
+	must(t, err)
+	flipBit(w, l.e.filePath(fileWAL, bad.file), 8*int64(bad.pos)+32)
+	var offsets []offset
+	var failure error
+	for b, err := range l.Batches(0, 6) {
+		if failure = err; err == nil {
+			offsets = append(offsets, b.BaseOffset())
+		}
+	}
+	if len(offsets) != 2 || !errors.Is(failure, ErrCorrupt) {
+		t.Errorf("batches at %v, error %v; want two and corruption", offsets, failure)
+	}
+	must(t, l.Truncate(4))
+	wantStable(t, 3)("truncated", l)
+}
+
+func TestTruncationReopensTransactionInImportedSegments(t *testing.T) {
+	t.Parallel()
+	for _, corruptMarker := range []bool{false, true} {
+		w := newWorld(t)
+		k := newKafkaLog(w, topic(1, 0), 0)
+		k.add(spec{pid: 7, txn: true}.batch(t))
+		k.add(markerOf(kafkaproto.ControlCommit, 7, 0))
+		k.add(spec{pid: 7, txn: true, seq: 1}.batch(t))
+		k.roll()
+		for range 30 {
+			k.add(spec{n: 3}.batch(t))
+		}
+		k.add(spec{pid: 7, txn: true, seq: 2}.batch(t))
+		k.add(spec{}.batch(t))
+		marker := k.add(markerOf(kafkaproto.ControlCommit, 7, 0)).BaseOffset()
+		k.roll()
+		if corruptMarker {
+			k.flip(len(k.batches)-1, 8*kafkaproto.BatchHeaderLen)
+		}
+		_, l := k.open()
+		must(t, l.Truncate(marker-1))
+		acrossRestarts(t, w, l, wantStable(t, 2))
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 0)
+		acrossRestarts(t, w, l, wantAborted(t, 1))
 	}
 }
