@@ -96,6 +96,9 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 		l.state.epochs = l.state.epochs.truncate(end)
 		l.changes.state = true
 	}
+	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pending.epoch && b.LastOffset() >= l.pending.start {
+		l.pending.epoch = -1 // the same, if the record of its epoch could not be written
+	}
 	if epoch, _ := l.state.epochs.latest(); b.PartitionLeaderEpoch() > epoch {
 		l.state.epochs = l.state.epochs.assign(b.PartitionLeaderEpoch(), b.BaseOffset())
 		l.changes.state = true

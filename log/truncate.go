@@ -294,6 +294,9 @@ func (e *Engine) validPart(of *entry, bound offset) (*entry, error) {
 
 // applyTruncate truncates the log at to, which is the end of a batch. The lock is held.
 func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
+	if l.pending.start >= to { // its record could not be written, so applyEpoch has not cleared it
+		l.pending.epoch = -1
+	}
 	if to >= l.written {
 		if epoch, start := l.state.epochs.latest(); epoch >= 0 && start >= to {
 			l.state.epochs, l.changes.state = l.state.epochs.truncate(to), true
