@@ -92,7 +92,7 @@ func (s *store) findEnds() error {
 	if it.First() {
 		s.first = binary.BigEndian.Uint64(it.Key()[1:])
 	}
-	if it.Last() {
+	if it.Error() == nil && it.Last() { // Last would reset the error
 		s.last = binary.BigEndian.Uint64(it.Key()[1:])
 	}
 	return errors.Join(it.Error(), it.Close())
