@@ -1,0 +1,97 @@
+package node
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
+)
+
+// Release 0.4.0 wrote both fixtures in one run at level 5, which ended with kill -9. They have the records a to d in a plain and a tiered
+// topic, the transactions a, x (aborted) and b, and the offset 3 of a group.
+
+// keepOffsets keeps the fixtures' committed offset from expiring.
+const keepOffsets = "offsets.retention.minutes=100000000"
+
+func TestStoreOfRelease040Restores(t *testing.T) {
+	b := newBackupTest(t)
+	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-56cce988")))
+	b.expectVerified()
+	b.expectBackup("tiered", time.Time{}, "abcd")
+	disk, err := b.restore(backup.Selection{}, false)
+	b.check(err)
+	b.start(disk, keepOffsets)
+	b.expectStateOfRelease040()
+}
+
+func TestDataDirectoryOfRelease040Opens(t *testing.T) {
+	b := newBackupTest(t)
+	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-56cce988")))
+	disk := env.NewMem()
+	b.check(unpack(disk, "testdata/data-56cce988.tar.gz"))
+	b.start(disk, keepOffsets)
+	b.expectStateOfRelease040()
+}
+
+func (b *backupTest) expectStateOfRelease040() {
+	b.expectServed("tiered", "abcd.")
+	b.expectServed("plain", "abcd.")
+	if level := b.node.quorum.Image().Features()[controller.StreambusVersion]; level != 5 {
+		b.Errorf("the cluster is at level %d", level)
+	}
+	offsets, err := kadm.NewClient(b.client).FetchOffsets(b.Context(), "readers")
+	if o, _ := offsets.Lookup("plain", 0); err != nil || o.At != 3 {
+		b.Errorf("the committed offset is %d (%v)", o.At, err)
+	}
+	consumer := client(b, b.node, kgo.ConsumeTopics("transactional"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	defer consumer.Close()
+	got := ""
+	testwait.Until(b, "two committed records", func() bool {
+		//lint:ignore SA1012 without a context, PollFetches does not block
+		consumer.PollFetches(nil).EachRecord(func(r *kgo.Record) { got += string(r.Value) })
+		return len(got) >= 2
+	})
+	if got != "ab" {
+		b.Errorf("the committed records are %q", got)
+	}
+}
+
+func unpack(to env.FS, archive string) error {
+	f, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for files := tar.NewReader(z); ; {
+		h, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if h.Typeflag == tar.TypeDir {
+			continue
+		}
+		data, err := io.ReadAll(files)
+		if err = errors.Join(err, to.MkdirAll(filepath.Dir(h.Name)), to.WriteFileAtomic(h.Name, data)); err != nil {
+			return err
+		}
+	}
+}
