@@ -67,7 +67,7 @@ func (r *replay) unmarkIncomplete() error {
 			return err
 		}
 	}
-	if err := errors.Join(r.markLostOffsets(r.accepted), r.dropRevivedAborted()); err != nil {
+	if err := errors.Join(r.markLostOffsets(r.loss.corruption), r.dropRevivedAborted()); err != nil {
 		return err
 	}
 	if err := r.e.fs.Remove(filepath.Join(r.e.dir, rebuildMarker)); err != nil {

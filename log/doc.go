@@ -40,7 +40,7 @@
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
-//	Startup         recover, replay*, incarnations, damage
+//	Startup         recover, replay*, incarnations, damage, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump
 //	Tiered storage  carry, tiered, store_check
 //	Kafka import    import, linked* (segments that are served in place)

@@ -148,6 +148,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.disk.check()
 	e.start()
+	e.unlink.removeEmptyFiles()
 	return e, nil
 }
 

@@ -152,8 +152,19 @@ func checkFrame(h *frameHeader, header, payload []byte, salt uint64) error {
 	if sum != h.crc {
 		return errFrameSum
 	}
-	return checkBatches(payload)
+	if err := checkBatches(payload); err != nil {
+		return &badBatchError{err, h.span()}
+	}
+	return nil
 }
+
+// badBatchError is a corrupt batch in a frame whose own checksum matches, so that its header can be trusted.
+type badBatchError struct {
+	error
+	frameSpan int64
+}
+
+func (e *badBatchError) Unwrap() error { return e.error }
 
 func checkBatches(payload []byte) error {
 	for len(payload) > 0 {

@@ -66,7 +66,8 @@ func (l *Log) addHole(h hole) {
 }
 
 // Damaged returns the logs that an error of Open reports as damaged (ErrCorrupt). all is set if the error does not tell which logs:
-// then any log of the directory may have lost records.
+// then any log of the directory may have lost records. Open does not find all corruption before it fails, so a caller that goes on to
+// accept it must set Options.OnlyReplicas.
 func Damaged(err error) (logs []kafkaproto.TopicPartition, all bool) {
 	places := 0
 	var walk func(error)

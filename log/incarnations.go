@@ -71,8 +71,8 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 			if isIO(err) {
 				return false, err
 			}
-			if !r.accepts(s, off) {
-				return false, nil
+			if skip, err := r.skips(at(s.id, off)); err != nil || !skip {
+				return false, err
 			}
 			if off, err = s.resync(off, limit); err != nil {
 				return false, err
@@ -91,5 +91,8 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		}
 		off += h.span()
 	}
-	return s.size >= r.validEnd(s) || r.accepts(s, s.size), nil
+	if s.size >= r.validEnd(s) {
+		return true, nil
+	}
+	return r.skips(at(s.id, s.size))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -161,10 +162,14 @@ func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	return r.db, r.err
 }
 
-// isDisk tells whether an error comes from the disk, from permissions or from a lack of descriptors. Rebuilding the index would not
-// help then.
+// isDisk tells whether an error comes from the disk, the network behind it, permissions, or a lack of descriptors or memory. Rebuilding the
+// index would not help then.
 func isDisk(err error) bool {
-	return isNoSpace(err) || isIO(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	causes := []error{
+		fs.ErrPermission, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
+		syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN,
+	}
+	return isNoSpace(err) || isIO(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (x *index) close() error {

@@ -43,6 +43,7 @@ func (e *Engine) recover() error {
 		return err
 	}
 	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
+	r.loss.init(e)
 	e.seal.sealed, e.seal.newestNamed = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence
 	if err := r.run(ids); err != nil {
@@ -55,6 +56,9 @@ func (e *Engine) recover() error {
 	if err := r.unmarkIncomplete(); err != nil {
 		return err
 	}
+	if err := r.loss.narrowDoubt(); err != nil {
+		return err
+	}
 	if err := e.files.findSpares(); err != nil {
 		return err
 	}
@@ -64,6 +68,36 @@ func (e *Engine) recover() error {
 		e.opts.Events.Recovered(e.recovery)
 	}
 	return nil
+}
+
+// maxEmptyFiles is how many consecutive starts may each leave a WAL file without records.
+const maxEmptyFiles = 16
+
+// removeEmptyFiles bounds what a crash loop leaves behind. Each start creates a WAL file and preallocates space for it, and a process that
+// ends before its first maintenance never removes any. Other starts do not wait for this, because it may have to write checkpoints.
+func (u *unlinker) removeEmptyFiles() {
+	files := u.e.seal.sealedFiles(false)
+	if len(files) <= maxEmptyFiles {
+		return
+	}
+	for _, f := range slices.Backward(files[len(files)-maxEmptyFiles:]) {
+		if f.total > 0 || !u.createdByStart(f) {
+			return
+		}
+	}
+	if err := u.run(); err != nil {
+		u.e.reportRetriable("remove empty WAL files", err)
+	}
+}
+
+// createdByStart is false also for a file that cannot be read, which leaves it to the maintenance.
+func (u *unlinker) createdByStart(f fileInfo) bool {
+	s, err := openScanner(u.e.fs.Open, u.e.filePath(f.kind, f.id), u.e.opts.Directory.ID())
+	if err != nil {
+		return false
+	}
+	defer s.close()
+	return s.first != nil && s.first.reason == endRecovered
 }
 
 // openIndex opens the index and reads what it has about logs and files. If the index is damaged, it replaces it by an empty one, and

@@ -26,7 +26,7 @@ import (
 //  3. replayFile applies one file after the other, and gives each to the sealer. A rebuild inserts the runs of sorted files between
 //     them (insertRuns).
 //  4. reportDamage decides whether the damage found on the way is normal after a crash. If it is not, the start fails, unless
-//     Options.AcceptCorruption is set.
+//     Options.AcceptCorruption is set (replay_damage.go).
 //  5. begin (recover.go) creates a new WAL file. Its first frame says where the WAL ended, so everything after that place is ignored at the
 //     next start too.
 //
@@ -72,8 +72,9 @@ type replay struct {
 	cleaned   []extent       // of the inserted runs that were compacted by key
 
 	// See replay_holes.go.
-	claims   map[tp][]extent
-	accepted []*CorruptionError
+	claims map[tp][]extent
+
+	loss acceptedLoss // see replay_damage.go
 
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
@@ -214,6 +215,9 @@ func (r *replay) chooseFiles(all []*scanner) {
 	for _, s := range all {
 		_, named := r.ends[s.id]
 		switch {
+		case len(all) == 1 && s.id == r.state.newest && r.state.sealed > 0 && r.e.opts.AcceptCorruption:
+			// The index says where the WAL ended before this file, so the frames after a corrupt first one need not be given up.
+			r.chain = append(r.chain, s)
 		case newest == nil || s.id > newest.id:
 			r.torn = append(r.torn, s)
 		case named || s == newest:
@@ -299,12 +303,9 @@ func (r *replay) checkMissingBefore(before uint32) error {
 			}
 			continue
 		}
-		if len(r.damage) < maxDamage {
-			r.damage = append(r.damage, &CorruptionError{
-				File: r.e.filePath(fileWAL, f.id), Detail: errFileGone.Error(),
-			})
+		if err := r.noteLostPart(at(f.id, 0), errFileGone); err != nil {
+			return err
 		}
-		r.stopped = r.stopped || !r.e.opts.AcceptCorruption
 	}
 	r.missingChecked = before
 	return nil
@@ -321,8 +322,8 @@ func (r *replay) replayFile(s *scanner) (err error) {
 	limit := r.validEnd(s)
 	short := s.size < limit
 	limit = min(limit, s.size)
-	if s.first != nil {
-		r.checkSequence(s)
+	if err := r.checkSequence(s); err != nil {
+		return err
 	}
 	r.e.recovery.Files++
 	r.e.recovery.Bytes += limit
@@ -336,8 +337,8 @@ func (r *replay) replayFile(s *scanner) (err error) {
 	} else {
 		r.e.files.forget(s.id)
 	}
-	if short {
-		r.noteDamage(s, s.size, errFileShort)
+	if short && err == nil {
+		err = r.noteLostPart(at(s.id, s.size), errFileShort)
 	}
 	return err
 }
@@ -348,11 +349,16 @@ var (
 	errGap       = errors.New("offsets are missing before this frame")
 )
 
-// checkSequence checks that the file continues with the sequence number at which the file before it ended.
-func (r *replay) checkSequence(s *scanner) {
-	if !r.stopped && s.first.prev.file() == r.end.file() && s.first.sequence != r.lastSequence && s.first.prev != 0 {
-		r.noteDamage(s, fileHeaderLen, errSequence)
+// checkSequence checks that the file continues with the sequence number at which the file before it ended, unless the end of that file
+// was skipped.
+func (r *replay) checkSequence(s *scanner) error {
+	if s.first == nil || r.stopped || s.first.prev == 0 || s.first.prev.file() != r.end.file() || s.first.sequence == r.lastSequence {
+		return nil
 	}
+	if r.loss.recorded && r.end < s.first.prev {
+		return nil
+	}
+	return r.noteLostPart(at(s.id, fileHeaderLen), errSequence)
 }
 
 // endsIn tells whether the last frame that was applied is in the file. Right after replayFrames this means that the file, or a part of
@@ -372,10 +378,15 @@ func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 			if isIO(err) {
 				return end, fmt.Errorf("read %s at %d: %w", s.path, off, err)
 			}
-			r.noteDamage(s, off, err)
-			if off, err = s.resync(off, limit); err != nil {
+			cause := err
+			next, err := s.resync(off, limit)
+			if err == nil {
+				err = r.noteBadFrame(s, off, next, cause)
+			}
+			if err != nil {
 				return end, err
 			}
+			off = next
 			before = 0
 			continue
 		}
@@ -397,50 +408,6 @@ func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 	return end, nil
 }
 
-// noteDamage remembers damage and stops the replay there. If damage is accepted and durable frames follow it, the replay goes on, so
-// that only the damaged frames are lost.
-func (r *replay) noteDamage(s *scanner, off int64, cause error) {
-	if len(r.damage) < maxDamage {
-		r.damage = append(r.damage, s.damage(off, cause))
-	}
-	r.stopped = r.stopped || !r.accepts(s, off)
-}
-
-// accepts reports whether damage at off is corruption that the replay skips. It reads ahead until a frame proves that off was durable.
-func (r *replay) accepts(s *scanner, off int64) bool {
-	if !r.e.opts.AcceptCorruption {
-		return false
-	}
-	damaged := at(s.id, off)
-	durable := r.durable
-	for _, t := range append(slices.Clone(r.chain), r.torn...) {
-		if t.id < s.id || durable > damaged {
-			continue
-		}
-		from := int64(0)
-		if t.id == s.id {
-			from = off
-		}
-		rest, err := t.reopen()
-		if err != nil {
-			return true // unknown, so nothing may be cut off
-		}
-		for durable <= damaged {
-			next, err := rest.resync(from, t.size)
-			if err != nil || next >= t.size {
-				break
-			}
-			h, _, err := rest.frame(next)
-			if err == nil {
-				durable = max(durable, h.synced)
-			}
-			from = next
-		}
-		rest.close()
-	}
-	return durable > damaged
-}
-
 // apply applies one frame: its control records, or its batches.
 //
 // A frame claims the offsets from first-gap up to last. gap is how many offsets before its first record belong to no record. If the log
@@ -455,9 +422,15 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		return nil
 	}
 	l := r.e.lookup(h.log)
-	if l == nil {
+	switch {
+	case l == nil && r.loss.lastUnknown != 0 && r.incarnations[h.log] == 0:
+		// Its creation may be among the lost frames, and deleteUncreated would delete the intact records.
+		r.e.applyCreate(h, h.log)
+		l = r.e.lookup(h.log)
+	case l == nil:
 		l = r.e.addLog(h.log)
 	}
+	r.loss.noteFrame(h)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.load(); err != nil {
@@ -476,10 +449,9 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		}
 	}
 	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
-	if h.first > l.written && h.gap == 0 && l.written > 0 {
-		r.noteGap(s, l, h)
-		if r.stopped {
-			return nil
+	if h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded) {
+		if err := r.noteGap(s, l, h); err != nil {
+			return err
 		}
 	}
 	if err := l.publish(h, [][]byte{payload}); err != nil {
@@ -491,21 +463,20 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 
 // noteGap notes that the frames between the log's end and this frame are lost. In a rebuild this is no damage: they may have been in
 // files that were unlinked because nothing in them was live. markLostOffsets decides at the end.
-func (r *replay) noteGap(s *scanner, l *Log, h *frameHeader) {
-	if r.rebuild {
-		return
+func (r *replay) noteGap(s *scanner, l *Log, h *frameHeader) error {
+	if r.marked || r.rebuild && !r.loss.recorded {
+		return nil
 	}
 	lost := hole{first: l.written, last: h.first - 1, file: s.id, pos: h.at.off()}
-	if len(r.damage) < maxDamage {
-		r.damage = append(r.damage, &CorruptionError{
-			File: s.path, Position: h.at.off(), Known: true, Log: l.id, First: lost.first, Last: lost.last, Detail: errGap.Error(),
-		})
-	}
+	r.remember(&CorruptionError{
+		File: s.path, Position: h.at.off(), Known: true, Log: l.id, First: lost.first, Last: lost.last, Detail: errGap.Error(),
+	})
 	if !r.e.opts.AcceptCorruption {
-		return
+		return nil
 	}
 	l.addHole(lost)
 	r.e.seal.noteHole(s.id, l.id, lost)
+	return r.loss.record()
 }
 
 func (s *sealer) noteHole(file uint32, id tp, h hole) {
@@ -555,43 +526,6 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	return nil
 }
 
-// scanTornFile reads the intact frames of a file whose beginning is damaged. It applies none of them, but they may show that more was
-// durable.
-func (r *replay) scanTornFile(s *scanner) (err error) {
-	s, err = s.reopen()
-	if err != nil {
-		return err
-	}
-	defer s.close()
-	r.e.recovery.Files++
-	cause := s.firstErr
-	if cause == nil {
-		cause = errFileHeader
-	}
-	before := len(r.damage)
-	r.stopped = true
-	off := int64(0)
-	for off < s.size {
-		next, err := s.resync(off, s.size)
-		if err != nil {
-			return err
-		}
-		if next >= s.size {
-			break
-		}
-		h, _, err := s.frame(next)
-		if err == nil {
-			r.durable = max(r.durable, h.synced)
-			r.maxSequence = max(r.maxSequence, h.sequence)
-		}
-		off = next
-	}
-	if len(r.damage) == before && len(r.damage) < maxDamage {
-		r.damage = append(r.damage, s.damage(0, cause))
-	}
-	return nil
-}
-
 // reportDamage reports the damage below D as corruption. Damage at D or above is normal after a crash.
 func (r *replay) reportDamage() error {
 	var corruption []*CorruptionError
@@ -607,7 +541,7 @@ func (r *replay) reportDamage() error {
 		errs = append(errs, d)
 	}
 	if r.e.opts.AcceptCorruption {
-		r.accepted = corruption
+		r.loss.corruption = corruption
 		return nil
 	}
 	return errors.Join(errs...)
@@ -645,8 +579,10 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 			sizes[info.id] = size
 		}
 	}
+	var newestMissing *CorruptionError
 	if newest := r.state.newest; newest > 0 && !slices.Contains(ids, newest) {
-		report(&CorruptionError{File: r.e.filePath(fileWAL, newest), Detail: errFileGone.Error()})
+		newestMissing = &CorruptionError{File: r.e.filePath(fileWAL, newest), Detail: errFileGone.Error()}
+		report(newestMissing)
 	}
 	cut, err := r.findCutRuns(sizes)
 	if err != nil {
@@ -654,14 +590,22 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 	}
 	for _, c := range cut {
 		if info := r.e.seal.catalog.infos[c.file]; info.among(ids, r.sortedIDs) && len(errs) < maxDamage {
-			report(&CorruptionError{
-				File: r.e.filePath(info.kind, info.id), Position: c.lost.pos, Known: true, Log: c.log, First: c.lost.first, Last: c.lost.last,
-				Detail: errFileShort.Error(),
-			})
+			report(c.corruption(r.e))
 		}
 	}
-	if r.e.opts.AcceptCorruption {
-		return r.markCutRuns(cut)
+	if !r.e.opts.AcceptCorruption {
+		return errors.Join(errs...)
 	}
-	return errors.Join(errs...)
+	for _, c := range cut {
+		if err := r.loss.accept(c.corruption(r.e)); err != nil {
+			return err
+		}
+	}
+	if newestMissing != nil {
+		r.loss.skipUnknown(at(r.state.newest, 0))
+		if err := r.loss.accept(newestMissing); err != nil {
+			return err
+		}
+	}
+	return r.markCutRuns(cut)
 }

@@ -18,6 +18,17 @@ type cutRun struct {
 	lost   hole
 }
 
+func (c *cutRun) corruption(e *Engine) *CorruptionError {
+	cause := errFileShort
+	if c.lost.pos == 0 {
+		cause = errFileGone
+	}
+	return &CorruptionError{
+		File: e.filePath(c.lost.kind, c.file), Position: c.lost.pos, Known: true, Log: c.log, First: c.lost.first, Last: c.lost.last,
+		Detail: cause.Error(),
+	}
+}
+
 // findCutRuns returns the runs that have lost entries, given the sizes of the files that are too short. A missing file has size 0.
 func (r *replay) findCutRuns(sizes map[uint32]int64) (cut []cutRun, err error) {
 	files := map[uint32]*fileInfo{}

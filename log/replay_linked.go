@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 )
@@ -92,6 +93,9 @@ func (r *replay) checkMissingLinks() error {
 	c := linkCheck{r.e, unpaced}
 	damage, err := c.makeHoles(r.missingLinks)
 	if c.report(damage); r.e.opts.AcceptCorruption {
+		for _, d := range damage {
+			err = cmp.Or(err, r.loss.accept(d))
+		}
 		return err
 	}
 	for _, d := range damage[:min(len(damage), maxDamage)] {

@@ -140,11 +140,23 @@ func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
 	var damage *CorruptionError
 	if errors.As(err, &damage) {
 		r.damage = append(r.damage, damage)
-		r.stopped = r.stopped || !r.e.opts.AcceptCorruption
+		if r.e.opts.AcceptCorruption {
+			return nil, r.loss.accept(damage)
+		}
+		r.stopped = true
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
+	}
+	for _, lost := range f.holes { // the file's table tells which logs they belong to
+		c := &CorruptionError{
+			File: r.e.filePath(fileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
+			Detail: errFrameSum.Error(),
+		}
+		if err := r.loss.accept(c); err != nil {
+			return nil, err
+		}
 	}
 	r.e.files.add(c.id, fileSorted)
 	r.e.files.list(c.id, c.end)

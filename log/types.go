@@ -88,9 +88,12 @@ type Options struct {
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
 	IndexCacheBytes int64
 	IndexOpenFiles  int
-	// AcceptCorruption opens a directory though frames that were synced are damaged. Their logs get a hole, where reads fail with ErrCorrupt. If
-	// it is unknown to which log a damaged frame belongs, a log with missing offsets is truncated where they begin.
+	// AcceptCorruption opens a directory though frames that were synced are corrupt. Their logs get a hole, where reads fail with
+	// ErrCorrupt, or end early if they have no later frame. Directory.LostRecords reports that this has happened.
 	AcceptCorruption bool
+	// OnlyReplicas limits AcceptCorruption: these logs have no other copy. Open fails if one of them is known to be corrupt, or if a
+	// lost file may have held its records. After a corrupt range of unknown logs, Directory.InDoubt lists those that may be incomplete.
+	OnlyReplicas []kafkaproto.TopicPartition
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	MaxReadFiles int
 	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them.

@@ -259,7 +259,10 @@ func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 	for _, id := range slices.Backward(ids) {
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
-			continue // reported by whoever reads the file
+			if isDisk(err) { // it may be gone when the file is read again, which reports the others
+				v.problem(err)
+			}
+			continue
 		}
 		first := s.first
 		s.close()
@@ -287,7 +290,14 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	for off := int64(fileHeaderLen); off < limit; {
 		h, _, err := s.frame(off)
 		if err != nil {
-			next, failed := s.resync(off, limit)
+			next, failed := limit, err
+			if !isIO(err) {
+				next, failed = s.resync(off, limit)
+			}
+			if failed != nil { // unlike damage, this is a problem at any position
+				v.problem(fmt.Errorf("read %s at %d: %w", s.path, off, failed))
+				return bad
+			}
 			if len(bad) < maxDamage {
 				c := s.damage(off, err)
 				if next >= limit {
@@ -295,9 +305,7 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 				}
 				bad = append(bad, c)
 			}
-			if off = next; failed != nil {
-				return append(bad, s.damage(off, failed))
-			}
+			off = next
 			continue
 		}
 		*durable = max(*durable, h.synced)

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/node/internal/repairplan"
 )
 
-// openDamaged opens damaged directories if other brokers have the records that are missing there. The node then registers as not
-// clean, so it leaves the ISRs; as a follower it cuts its logs below the damage and fetches the rest from the leaders. Records that no
-// other broker has are given up only if the operator says so: the directory stays offline, or the node does not start.
+// openDamaged opens corrupt directories if other brokers have the records that are missing there. The node then registers as not
+// clean, so it leaves the ISRs; as a follower it truncates its logs below the corruption and fetches the rest from the leaders. Records
+// that no other broker has are given up only if the operator says so: until then the directory, or just the partition, stays offline.
 func (n *Node) openDamaged(context.Context) error {
 	for _, d := range n.dirs {
 		if d.damage == nil {
@@ -23,47 +22,57 @@ func (n *Node) openDamaged(context.Context) error {
 			return err
 		}
 	}
+	for _, d := range n.dirs {
+		if d.engine == nil {
+			continue
+		}
+		n.lost.records = n.lost.records || d.dir.LostRecords() // also after a start that ended before it could register
+		if err := n.reviewDoubts(d); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
 func (n *Node) openDamagedDirectory(d *directory) error {
-	logs, all := log.Damaged(d.damage)
-	if name, alone := n.findOnlyReplica(logs, all); alone {
-		return n.takeOffline(d, fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records and permanently discard the others, or restore %s",
-			d.damage, name, d.path))
+	plan := repairplan.Decide(n.quorum.Image(), n.settings.nodeID, d.damage, repairplan.Elsewhere(n.partitionDirs(), d.dir))
+	if plan.Blocker != "" {
+		return n.takeOffline(d, withCorruptionRemedy(d, d.damage, plan.Blocker))
 	}
 	n.log.Error("data directory is corrupt, re-replicating missing records from other brokers", "dir", d.path, "error", d.damage)
-	return n.openEngine(d, true)
+	return n.openEngine(d, &plan)
 }
 
-// findOnlyReplica finds a partition that may be damaged and that no other broker is in sync with, or eligible to lead. What is known to
-// be in another directory is not damaged.
-func (n *Node) findOnlyReplica(logs []kafkaproto.TopicPartition, all bool) (name string, found bool) {
-	self := n.settings.nodeID
-	elsewhere := func(id kafkaproto.TopicPartition, p *controller.Partition) bool {
-		other := func(id int32) bool { return id != self }
-		for e := range n.engines {
-			if e.Holds(id) {
-				return true
-			}
-		}
-		return !slices.Contains(p.Replicas, self) || slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other)
-	}
-	for t := range n.quorum.Image().Topics() {
-		for _, p := range t.Partitions {
-			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
-			if (all || slices.Contains(logs, id)) && !elsewhere(id, p) {
-				return fmt.Sprintf("%s-%d (topic id %s)", t.Name, p.ID, t.ID), true
-			}
-		}
-	}
-	return "", false
+func withCorruptionRemedy(d *directory, err error, what string) error {
+	return fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records "+
+		"and permanently discard the others, or restore %s", err, what, d.path)
 }
 
-// openEngine recovers the engine in a directory. With accept, it drops damaged records.
-func (n *Node) openEngine(d *directory, accept bool) error {
+// reviewDoubts logs the replicas that stay offline because they may have lost records, or releases them if the operator accepts that.
+func (n *Node) reviewDoubts(d *directory) error {
+	ids := d.dir.InDoubt()
+	if len(ids) == 0 {
+		return nil
+	}
+	ids = slices.DeleteFunc(ids, repairplan.Elsewhere(n.partitionDirs(), d.dir)) // in a directory that was repaired after this one
+	if n.o.Config.Bool("unsafe.accept.corruption") {
+		ids = nil
+	}
+	if len(ids) > 0 {
+		n.log.Error("partitions without another replica may have lost records to corruption and stay offline: restore the directory, or "+
+			"start once with --set unsafe.accept.corruption=true to serve their intact records",
+			"dir", d.path, "count", len(ids), "partitions", repairplan.Names(n.quorum.Image(), ids))
+	}
+	return d.dir.SetInDoubt(ids)
+}
+
+// openEngine recovers the engine in a directory. With a repair plan, it accepts the corruption that other replicas can repair.
+func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 	o := engineOptions(n.o.Config, &n.settings.budget, n.o.Env, d.dir)
-	o.AcceptCorruption = o.AcceptCorruption || accept
+	if repair != nil {
+		o.AcceptCorruption = true
+		o.OnlyReplicas = repair.OnlyReplicas
+	}
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
 	o.Events.Recovered = func(r log.Recovery) {
@@ -99,9 +108,11 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 	d.engine = e
 	n.dirsMu.Unlock()
 	switch {
-	case errors.Is(err, log.ErrCorrupt) && !accept:
+	case errors.Is(err, log.ErrCorrupt) && repair == nil:
 		d.damage = err // openDamaged decides, when the metadata says which brokers have the records too
 		return nil
+	case errors.Is(err, log.ErrCorrupt):
+		return n.takeOffline(d, withCorruptionRemedy(d, err, "these records"))
 	case err != nil:
 		return n.takeOffline(d, err)
 	}

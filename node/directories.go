@@ -79,7 +79,7 @@ func (n *Node) openDirectories(context.Context) error {
 		if d.dir == nil {
 			continue
 		}
-		if err := n.openEngine(d, false); err != nil {
+		if err := n.openEngine(d, nil); err != nil {
 			return err
 		}
 	}

@@ -92,6 +92,9 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 			for _, d := range n.dirs {
 				if d.engine != nil && d.engine.Failed() == nil {
 					s.storeEpoch(d, false)
+					if !c.Clean && len(c.Unflushed) == 0 {
+						s.warnIfNotStored(d, d.dir.ClearLostRecords())
+					}
 				}
 			}
 		}

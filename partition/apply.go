@@ -28,6 +28,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	} else {
 		s.resolveMoves()
 	}
+	s.resolveDoubts()
 	s.find(c)
 	s.open()
 	s.publish()
@@ -57,6 +58,7 @@ type step struct {
 	configs map[string]bool                    // names of topics whose configs have changed
 	topics  []*controller.Topic                // whose partitions have to be updated
 	changed map[kafkaproto.TopicID]*hosted     // what replaces Manager.topics; nil for a topic that was deleted
+	inDoubt map[kafkaproto.TopicPartition]bool // see isInDoubt
 	missing map[kind][]missing                 // logs to open
 	kinds   []kind                             // of missing, in the order in which they came up
 	counts  map[*Dir]int                       // logs in each directory; nil until a new log needs a directory

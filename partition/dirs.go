@@ -79,9 +79,13 @@ func (m *Manager) directoryOf(id kafkaproto.TopicPartition) (found *Dir) {
 }
 
 // place returns the directory in which a log is to be opened, or created if no directory has it. It returns nil if the log must not be
-// created: it may exist in a directory that could not be opened, or it is lost and no other replica may have all of its records.
+// created: it may exist in a directory that could not be opened, or it is lost and no other replica may have all of its records. Nor may
+// a log that is in doubt be opened.
 func (s *step) place(id kafkaproto.TopicPartition) *Dir {
 	m := s.m
+	if s.isInDoubt(id) {
+		return nil
+	}
 	if d := m.undone.placed[id]; d != nil && d.Failed() == nil {
 		return d
 	}
@@ -205,7 +209,7 @@ func (s *step) reportLost() {
 	s.m.suspects.reportOffline(s.lost)
 }
 
-var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data directory is offline or missing")
+var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data directory is offline, missing or corrupt")
 
 // reportLostAgain repeats the reports of reportLost: at the first one there may have been no other replica that could lead.
 func (m *Manager) reportLostAgain() {

@@ -47,8 +47,8 @@ func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
 func (s *Sources) whyUnserved(id kafkaproto.TopicPartition) string {
 	replica, err := s.Partitions.Partition(id)
 	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-		return "its log is missing or cannot be opened. Mount or repair the log directory and restart the node. " +
-			"If the disk is lost, starting once with unsafe.accept.corruption=true gives up its records"
+		return "its log is missing or cannot be opened, or may have lost records to corruption. Mount, repair or restore the log directory and " +
+			"restart the node. Otherwise, starting once with unsafe.accept.corruption=true gives up the lost records"
 	}
 	if err != nil {
 		return ""

@@ -1,0 +1,94 @@
+// Package repairplan decides whether a start may repair a corrupt log directory from other brokers, without the operator. It changes
+// nothing: package node opens the directory according to the plan, and package log enforces its limits.
+package repairplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition"
+)
+
+// Plan is the decision for one directory.
+type Plan struct {
+	// Blocker names a partition because of which the directory must stay untouched and offline. It is empty if there is none.
+	Blocker string
+	// OnlyReplicas are the partitions that may be in the directory, and that no other broker is in sync with or eligible to lead.
+	OnlyReplicas []kafkaproto.TopicPartition
+}
+
+// Decide plans the repair of a directory of broker self, for which log.Open has returned the error corruption. elsewhere reports the
+// replicas that are known to be in another directory.
+//
+// An only replica blocks the repair if the error names it. If the error does not name all affected logs, the only replicas are merely in
+// doubt, and can stay offline one by one. They block the repair nevertheless:
+//   - if no partition could be repaired, as on a single node;
+//   - if one of them has out-of-sync replicas. The controller compares those with this broker's log after an unclean start.
+func Decide(image *controller.Image, self int32, corruption error, elsewhere func(kafkaproto.TopicPartition) bool) (plan Plan) {
+	named, unknown := log.Damaged(corruption)
+	other := func(id int32) bool { return id != self }
+	repairable := false
+	for t := range image.Topics() {
+		for _, p := range t.Partitions {
+			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
+			switch {
+			case !slices.Contains(p.Replicas, self) || elsewhere(id):
+			case slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other):
+				repairable = true
+			case slices.Contains(named, id) || unknown && len(p.Replicas) > 1:
+				return Plan{Blocker: name(image, id)}
+			default:
+				plan.OnlyReplicas = append(plan.OnlyReplicas, id)
+			}
+		}
+	}
+	if unknown && !repairable && len(plan.OnlyReplicas) > 0 {
+		return Plan{Blocker: name(image, plan.OnlyReplicas[0])}
+	}
+	return plan
+}
+
+// Elsewhere returns a function that reports whether a replica is in another open directory than this one. A quarantined log does not
+// count, nor does the incomplete copy of a move.
+func Elsewhere(dirs []partition.Dir, this *log.Directory) func(kafkaproto.TopicPartition) bool {
+	found := map[kafkaproto.TopicPartition]bool{}
+	for _, d := range dirs {
+		if d.Engine == nil || d.Directory == this {
+			continue
+		}
+		moves, err := d.Directory.Moves()
+		if err != nil {
+			continue // any of its logs may be a copy
+		}
+		for _, id := range d.Engine.Logs() {
+			if move, moving := moves[id]; !moving || move != log.MoveFuture {
+				found[id] = true
+			}
+		}
+	}
+	return func(id kafkaproto.TopicPartition) bool { return found[id] }
+}
+
+// maxNames bounds the length of a log line.
+const maxNames = 20
+
+// Names lists the first of the partitions, for a message.
+func Names(image *controller.Image, ids []kafkaproto.TopicPartition) string {
+	var names []string
+	for _, id := range ids[:min(len(ids), maxNames)] {
+		names = append(names, name(image, id))
+	}
+	return strings.Join(names, ", ")
+}
+
+func name(image *controller.Image, id kafkaproto.TopicPartition) string {
+	t, ok := image.TopicByID(id.Topic)
+	if !ok {
+		return id.String()
+	}
+	return fmt.Sprintf("%s-%d (topic id %s)", t.Name, id.Partition, t.ID)
+}
