@@ -109,7 +109,7 @@ func inASync(t *testing.T, err error) (*Engine, *Log, *gate) {
 	e := w.open(func(o *Options) { o.FlushPolicy = FlushAlways })
 	l, _ := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 	flush(t, e)
-	testwait.Until(t, "rest", func() bool { return !e.syncs() })
+	testwait.Idle(t, "no sync is under way", func() bool { return !e.syncs() })
 	g := w.syncGate(err)
 	if err := <-appendForSync(t, l, spec{}); err != nil || l.Ends().Written != 1 { // no sync is under way: it is written inline
 		t.Fatalf("%v, written up to %d", err, l.Ends().Written)

@@ -118,7 +118,7 @@ func (d *failingDisk) fail(err error, reads int64) {
 // pass lets time pass, and runs the readChecker three times.
 func (d *failingDisk) pass() {
 	for range 3 {
-		d.clock.Advance(maxRecheckDelay)
+		d.advance(maxRecheckDelay)
 		d.e.keep.reads.step()
 	}
 }

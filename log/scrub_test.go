@@ -26,19 +26,12 @@ func scrubbed(t *testing.T, w *world, e *Engine) (damage []found, files int) {
 		BytesPerSecond: 1 << 20, Interval: time.Hour, Damaged: func(id tp, from offset) { told <- found{id, from} },
 		Passed: func(files int, _ int64) { passed <- files },
 	})
-	for end := time.After(10 * time.Second); ; {
-		select {
-		case files = <-passed:
-			for len(told) > 0 {
-				damage = append(damage, <-told)
-			}
-			return damage, files
-		case <-end:
-			t.Fatal("the pass does not end")
-		case <-time.After(time.Millisecond):
-			w.clock.Advance(100 * time.Millisecond) // it keeps its pace
-		}
+	w.advance(time.Second) // the scrubber may pause once for its rate limit
+	testwait.Idle(t, "the pass has ended", func() bool { return len(passed) == 1 })
+	for len(told) > 0 {
+		damage = append(damage, <-told)
 	}
+	return damage, <-passed
 }
 
 // flip changes a byte of what is written of a text, wherever that lies.
@@ -91,7 +84,7 @@ func sealedWorld(t *testing.T, events Events) (*world, *Engine, *Log) {
 		mustAppend(t, other, spec{n: 1, size: 3000, text: "beside"})
 	}
 	flush(t, e)
-	testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 2 })
+	testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 2 })
 	return w, e, l
 }
 

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -18,21 +17,10 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// untilWritten waits until the log has written up to an offset, and makes sure that the partition knows.
+// untilWritten checks that the log has written up to an offset once the node is idle.
 func untilWritten(t *testing.T, p *Partition, upTo kafkaproto.Offset) {
 	t.Helper()
-	fired := make(chan struct{}, 1)
-	for p.log().Ends().Written < upTo {
-		p.log().SetListener(func() {
-			p.logMoved()
-			signal(fired)
-		})
-		if p.log().Ends().Written >= upTo {
-			break
-		}
-		<-fired
-	}
-	p.logMoved()
+	testwait.Idle(t, "the records are written", func() bool { return p.log().Ends().Written >= upTo })
 }
 
 // sees checks what a consumer is shown: the end, and the values from the beginning on.
@@ -69,7 +57,6 @@ func TestAlwaysShowsNothingBeforeItIsFlushed(t *testing.T) {
 		all := n.send(p, replication.AcksAll, batch("b"))
 		untilWritten(t, p, 2)
 
-		synctest.Wait()
 		one.silent()
 		all.silent()
 		sees(t, p, 0)
@@ -110,7 +97,6 @@ func TestFlushMessagesOneMeansAlwaysForTheTopic(t *testing.T) {
 		release := n.holdSyncs()
 		r := n.send(p, replication.AcksLeader, batch("a"))
 		untilWritten(t, p, 1)
-		synctest.Wait()
 		r.silent()
 		sees(t, p, 0)
 		release()
@@ -192,17 +178,11 @@ func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
 	})
 }
 
-// untilRoom appends as soon as the engine has seen that the disk has room again.
+// untilRoom appends after the engine's next check of the free space.
 func (n *testNode) untilRoom(p *Partition, records []byte) {
 	n.t.Helper()
-	testwait.Until(n.t, "the disk has room", func() bool {
-		n.clock.Advance(2 * time.Second)
-		res := n.send(p, replication.AcksAll, slices.Clone(records)).wait()
-		if !errors.Is(res.Err, kafkaproto.ErrKafkaStorageError) {
-			n.must(res.Err)
-		}
-		return res.Err == nil
-	})
+	n.advance(time.Second)
+	n.send(p, replication.AcksAll, records).waitOK()
 }
 
 func TestWhatWasAcknowledgedSurvivesACrash(t *testing.T) {

@@ -67,9 +67,7 @@ func (n *testNode) all(p *Partition) (out []string) {
 // inOne checks that one directory has the log, and nothing is left of a move.
 func (n *testNode) inOne(p *Partition, path string) {
 	n.t.Helper()
-	testwait.Until(n.t, "the move to be over", func() bool { return p.moving() == nil && p.Dir().Path == path })
-	n.manager.applying.Lock() // what is left behind is deleted under it
-	defer n.manager.applying.Unlock()
+	testwait.Idle(n.t, "the move is over", func() bool { return p.moving() == nil && p.Dir().Path == path })
 	for _, d := range n.dirs {
 		moves, err := d.Directory.Moves()
 		if d.Engine.Holds(p.id) != (d.Path == path) || len(moves) > 0 || err != nil {
@@ -132,7 +130,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		}
 		n.manager.moving.set(1, n.clock.Now()) // room for one piece
 		n.move(p, "other")
-		testwait.Idle(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
+		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 		p.role.RLock()
 		truncation, err := p.log().PlanTruncation(11, nil) // inside a batch
 		n.must(err)
@@ -141,7 +139,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		n.send(p, 1, batch("b", "b")).waitOK()
 		n.manager.moving.set(math.MaxInt64, n.clock.Now())
 		n.advance(2 * time.Second)
-		testwait.Idle(t, "the copy to go on", func() bool { return p.moving() == nil })
+		testwait.Idle(t, "the copy is complete", func() bool { return p.moving() == nil })
 		n.inOne(p, "other")
 		got := n.all(p)
 		if len(got) != 12 || got[9] != "9=a" || got[10] != "10=b" || got[11] != "11=b" {
@@ -251,7 +249,7 @@ func TestWhereItIsNotKnownWhichLogCountsNothingIsTaken(t *testing.T) {
 			}
 		})
 		n.move(p, "other")
-		testwait.Idle(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
+		testwait.Idle(t, "the directory has failed", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
 		n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
 		for unsynced, want := range map[int]string{0: "data", 100: "other"} {
 			left := crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(1, 1))}), 2}
@@ -281,7 +279,7 @@ func (n *testNode) afterCrash(c crashed, id kafkaproto.TopicPartition, i int) st
 		t.Errorf("crash %d: %d records of %d acknowledged in %s", i, len(got), c.acked, found)
 	}
 	m.send(p, -1, batch("after")).waitOK()
-	testwait.Until(t, "the move to end", func() bool { return p.moving() == nil })
+	testwait.Idle(t, "the move has ended", func() bool { return p.moving() == nil })
 	m.inOne(p, p.Dir().Path)
 	if got := m.all(p); len(got) <= c.acked {
 		t.Errorf("crash %d: %d records of %d acknowledged in %s, at the end", i, len(got), c.acked, p.Dir().Path)
