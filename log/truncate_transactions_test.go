@@ -215,27 +215,28 @@ func TestTruncationReopensTransactionDespiteCorruption(t *testing.T) {
 func TestTruncationOutlastsReadErrors(t *testing.T) {
 	t.Parallel()
 	for _, persistent := range []bool{false, true} {
-		w := newWorld(t)
-		l := transactionWithFiller(t, w)
-		bad, _, err := findLogEntry(0, l)
-		must(t, err)
-		w.fault.Set(env.FaultHooks{ReadAt: func(name string, pos int64) error {
-			if strings.HasSuffix(name, fileWAL.name(bad.file)) && pos == int64(bad.pos) {
-				return syscall.EIO
+		testwait.Run(t, fmt.Sprint("persistent=", persistent), func(t *testing.T) {
+			w := newWorld(t)
+			l := transactionWithFiller(t, w)
+			bad, _, err := findLogEntry(0, l)
+			must(t, err)
+			w.fault.Set(env.FaultHooks{ReadAt: func(name string, pos int64) error {
+				if strings.HasSuffix(name, fileWAL.name(bad.file)) && pos == int64(bad.pos) {
+					return syscall.EIO
+				}
+				return nil
+			}})
+			if err := l.Truncate(4); err == nil || l.Ends().Written != 6 {
+				t.Fatalf("error %v, ends %+v: the truncation must wait until the error is confirmed or gone", err, l.Ends())
 			}
-			return nil
-		}})
-		if err := l.Truncate(4); err == nil || l.Ends().Written != 6 {
-			t.Fatalf("error %v, ends %+v: the truncation must wait until the error is confirmed or gone", err, l.Ends())
-		}
-		if !persistent {
-			w.fault.Set(env.FaultHooks{})
-		}
-		testwait.NoError(t, func() error {
-			w.clock.Advance(confirmDelay)
-			return l.Truncate(4)
+			if !persistent {
+				w.fault.Set(env.FaultHooks{})
+			}
+			w.advance(l.e.opts.MaintenanceInterval) // the read checker finds the entry
+			w.advance(confirmDelay)
+			must(t, l.Truncate(4))
+			wantStable(t, 1)("after the truncation", l)
 		})
-		wantStable(t, 1)(fmt.Sprint("persistent: ", persistent), l)
 	}
 }
 

@@ -69,7 +69,7 @@ func (m *mixedPair) replicate() {
 	for range 2 {
 		end := m.leader.log().Ends().Next + 1
 		m.leader.Append(AppendRequest{Records: batch("b"), Acks: replication.AcksNone, Client: true, Version: 13, CurrentLeaderEpoch: -1})
-		testwait.Until(m.t, "replication", func() bool { return m.follower.log().Ends().Written == end })
+		testwait.Idle(m.t, "replication", func() bool { return m.follower.log().Ends().Written == end })
 	}
 }
 
