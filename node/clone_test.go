@@ -12,7 +12,6 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/partition"
@@ -41,7 +40,9 @@ func (b *backupTest) offload(value string) {
 }
 
 func (b *backupTest) fork(takeOver bool) {
-	_, err := cli.ForkTimeline(b.Context(), target(b, b.node), cli.ForkTimelineOptions{TakeOver: takeOver})
+	var to cli.Target
+	to.Bootstrap = []string{b.node.Addr()}
+	_, err := cli.ForkTimeline(b.Context(), to, cli.ForkTimelineOptions{TakeOver: takeOver})
 	b.check(err)
 }
 
@@ -52,31 +53,28 @@ func (b *backupTest) forkAndRestart(disk env.FS, takeOver bool) {
 }
 
 func TestCloneIsReadOnlyUntilItForks(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		original := newBackupTest(t)
-		disk := env.NewMem()
-		original.startTiering(disk)
-		original.createTiered()
-		original.offload("a")
-		stopNode(t, original.node)
-		cloneDisk := snapshotOf(disk)
-		original.startTiering(disk)
-		original.offload("b")
+	original := newBackupTest(t)
+	disk := env.NewMem()
+	original.startTiering(disk)
+	original.createTiered()
+	original.offload("a")
+	stopNode(t, original.node)
+	cloneDisk := snapshotOf(disk)
+	original.startTiering(disk)
+	original.offload("b")
 
-		clone := *original
-		clone.startTiering(cloneDisk)
-		onCallAt(t, clone.node).finds("timeline_conflict another cluster")
-		clone.expectServed("tiered", "a.")
-		if err := clone.node.objects.store.Delete(t.Context(), "any"); err == nil {
-			t.Error("the clone may delete objects")
-		}
-		clone.forkAndRestart(cloneDisk, false)
-		clone.offload("x")
-		clone.expectServed("tiered", "a.x.")
-		original.offload("c")
-		original.expectServed("tiered", "abc.")
-	})
+	clone := *original
+	clone.startTiering(cloneDisk)
+	onCallAt(t, clone.node).finds("timeline_conflict another cluster")
+	clone.expectServed("tiered", "a.")
+	if err := clone.node.objects.store.Delete(t.Context(), "any"); err == nil {
+		t.Error("the clone may delete objects")
+	}
+	clone.forkAndRestart(cloneDisk, false)
+	clone.offload("x")
+	clone.expectServed("tiered", "a.x.")
+	original.offload("c")
+	original.expectServed("tiered", "abc.")
 }
 
 func TestOriginalTakesOverFromCloneThatStartedFirst(t *testing.T) {
@@ -101,77 +99,68 @@ func TestOriginalTakesOverFromCloneThatStartedFirst(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
-				original := newBackupTest(t)
-				disk := env.NewMem()
-				original.startTiering(disk)
-				original.createTiered()
-				original.upload("a")
-				original.offload("b")
-				stopNode(t, original.node)
-				clone := *original
-				clone.startTiering(snapshotOf(disk))
-				destroy(&clone)
+			original := newBackupTest(t)
+			disk := env.NewMem()
+			original.startTiering(disk)
+			original.createTiered()
+			original.upload("a")
+			original.offload("b")
+			stopNode(t, original.node)
+			clone := *original
+			clone.startTiering(snapshotOf(disk))
+			destroy(&clone)
 
-				original.startTiering(disk)
-				original.expectServed("tiered", "ab.")
-				original.forkAndRestart(disk, true)
-				original.offload("c")
-				original.expectVerified()
-				original.expectServed("tiered", "ab.c.")
-				onCallAt(t, clone.node).finds("timeline_conflict another cluster")
-			})
+			original.startTiering(disk)
+			original.expectServed("tiered", "ab.")
+			original.forkAndRestart(disk, true)
+			original.offload("c")
+			original.expectVerified()
+			original.expectServed("tiered", "ab.c.")
+			onCallAt(t, clone.node).finds("timeline_conflict another cluster")
 		})
 	}
 }
 
 func TestParentIsRetiredBeforeTheForkRestarts(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		disk := env.NewMem()
-		b.startTiering(disk)
-		b.createTiered()
-		b.offload("a")
-		stopNode(t, b.node)
-		snapshot := snapshotOf(disk)
-		b.startTiering(disk)
-		b.upload("b")
-		stopNode(t, b.node)
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.startTiering(disk)
+	b.createTiered()
+	b.offload("a")
+	stopNode(t, b.node)
+	snapshot := snapshotOf(disk)
+	b.startTiering(disk)
+	b.upload("b")
+	stopNode(t, b.node)
 
-		b.startTiering(snapshot)
-		b.fork(true)
-		_, _, err := backup.Retire(t.Context(), b.node.objects.unguarded, backup.RetireOptions{Timeline: "initial", SilentSince: time.Now().Add(time.Hour)})
-		b.check(err)
-		stopNode(t, b.node)
-		b.startTiering(snapshot)
-		b.expectServed("tiered", "a.")
-	})
+	b.startTiering(snapshot)
+	b.fork(true)
+	_, _, err := backup.Retire(t.Context(), b.node.objects.unguarded, backup.RetireOptions{Timeline: "initial", SilentSince: time.Now().Add(time.Hour)})
+	b.check(err)
+	stopNode(t, b.node)
+	b.startTiering(snapshot)
+	b.expectServed("tiered", "a.")
 }
 
 // The test's writers have no guard, like those of an older release.
 func TestForeignRoundFailsVerifyAndRestore(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		produce(t, b.client, "plain", "a")
-		before, _ := b.round()
-		own := b.writer
-		b.writer = nil
-		produce(t, b.client, "plain", "b")
-		b.round()
-		b.expectVerified() // so far the node may have restarted
-		b.writer = own
-		b.round()
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	produce(t, b.client, "plain", "a")
+	before, _ := b.round()
+	own := b.writer
+	b.writer = nil
+	produce(t, b.client, "plain", "b")
+	b.round()
+	b.expectVerified() // so far the node may have restarted
+	b.writer = own
+	b.round()
 
-		if problems := b.problems(); !slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, "foreign round") }) {
-			t.Errorf("verify: %q", problems)
-		}
-		if _, err := b.read("plain", time.Time{}); !errors.Is(err, backup.ErrGaps) {
-			t.Errorf("restore across the foreign round: %v", err)
-		}
-		b.expectBackup("plain", before, "a")
-	})
+	if problems := b.problems(); !slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, "foreign round") }) {
+		t.Errorf("verify: %q", problems)
+	}
+	if _, err := b.read("plain", time.Time{}); !errors.Is(err, backup.ErrGaps) {
+		t.Errorf("restore across the foreign round: %v", err)
+	}
+	b.expectBackup("plain", before, "a")
 }

@@ -309,33 +309,32 @@ func TestHealthOfCompactionBacklog(t *testing.T) {
 	})
 }
 
+// Not in a bubble: its store is a real directory.
 func TestHealthOfFailingObjectStore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for three backup rounds")
 	}
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		mount := filepath.Join(t.TempDir(), "mount")
-		store := t.TempDir()
-		failOn(t, os.Symlink(store, mount))
-		n, o := startOnCall(t, env.NewMem(), "remote.log.storage.url=file://"+mount, "remote.log.storage.system.enable=true",
-			"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.interval.ms=5000")
-		o.await("a backup", func(r *health.Report) bool {
-			return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() && r.Nodes[0].Backup.RestorePoint != nil
-		})
-		o.check(os.Remove(mount))
-		o.must("POST /v1/topics", `{"topic":"orders","configs":{"remote.storage.enable":"true","segment.ms":"1"}}`)
-		c := client(t, n)
-		for _, age := range []time.Duration{time.Minute, 0} {
-			o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr())
-		}
-		o.finds("upload_failing topic orders on node 1", "backup_late node 1")
-		for page, status := range map[string]string{"/backups": ">Failing<", "/tiered-storage": ">Data unavailable<"} {
-			testwait.Until(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), status) })
-		}
-		o.check(os.Symlink(store, mount))
-		o.clears()
+	mount := filepath.Join(t.TempDir(), "mount")
+	store := t.TempDir()
+	failOn(t, os.Symlink(store, mount))
+	n, o := startOnCall(t, env.NewMem(), "remote.log.storage.url=file://"+mount, "remote.log.storage.system.enable=true",
+		"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.interval.ms=5000")
+	o.await("a backup", func(r *health.Report) bool {
+		return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() && r.Nodes[0].Backup.RestorePoint != nil
 	})
+	o.check(os.Remove(mount))
+	o.must("POST /v1/topics", `{"topic":"orders","configs":{"remote.storage.enable":"true","segment.ms":"1"}}`)
+	c := client(t, n)
+	for _, age := range []time.Duration{time.Minute, 0} {
+		o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr())
+	}
+	o.finds("upload_failing topic orders on node 1", "backup_late node 1")
+	for page, status := range map[string]string{"/backups": ">Failing<", "/tiered-storage": ">Data unavailable<"} {
+		testwait.Until(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), status) })
+	}
+	o.check(os.Symlink(store, mount))
+	o.clears()
 }
 
 // Nodes that may not forward connections to each other are not unreachable.

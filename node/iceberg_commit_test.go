@@ -17,7 +17,6 @@ func (w *icebergTest) metadataDir(table string) string {
 }
 
 func TestIcebergReportsAnOutdatedDeadLetterTable(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	registry := []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}
@@ -55,7 +54,6 @@ func TestIcebergReportsAnOutdatedDeadLetterTable(t *testing.T) {
 }
 
 func TestIcebergUploadsNothingWhileCommitsFail(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)

@@ -18,7 +18,6 @@ import (
 )
 
 func TestIcebergTableOutlivesItsTopic(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)
@@ -36,7 +35,6 @@ func TestIcebergTableOutlivesItsTopic(t *testing.T) {
 }
 
 func TestIcebergTableResumesAfterItWasDisabled(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)
@@ -50,7 +48,6 @@ func TestIcebergTableResumesAfterItWasDisabled(t *testing.T) {
 }
 
 func TestIcebergTableThatIsMissingIsRecreatedOnlyOnRequest(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)
@@ -70,7 +67,6 @@ func TestIcebergTableThatIsMissingIsRecreatedOnlyOnRequest(t *testing.T) {
 func TestIcebergCloneGetsItsOwnTableAfterAFork(t *testing.T) {
 	for name, tiers := range map[string]bool{"only a warehouse": false, "and a store of its own": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			original := newIcebergTest(t)
 			disk := env.NewMem()
 			original.startOn(disk)
@@ -97,7 +93,6 @@ func TestIcebergCloneGetsItsOwnTableAfterAFork(t *testing.T) {
 }
 
 func TestIcebergRestoreDrillGetsItsOwnTable(t *testing.T) {
-	t.Parallel()
 	original := newIcebergTest(t)
 	original.start(env.NewMem(), original.settings()...)
 	original.create(1, 1)
@@ -116,7 +111,6 @@ func TestIcebergRestoreDrillGetsItsOwnTable(t *testing.T) {
 }
 
 func TestIcebergModeNeedsAWarehouseAndARegistry(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	expectRejected := func(topic, mode, reason string) {
 		t.Helper()
@@ -138,7 +132,6 @@ func TestIcebergModeNeedsAWarehouseAndARegistry(t *testing.T) {
 }
 
 func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(diskWith(t, oldSecret))
 	w.create(1, 1)
@@ -162,7 +155,6 @@ func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
 }
 
 func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)

@@ -32,7 +32,6 @@ func (w *icebergTest) retain(n *Node) kafkaproto.Offset {
 }
 
 func TestIcebergTableHasOnlyCommittedRecords(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1)
@@ -51,7 +50,6 @@ func TestIcebergTableHasOnlyCommittedRecords(t *testing.T) {
 }
 
 func TestIcebergTableRespectsTheDeliveryDelay(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem())
 	w.create(1, 1, "iceberg.mode=disabled", "message.timestamp.type=LogAppendTime", "delivery.delay.ms=3600000")
@@ -63,7 +61,6 @@ func TestIcebergTableRespectsTheDeliveryDelay(t *testing.T) {
 }
 
 func TestIcebergHoldsRetentionOnAllReplicas(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	nodes, _, _ := startThree(t, w.settings()...)
 	w.use(nodes[1])
@@ -81,7 +78,6 @@ func TestIcebergHoldsRetentionOnAllReplicas(t *testing.T) {
 }
 
 func TestIcebergHoldEndsAtItsLimitAndOnALowDisk(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)
@@ -99,7 +95,6 @@ func TestIcebergHoldEndsAtItsLimitAndOnALowDisk(t *testing.T) {
 }
 
 func TestIcebergRecordsAGapFromBeforeTheTableExisted(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.warehouse += "/unmounted"
 	w.startOn(env.NewMem())
@@ -114,7 +109,6 @@ func TestIcebergRecordsAGapFromBeforeTheTableExisted(t *testing.T) {
 func TestIcebergHoldsCompactionWithinItsLimit(t *testing.T) {
 	for _, limit := range []int{1, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
-			t.Parallel()
 			w := newIcebergTest(t)
 			w.startOn(env.NewMem())
 			w.createPaused(1, "cleanup.policy=compact", fmt.Sprint("iceberg.retention.bytes=", limit))
@@ -133,7 +127,6 @@ func TestIcebergHoldsCompactionWithinItsLimit(t *testing.T) {
 }
 
 func TestIcebergReadsAndHoldsTieredRecords(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.start(env.NewMem(), w.settings("log.retention.check.interval.ms=10")...)
 	w.createPaused(1, "remote.storage.enable=true", "retention.ms=1")
@@ -160,7 +153,6 @@ func TestIcebergFollowsAnUncleanElection(t *testing.T) {
 }
 
 func testIcebergUncleanElection(t *testing.T, logStart int64) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	first, second, startBroker := w.startTwoReplicas("internal.segment.bytes=100", "retention.bytes=1")
 	w.send("a")
@@ -187,7 +179,6 @@ func testIcebergUncleanElection(t *testing.T, logStart int64) {
 }
 
 func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	registry := []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}

@@ -15,7 +15,6 @@ import (
 )
 
 func TestIcebergNewTableIgnoresTheHoldOfAnEarlierOne(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	w.startOn(env.NewMem(), "schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0")
 	w.create(1, 1, "iceberg.mode=schema")
@@ -56,7 +55,6 @@ func (w *icebergTest) awaitTwoInSync() {
 }
 
 func TestIcebergReportsATruncationWhoseStartWasDeleted(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	first, second, startBroker := w.startTwoReplicas()
 	w.send("a")
@@ -76,7 +74,6 @@ func TestIcebergReportsATruncationWhoseStartWasDeleted(t *testing.T) {
 func TestIcebergFollowsATruncationBeforeItsFirstRecord(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		t.Run(fmt.Sprint("clean=", clean), func(t *testing.T) {
-			t.Parallel()
 			w := newIcebergTest(t)
 			first, second, startBroker := w.startTwoReplicas("iceberg.mode=disabled")
 			w.send("a")

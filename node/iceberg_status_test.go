@@ -10,7 +10,6 @@ import (
 )
 
 func TestIcebergLagGrowsWhileTheWarehouseIsUnavailable(t *testing.T) {
-	t.Parallel()
 	w := newIcebergTest(t)
 	nodes, _, _ := startThree(t, w.settings()...)
 	w.use(nodes[1])

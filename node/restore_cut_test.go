@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -41,39 +40,36 @@ func TestRestoreCutsTieredTransactions(t *testing.T) {
 	t.Parallel()
 	for i, versions := range []*kversion.Versions{kversion.V3_7_0(), kversion.Stable()} {
 		t.Run(fmt.Sprint("transaction version ", i+1), func(t *testing.T) {
-			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
-				b := newBackupTest(t)
-				b.start(env.NewMem(), "transaction.state.log.num.partitions=1")
-				b.createTiered()
-				adopted := strings.Repeat("0", i)
-				if adopted != "" {
-					b.upload(adopted)
-				}
-				producer := client(b, b.node, kgo.TransactionalID("x"), kgo.MaxVersions(versions))
-				commit := func(value string) {
-					b.check(producer.BeginTransaction())
-					produce(b, producer, "tiered", value)
-					produce(b, producer, "plain", value)
-					b.check(producer.EndTransaction(t.Context(), kgo.TryCommit))
-				}
-				commit("a")
-				cut := time.Now()
-				testwait.Until(t, "the clock advances", func() bool { return time.Now().UnixMilli() > cut.UnixMilli() })
-				commit("b")
-				b.upload("1")
-				b.options.Env.Clock = roundClock{env.System().Clock, cut.Add(time.Second)}
-				b.round()
-				stopNode(t, b.node)
+			b := newBackupTest(t)
+			b.start(env.NewMem(), "transaction.state.log.num.partitions=1")
+			b.createTiered()
+			adopted := strings.Repeat("0", i)
+			if adopted != "" {
+				b.upload(adopted)
+			}
+			producer := client(b, b.node, kgo.TransactionalID("x"), kgo.MaxVersions(versions))
+			commit := func(value string) {
+				b.check(producer.BeginTransaction())
+				produce(b, producer, "tiered", value)
+				produce(b, producer, "plain", value)
+				b.check(producer.EndTransaction(t.Context(), kgo.TryCommit))
+			}
+			commit("a")
+			cut := time.Now()
+			testwait.Until(t, "the clock advances", func() bool { return time.Now().UnixMilli() > cut.UnixMilli() })
+			commit("b")
+			b.upload("1")
+			b.options.Env.Clock = roundClock{env.System().Clock, cut.Add(time.Second)}
+			b.round()
+			stopNode(t, b.node)
 
-				b.startRestored(backup.Selection{})
-				b.upload("2")
-				for topic, want := range map[string]string{"tiered": adopted + "a12.", "plain": "a."} {
-					if got := b.readCommitted(topic); got != want {
-						t.Errorf("%s has %q, want %q", topic, got, want)
-					}
+			b.startRestored(backup.Selection{})
+			b.upload("2")
+			for topic, want := range map[string]string{"tiered": adopted + "a12.", "plain": "a."} {
+				if got := b.readCommitted(topic); got != want {
+					t.Errorf("%s has %q, want %q", topic, got, want)
 				}
-			})
+			}
 		})
 	}
 }

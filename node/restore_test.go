@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +20,6 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -28,7 +28,8 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// backupTest is a node with a store in a directory. The test runs the rounds of its backup.
+// backupTest is a node with a store in a directory. The test runs the rounds of its backup. It cannot run in a bubble: the
+// backup compares the modification times of files with its clock.
 type backupTest struct {
 	*testing.T
 	dir     string
@@ -41,6 +42,7 @@ type backupTest struct {
 }
 
 func newBackupTest(t *testing.T) *backupTest {
+	t.Parallel()
 	b := &backupTest{T: t, dir: t.TempDir()}
 	var err error
 	b.store, err = objstore.Open("file://"+b.dir, objstore.Options{Env: env.System(), Attempts: 1})
@@ -94,7 +96,6 @@ func (b *backupTest) round() (at time.Time, size int64) {
 	if at.IsZero() {
 		b.Fatal("no round was completed")
 	}
-	time.Sleep(time.Millisecond) // so that the test's next step is after the restore point
 	return at, size
 }
 
@@ -201,22 +202,18 @@ func (b *backupTest) expectVerified() {
 
 // Release 8e9ee6e wrote the fixture: the records a to d in two topics, with a to c of one of them tiered.
 func TestStoreOfPreviousReleaseRestores(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-8e9ee6e")))
-		b.expectVerified()
-		b.expectBackup("tiered", time.Time{}, "abcd")
-		b.startRestored(backup.Selection{})
-		b.expectServed("tiered", "abcd.")
-		b.expectServed("plain", "abcd.")
-	})
+	b := newBackupTest(t)
+	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-8e9ee6e")))
+	b.expectVerified()
+	b.expectBackup("tiered", time.Time{}, "abcd")
+	b.startRestored(backup.Selection{})
+	b.expectServed("tiered", "abcd.")
+	b.expectServed("plain", "abcd.")
 }
 
 // Release 0.3.0 wrote the fixture at level 4, on the timeline of a configured cluster id: the records a to d in a plain and a tiered topic, and
 // one schema.
 func TestStoreWithTimelineAndSchemasRestores(t *testing.T) {
-	t.Parallel()
 	b := newBackupTest(t)
 	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-17cd9356")))
 	b.expectVerified()
@@ -233,7 +230,7 @@ func TestStoreWithTimelineAndSchemasRestores(t *testing.T) {
 	if level := image.Features()[controller.StreambusVersion]; level != 4 {
 		t.Errorf("the restored cluster is at level %d", level)
 	}
-	resp, err := bubble.HTTPClient(b).Get("http://" + b.node.http.registry.listener.Addr().String() + "/subjects/plain-value/versions/1/schema")
+	resp, err := http.Get("http://" + b.node.http.registry.listener.Addr().String() + "/subjects/plain-value/versions/1/schema")
 	b.check(err)
 	defer resp.Body.Close()
 	if schema, err := io.ReadAll(resp.Body); err != nil || strings.TrimSpace(string(schema)) != `"string"` {
@@ -242,119 +239,110 @@ func TestStoreWithTimelineAndSchemasRestores(t *testing.T) {
 }
 
 func TestVerifyFailsOrRestoreIsComplete(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		b.createTiered()
-		points := map[time.Time]string{}
-		for _, want := range []string{"a", "ab", "bc"} {
-			b.upload(want[len(want)-1:])
-			produce(b, b.client, "plain", want[len(want)-1:])
-			produce(b, b.client, "new-"+want, "x") // changes the metadata
-			if want == "bc" {
-				b.deleteRecords("tiered", 1)
-				b.deleteRecords("plain", 1)
-			}
-			at, _ := b.round()
-			points[at] = want
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	b.createTiered()
+	points := map[time.Time]string{}
+	for _, want := range []string{"a", "ab", "bc"} {
+		b.upload(want[len(want)-1:])
+		produce(b, b.client, "plain", want[len(want)-1:])
+		produce(b, b.client, "new-"+want, "x") // changes the metadata
+		if want == "bc" {
+			b.deleteRecords("tiered", 1)
+			b.deleteRecords("plain", 1)
 		}
-		b.round()
-		stopNode(t, b.node)
-		files := b.store
-		bucket := b.useMemory()
-		_, err := backup.Copy(t.Context(), files, b.store, func(int64) {})
-		b.check(err)
-		b.expectVerified()
-		for _, name := range bucket.Names("") {
-			intact := bucket.Peek(name)
-			variants := [][]byte{nil, intact[:len(intact)/2]}
-			for i := 0; i < len(intact); i += 1 + len(intact)/16 {
-				flipped := bytes.Clone(intact)
-				flipped[i] ^= 4
-				variants = append(variants, flipped)
-			}
-			for i, data := range append(variants, intact) {
-				bucket.Poke(name, data)
-				verified := len(b.problems()) == 0
-				for _, topic := range []string{"tiered", "plain"} {
-					if got, err := b.read(topic, time.Time{}); err == nil && got != "bc" || err != nil && verified {
-						t.Errorf("%s, variant %d: verified %v, and %s restores as %q, %v", name, i, verified, topic, got, err)
-					}
-					for at, want := range points {
-						if got, err := b.read(topic, at); verified && (got != want || err != nil) {
-							t.Errorf("%s, variant %d: verify passes, but %s restores as %q (%v), want %q", name, i, topic, got, err, want)
-						}
+		at, _ := b.round()
+		points[at] = want
+	}
+	b.round()
+	stopNode(t, b.node)
+	files := b.store
+	bucket := b.useMemory()
+	_, err := backup.Copy(t.Context(), files, b.store, func(int64) {})
+	b.check(err)
+	b.expectVerified()
+	for _, name := range bucket.Names("") {
+		intact := bucket.Peek(name)
+		variants := [][]byte{nil, intact[:len(intact)/2]}
+		for i := 0; i < len(intact); i += 1 + len(intact)/16 {
+			flipped := bytes.Clone(intact)
+			flipped[i] ^= 4
+			variants = append(variants, flipped)
+		}
+		for i, data := range append(variants, intact) {
+			bucket.Poke(name, data)
+			verified := len(b.problems()) == 0
+			for _, topic := range []string{"tiered", "plain"} {
+				if got, err := b.read(topic, time.Time{}); err == nil && got != "bc" || err != nil && verified {
+					t.Errorf("%s, variant %d: verified %v, and %s restores as %q, %v", name, i, verified, topic, got, err)
+				}
+				for at, want := range points {
+					if got, err := b.read(topic, at); verified && (got != want || err != nil) {
+						t.Errorf("%s, variant %d: verify passes, but %s restores as %q (%v), want %q", name, i, topic, got, err, want)
 					}
 				}
 			}
 		}
-	})
+	}
 }
 
 func TestRestoredClusterOutlivesRetiredParent(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		b.createTiered()
-		b.upload("a")
-		early, _ := b.round()
-		b.upload("b")
-		late, _ := b.round()
-		b.deleteRecords("tiered", 2)
-		stopNode(t, b.node)
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	b.createTiered()
+	b.upload("a")
+	early, _ := b.round()
+	b.upload("b")
+	late, _ := b.round()
+	b.deleteRecords("tiered", 2)
+	stopNode(t, b.node)
 
-		b.startRestored(backup.Selection{At: early})
-		b.upload("x")
-		b.round()
-		b.check(sweepStore(b.node))
-		stopNode(t, b.node)
-		b.expectBackup("tiered", late, "ab")
-		if _, err := b.read("tiered", time.Time{}); !errors.Is(err, backup.ErrAmbiguous) {
-			t.Fatalf("two histories, and no timeline is named: %v", err)
-		}
-		retire := backup.RetireOptions{Timeline: controller.InitialTimeline, SilentSince: early.Add(-time.Minute)}
-		if _, _, err := backup.Retire(t.Context(), b.store, retire); err == nil {
-			t.Fatal("an active timeline was retired")
-		}
-		retire.SilentSince = time.Now()
-		if _, kept, err := backup.Retire(t.Context(), b.store, retire); err != nil || kept != 1 {
-			t.Fatalf("%d objects kept, %v; want the one with a", kept, err)
-		}
-		b.expectVerified()
-		b.startRestored(backup.Selection{})
-		b.expectServed("tiered", "ax.")
-	})
+	b.startRestored(backup.Selection{At: early})
+	b.upload("x")
+	b.round()
+	b.check(sweepStore(b.node))
+	stopNode(t, b.node)
+	b.expectBackup("tiered", late, "ab")
+	if _, err := b.read("tiered", time.Time{}); !errors.Is(err, backup.ErrAmbiguous) {
+		t.Fatalf("two histories, and no timeline is named: %v", err)
+	}
+	retire := backup.RetireOptions{Timeline: controller.InitialTimeline, SilentSince: early.Add(-time.Minute)}
+	if _, _, err := backup.Retire(t.Context(), b.store, retire); err == nil {
+		t.Fatal("an active timeline was retired")
+	}
+	retire.SilentSince = time.Now()
+	if _, kept, err := backup.Retire(t.Context(), b.store, retire); err != nil || kept != 1 {
+		t.Fatalf("%d objects kept, %v; want the one with a", kept, err)
+	}
+	b.expectVerified()
+	b.startRestored(backup.Selection{})
+	b.expectServed("tiered", "ax.")
 }
 
 func TestRestoreFailsOnGapsUnlessAccepted(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		b.createTiered()
-		for _, value := range []string{"a", "b-lost", "c"} {
-			produce(b, b.client, "plain", value)
-			b.upload(value)
-			b.round()
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	b.createTiered()
+	for _, value := range []string{"a", "b-lost", "c"} {
+		produce(b, b.client, "plain", value)
+		b.upload(value)
+		b.round()
+	}
+	stopNode(t, b.node)
+	b.check(filepath.WalkDir(b.dir, func(name string, _ fs.DirEntry, err error) error {
+		if data, _ := os.ReadFile(name); bytes.Contains(data, []byte("b-lost")) {
+			return os.Remove(name)
 		}
-		stopNode(t, b.node)
-		b.check(filepath.WalkDir(b.dir, func(name string, _ fs.DirEntry, err error) error {
-			if data, _ := os.ReadFile(name); bytes.Contains(data, []byte("b-lost")) {
-				return os.Remove(name)
-			}
-			return err
-		}))
-		if _, err := b.restore(backup.Selection{}, false); !errors.Is(err, backup.ErrGaps) || strings.Count(err.Error(), "offsets 1 to 1") != 2 {
-			t.Fatalf("got %v, want a gap in each topic", err)
-		}
-		disk, err := b.restore(backup.Selection{}, true)
-		b.check(err)
-		b.start(disk)
-		b.expectServed("plain", "ac.")
-		b.expectServed("tiered", "ac.")
-	})
+		return err
+	}))
+	if _, err := b.restore(backup.Selection{}, false); !errors.Is(err, backup.ErrGaps) || strings.Count(err.Error(), "offsets 1 to 1") != 2 {
+		t.Fatalf("got %v, want a gap in each topic", err)
+	}
+	disk, err := b.restore(backup.Selection{}, true)
+	b.check(err)
+	b.start(disk)
+	b.expectServed("plain", "ac.")
+	b.expectServed("tiered", "ac.")
 }
 
 // lateClock makes every round start after its deadline.
@@ -375,170 +363,149 @@ func (b *backupTest) produceLarge(topic, letters string) {
 }
 
 func TestFullCopySpansRounds(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		bucket := b.useMemory()
-		var ahead time.Duration
-		b.options.Env.Clock = lateClock{env.System().Clock, &ahead}
-		want := "abcdef"
-		b.produceLarge("t", want)
-		first, full := b.round()
-		ahead += 2 * b.options.Whole
-		for range 5 {
-			produce(b, b.client, "t", "x")
-			want += "x"
-			if _, size := b.round(); size > full/2 {
-				t.Errorf("a round has %d bytes of %d", size, full)
-			}
-			b.expectBackup("t", time.Time{}, want)
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	bucket := b.useMemory()
+	var ahead time.Duration
+	b.options.Env.Clock = lateClock{env.System().Clock, &ahead}
+	want := "abcdef"
+	b.produceLarge("t", want)
+	first, full := b.round()
+	ahead += 2 * b.options.Whole
+	for range 5 {
+		produce(b, b.client, "t", "x")
+		want += "x"
+		if _, size := b.round(); size > full/2 {
+			t.Errorf("a round has %d bytes of %d", size, full)
 		}
-		for _, name := range bucket.Names("") {
-			if strings.Contains(name, fmt.Sprint("/data/", first.UnixMilli())) {
-				bucket.Poke(name, nil)
-			}
+		b.expectBackup("t", time.Time{}, want)
+	}
+	for _, name := range bucket.Names("") {
+		if strings.Contains(name, fmt.Sprint("/data/", first.UnixMilli())) {
+			bucket.Poke(name, nil)
 		}
-		b.startRestored(backup.Selection{})
-		b.expectServed("t", want+".")
-	})
+	}
+	b.startRestored(backup.Selection{})
+	b.expectServed("t", want+".")
 }
 
 func TestLongRoundSurvivesRetentionAndOutage(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		b.produceLarge("t", "abcdefghijklmnopqrstuv")
-		puts := 0
-		b.useMemory().SetFaults(func(call, name string) (f objstore.Fault) {
-			if call == "put" && strings.Contains(name, "/data/") {
-				switch puts++; puts {
-				case 1:
-					b.deleteRecords("t", 20)
-				case 2:
-					f.Status = 503
-				}
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	b.produceLarge("t", "abcdefghijklmnopqrstuv")
+	puts := 0
+	b.useMemory().SetFaults(func(call, name string) (f objstore.Fault) {
+		if call == "put" && strings.Contains(name, "/data/") {
+			switch puts++; puts {
+			case 1:
+				b.deleteRecords("t", 20)
+			case 2:
+				f.Status = 503
 			}
-			return f
-		})
-		if _, size := b.round(); size < 16<<20 {
-			t.Errorf("the round has %d bytes, so it is not the first attempt", size)
 		}
-		b.expectBackup("t", time.Time{}, "uv")
-		b.deleteRecords("t", 21)
-		b.round()
-		b.expectBackup("t", time.Time{}, "v")
+		return f
 	})
+	if _, size := b.round(); size < 16<<20 {
+		t.Errorf("the round has %d bytes, so it is not the first attempt", size)
+	}
+	b.expectBackup("t", time.Time{}, "uv")
+	b.deleteRecords("t", 21)
+	b.round()
+	b.expectBackup("t", time.Time{}, "v")
 }
 
 func TestBackupRecoversFromEmptiedStoreAndNewKey(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		disk := env.NewMem()
-		start := func(secret string) *backup.Key {
-			b.start(disk)
-			name := filepath.Join(t.TempDir(), "key")
-			b.check(os.WriteFile(name, []byte(secret), 0o600))
-			key, err := backup.ReadKey(name)
-			b.check(err)
-			b.options.Key = key
-			return key
-		}
-		old := start("the first made-up secret")
-		bucket := b.useMemory()
-		produce(b, b.client, "t", "a")
-		b.round()
-		for _, name := range bucket.Names("") {
-			bucket.Poke(name, nil)
-		}
-		before, _ := b.round()
-		stopNode(t, b.node)
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	start := func(secret string) *backup.Key {
+		b.start(disk)
+		name := filepath.Join(t.TempDir(), "key")
+		b.check(os.WriteFile(name, []byte(secret), 0o600))
+		key, err := backup.ReadKey(name)
+		b.check(err)
+		b.options.Key = key
+		return key
+	}
+	old := start("the first made-up secret")
+	bucket := b.useMemory()
+	produce(b, b.client, "t", "a")
+	b.round()
+	for _, name := range bucket.Names("") {
+		bucket.Poke(name, nil)
+	}
+	before, _ := b.round()
+	stopNode(t, b.node)
 
-		key := start("the second made-up secret")
-		produce(b, b.client, "t", "b")
-		b.round()
-		b.expectBackup("t", time.Time{}, "ab")
-		b.options.Key = key.WithPrevious(old)
-		b.expectBackup("t", before, "a")
-		b.expectVerified()
-	})
+	key := start("the second made-up secret")
+	produce(b, b.client, "t", "b")
+	b.round()
+	b.expectBackup("t", time.Time{}, "ab")
+	b.options.Key = key.WithPrevious(old)
+	b.expectBackup("t", before, "a")
+	b.expectVerified()
 }
 
 func TestIdleLogIsNotCopiedAgainAfterRestarts(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		disk := env.NewMem()
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.start(disk)
+	b.produceLarge("t", "a")
+	_, full := b.round()
+	for range 2 {
+		stopNode(t, b.node)
 		b.start(disk)
-		b.produceLarge("t", "a")
-		_, full := b.round()
-		for range 2 {
-			stopNode(t, b.node)
-			b.start(disk)
-			if _, size := b.round(); size > full/2 {
-				t.Errorf("a round has %d bytes of %d", size, full)
-			}
+		if _, size := b.round(); size > full/2 {
+			t.Errorf("a round has %d bytes of %d", size, full)
 		}
-		b.expectBackup("t", time.Time{}, "a")
-	})
+	}
+	b.expectBackup("t", time.Time{}, "a")
 }
 
 func TestTopicRestoreKeepsRecordsAfterOpenTransaction(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		b.start(env.NewMem())
-		produce(b, b.client, "t", "a")
-		writer := client(b, b.node, kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
-		b.check(writer.BeginTransaction())
-		produce(b, writer, "t", "x")
-		produce(b, b.client, "t", "b")
-		at, _ := b.round()
-		b.expectBackup("t", at, "ab")
-	})
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	produce(b, b.client, "t", "a")
+	writer := client(b, b.node, kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
+	b.check(writer.BeginTransaction())
+	produce(b, writer, "t", "x")
+	produce(b, b.client, "t", "b")
+	at, _ := b.round()
+	b.expectBackup("t", at, "ab")
 }
 
 // Release 8e9ee6e supports versions up to 2.
 func TestOnlyForkedDirectoryHasNewVersion(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		initial := env.NewMem()
-		b.start(initial)
-		b.round()
-		restored, err := b.restore(backup.Selection{}, false)
-		b.check(err)
-		configured := env.NewMem()
-		startNode(b, configured, "cluster.id=MkU3OEVBNTcwNTJENDM2Qg", "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir)
-		for disk, want := range map[env.FS]string{initial: "version=1\n", restored: "version=3\n", configured: "version=3\n"} {
-			if meta, err := disk.ReadFile("data/meta.properties"); !strings.HasPrefix(string(meta), want) {
-				t.Errorf("got %q (%v), want %q", meta, err, want)
-			}
+	b := newBackupTest(t)
+	initial := env.NewMem()
+	b.start(initial)
+	b.round()
+	restored, err := b.restore(backup.Selection{}, false)
+	b.check(err)
+	configured := env.NewMem()
+	startNode(b, configured, "cluster.id=MkU3OEVBNTcwNTJENDM2Qg", "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir)
+	for disk, want := range map[env.FS]string{initial: "version=1\n", restored: "version=3\n", configured: "version=3\n"} {
+		if meta, err := disk.ReadFile("data/meta.properties"); !strings.HasPrefix(string(meta), want) {
+			t.Errorf("got %q (%v), want %q", meta, err, want)
 		}
-	})
+	}
 }
 
 func TestOnlyClusterWithoutTieredTopicsMovesToEmptyStore(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		b := newBackupTest(t)
-		disk := env.NewMem()
-		b.start(disk)
-		for _, want := range []error{nil, timeline.ErrWrongStore} {
-			await(t, "the store is bound", []*Node{b.node}, controller.StoreBound)
-			if want != nil {
-				b.createTiered()
-			}
-			stopNode(t, b.node)
-			b.dir = t.TempDir()
-			b.start(disk)
-			binding := &storeBinding{n: b.node}
-			b.check(binding.bind(t.Context()))
-			if err := binding.check(t.Context()); !errors.Is(err, want) {
-				t.Errorf("got %v, want %v", err, want)
-			}
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.start(disk)
+	for _, want := range []error{nil, timeline.ErrWrongStore} {
+		await(t, "the store is bound", []*Node{b.node}, controller.StoreBound)
+		if want != nil {
+			b.createTiered()
 		}
-	})
+		stopNode(t, b.node)
+		b.dir = t.TempDir()
+		b.start(disk)
+		binding := &storeBinding{n: b.node}
+		b.check(binding.bind(t.Context()))
+		if err := binding.check(t.Context()); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
 }

@@ -9,7 +9,6 @@ import (
 )
 
 func TestSchemaIDsSurviveRestore(t *testing.T) {
-	t.Parallel()
 	b := newBackupTest(t)
 	settings := []string{"admin.listener=127.0.0.1:0", "schema.registry.listener=127.0.0.1:0"}
 	b.start(env.NewMem(), settings...)

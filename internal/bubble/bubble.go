@@ -10,7 +10,8 @@
 //   - It waits on a real socket. Use Net, or keep the test outside a bubble.
 //
 // A channel that is made in a bubble must not be used outside it: that ends the process. Tests therefore stay outside if they reach
-// process-wide state that makes channels on demand: the pools of zstd codecs, and the slots for parsing schemas.
+// process-wide state that makes channels on demand: the pools of zstd codecs, and the slots for parsing schemas. So do tests that compare
+// the modification times of real files with the clock.
 package bubble
 
 import (
