@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pernode"
 )
 
 // ErrClosed is returned by operations on a closed cluster.
@@ -28,6 +29,7 @@ type Cluster struct {
 	// Settings of this module's tests, from the context of Start.
 	wrapFS               env.FSWrapper
 	wrapNet              env.NetWrapper
+	overrides            func(nodeID int) pernode.Overrides
 	isolated             bool
 	dedicatedControllers int
 
@@ -49,7 +51,7 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	c := &Cluster{
 		options: o, wrapFS: env.FSWrapperOf(ctx), wrapNet: env.NetWrapperOf(ctx), isolated: env.Isolated(ctx),
-		dedicatedControllers: env.DedicatedControllers(ctx),
+		dedicatedControllers: env.DedicatedControllers(ctx), overrides: pernode.OverridesOf(ctx),
 	}
 	c.closed, c.markClosed = context.WithCancelCause(context.Background())
 	c.ended, c.end = context.WithCancelCause(context.Background())

@@ -84,7 +84,7 @@ func (n *Node) Kill() {
 	}
 	// Disconnect first: a write acknowledged after the crash point would be lost.
 	p.disconnect()
-	n.storage.crash()
+	n.storage.crash(n.cluster.overrides(n.id).KeepUnsynced)
 	_ = n.abort() // the next start reports storage errors
 }
 

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,9 +39,14 @@ func (s *storage) fs() env.FS {
 	return memoryFS{s.memory}
 }
 
-// crash keeps only synced data for the next start. The running process continues to write to the old copy, which is then dropped.
-func (s *storage) crash() {
-	if s.memory != nil {
+// crash keeps only synced data for the next start, or all written data. The running process continues to write to the old copy, which is
+// then dropped.
+func (s *storage) crash(keepUnsynced bool) {
+	switch {
+	case s.memory == nil:
+	case keepUnsynced:
+		s.memory = s.memory.Crash(100, rand.New(rand.NewPCG(0, 0)))
+	default:
 		s.memory = s.memory.Crash(0, nil)
 	}
 }

@@ -79,6 +79,9 @@ var backupOperations = []operationKind{
 // diskOperations wait for the stall timeout and for a probation that grows with each stall, so a plan gets only a few.
 var diskOperations = []operationKind{{prototype: &hangDisk{}}}
 
+// flushOperations restart every node twice, so a plan gets only one.
+var flushOperations = []operationKind{{prototype: &mixFlushPolicies{}}}
+
 // snapshotOperations are inserted in this order, so that a rollback has a snapshot.
 var snapshotOperations = []operationKind{{prototype: &snapshotNode{}}, {prototype: &rollBackNode{}}, {prototype: &cloneNode{}}}
 
@@ -99,7 +102,7 @@ var livenessOperations = []operationKind{
 }
 
 var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
-	uncleanOperations, livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
+	flushOperations, uncleanOperations, livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
 
 type operationKind struct {
 	prototype operation

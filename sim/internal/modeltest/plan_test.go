@@ -118,6 +118,11 @@ func hasSnapshots(seed uint64) bool {
 	return (seed%10 == 5 || seed%10 == 8) && !slices.Contains(fixedSeeds, seed)
 }
 
+// hasMixedFlushPolicies selects half of the seeds with hung disks or snapshots, without the fixed seeds.
+func hasMixedFlushPolicies(seed uint64) bool {
+	return (seed%10 == 5 || seed%10 == 9) && !slices.Contains(fixedSeeds, seed)
+}
+
 // hasDelays selects a third of the seeds of every other kind, without the fixed seeds.
 func hasDelays(seed uint64) bool { return seed%3 == 0 && !slices.Contains(fixedSeeds, seed) }
 
@@ -174,6 +179,9 @@ func generatePlan(seed uint64) plan {
 	}
 	if hasUncleanElections(seed) {
 		p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(uncleanOperations))
+	}
+	if hasMixedFlushPolicies(seed) {
+		p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(flushOperations))
 	}
 	if hasLiveness(seed) {
 		if g.oneIn(2) {

@@ -10,9 +10,11 @@ import (
 	"github.com/streambus/streambus/internal/planted"
 )
 
-// TestPlantedBugsAreFound runs seeds that pass in TestLivenessSeeds, each with the fix of an availability bug reverted.
+// TestPlantedBugsAreFound runs seeds that pass in TestLivenessSeeds, each with the fix of an availability bug reverted, and the plans
+// of findRingBugs.
 func TestPlantedBugsAreFound(t *testing.T) {
 	const bound = 45 * time.Second // most of these failures take that long
+	findRingBugs(t, bound)
 	samples := filter(livenessSamples, func(s livenessSample) bool { return s.bug != planted.None })
 	for i, s := range samples {
 		samples[i].name = s.bug.String() // for `make sim-bugs RUN=`
@@ -27,4 +29,23 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			fmt.Printf("%-34s found by seed %d of the model test: %s\n", s.bug, seed, f.check)
 		}
 	})
+}
+
+// findRingBugs runs plans that pass in TestRegressions, each with a bug that acknowledges records in a ring.
+func findRingBugs(t *testing.T, bound time.Duration) {
+	for bug, file := range map[planted.Bug]string{
+		planted.FollowerReportsQueued: "testdata/flush-follower-ring.plan",
+		planted.LeaderCountsQueued:    "testdata/flush-leader-ring.plan",
+	} {
+		t.Run(bug.String(), func(t *testing.T) {
+			switch f := execute(t, readPlan(t, file), bound, false, fmt.Sprint("-planted=", int(bug))); {
+			case f == nil:
+				t.Errorf("%q is not found", bug)
+			case f.check != killCheck:
+				t.Errorf("%q fails the check %q, want %q:\n%s", bug, f.check, killCheck, f.output)
+			default:
+				fmt.Printf("%-34s found by %s of the model test: %s\n", bug, file, f.check)
+			}
+		})
+	}
 }

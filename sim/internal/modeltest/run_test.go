@@ -73,6 +73,7 @@ type environment struct {
 	warehouse string       // its URL; empty unless the plan has Iceberg operations
 	backups   bool
 	hungDisks bool           // the plan has disk operations
+	slowWALs  bool           // the plan has flush operations
 	liveness  *livenessSetup // nil unless the plan has liveness operations
 	onDisk    bool           // new clusters are not in memory, because the plan writes to their directories
 	directIO  bool           // the WAL is written with O_DIRECT
@@ -95,6 +96,7 @@ func newRun(t *testing.T, p plan) *run {
 		}
 	}
 	r.hungDisks = p.count(diskOperations) > 0
+	r.slowWALs = p.count(flushOperations) > 0
 	r.liveness = r.newLivenessSetup(p)
 	r.onDisk = p.has(&restoreNode{})
 	// Half of the plans, by their first operation, which minimisation normally keeps. This bit gives the fixed seeds both writers.

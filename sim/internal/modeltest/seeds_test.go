@@ -92,7 +92,8 @@ func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 	for _, file := range files {
 		all = append(all, readPlan(t, file)...)
 	}
-	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations, uncleanOperations) {
+	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations, uncleanOperations,
+		flushOperations) {
 		if all.count([]operationKind{k}) == 0 {
 			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
 		}

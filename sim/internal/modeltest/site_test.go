@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pernode"
 )
 
 // site is one cluster. A run has several during a restore drill or with a link.
@@ -19,10 +20,11 @@ type site struct {
 	tables  map[[16]byte]*table  // likewise
 
 	dir        string   // empty in memory
-	disks      *disks   // empty unless the plan has disk or recovery operations
+	disks      *disks   // empty unless the plan has disk, flush or recovery operations
 	resumeDisk func()   // of the node that is down because its disk hangs, or nil
 	volumes    *volumes // empty with those operations
-	hosts      *hosts   // nil unless the plan has liveness operations
+	overrides  *overrides
+	hosts      *hosts // nil unless the plan has liveness operations
 }
 
 // startSite starts a cluster from dir, or a new one if dir is empty.
@@ -59,6 +61,11 @@ func (r *run) startSite(name, dir string) *site {
 	if r.hungDisks || r.store != nil {
 		ctx = env.WithFSWrapper(ctx, disks.wrap)
 	}
+	if r.slowWALs && r.store == nil {
+		ctx = env.WithFSWrapper(ctx, func(node int, inner env.FS) env.FS { return disks.wrap(node, volumes.wrap(node, inner)) })
+	}
+	overrides := new(overrides)
+	ctx = pernode.WithOverrides(ctx, overrides.of)
 	if name == cloneSite {
 		ctx = env.WithIsolation(ctx)
 	}
@@ -78,6 +85,7 @@ func (r *run) startSite(name, dir string) *site {
 		hosts.setBrokerAddrs(s.addrs)
 		s.hosts = hosts
 	}
+	s.overrides = overrides
 	s.tables = map[[16]byte]*table{}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {
