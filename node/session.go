@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -54,7 +55,11 @@ func (s *brokerSession) firstRegistration(previous controller.PreviousRun) contr
 	n := s.node
 	cmd := s.registration(!n.lost.records, previous)
 	if cmd.Clean && slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites) {
-		cmd.Unflushed, cmd.Clean = partition.UnflushedTopics(n.o.Config, n.quorum.Image(), cmd.ID)
+		var dirs []*log.Directory
+		for _, d := range n.dirs {
+			dirs = append(dirs, d.dir)
+		}
+		cmd.Unflushed, cmd.Clean = partition.UnflushedBeforeCrash(n.o.Config, n.quorum.Image(), cmd.ID, dirs...)
 	}
 	return cmd
 }

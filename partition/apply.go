@@ -29,6 +29,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		s.resolveMoves()
 	}
 	s.resolveDoubts()
+	s.noteUnflushed(c)
 	s.find(c)
 	s.open()
 	s.publish()

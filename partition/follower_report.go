@@ -7,7 +7,7 @@ package partition
 // them. A follower then counts at the stricter of the two:
 //
 //   - If its own policy is "always", it reports no more as in the file than is durable. After a power failure its broker registers as one
-//     that has lost no acknowledged record (UnflushedTopics), and that must be true under any leader.
+//     that has lost no acknowledged record (unflushed.go), and that must be true under any leader.
 //   - If only the leader's policy is "always", the follower would sync late or never, and writes would wait until it has left the ISR. So
 //     it says that it is relaxed (kafkaproto.TagRelaxed), and such a leader responds that it requires syncs (kafkaproto.TagSyncRequired).
 //     The follower then behaves as in the first case, until a response no longer says so.

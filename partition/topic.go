@@ -2,11 +2,9 @@ package partition
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -80,33 +78,6 @@ func (t *topic) named(name string) *topic {
 	other := *t
 	other.name, other.log.Internal, other.traffic = name, kafkaproto.InternalTopic(name), new(traffic)
 	return &other
-}
-
-// Flushes returns whether a node flushes all records before it acknowledges them, so that it loses none in a crash: the broker's flush
-// policy is `always`, and no topic of its replicas has another one.
-func Flushes(broker *config.Config, image *controller.Image, node int32) bool {
-	topics, ok := UnflushedTopics(broker, image, node)
-	return ok && len(topics) == 0
-}
-
-// UnflushedTopics returns the topics of a node's replicas whose own configs let them lose acknowledged records in a crash. ok is false if
-// the broker's flush policy allows that for any topic.
-func UnflushedTopics(broker *config.Config, image *controller.Image, node int32) (topics []kafkaproto.TopicID, ok bool) {
-	policy := FlushPolicy(broker)
-	if !durable(policy) {
-		return nil, false
-	}
-	for t := range image.Topics() {
-		overrides := image.Config(controller.TopicConfig, t.Name)
-		if len(overrides) == 0 || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hosts(p, node) }) {
-			continue
-		}
-		settings, err := newTopic(t.Name, broker, overrides, policy)
-		if err != nil || !settings.rules.Durable {
-			topics = append(topics, t.ID)
-		}
-	}
-	return topics, true
 }
 
 // logConfig maps a topic's configs to the engine's. flush.messages=1 means that each record is flushed before it counts.

@@ -108,14 +108,16 @@ func (l *process) previousRun() (run controller.PreviousRun, current bool) {
 
 func (l *process) register(previous controller.PreviousRun) {
 	c := controller.RegisterBroker{
-		ID: l.n.id, Clean: !l.epochNotes().MayHaveLostWrites() || partition.Flushes(l.s.plan.config, l.newest(), l.n.id),
+		ID: l.n.id, Clean: !l.epochNotes().MayHaveLostWrites(),
 		Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(), Directories: [][16]byte{l.dir.ID()},
 		Listeners: []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}},
 	}
-	if !l.older {
+	if l.older {
+		c.Clean = c.Clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id)
+	} else {
 		c.Previous = &previous
 		if !c.Clean {
-			c.Unflushed, c.Clean = partition.UnflushedTopics(l.s.plan.config, l.newest(), l.n.id)
+			c.Unflushed, c.Clean = partition.UnflushedBeforeCrash(l.s.plan.config, l.newest(), l.n.id, l.dir)
 		}
 	}
 	l.noteIfNotStored(l.epochNotes().StoreIncarnation(c.Incarnation))

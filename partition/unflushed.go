@@ -1,0 +1,148 @@
+package partition
+
+// Where a crash may have lost acknowledged records
+//
+// A broker that registers after a crash must name the topics in which it acknowledged records before they were durable. Otherwise the
+// controller could elect its shortened log over a complete one. The current configuration does not tell: an operator may react to a power
+// failure by setting log.flush.policy=always, or by removing flush.ms, before the broker starts again.
+//
+// So each directory has a note of what was relaxed at any time since the broker's last start. It is stored before the setting takes effect,
+// and replaced by the first Apply, which follows the registration that reported it.
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+const (
+	// noteUnflushed is a comma-separated list of topic ids, or allUnflushed.
+	noteUnflushed = "streambus.unflushed.topics"
+	allUnflushed  = "*"
+)
+
+// Flushes returns whether a node flushes all records before it acknowledges them, so that it loses none in a crash: the broker's flush
+// policy is `always`, and no topic of its replicas has another one.
+func Flushes(broker *config.Config, image *controller.Image, node int32) bool {
+	topics, ok := UnflushedTopics(broker, image, node)
+	return ok && len(topics) == 0
+}
+
+// UnflushedTopics returns the topics of a node's replicas whose own configs let them lose acknowledged records in a crash. ok is false if
+// the broker's flush policy allows that for any topic.
+func UnflushedTopics(broker *config.Config, image *controller.Image, node int32) (topics []kafkaproto.TopicID, ok bool) {
+	if !durable(FlushPolicy(broker)) {
+		return nil, false
+	}
+	for t := range image.Topics() {
+		if isUnflushed(broker, image, node, t) {
+			topics = append(topics, t.ID)
+		}
+	}
+	return topics, true
+}
+
+// UnflushedBeforeCrash is UnflushedTopics for the registration after a crash: it adds the settings that the last process had. Directories
+// may be nil.
+func UnflushedBeforeCrash(broker *config.Config, image *controller.Image, node int32, dirs ...*log.Directory) (topics []kafkaproto.TopicID, ok bool) {
+	if topics, ok = UnflushedTopics(broker, image, node); !ok {
+		return nil, false
+	}
+	for _, d := range dirs {
+		if d == nil {
+			continue
+		}
+		noted, ok := notedUnflushed(d)
+		if !ok {
+			return nil, false
+		}
+		topics = append(topics, noted...)
+	}
+	return existingTopics(image, topics), true
+}
+
+// isUnflushed reports whether a topic with a replica on the node relaxes the broker's policy "always". Only flush.ms can do that.
+func isUnflushed(broker *config.Config, image *controller.Image, node int32, t *controller.Topic) bool {
+	overrides := image.Config(controller.TopicConfig, t.Name)
+	if _, set := overrides["flush.ms"]; !set || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hosts(p, node) }) {
+		return false
+	}
+	settings, err := newTopic(t.Name, broker, overrides, log.FlushAlways)
+	return err != nil || !settings.rules.Durable
+}
+
+// notedUnflushed returns a directory's note. ok is false if it stands for all topics, as anything but a list of ids does.
+func notedUnflushed(d *log.Directory) (topics []kafkaproto.TopicID, ok bool) {
+	for text := range strings.FieldsFuncSeq(d.Note(noteUnflushed), func(r rune) bool { return r == ',' }) {
+		id, err := kafkaproto.ParseTopicID(text)
+		if err != nil {
+			return nil, false
+		}
+		topics = append(topics, id)
+	}
+	return topics, true
+}
+
+// existingTopics sorts topics, and removes duplicates and deleted ones.
+func existingTopics(image *controller.Image, topics []kafkaproto.TopicID) []kafkaproto.TopicID {
+	topics = slices.DeleteFunc(topics, func(id kafkaproto.TopicID) bool {
+		_, exists := image.TopicByID(id)
+		return !exists
+	})
+	slices.SortFunc(topics, compareTopics)
+	return slices.Compact(topics)
+}
+
+// noteUnflushed updates the notes before the step changes any partition. A full disk must not stop the metadata, so a failure is only
+// reported: the topic's next change tries again, and until then a registration still goes by the current configuration.
+func (s *step) noteUnflushed(c controller.Changes) {
+	m := s.m
+	added, ok := s.unflushed(c)
+	if m.applied && ok && len(added) == 0 {
+		return
+	}
+	for _, d := range m.dirs {
+		if d.Directory == nil || d.Failed() != nil {
+			continue
+		}
+		note := allUnflushed
+		if noted, listed := notedUnflushed(d.Directory); ok && !m.applied {
+			note = formatTopicIDs(existingTopics(s.next, added))
+		} else if ok && listed {
+			note = formatTopicIDs(existingTopics(s.next, append(noted, added...)))
+		}
+		m.retrying("note_flush_policy", d.Directory.SetNote(noteUnflushed, note), "dir", d.Path)
+	}
+}
+
+// unflushed is UnflushedTopics among the topics that have changed.
+func (s *step) unflushed(c controller.Changes) (topics []kafkaproto.TopicID, ok bool) {
+	m := s.m
+	if s.all || s.broker || !m.applied || !durable(FlushPolicy(m.config)) {
+		return UnflushedTopics(m.config, s.next, m.nodeID)
+	}
+	add := func(t *controller.Topic, exists bool) {
+		if exists && isUnflushed(m.config, s.next, m.nodeID, t) {
+			topics = append(topics, t.ID)
+		}
+	}
+	for _, id := range c.Topics {
+		add(s.next.TopicByID(id))
+	}
+	for name := range s.configs {
+		add(s.next.Topic(name))
+	}
+	return topics, true
+}
+
+func formatTopicIDs(topics []kafkaproto.TopicID) string {
+	texts := make([]string, len(topics))
+	for i, id := range topics {
+		texts[i] = id.String()
+	}
+	return strings.Join(texts, ",")
+}
