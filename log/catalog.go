@@ -46,8 +46,8 @@ const (
 	// maxCopyPerFreed is how many live bytes reclamation copies at most to free one byte.
 	maxCopyPerFreed = 15
 	// largeFrameBytes is the mean size of frames from which a file is not sorted, however short its runs: that would write bulk data
-	// twice, to save few reads.
-	largeFrameBytes = 32 << 10
+	// twice, to save few reads. It includes full batches of Kafka's default size.
+	largeFrameBytes = 12 << 10
 	// expiredRanks is the number of ranks in catalog.expired.
 	expiredRanks = 8
 )
