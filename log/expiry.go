@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/fnv"
@@ -24,6 +25,10 @@ import (
 //
 // An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for days. The index
 // no longer knows where those are, so each file remembers their topics (fileStats.expiredTopics).
+//
+// In a tiered log, expiry removes only the local copy of a record. The record itself goes when the log start offset passes it, and a
+// follower cannot tell why. So every such move ends the delay, but only of the files that held those very offsets. After ordinary
+// retention there are rarely any, because local retention is shorter. The files keep the disk budget of expired ones.
 //
 // A new start counts as expiry only if this process has found it to be one. The WAL does not store the reason, so whatever is replayed
 // after a crash or for a rebuild of the index counts as deleted. Each doubt thus costs a copy, and never the deadline.
@@ -155,7 +160,8 @@ func (m fileLimits) deadlineStart(f *fileInfo) uint32 {
 	if !f.onlyExpired() {
 		return f.deletedAt
 	}
-	return uint32(min(int64(f.deletedAt)+int64(m.expiryDelay/time.Second), math.MaxUint32))
+	latest := cmp.Or(f.untieredAt, math.MaxUint32)
+	return uint32(min(int64(f.deletedAt)+int64(m.expiryDelay/time.Second), int64(latest)))
 }
 
 func (b *indexChange) now() uint32 { return uint32(max(b.s.e.env.Clock.Now().Unix(), 1)) }
@@ -189,7 +195,7 @@ func (b *indexChange) startDeadline(info *fileInfo) {
 		start = min(start, b.s.e.opts.fileLimits().deadlineStart(info))
 	}
 	info.deletedAt = start
-	info.expiredTopics = 0
+	info.expiredTopics, info.untieredAt = 0, 0
 }
 
 // markExpired starts the deletion deadline of a file after the delay, unless it starts earlier anyway.
@@ -219,5 +225,88 @@ func (b *indexChange) endDelays() {
 	b.s.mu.Unlock()
 	for _, id := range ids {
 		b.startDeadline(b.info(id))
+	}
+}
+
+// noteTiered collects what endTieredDelays needs of a capture.
+func (b *indexChange) noteTiered(c *capture) error {
+	id := c.log.id
+	if c.changes.untiered {
+		b.untiered[id] = c.start
+		if c.tiered != nil {
+			b.untiered[id] = c.tiered.Start
+		}
+	}
+	if !c.changes.dropped || c.tiered == nil && !c.changes.untiered {
+		return nil
+	}
+	// Records that expired before their file was sealed are in no run, but its contents must cover them.
+	first, err := b.s.e.index.logStart(id)
+	if first < c.start {
+		b.contents = extent{id, first, c.start - 1}.append(b.contents)
+	}
+	return err
+}
+
+// endTieredDelays starts the deletion deadline of the files with expired records that have now left the object store too.
+func (b *indexChange) endTieredDelays() error {
+	if len(b.untiered) == 0 {
+		return nil
+	}
+	var topics topicSet
+	for id := range b.untiered {
+		topics |= topicSetOf(id)
+	}
+	files := map[uint32]bool{}
+	consider := func(f *fileInfo) { files[f.id] = f.expiredTopics&topics != 0 && f.untieredAt == 0 }
+	b.s.mu.Lock()
+	for f := range b.s.catalog.files(b.s.catalog.deleted) {
+		consider(f)
+	}
+	b.s.mu.Unlock()
+	for _, f := range b.infos {
+		consider(f)
+	}
+	for id, candidate := range files {
+		if !candidate {
+			continue
+		}
+		held, err := b.heldUntiered(id)
+		if err != nil {
+			return err
+		}
+		if held {
+			b.info(id).untieredAt = b.now()
+		}
+	}
+	return nil
+}
+
+// heldUntiered reports whether a file was written with records below a new log start offset in b.untiered.
+func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
+	contents := b.contents
+	if file != b.f.id {
+		if contents, err = b.s.e.index.get(fileKey(keyContents, file)); contents == nil {
+			return true, err // an older release has written it
+		}
+	}
+	err = decodeExtents(contents, func(x extent) { held = held || x.first < b.untiered[x.log] })
+	return held, err
+}
+
+// noteSkipped notes that a rebuild of the index has skipped records in a file, because they belong to an earlier incarnation of their log.
+func (s *sealer) noteSkipped(file uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.skipped[file] = true
+}
+
+// markSkipped starts the deletion deadline of such a file.
+func (b *indexChange) markSkipped(file uint32) {
+	b.s.mu.Lock()
+	skipped := b.s.skipped[file]
+	b.s.mu.Unlock()
+	if skipped {
+		b.startDeadline(b.info(file))
 	}
 }

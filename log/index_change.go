@@ -24,11 +24,15 @@ type indexChange struct {
 	markers  markerFinder
 	deleted  map[tp]bool // logs of which the change removes everything that the index has
 	erased   topicSet    // topics with explicit deletions, of logs that may have expired records on the disk
+	// untiered has the new log start offset of the logs whose records have left an object store.
+	untiered map[tp]offset
 }
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
-	return &indexChange{s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, growth: map[tp]int64{}}
+	return &indexChange{
+		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, growth: map[tp]int64{}, untiered: map[tp]offset{},
+	}
 }
 
 // info returns a file's info for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
@@ -83,7 +87,11 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
+	b.markSkipped(f.id)
 	b.endDelays()
+	if err := b.endTieredDelays(); err != nil {
+		return nil, err
+	}
 	b.setFiles()
 	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
 	if newest := max(s.e.sync.position().file(), s.newestNamed); newest > f.id {
@@ -146,6 +154,9 @@ func (b *indexChange) addCapture(c *capture) error {
 	}
 	if c.meta == nil {
 		return nil
+	}
+	if err := b.noteTiered(c); err != nil {
+		return err
 	}
 	b.set(logKey(nil, keyMeta, id), c.meta)
 	if c.retention != nil {

@@ -21,6 +21,7 @@ type fileStats struct {
 	// expiredTopics has the topics of those records while all of them have merely expired (expiry.go). Release 0.4.0 ignores it, and so
 	// applies its own, stricter rule.
 	expiredTopics topicSet
+	untieredAt    uint32 // when the first of those expired records also left an object store; 0: none has
 }
 
 func (s *fileStats) encode() []byte {
@@ -29,6 +30,7 @@ func (s *fileStats) encode() []byte {
 	b = binary.AppendUvarint(b, uint64(s.deletedAt))
 	if s.onlyExpired() {
 		b = binary.AppendUvarint(b, uint64(s.expiredTopics))
+		b = binary.AppendUvarint(b, uint64(s.untieredAt))
 	}
 	return b
 }
@@ -38,6 +40,9 @@ func (s *fileStats) decode(v []byte) error {
 	*s = fileStats{frames: int64(r.uint()), payload: int64(r.uint()), deletedAt: uint32(r.uint())}
 	if len(r.b) > 0 {
 		s.expiredTopics = topicSet(r.uint())
+	}
+	if len(r.b) > 0 {
+		s.untieredAt = uint32(r.uint())
 	}
 	if r.bad {
 		return errIndex

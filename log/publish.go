@@ -15,6 +15,7 @@ type changes struct {
 	started   bool   // the start has moved
 	erased    bool   // and not only by expiry (expiry.go)
 	tiered    bool   // Log.Tiered has changed
+	untiered  bool   // records have left the object store
 	deleted   bool   // the log was deleted; what older files have of it is void
 	dropped   bool   // records that are in this file were deleted
 	retention bool   // the limits changed, perhaps before this file; see storedRetention
@@ -275,6 +276,9 @@ func (e *Engine) removeLog(l *Log) {
 
 func (l *Log) applyDelete() {
 	l.e.unlink.noteDeletion(l, l.start, l.written)
+	if l.start > 0 && l.start >= l.written {
+		l.e.unlink.noteEndOfDelay(l)
+	}
 	l.dead = fmt.Errorf("%w: it was deleted", ErrClosed)
 	l.wakeDrained()
 	l.unsealed, l.state = unsealed{}, &logState{}

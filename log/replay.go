@@ -419,6 +419,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		return r.e.applyControls(h, [][]byte{payload}, r)
 	}
 	if r.ofEarlierIncarnation(h, h.log) {
+		r.e.seal.noteSkipped(s.id)
 		return nil
 	}
 	l := r.e.lookup(h.log)

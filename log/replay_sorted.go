@@ -214,6 +214,9 @@ func (r *replay) insertRuns(before uint32) error {
 			t := &p.file.table[i]
 			return t.incarnation < r.incarnations[t.log]
 		})
+		if len(runs) < len(p.runs) {
+			r.e.seal.noteSkipped(p.file.id)
+		}
 		for _, i := range runs {
 			t := &p.file.table[i]
 			if err := r.extendLog(p.file, t, before); err != nil {

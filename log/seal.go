@@ -38,6 +38,7 @@ type sealer struct {
 	touched     map[uint32][]*Log     // by file, the logs that it changed
 	captures    map[uint32][]*capture // by file, the captures that were made early
 	deletes     map[uint32]bool       // files with the deletion of a log, or a roster
+	skipped     map[uint32]bool       // see noteSkipped
 	holes       map[uint32][]logHole
 	sealed      uint32
 	newestNamed uint32 // the newest WAL file when the engine started, as the index has it (engineState.newest)
@@ -81,7 +82,7 @@ func (s *sealer) init() {
 	s.cond.L = &s.mu
 	s.stopped = make(chan struct{})
 	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
-	s.deletes = map[uint32]bool{}
+	s.deletes, s.skipped = map[uint32]bool{}, map[uint32]bool{}
 	s.holes = map[uint32][]logHole{}
 	s.catalog = newCatalog(s.e.opts.fileLimits())
 }

@@ -97,6 +97,7 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 		}
 		only = only[n:]
 	}
+	b.markSkipped(f.id)
 	b.setFiles()
 	if err := s.e.index.ingest(b.write()); err != nil {
 		return err

@@ -143,6 +143,7 @@ func (c Carried) set(t *Tiered) {
 // applyEnd applies the record of SetEnd or Forget.
 func (c Carried) applyEnd(end offset) {
 	if end < 0 {
+		c.noteLogStart(c.l.start)
 		c.set(nil)
 		c.forgetEpochs()
 		return
@@ -157,8 +158,17 @@ func (c Carried) applyStart(to offset) {
 	if old := c.l.rare().tiered; old != nil {
 		t = Tiered{max(to, old.Start), old.End}
 	}
+	c.noteLogStart(t.Start)
 	c.set(&t)
 	c.forgetEpochs()
+}
+
+// noteLogStart is called before the log start offset of a tiered log is set. The disk may have expired copies of what it passes.
+func (c Carried) noteLogStart(to offset) {
+	if t := c.l.rare().tiered; t != nil && t.Start < min(to, c.l.start) {
+		c.l.changes.untiered = true
+		c.l.e.unlink.noteEndOfDelay(c.l)
+	}
 }
 
 // applyState replaces the epochs and producers.

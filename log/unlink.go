@@ -68,6 +68,16 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 		d.unsealed += int64(entries[i].length)
 		l.changes.dropped = l.changes.dropped || entries[i].file == l.touched
 	}
+	u.report(d)
+}
+
+// noteEndOfDelay is called for a change that drops no record of a log, but ends the delay of its expired ones (expiry.go). The log's lock
+// is held.
+func (u *unlinker) noteEndOfDelay(l *Log) {
+	u.report(deletion{extent: extent{l.id, 0, -1}, file: l.touched})
+}
+
+func (u *unlinker) report(d deletion) {
 	if u.e.write.at.Load() == 0 {
 		return // recovery seals all files that it replays
 	}
