@@ -146,6 +146,7 @@ func (c *compactor) step(background bool) (more bool, err error) {
 	if err := c.e.seal.retryPending(); err != nil {
 		return false, err
 	}
+	c.report("compact the index", c.e.index.dropGarbage(c.picker().reclaimSpace, c.stop))
 	s, backlog := c.pick()
 	if s.kind == jobNone {
 		return false, nil

@@ -265,7 +265,7 @@ type IndexKey struct {
 
 var indexKinds = map[byte]string{
 	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
-	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention",
+	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
 }
 
 // DumpIndex reads at most so many keys (0: all) from the index of a data directory that no broker uses. It changes nothing.
@@ -297,7 +297,7 @@ func dumpKey(k, val []byte) IndexKey {
 	}
 	var last offset
 	switch k[0] {
-	case keyFile, keyEngine, keyStats, keyContents:
+	case keyFile, keyEngine, keyStats, keyContents, keyGarbage:
 	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
@@ -342,6 +342,9 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		id, err := decodeFileKey(k)
 		err = errors.Join(err, s.decode(val))
 		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.frames, s.payload, s.deletedAt, s.onlyExpired()), err
+	case keyGarbage:
+		n, _ := binary.Uvarint(val)
+		return fmt.Sprintf("%d bytes", n), nil
 	case keyRetention:
 		s, _, err := decodeRetention(val)
 		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.time, s.bytes, s.loweredAt), err

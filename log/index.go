@@ -30,6 +30,7 @@ type index struct {
 	// changes rises before and after each change, so it is odd during one.
 	changes   atomic.Uint32
 	sizes     sizeCache
+	garbage   indexGarbage
 	hasDeltas atomic.Bool     // see engineState
 	fatal     <-chan struct{} // closed after a fatal error of Pebble
 	fatalErr  func() error    // returns that error
@@ -94,7 +95,8 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("%v", err) }}
 	o.Levels[0].BlockSize = 8 << 10
 	// With statistics, Pebble counts each range deletion as at least a block of the level below, and hurries to compact it. Every new log
-	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions.
+	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions,
+	// and index_garbage.go frees what was deleted.
 	o.DisableTableStats = true
 	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
 	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}

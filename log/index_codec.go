@@ -28,6 +28,7 @@ const (
 	keyStats     = 'n' // file -> fileStats
 	keyContents  = 'l' // file -> extents that it was written with
 	keyEngine    = 's' // -> engineState
+	keyGarbage   = 'z' // -> see indexGarbage; the last of all keys
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.

@@ -45,6 +45,7 @@ type keyValue struct{ key, value []byte } // a nil value deletes
 
 // ingest applies the change. It is durable when ingest returns, and after a crash the index has all of it or nothing.
 func (x *index) ingest(w *indexWrite) error {
+	w, deleted, garbage := x.withGarbage(*w)
 	tables := make([]string, max((len(w.dels)+maxTableDeletions-1)/maxTableDeletions, 1))
 	tables[0] = x.table
 	for i := 1; i < len(tables); i++ {
@@ -59,6 +60,8 @@ func (x *index) ingest(w *indexWrite) error {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard(tables))
 	}
 	x.sizes.apply(w.growth)
+	x.garbage.bytes.Add(deleted)
+	x.garbage.stored = garbage
 	return nil
 }
 

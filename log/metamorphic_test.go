@@ -666,7 +666,7 @@ func (s *simulation) dump() map[string][]byte {
 			}
 			live[r.file] += r.bytes
 		}
-		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyRetention && k[0] != keyContents {
+		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyRetention && k[0] != keyContents && k[0] != keyGarbage {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil

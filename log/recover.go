@@ -206,7 +206,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 	if err != nil {
 		return state, err
 	}
-	return state, errors.Join(e.loadHoles(), e.index.loadCutSegments(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs))
+	return state, errors.Join(e.loadHoles(), e.index.loadCutSegments(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage())
 }
 
 // loadCutSegments sets the segment that the start of each log lies in (see segments.go). A segment that was stored for another start is

@@ -1,0 +1,124 @@
+package log
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/streambus/streambus/internal/pebbledb"
+)
+
+// How deleted keys leave the index.
+//
+// Pebble's table statistics are off (indexOptions), so it does not know what a deletion frees. It compacts the tables that overlap the
+// fewest bytes of the next level. A small table whose range deletion covers many bytes is the worst such choice, and is never compacted
+// unless new keys arrive in that range. After a topic's deletion, or behind the start of a large log, none do.
+//
+// So the index counts the bytes that it deletes, and is compacted as a whole when they reach a third of its size. That writes at most
+// three bytes for each deleted one, and nothing while nothing is deleted. The count is stored with each change, or a node that restarts
+// often would never get there. It includes what Pebble has dropped by itself, which only makes the compaction come early.
+
+const (
+	minIndexGarbage     = 1 << 20
+	indexGarbageDivisor = 3
+	// maxCountedKeys is how many keys of a deleted range are read. The size of the rest is estimated from whole blocks.
+	maxCountedKeys = 256
+	// storedKeyBytes is about what a key takes in a table, where it shares its prefix with the one before.
+	storedKeyBytes = 8
+)
+
+// indexGarbage counts the bytes that were deleted since the last compaction of the whole index.
+type indexGarbage struct {
+	bytes  atomic.Int64
+	stored int64 // the value of keyGarbage; only ingest uses it
+}
+
+func (x *index) loadGarbage() error {
+	v, err := x.get([]byte{keyGarbage})
+	n, _ := binary.Uvarint(v)
+	x.garbage.stored = int64(n)
+	x.garbage.bytes.Store(int64(n))
+	return err
+}
+
+// withGarbage returns the change with the new count, and the bytes that it deletes.
+func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) {
+	deleted = x.deletedBytes(&w)
+	if total = x.garbage.bytes.Load() + deleted; total != x.garbage.stored {
+		w.sets = append(slices.Clip(w.sets), keyValue{[]byte{keyGarbage}, binary.AppendUvarint(nil, uint64(total))})
+	}
+	return &w, deleted, total
+}
+
+// deletedBytes estimates what a change deletes. It ignores read errors: they must not keep the change from deleting a corrupt range.
+func (x *index) deletedBytes(w *indexWrite) (n int64) {
+	for _, kv := range w.sets {
+		if kv.value == nil && kv.key[0] == keyContents { // the only large values that are deleted by key
+			v, _ := x.get(kv.key)
+			n += int64(len(v))
+		}
+	}
+	if len(w.dels) == 0 || x.readers.enter() != nil {
+		return n
+	}
+	defer x.readers.leave()
+	db := pebbledb.DB(x.db)
+	it, err := db.NewIter(&pebble.IterOptions{})
+	if err != nil {
+		return n
+	}
+	defer func() { _ = it.Close() }()
+	for _, d := range w.dels {
+		it.SetBounds(d.start, d.end)
+		ok := it.First()
+		for keys := 0; ok && keys < maxCountedKeys; keys++ {
+			value := it.LazyValue()
+			n += storedKeyBytes + int64(value.Len())
+			ok = it.Next()
+		}
+		if ok {
+			rest, _ := db.EstimateDiskUsage(it.Key(), d.end)
+			n += int64(rest)
+		}
+	}
+	return n
+}
+
+// dropGarbage compacts the whole index if that is due, and if space is enough for the result. A closed stop ends the wait for it.
+func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
+	garbage := x.garbage.bytes.Load()
+	if garbage < minIndexGarbage {
+		return nil
+	}
+	if err := x.readers.enter(); err != nil {
+		return err
+	}
+	defer x.readers.leave()
+	db, first, last := pebbledb.DB(x.db), []byte{0}, []byte{0xff}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		select {
+		case <-stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	err := x.unlessFatal(func() error {
+		size, err := db.EstimateDiskUsage(first, last)
+		if err != nil || garbage < int64(size)/indexGarbageDivisor || space < int64(size) {
+			return err
+		}
+		// A failure also resets the count. Otherwise a corrupt table would be compacted without end, and keep other jobs from running.
+		defer x.garbage.bytes.Add(-garbage)
+		return db.Compact(ctx, first, last, true)
+	})
+	if ctx.Err() != nil {
+		x.garbage.bytes.Store(max(garbage, x.garbage.bytes.Load())) // for the next start
+		return errStop
+	}
+	return err
+}

@@ -1,0 +1,83 @@
+package log
+
+import (
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testwait"
+)
+
+// garbageCase changes an index directly, with large values, because the records for megabytes of entries would take minutes.
+type garbageCase struct {
+	t    *testing.T
+	w    *world
+	e    *Engine
+	rand *rand.ChaCha8
+}
+
+const (
+	garbageKeys       = 400 // of a round
+	garbageRoundBytes = garbageKeys * 512
+)
+
+// round adds the entries of round n, and deletes those of the rounds below keep.
+func (c *garbageCase) round(n, keep int) {
+	id := topic(1, 0)
+	b := c.e.seal.newChange()
+	for i := range garbageKeys {
+		value := make([]byte, garbageRoundBytes/garbageKeys)
+		_, _ = c.rand.Read(value)
+		b.set(offsetKey(nil, keyEntry, id, offset(n*garbageKeys+i)), value)
+	}
+	b.set(logKey(nil, keyChecked, topic(2, 0)), []byte{}) // a seal has keys of many kinds
+	if keep > 0 {
+		b.del(logKey(nil, keyEntry, id), offsetKey(nil, keyEntry, id, offset(keep*garbageKeys)))
+	}
+	must(c.t, c.e.seal.runJob(func() error { return c.e.index.ingest(b.write()) }))
+	synctest.Wait()
+	must(c.t, c.e.Compact())
+	synctest.Wait()
+}
+
+func (c *garbageCase) checkSize(rounds int) {
+	c.t.Helper()
+	size := pebbledb.DB(c.e.index.db).Metrics().Total().TablesSize
+	if live := int64(rounds) * garbageRoundBytes; size > live*8/5+minIndexGarbage {
+		c.t.Fatalf("the index takes %d bytes for %d live ones", size, live)
+	}
+}
+
+func TestDeletedKeysLeaveTheIndex(t *testing.T) {
+	t.Parallel()
+	const window = 40 // rounds
+	for name, run := range map[string]func(*garbageCase){
+		"a deleted topic": func(c *garbageCase) {
+			c.round(window, window)
+			c.checkSize(1)
+		},
+		"retention, with restarts": func(c *garbageCase) {
+			for n := window; n < 3*window; n++ {
+				keep := 0
+				if n%4 == 3 {
+					keep = n + 1 - window
+					closeEngine(c.t, c.e)
+					c.e = c.w.open(manual)
+				}
+				c.round(n, keep)
+				c.checkSize(window)
+			}
+		},
+	} {
+		testwait.Run(t, name, func(t *testing.T) {
+			c := &garbageCase{t: t, w: newWorld(t), rand: rand.NewChaCha8([32]byte{})}
+			c.e = c.w.open(manual)
+			must(t, c.e.sealActive())
+			for n := range window {
+				c.round(n, 0)
+			}
+			run(c)
+		})
+	}
+}
