@@ -20,12 +20,22 @@ import (
 
 // snapshots keeps the newest snapshot as one file, DIR/raft/snapshots/TERM-INDEX.snap, which gets that name only once it is complete and
 // durable. One is enough, because the log entries after an older one have been deleted. docs/format/raft.md has the layout.
+//
+// Two snapshots can be in progress at once: a lagging follower takes its own while it receives the leader's. Neither may remove the
+// other's unfinished file, and the older one must not replace the newer one, behind which raft has deleted the log.
 type snapshots struct {
 	fs    vfs.FS
 	dir   string
 	fatal *fatal
 	taken func(bytes int64, took time.Duration)
+
+	mu         sync.Mutex // guards the fields below, and the set of complete files
+	begun      int        // snapshots so far
+	last       string     // id of the last one that was completed
+	begunAtEnd int        // the value of begun then
 }
+
+var errSnapshotOvertaken = errors.New("a newer snapshot was completed meanwhile")
 
 const (
 	snapshotMagic  = "SBSNAP01"
@@ -43,7 +53,7 @@ func openSnapshots(fs vfs.FS, dir string, f *fatal, taken func(int64, time.Durat
 	return s, s.sweep("")
 }
 
-// sweep removes all files except the snapshot keep. If keep is empty, it removes only unfinished snapshots.
+// sweep removes the complete snapshots except keep. If keep is empty, it removes the unfinished ones instead.
 func (s *snapshots) sweep(keep string) error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -51,7 +61,7 @@ func (s *snapshots) sweep(keep string) error {
 	}
 	for _, name := range names {
 		whole := strings.HasSuffix(name, snapshotSuffix)
-		if whole && (keep == "" || name == keep+snapshotSuffix) {
+		if whole == (keep == "") || name == keep+snapshotSuffix {
 			continue
 		}
 		if err := s.fs.Remove(s.fs.PathJoin(s.dir, name)); err != nil {
@@ -90,13 +100,17 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 		return nil, fmt.Errorf("snapshot version %d is not supported", v)
 	}
 	id := fmt.Sprintf("%016x-%016x", term, index)
-	name := s.fs.PathJoin(s.dir, id+".tmp")
+	s.mu.Lock()
+	s.begun++
+	number := s.begun
+	s.mu.Unlock()
+	name := s.fs.PathJoin(s.dir, fmt.Sprintf("%s-%d.tmp", id, number))
 	f, err := s.fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, err
 	}
 	sum := crc32.New(castagnoli)
-	sink := &snapshotSink{store: s, id: id, name: name, file: f, sum: sum, started: time.Now()}
+	sink := &snapshotSink{store: s, id: id, number: number, name: name, file: f, sum: sum, started: time.Now()}
 	sink.out = bufio.NewWriterSize(io.MultiWriter(sum, f), 64<<10) // sum first: a vfs.File may change the bytes that it is given
 	config := raft.EncodeConfiguration(c)
 	head := append([]byte(snapshotMagic), make([]byte, 28)...)
@@ -120,6 +134,7 @@ func (s *snapshots) check(err error) {
 type snapshotSink struct {
 	store   *snapshots
 	id      string
+	number  int // see snapshots.begun
 	name    string
 	file    vfs.File
 	out     *bufio.Writer
@@ -159,6 +174,11 @@ func (s *snapshotSink) Close() error {
 	}
 	s.done = true
 	fs := s.store.fs
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	if s.number <= s.store.begunAtEnd && s.id < s.store.last {
+		return errors.Join(errSnapshotOvertaken, fs.Remove(s.name))
+	}
 	err = fs.Rename(s.name, fs.PathJoin(s.store.dir, s.id+snapshotSuffix))
 	if err == nil {
 		err = syncDir(fs, s.store.dir)
@@ -167,6 +187,7 @@ func (s *snapshotSink) Close() error {
 		s.store.check(err)
 		return err
 	}
+	s.store.last, s.store.begunAtEnd = s.id, s.store.begun
 	if s.store.taken != nil {
 		s.store.taken(s.size, time.Since(s.started))
 	}
@@ -188,6 +209,8 @@ func (s *snapshotSink) finish() error {
 
 // List is as raft.SnapshotStore says.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return nil, err

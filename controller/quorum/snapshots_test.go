@@ -1,0 +1,60 @@
+package quorum
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+)
+
+// A lagging follower takes a snapshot of its own while it receives the leader's.
+func TestOverlappingSnapshotsKeepTheNewest(t *testing.T) {
+	for name, test := range map[string]struct{ first, second, kept uint64 }{ // indexes, in the order of completion
+		"its own ends first":      {10, 20, 20},
+		"the leader's ends first": {20, 10, 20},
+		"both have one index":     {20, 20, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := vfs.NewMem()
+			s, err := openSnapshots(fs, "/snapshots", newFatal(func(err error) { t.Error("fatal:", err) }, slog.New(slog.DiscardHandler)), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			begin := func(index uint64) raft.SnapshotSink {
+				sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return sink
+			}
+			checkKept := func(index uint64) {
+				t.Helper()
+				names, _ := fs.List("/snapshots")
+				list, err := s.List()
+				if err != nil || len(names) != 1 || len(list) != 1 || list[0].Index != index {
+					t.Fatalf("files %v, error %v; want only index %d", names, err, index)
+				}
+				_, r, err := s.Open(list[0].ID)
+				if err != nil {
+					t.Fatal(err)
+				}
+				_ = r.Close()
+			}
+			first, second := begin(test.first), begin(test.second)
+			if err := first.Close(); err != nil {
+				t.Fatal(err)
+			}
+			if err := second.Close(); (err != nil) != (test.second < test.first) {
+				t.Errorf("the second snapshot ended with error %v", err)
+			}
+			checkKept(test.kept)
+
+			// A leader whose snapshot was the older one sends it again.
+			if err := begin(5).Close(); err != nil {
+				t.Fatal(err)
+			}
+			checkKept(5)
+		})
+	}
+}
