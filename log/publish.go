@@ -159,6 +159,11 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 		}
 		l = e.addLog(c.log)
 	}
+	if replay != nil && c.kind == ctlCheckpoint {
+		if err := replay.compareCheckpoint(l, h, c); err != nil {
+			return err
+		}
+	}
 	err := l.applyControl(h, c, replay != nil)
 	if c.kind == ctlDelete {
 		e.removeLog(l)

@@ -431,7 +431,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	case l == nil:
 		l = r.e.addLog(h.log)
 	}
-	r.loss.noteFrame(h)
+	firstAfterLoss := r.loss.noteFrame(h)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.load(); err != nil {
@@ -450,10 +450,19 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		}
 	}
 	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
-	if h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded) {
-		if err := r.noteGap(s, l, h); err != nil {
-			return err
-		}
+	gap := h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded)
+	var err error
+	switch {
+	case gap && (r.marked || r.rebuild && !r.loss.recorded):
+		// No damage in a rebuild: the frames may have been in files that were unlinked because nothing in them was live. markLostOffsets
+		// decides at the end.
+	case gap:
+		err = r.noteHole(l, h, l.written, h.first-1, errGap)
+	case firstAfterLoss && r.loss.mayBeReplaced(l, payload):
+		err = r.noteHole(l, h, l.written, h.last, errMayBeReplaced)
+	}
+	if err != nil {
+		return err
 	}
 	if err := l.publish(h, [][]byte{payload}); err != nil {
 		return err
@@ -462,22 +471,38 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	return nil
 }
 
-// noteGap notes that the frames between the log's end and this frame are lost. In a rebuild this is no damage: they may have been in
-// files that were unlinked because nothing in them was live. markLostOffsets decides at the end.
-func (r *replay) noteGap(s *scanner, l *Log, h *frameHeader) error {
-	if r.marked || r.rebuild && !r.loss.recorded {
-		return nil
-	}
-	lost := hole{first: l.written, last: h.first - 1, file: s.id, pos: h.at.off()}
+// noteHole reports offsets as corrupt because of what frame h shows, and makes a hole of them if corruption is accepted. The lock is held.
+func (r *replay) noteHole(l *Log, h *frameHeader, first, last offset, cause error) error {
+	lost := hole{first: first, last: last, file: h.at.file(), pos: h.at.off()}
 	r.remember(&CorruptionError{
-		File: s.path, Position: h.at.off(), Known: true, Log: l.id, First: lost.first, Last: lost.last, Detail: errGap.Error(),
+		File: r.e.filePath(fileWAL, lost.file), Position: lost.pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
 	})
 	if !r.e.opts.AcceptCorruption {
 		return nil
 	}
 	l.addHole(lost)
-	r.e.seal.noteHole(s.id, l.id, lost)
+	r.loss.withHoles[l.id] = true
 	return r.loss.record()
+}
+
+// storeHoles gives the sealer the holes that a file has revealed. It runs after the whole file, whose later frames may have truncated or
+// deleted the log: a hole that was stored nevertheless would cover the records that have those offsets now.
+func (a *acceptedLoss) storeHoles(file uint32) {
+	for id := range a.withHoles {
+		l := a.e.lookup(id)
+		if l == nil {
+			continue
+		}
+		l.mu.Lock()
+		holes := l.rare().holes
+		l.mu.Unlock()
+		for _, h := range holes {
+			if h.file == file {
+				a.e.seal.noteHole(file, id, h)
+			}
+		}
+	}
+	clear(a.withHoles)
 }
 
 func (s *sealer) noteHole(file uint32, id tp, h hole) {
@@ -520,6 +545,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	f.salt, f.dirSynced, f.end, f.sequence = s.salt, true, end, r.lastSequence
 	e.files.list(f.id, uint32(end))
 	e.flow.addUnsealed(alignUp(end))
+	r.loss.storeHoles(f.id)
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {
 		return e.seal.seal(f, nil)

@@ -30,11 +30,12 @@ type acceptedLoss struct {
 	recorded     bool               // the directory's notes have the loss
 	wasInDoubt   []tp               // before this start
 	lastUnknown  position           // where the last skipped range of unknown logs begins, 0 if there is none
-	lastFrames   map[tp]position    // of the only replicas: the last data frame that was applied
+	lastFrames   map[tp]position    // the last data frame of each log that was applied after such a range
+	withHoles    map[tp]bool        // the logs that have got a hole in the current file
 }
 
 func (a *acceptedLoss) init(e *Engine) {
-	*a = acceptedLoss{e: e, onlyReplicas: map[tp]bool{}, lastFrames: map[tp]position{}}
+	*a = acceptedLoss{e: e, onlyReplicas: map[tp]bool{}, lastFrames: map[tp]position{}, withHoles: map[tp]bool{}}
 	for _, id := range e.opts.OnlyReplicas {
 		a.onlyReplicas[id] = true
 	}
@@ -43,10 +44,14 @@ func (a *acceptedLoss) init(e *Engine) {
 // skipUnknown notes that frames of any log may be missing at p.
 func (a *acceptedLoss) skipUnknown(p position) { a.lastUnknown = max(a.lastUnknown, p) }
 
-func (a *acceptedLoss) noteFrame(h *frameHeader) {
-	if a.onlyReplicas[h.log] {
-		a.lastFrames[h.log] = h.at
+// noteFrame reports whether a data frame is the first of its log after a skipped range of unknown logs.
+func (a *acceptedLoss) noteFrame(h *frameHeader) (first bool) {
+	if a.lastUnknown == 0 {
+		return false
 	}
+	first = a.lastFrames[h.log] < a.lastUnknown && a.lastUnknown < h.at
+	a.lastFrames[h.log] = h.at
+	return first
 }
 
 // accept must precede each change that gives up records. It returns the corruption as an error if it may affect an only replica.

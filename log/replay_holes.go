@@ -106,7 +106,7 @@ func (r *replay) truncateClaims(id tp, to offset) {
 	r.claims[id] = slices.DeleteFunc(claims, func(x extent) bool { return x.first > x.last })
 }
 
-// markLostOffsets adds the holes at the end of a rebuild; for other replays see noteGap. All replayed files must be sealed: sealing a file
+// markLostOffsets adds the holes at the end of a rebuild; for other replays see apply. All replayed files must be sealed: sealing a file
 // with a truncation would remove the holes above it from the index.
 func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 	if len(corruption) == 0 {

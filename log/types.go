@@ -94,6 +94,9 @@ type Options struct {
 	// OnlyReplicas limits AcceptCorruption: these logs have no other copy. Open fails if one of them is known to be corrupt, or if a
 	// lost file may have held its records. After a corrupt range of unknown logs, Directory.InDoubt lists those that may be incomplete.
 	OnlyReplicas []kafkaproto.TopicPartition
+	// Refetch says that the caller fetches all other logs again from their first hole. They then also get one where a corrupt range may
+	// have held a truncation, although the records there are intact.
+	Refetch bool
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	MaxReadFiles int
 	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them.

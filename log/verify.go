@@ -92,6 +92,10 @@ func (v *verifier) run() error {
 		if err := m.decode(string(data)); err != nil {
 			v.problem(fmt.Errorf("%s: %w", metaFile, err))
 		}
+		for _, id := range (&Directory{meta: m}).InDoubt() {
+			v.problem(fmt.Errorf("log %s may have lost records to corruption, and stays offline: restore the directory, or start once with "+
+				"--set unsafe.accept.corruption=true", id))
+		}
 		if v.directory = m.directory; m.imported {
 			if _, err := v.linked.load(v.fs, v.dir, v.directory); err != nil {
 				v.problem(err)

@@ -72,6 +72,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 	if repair != nil {
 		o.AcceptCorruption = true
 		o.OnlyReplicas = repair.OnlyReplicas
+		o.Refetch = true
 	}
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full

@@ -23,7 +23,7 @@ var (
 	}
 	structsWithMoreFields = map[string]int{
 		"log.Log":           31,
-		"log.Options":       32,
+		"log.Options":       33,
 		"partition.Manager": 34,
 	}
 )
@@ -59,7 +59,7 @@ var (
 		"broker.Server":     48,
 		"broker.conn":       53,
 		"log.Log":           38,
-		"log.Options":       32,
+		"log.Options":       33,
 		"partition.Manager": 34,
 		"sim.Sim":           35,
 		"sim.process":       43,
