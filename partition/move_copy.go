@@ -17,6 +17,9 @@ const restTime = 200 * time.Millisecond
 
 // run copies the log, and returns nil when the copy has replaced it. After an error it can be called again.
 func (v *move) run() error {
+	if err := v.follow(); err != nil {
+		return err
+	}
 	if err := v.align(); err != nil {
 		return err
 	}
@@ -61,8 +64,18 @@ func (v *move) align() error {
 	return v.truncate(end)
 }
 
-// follow truncates the copy if the log was truncated.
+// follow truncates the copy if the log was truncated, or if the scrubber or a recovery has found the copy corrupt. A recovery accepts that
+// without further checks, because the log is intact.
 func (v *move) follow() error {
+	if hole, corrupt := v.log.FirstHole(); corrupt {
+		if err := v.truncate(hole); err != nil {
+			return err
+		}
+		signalOne(v.moved) // there is more to copy
+		if err := v.align(); err != nil {
+			return err
+		}
+	}
 	v.mu.Lock()
 	to := v.cut
 	v.cut = kafkaproto.NoOffset

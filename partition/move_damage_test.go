@@ -1,0 +1,55 @@
+package partition
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/log"
+)
+
+// The scrubber or a recovery has found the copy corrupt, while the log is intact.
+func TestCorruptCopyDoesNotReplaceTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startTwoDirs(t, "always")
+		p := n.one("t")
+		const victim = "corrupt-in-the-copy"
+		n.send(p, -1, batch(victim)).waitOK()
+		for range 40 {
+			n.send(p, -1, batch(strings.Repeat("a", 40_000))).waitOK()
+		}
+		want := n.all(p)
+		n.manager.moving.set(1, n.clock.Now()) // enough for one piece
+		n.move(p, "other")
+		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 41 && lag > 0 })
+		n.must(n.dirs[1].Engine.Flush())
+		names, err := n.mem.List("other/wal")
+		n.must(err)
+		for _, name := range names {
+			data, err := n.mem.ReadFile("other/wal/" + name)
+			n.must(err)
+			if i := bytes.Index(data, []byte(victim)); i >= 0 {
+				f, err := n.mem.OpenReadWrite("other/wal/" + name)
+				n.must(err)
+				_, err = f.WriteVAt([][]byte{{0}}, int64(i))
+				n.must(errors.Join(err, f.Close()))
+			}
+		}
+		if err := p.moving().log.CheckAt(0, 1); !errors.Is(err, log.ErrCorrupt) {
+			t.Fatalf("check of the copy: %v", err)
+		}
+
+		n.manager.moving.set(math.MaxInt64, n.clock.Now())
+		n.advance(2 * time.Second)
+		n.inOne(p, "other")
+		if got := n.all(p); !slices.Equal(got, want) {
+			t.Errorf("%d of %d records", len(got), len(want))
+		}
+	})
+}
