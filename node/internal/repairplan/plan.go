@@ -53,24 +53,40 @@ func Decide(image *controller.Image, self int32, corruption error, elsewhere fun
 }
 
 // Elsewhere returns a function that reports whether a replica is in another open directory than this one. A quarantined log does not
-// count, nor does the incomplete copy of a move.
+// count, nor does the incomplete copy of a move. If both directories have the log, only a completed move proves which one is the replica:
+// the other may be left over from a move, or be in a replaced directory that has returned.
 func Elsewhere(dirs []partition.Dir, this *log.Directory) func(kafkaproto.TopicPartition) bool {
-	found := map[kafkaproto.TopicPartition]bool{}
+	here := map[kafkaproto.TopicPartition]bool{}
+	there := map[kafkaproto.TopicPartition]bool{}
+	movedAway := map[kafkaproto.TopicPartition]bool{}
 	for _, d := range dirs {
-		if d.Engine == nil || d.Directory == this {
+		if d.Directory == nil {
+			continue
+		}
+		found := there
+		if d.Directory == this {
+			found = here
+		} else if d.Engine == nil {
 			continue
 		}
 		moves, err := d.Directory.Moves()
-		if err != nil {
+		if err != nil && d.Directory != this {
 			continue // any of its logs may be a copy
 		}
-		for _, id := range d.Engine.Logs() {
-			if move, moving := moves[id]; !moving || move != log.MoveFuture {
-				found[id] = true
+		if d.Engine != nil {
+			for _, id := range d.Engine.Logs() {
+				found[id] = found[id] || moves[id] != log.MoveFuture
+			}
+		}
+		for id, move := range moves {
+			if move == log.MoveTaken && d.Directory == this {
+				here[id] = true // known even if the engine is not open
+			} else if move == log.MoveTaken {
+				movedAway[id] = true
 			}
 		}
 	}
-	return func(id kafkaproto.TopicPartition) bool { return found[id] }
+	return func(id kafkaproto.TopicPartition) bool { return there[id] && (!here[id] || movedAway[id]) }
 }
 
 // maxNames bounds the length of a log line.
