@@ -132,13 +132,20 @@ CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./embedded/... .
 # Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
 CONCURRENT_NODE = $(shell go list ./node/... | grep -vE '/iceberg/(datafile|spec|translate)')
 
-# WITH_RACE=1 leaves the concurrent packages to `make race`, so that continuous integration runs each package once.
+# $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
+using = go run ./internal/cmd/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
+
+# WITH_RACE=1 leaves the concurrent packages to `make race`, so that continuous integration runs each test once. Their tests that measure
+# costs skip under the race detector, so those stay here.
 SHORT_PACKAGES = $(if $(WITH_RACE),$(filter-out $(shell go list $(CONCURRENT)),$(shell go list ./...)),./...)
 
 .PHONY: test
 test: build bin/gotestsum ## Run the short Go tests, and smoke tests of the binary with stock clients
 	@compat-tests/setup.sh smoke
 	@$(call gotest,short) -p=4 -short $(SHORT_PACKAGES)
+ifdef WITH_RACE
+	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest,costs) -short $$tests
+endif
 	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
 
 RACE      ?= $(CONCURRENT)
@@ -171,7 +178,7 @@ gate-compile:
 
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
-	@long="$$(go run ./internal/cmd/selecttests long $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
+	@long="$$($(call using,testing.Short,./...))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
 

@@ -129,6 +129,7 @@ func costWorkloads() []costWorkload {
 }
 
 func TestAmplification(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	for _, c := range costWorkloads() {
 		t.Run(c.name, func(t *testing.T) {

@@ -105,6 +105,7 @@ func createLogs(t *testing.T, e *Engine, n, partitions int) []*Log {
 
 // The input is about 32 times the copy buffer, as in the largest step with default sizes.
 func TestCopyingReadsItsInputOnce(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	const batches = 30_000
 	for _, c := range []struct {

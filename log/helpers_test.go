@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -264,6 +265,15 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 		t.Fatalf("spans hold %d bytes, Read says %d", total, r.Bytes)
 	}
 	return out
+}
+
+// needsPlainBuild skips a test that counts bytes over a large workload, which takes ten times as long under the race detector.
+// Continuous integration runs it in `make test` instead.
+func needsPlainBuild(t *testing.T) {
+	t.Helper()
+	if invariants.Instrumented {
+		t.Skip("measures costs: runs without the race detector")
+	}
 }
 
 // skipsCrashPoint reports whether to leave out crash point i. Under -short a test tries every fourth.

@@ -50,6 +50,7 @@ func (c *garbageCase) checkSize(rounds int) {
 }
 
 func TestDeletedKeysLeaveTheIndex(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	const window = 40 // rounds
 	for name, run := range map[string]func(*garbageCase){

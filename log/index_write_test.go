@@ -8,6 +8,7 @@ import (
 )
 
 func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		x := newWorld(t).open(manual).index
@@ -38,6 +39,7 @@ func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 }
 
 func TestIndexManifestLevelsOff(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

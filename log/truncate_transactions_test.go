@@ -270,6 +270,7 @@ func meteredWorld(t *testing.T) (*world, *readMeter) {
 
 // The marker is above the high watermark, and its producer is new, so no previous marker ends the search.
 func TestOrdinaryTruncationReadsLittle(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	const batchBytes, batches = 32 << 10, 400
 	for restart, maxBytes := range map[bool]int64{false: batchBytes, true: 4 << 20} {

@@ -1,7 +1,7 @@
 // Command selecttests selects Go tests for the Makefile.
 //
-//	selecttests long DIR...    the tests that -short skips or scales down, as arguments of `go test` (make test-rest)
-//	selecttests changed BASE   the tests that differ from the commit BASE, as one "DIR REGEXP" line per package (make stress)
+//	selecttests using NAME DIR...   the tests that use a name such as testing.Short, as arguments of `go test`
+//	selecttests changed BASE        the tests that differ from the commit BASE, as one "DIR REGEXP" line per package
 //
 // It parses only test files, and follows helpers by name, so it may select too much but not too little.
 package main
@@ -21,10 +21,10 @@ func main() {
 
 func run(args []string) error {
 	switch {
-	case len(args) > 1 && args[0] == "long":
-		return printLong(os.Stdout, args[1:])
+	case len(args) > 2 && args[0] == "using":
+		return printUsing(os.Stdout, args[1], args[2:])
 	case len(args) == 2 && args[0] == "changed":
 		return printChanged(os.Stdout, ".", args[1])
 	}
-	return errors.New("usage: selecttests long DIR... | selecttests changed BASE")
+	return errors.New("usage: selecttests using NAME DIR... | selecttests changed BASE")
 }

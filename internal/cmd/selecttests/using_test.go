@@ -17,7 +17,7 @@ func packageWith(t *testing.T, source string) string {
 }
 
 func TestSwitchesAreFollowedThroughDeclarations(t *testing.T) {
-	got, err := longTests(packageWith(t, `
+	got, err := testsUsing("testing.Short", packageWith(t, `
 var checked = testing.Short()
 func seeds() bool { return testing.Short() }
 func (w *world) play() { seeds(); w.play() }
@@ -33,7 +33,7 @@ func BenchmarkSeeds(b *testing.B) { seeds() }
 }
 
 func TestSwitchInTestMainIsRejected(t *testing.T) {
-	if got, err := longTests(packageWith(t, `func TestMain(m *testing.M) { short = testing.Short() }`)); err == nil {
+	if got, err := testsUsing("testing.Short", packageWith(t, `func TestMain(m *testing.M) { short = testing.Short() }`)); err == nil {
 		t.Errorf("got %v, want an error", got)
 	}
 }
