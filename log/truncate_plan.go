@@ -51,6 +51,7 @@ type Truncation struct {
 
 	committed   map[kafkaproto.ProducerID]offset // the first offsets of the committed transactions to reopen
 	lastBatches map[kafkaproto.ProducerID]offset // of reopened transactions, where known; see repairOpen
+	first       offset                           // see FirstReopened
 	lowest      offset
 	needsTiered bool
 }
@@ -58,7 +59,7 @@ type Truncation struct {
 // PlanTruncation finds the transactions that a truncation at to reopens. It changes no record. If interrupt is not nil, it is called
 // between reads, and its error ends the search.
 func (l *Log) PlanTruncation(to kafkaproto.Offset, interrupt func() error) (*Truncation, error) {
-	t := &Truncation{log: l, to: to, lowest: to, committed: map[kafkaproto.ProducerID]offset{}}
+	t := &Truncation{log: l, to: to, first: to, lowest: to, committed: map[kafkaproto.ProducerID]offset{}}
 	t.lastBatches = map[kafkaproto.ProducerID]offset{}
 	s, err := t.planFromState()
 	if err != nil {
@@ -71,8 +72,9 @@ func (l *Log) PlanTruncation(to kafkaproto.Offset, interrupt func() error) (*Tru
 		}
 	}
 	for _, first := range t.committed {
-		t.lowest = min(t.lowest, first)
+		t.first = min(t.first, first)
 	}
+	t.lowest = min(t.lowest, t.first)
 	return t, nil
 }
 
@@ -97,7 +99,7 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 		return nil, err
 	}
 	for _, txn := range aborted {
-		t.lowest = min(t.lowest, txn.First)
+		t.first = min(t.first, txn.First)
 	}
 	if closed, complete := l.state.producers().closedFrom(t.to); complete {
 		for _, txn := range closed {
@@ -144,6 +146,9 @@ func (t *Truncation) planFromBatches(s *txnSearch) error {
 	}
 	return nil
 }
+
+// FirstReopened returns the lowest offset at which the truncation reopens a transaction, or the offset of the truncation if there is none.
+func (t *Truncation) FirstReopened() kafkaproto.Offset { return t.first }
 
 // Lowest returns the lowest offset whose visibility to read_committed consumers the truncation may change.
 func (t *Truncation) Lowest() kafkaproto.Offset { return t.lowest }

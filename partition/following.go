@@ -131,6 +131,9 @@ func (f *following) start() bool {
 			}
 			return false
 		}
+		if truncation.FirstReopened() < hole {
+			p.unproven.Store(true) // the leader may have compacted its marker away
+		}
 		truncated()
 	}
 	local := p.localLog()

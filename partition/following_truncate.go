@@ -21,8 +21,12 @@ var (
 // cut executes DoTruncate and DoReset.
 func (f *following) cut(now time.Time, a replication.Action) {
 	p := f.p
-	if ends := p.log().Ends(); a.To < ends.Local && (a.Do == replication.DoReset || a.To >= ends.Start) {
-		p.manager.replaceLog(f, a.To) // or from there on what the object store has
+	switch ends := p.log().Ends(); {
+	case a.To < ends.Local && a.Do == replication.DoReset:
+		p.manager.replaceLog(f, a.To)
+		return
+	case a.To < ends.Local && a.To >= ends.Start: // in tiered storage
+		p.manager.replaceLog(f, 0) // a log that began at a.To would lack the records below, and their open transactions
 		return
 	}
 	var err error
@@ -55,7 +59,7 @@ func (f *following) truncateDiverged(to kafkaproto.Offset) error {
 	if err != nil {
 		return err
 	}
-	if truncation.NeedsTieredRecords() && !f.inISR.Load() {
+	if reopensTiered(p.log(), to, truncation) && !f.inISR.Load() {
 		return errTieredTransaction
 	}
 	return f.change(func() error {
@@ -82,6 +86,17 @@ func (f *following) truncateDiverged(to kafkaproto.Offset) error {
 		}
 		return f.truncateAll()
 	})
+}
+
+// reopensTiered reports whether a truncation may reopen a transaction that begins in tiered storage. The replica cannot know the leader's
+// state of it: a leader that has the first batch keeps it open, but one that continued at the end of tiered storage has it decided and
+// will never write a marker. Only decided transactions are uploaded, so a clean election reopens none of them.
+func reopensTiered(l *log.Log, to kafkaproto.Offset, truncation *log.Truncation) bool {
+	ends := l.Ends()
+	if to == ends.Local { // no local record remains, so the plan has looked for no transaction
+		return ends.Start < to && to < ends.Written
+	}
+	return truncation.NeedsTieredRecords() || truncation.FirstReopened() < min(to, tieredEnd(l))
 }
 
 // planTruncation may read much of the log. Call it outside of change, which holds up the next leader epoch.

@@ -26,7 +26,7 @@ type Partition struct {
 	at          atomic.Pointer[stored]
 	topic       atomic.Pointer[topic]
 	tiering     atomic.Pointer[tiering] // nil unless this node leads and an object store gets the log
-	unproven    atomic.Bool             // the log dates from before an unclean start, and has not been in sync since (rollback.go)
+	unproven    atomic.Bool             // the log may have lost markers or tombstones, and has not been in sync since (rollback.go)
 	compactable atomic.Int64            // of a mirror: see CompactionGrant
 
 	verifications verifications

@@ -9,7 +9,8 @@ import (
 
 // Tombstones and transaction markers expire once all replicas have them (tombstones.go). A replica that returns from a disk snapshot has
 // lost them again, and would keep deleted keys and open transactions for ever. It cannot tell a snapshot from a crash. So after either, it
-// starts over if its log is old enough for that and the leader has compacted the range that it fetches.
+// starts over if its log is old enough for that and the leader has compacted the range that it fetches. A repair that reopens a
+// transaction is treated alike: without the marker, the transaction would stay open, or end with its producer's next one.
 
 var errMissesTombstones = errors.New("the replica may have missed tombstones that have expired, so it is replicated again")
 
