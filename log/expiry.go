@@ -28,7 +28,8 @@ import (
 //
 // In a tiered log, expiry removes only the local copy of a record. The record itself goes when the log start offset passes it, and a
 // follower cannot tell why. So every such move ends the delay, but only of the files that held those very offsets. After ordinary
-// retention there are rarely any, because local retention is shorter. The files keep the disk budget of expired ones.
+// retention there are rarely any, because local retention is shorter. The files keep the disk budget of expired ones. If both
+// retentions are equal (LogConfig.SameLimits), the local expiry was that of the record, and the delay stays.
 //
 // A new start counts as expiry only if this process has found it to be one. The WAL does not store the reason, so whatever is replayed
 // after a crash or for a rebuild of the index counts as deleted. Each doubt thus costs a copy, and never the deadline.
@@ -56,6 +57,9 @@ func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 	}
 	if c.Delete && c.RetentionBytes >= 0 {
 		next.bytes = c.RetentionBytes
+	}
+	if c.Tiered && !c.SameLimits { // so that lowering the store's limits to the local ones counts as lowering
+		next.time, next.bytes = min(next.time, math.MaxInt64-1)+1, min(next.bytes, math.MaxInt64-1)+1
 	}
 	next.loweredAt = last.loweredAt
 	if next.time < last.time || next.bytes < last.bytes {

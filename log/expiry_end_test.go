@@ -19,8 +19,8 @@ func (c *expiryCase) idleTimeOnDisk() (d time.Duration) {
 
 // newTieredCase has two records in different files, which only an object store still serves. The second one is the secret. Unless sealed
 // is set, each expires while its file is the active one.
-func newTieredCase(t *testing.T, sealed bool) *expiryCase {
-	cfg := LogConfig{Delete: true, Tiered: true, RetentionTime: time.Minute, RetentionBytes: -1, SegmentTime: oneDay}
+func newTieredCase(t *testing.T, sealed, sameLimits bool) *expiryCase {
+	cfg := LogConfig{Delete: true, Tiered: true, SameLimits: sameLimits, RetentionTime: time.Minute, RetentionBytes: -1, SegmentTime: oneDay}
 	c := &expiryCase{t: t, w: newWorld(t), cfg: cfg, options: delaying}
 	c.open()
 	for i, text := range []string{"older", "secret"} {
@@ -49,8 +49,9 @@ func TestDeletionWithoutLocalRecordsEndsTheDelay(t *testing.T) {
 		c.expireAndSeal()
 		return c
 	}
-	tiered := func(t *testing.T) *expiryCase { return newTieredCase(t, true) }
-	tieredEarly := func(t *testing.T) *expiryCase { return newTieredCase(t, false) }
+	tiered := func(t *testing.T) *expiryCase { return newTieredCase(t, true, false) }
+	tieredEarly := func(t *testing.T) *expiryCase { return newTieredCase(t, false, false) }
+	sameLimits := func(t *testing.T) *expiryCase { return newTieredCase(t, true, true) }
 	for _, test := range []struct {
 		name   string
 		setup  func(*testing.T) *expiryCase
@@ -64,6 +65,12 @@ func TestDeletionWithoutLocalRecordsEndsTheDelay(t *testing.T) {
 		{"tiered records on the leader", tiered, func(c *expiryCase) error { return c.log().FollowStart(2) }, 0},
 		{"all tiered records", tiered, func(c *expiryCase) error { return Carry(c.log()).Forget() }, 0},
 		{"tiered records, then a restart", tiered, func(c *expiryCase) error { defer c.restart(); return c.log().AdvanceStart(2) }, 0},
+		{"tiered retention lowered to the local one", tiered, func(c *expiryCase) error {
+			c.cfg.SameLimits = true
+			c.restart()
+			return c.log().FollowStart(2)
+		}, 0},
+		{"tiered records that have expired", sameLimits, func(c *expiryCase) error { return c.log().FollowStart(2) }, testExpiryDelay},
 		{"older tiered records", tiered, func(c *expiryCase) error { return c.log().FollowStart(1) }, testExpiryDelay},
 		{"tiered records older than the active file", tieredEarly, func(c *expiryCase) error { return c.log().FollowStart(1) }, testExpiryDelay},
 	} {

@@ -165,10 +165,12 @@ func (c Carried) applyStart(to offset) {
 
 // noteLogStart is called before the log start offset of a tiered log is set. The disk may have expired copies of what it passes.
 func (c Carried) noteLogStart(to offset) {
-	if t := c.l.rare().tiered; t != nil && t.Start < min(to, c.l.start) {
-		c.l.changes.untiered = true
-		c.l.e.unlink.noteEndOfDelay(c.l)
+	l, t := c.l, c.l.rare().tiered
+	if t == nil || t.Start >= min(to, l.start) || l.cfg.SameLimits && t.Start >= l.expiry.stored.Value().loweredAt {
+		return
 	}
+	l.changes.untiered = true
+	l.e.unlink.noteEndOfDelay(l)
 }
 
 // applyState replaces the epochs and producers.

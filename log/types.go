@@ -159,9 +159,11 @@ type LogConfig struct {
 	// SuspendRetention leaves deletion to AdvanceStart and FollowStart. The two limits then only predict how long records live.
 	SuspendRetention bool
 	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
-	Tiered  bool
-	Store   StoreChecker // of Tiered: it is asked before retention deletes. May be nil
-	Compact bool         // cleanup.policy has compact
+	Tiered bool
+	// SameLimits says that the store of a tiered log keeps records no longer than this disk.
+	SameLimits bool
+	Store      StoreChecker // of Tiered: it is asked before retention deletes. May be nil
+	Compact    bool         // cleanup.policy has compact
 	// SegmentBytes, SegmentTime and SegmentJitter say where Kafka would begin a new segment. Retention deletes whole segments, and the last
 	// segment is not compacted by key, like Kafka's active one. Below or equal 0: no limit.
 	SegmentBytes  int64

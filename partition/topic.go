@@ -95,6 +95,7 @@ func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 		l.SegmentBytes = min(l.SegmentBytes, tieredSegment)
 		if l.Tiered = !c.Tiering.CopyDisable; l.Tiered {
 			l.RetentionTime, l.RetentionBytes = c.Tiering.LocalRetention, c.Tiering.LocalRetentionBytes
+			l.SameLimits = l.RetentionTime == c.Retention && l.RetentionBytes == c.RetentionBytes
 		}
 	}
 	switch {
