@@ -245,7 +245,7 @@ func (h *highNotes) take(dst []byte) []byte {
 	h.mu.Unlock()
 	for _, l := range logs {
 		l.mu.Lock()
-		hw, known := l.high, l.dead == nil && l.created
+		hw, known := l.high, l.dead == nil && !l.deleting && l.created
 		l.highNoted = false
 		l.mu.Unlock()
 		if known {

@@ -164,6 +164,11 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 			return err
 		}
 	}
+	if c.kind == ctlHigh && replay == nil && !l.exists() {
+		// High watermarks are queued without the log's lock, so this one belongs to a deleted log, whose successor waits for its creation.
+		// Applying it would make applyCreate take the successor for the deleted log.
+		return nil
+	}
 	err := l.applyControl(h, c, replay != nil)
 	if c.kind == ctlDelete {
 		e.removeLog(l)

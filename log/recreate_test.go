@@ -1,0 +1,22 @@
+package log
+
+import (
+	"testing"
+	"testing/synctest"
+)
+
+// A deletion that begins a new WAL file has the high watermarks queued behind it.
+func TestHighWatermarkOfDeletedLogDoesNotCloseItsSuccessor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{})
+		l.NoteHighWatermark(1)
+		late := item{data: e.high.take(nil), lazy: true}
+		must(t, e.DeleteLogs(l.id))
+		synctest.Wait()
+		must(t, e.queue.pushAll([]item{late}, true)) // it stays queued until the creation wakes the writer
+		mustAppend(t, mustLog(t, e, l.id), spec{})
+	})
+}
