@@ -69,13 +69,16 @@ func (files *fileTable) timeIn(id uint32, t int64) (int64, error) {
 // segmentWalk reads a log from its start and divides it into segments. It uses the sums in the index as far as possible, and reads the
 // entries of a run, or the batches of an entry, only if a segment may end inside. It holds no lock.
 type segmentWalk struct {
-	l       *Log
-	cfg     *LogConfig
-	sealed  offset // see Log.sealed
-	end     offset // of the log
-	upTo    offset // the walk ends before the batch that holds it
-	entries []entry
+	l      *Log
+	cfg    *LogConfig
+	sealed offset // see Log.sealed
+	end    offset // of the log
+	upTo   offset // the walk ends before the batch that holds it
+
+	// The log's parts, in order: the entries of a run that begins below next, the other runs, and the entries that are not sealed.
+	head    []entry
 	runs    []run
+	entries []entry
 
 	segment   segment
 	closed    bool   // no batch fits into segment any more: see addLinked
@@ -109,8 +112,16 @@ func (w *segmentWalk) skipTo(boundary offset) {
 // measure finds out how large the log is. It must be called before run. If compaction moves records during the walk, and their old file
 // is unlinked, the error of measure or run wraps errUnlinked. The caller then begins again.
 func (w *segmentWalk) measure() error {
-	w.runs, w.remaining = w.runs[:0], payloadBytes(w.entries)
+	w.head, w.runs, w.remaining = w.head[:0], w.runs[:0], payloadBytes(w.entries)
 	err := w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) {
+		if r.base < w.next {
+			// A seal may drop the entries below the log's start at any time, so the walk must use the very ones that were counted.
+			return true, w.runEntries(r, func(e *entry) error {
+				w.head = append(w.head, *e)
+				w.remaining += int64(e.length)
+				return nil
+			})
+		}
 		w.runs = append(w.runs, *r)
 		if r.last < w.sealed {
 			w.remaining += r.bytes
@@ -131,6 +142,11 @@ func (w *segmentWalk) run() error {
 }
 
 func (w *segmentWalk) walk() error {
+	for i := range w.head {
+		if err := w.addEntry(&w.head[i]); err != nil {
+			return err
+		}
+	}
 	for i := range w.runs {
 		if err := w.addRun(&w.runs[i]); err != nil {
 			return err

@@ -407,3 +407,27 @@ func TestABookmarkChangesNoBound(t *testing.T) {
 		}
 	})
 }
+
+// The index keeps the entries below a new log start offset until the next seal. A walk that counted them, and then did not meet them,
+// would overstate the log's size, and retention.bytes would delete a segment early.
+func TestSealDuringAWalkDoesNotChangeTheLogsSize(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		for range 4 {
+			mustAppend(t, l, spec{size: 1000})
+		}
+		must(t, e.sealActive())
+		must(t, l.AdvanceStart(2))
+		l.mu.Lock()
+		w := newSegmentWalk(l)
+		l.mu.Unlock()
+		must(t, w.measure())
+		must(t, e.sealActive())
+		must(t, w.run())
+		if w.remaining != 0 {
+			t.Errorf("the walk has counted %d bytes that the log does not have", w.remaining)
+		}
+	})
+}
