@@ -204,6 +204,9 @@ func TestIOErrorsWhileAcceptingCorruptionLoseNothingMore(t *testing.T) {
 	for _, hit := range []entry{m.unsealed[5], m.unsealed[len(m.unsealed)-15]} {
 		overwriteWAL(t, m.w, hit.file, int64(hit.pos), make([]byte, 2048))
 	}
+	// The end of a file: a start that seals this file and then fails leaves the next one with a sequence number that does not follow.
+	last := slices.IndexFunc(m.unsealed, func(e entry) bool { return e.file > m.unsealed[5].file }) - 1
+	overwriteWAL(t, m.w, m.unsealed[last].file, int64(m.unsealed[last].pos), make([]byte, 4096))
 	type logSummary struct {
 		ends  Ends
 		holes [][2]offset

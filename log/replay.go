@@ -350,12 +350,13 @@ var (
 )
 
 // checkSequence checks that the file continues with the sequence number at which the file before it ended, unless the end of that file
-// was skipped.
+// was skipped: by this start, or by an earlier one that sealed the file and then ended.
 func (r *replay) checkSequence(s *scanner) error {
 	if s.first == nil || r.stopped || s.first.prev == 0 || s.first.prev.file() != r.end.file() || s.first.sequence == r.lastSequence {
 		return nil
 	}
-	if r.loss.recorded && r.end < s.first.prev {
+	skipping := r.loss.recorded || r.end.file() == r.state.sealed && r.e.opts.Directory.LostRecords()
+	if skipping && r.end < s.first.prev {
 		return nil
 	}
 	return r.noteLostPart(at(s.id, fileHeaderLen), errSequence)
