@@ -271,7 +271,12 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 				t.Fatal(err, res)
 			}
 		}},
-		{name: "compaction", beside: 4, do: func(t *testing.T, s *stalled) { s.compact(false) }},
+		{name: "reclamation", beside: 4, do: func(t *testing.T, s *stalled) {
+			if _, err := adminOf(t, s.n).DeleteTopic(t.Context(), "beside"); err != nil {
+				t.Fatal(err)
+			}
+			s.compact(false)
+		}},
 		{name: "compaction by key", configs: map[string]*string{"cleanup.policy": text("compact"), "max.compaction.lag.ms": text("1")}, do: func(t *testing.T, s *stalled) {
 			s.compact(true)
 		}},
