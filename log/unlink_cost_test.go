@@ -166,6 +166,7 @@ func (k *trickle) checkRebuild() {
 }
 
 func TestIdleStateCausesNoIO(t *testing.T) {
+	needsPlainBuild(t)
 	t.Parallel()
 	// A round costs about 10 KB in an otherwise empty directory. Each scenario has over 300 KB of state.
 	const maxPerRound = 40 << 10

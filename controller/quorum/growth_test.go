@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -30,6 +31,9 @@ func directoryBytes(fs vfs.FS, dir string) (total int64) {
 
 // The metadata stays small while about 10 MB of changes pass through the log, in too few entries for raft's own snapshots.
 func TestRaftDirectoryLevelsOffOnEveryMember(t *testing.T) {
+	if invariants.Instrumented {
+		t.Skip("measures costs: runs without the race detector")
+	}
 	const maxBytes = 5 << 20
 	nodes, quorums := openThreeNodes(t)
 	leader := leaderOf(t, quorums)
