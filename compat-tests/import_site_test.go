@@ -140,10 +140,10 @@ func (s *site) refuses(words, why string) {
 	}
 }
 
-// followManual runs the commands in a section of docs/moving.md, and returns what the last one has printed.
+// followManual runs the commands in a section of docs/import.md, and returns what the last one has printed.
 func (s *site) followManual(section string) (out string) {
 	s.t.Helper()
-	page, err := os.ReadFile("../docs/moving.md")
+	page, err := os.ReadFile("../docs/import.md")
 	noError(s.t, err)
 	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
 	parts := strings.Split(text, "```\n")

@@ -5,7 +5,7 @@ import "strings"
 // builtInEquivalent names the properties that replace a Java plug-in for OAuth or LDAP, such as those of Strimzi and Confluent. The result
 // is empty, or a clause to append to an error.
 func builtInEquivalent(class string) string {
-	const manual = " (docs/company-logins.md)"
+	const manual = " (docs/sso-ldap.md)"
 	switch class = strings.ToLower(class); {
 	case strings.HasSuffix(class, "keycloakauthorizer"), strings.HasSuffix(class, "keycloakrbacauthorizer"),
 		strings.HasSuffix(class, "ldapauthorizer"), strings.HasSuffix(class, "confluentserverauthorizer"):
