@@ -2,60 +2,50 @@ package arch
 
 import (
 	"go/ast"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// The object that owns both the state and the loop is the one that grows until nobody can change it. A type at its limit
-// is split: state that decides, and a driver that acts.
+// These limits find types that have too many responsibilities. An operation counts the same whether it is written as a method,
+// as a function or on a wrapper, so write a plain method wherever that is clearest.
+//
+// The operations of a type T are:
+//   - its methods, and the functions of its package that take a *T in any position;
+//   - the operations of the structs that it embeds by value;
+//   - the operations of its wrappers: structs that embed a *T, or that hold a *T and at most one other field.
+//
+// Its fields include those of the structs that it embeds by value.
+//
+// A context that is passed to every handler of a package, or a state machine with one function per event, reaches 60 to 100
+// operations with a single responsibility. maxOperations is above that range, so that the exceptions list only the largest types.
 const (
-	maxMethods = 60
-	maxFields  = 30
+	maxOperations = 100
+	maxFields     = 30
 )
 
-// typesWithMoreMethods and structsWithMoreFields are the exceptions, by package and name. Each holds the number that the type
-// has now: it may only go down, and an entry that is no longer needed fails the test.
+// The exceptions hold each type's current size, and must be lowered when it shrinks. Raise one, with the reason in the commit message,
+// when the addition belongs to the type's existing responsibility: a new request handler, a new option, or a step extracted from a
+// long method. A new responsibility with its own state gets its own type.
 var (
-	typesWithMoreMethods = map[string]int{
-		"log.Engine":          62,
-		"log.Log":             86,
-		"partition.Partition": 82,
+	operationExceptions = map[string]int{
+		"admin/ui.console":         130,
+		"admin/ui.visit":           128,
+		"broker.Server":            179,
+		"broker.request":           183,
+		"cli/kafkatools.Command":   128,
+		"cli/kafkatools.call":      128,
+		"cli/kafkatools.given":     139,
+		"cmd/streambus.app":        178,
+		"controller/quorum.Quorum": 126,
+		"link.Service":             160,
+		"link.source":              120,
+		"log.Log":                  144,
+		"node.Node":                128,
+		"partition.Partition":      126,
 	}
-	structsWithMoreFields = map[string]int{
-		"log.Log":           31,
-		"log.Options":       33,
-		"partition.Manager": 34,
-	}
-)
-
-func TestTypesStaySmall(t *testing.T) {
-	methods, fields := map[string]int{}, map[string]int{}
-	for _, s := range sources(t) {
-		if s.test {
-			continue
-		}
-		ast.Inspect(s.file, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.FuncDecl:
-				if n.Recv != nil && !deprecated(n.Doc) {
-					methods[s.pkg+"."+receiver(n)]++
-				}
-			case *ast.TypeSpec:
-				if st, ok := n.Type.(*ast.StructType); ok {
-					fields[s.pkg+"."+n.Name.Name] = countFields(st)
-				}
-			}
-			return true
-		})
-	}
-	checkSizes(t, "methods", methods, maxMethods, typesWithMoreMethods)
-	checkSizes(t, "fields", fields, maxFields, structsWithMoreFields)
-}
-
-// effectiveFields and effectiveOperations record the types that exceed the limits once embedded structs, wrappers and functions
-// are counted. Like the exceptions above, each number may only go down.
-var (
-	effectiveFields = map[string]int{
+	fieldExceptions = map[string]int{
 		"broker.Server":     48,
 		"broker.conn":       53,
 		"log.Log":           38,
@@ -64,41 +54,10 @@ var (
 		"sim.Sim":           35,
 		"sim.process":       43,
 	}
-	effectiveOperations = map[string]int{
-		"admin/ui.console":         123,
-		"admin/ui.visit":           127,
-		"broker.Server":            175,
-		"broker.conn":              70,
-		"broker.request":           95,
-		"cli/kafkatools.Command":   79,
-		"cli/kafkatools.call":      115,
-		"cli/kafkatools.given":     90,
-		"cmd/streambus.app":        178,
-		"config.Config":            80,
-		"controller.Image":         66,
-		"controller.Machine":       68,
-		"controller.coder":         77,
-		"controller.decision":      93,
-		"controller/quorum.Quorum": 64,
-		"groups.Machine":           61,
-		"groups/classic.Group":     92,
-		"groups/consumer.Group":    94,
-		"groups/share.Group":       68,
-		"groups/streams.Group":     71,
-		"link.Service":             97,
-		"link.source":              89,
-		"log.Engine":               70,
-		"log.Log":                  106,
-		"node.Node":                102,
-		"partition.Partition":      106,
-	}
 )
 
-// TestEmbeddingHidesNoSize counts the fields of structs embedded by value. As operations of a type it counts the methods of those
-// structs, the methods of wrappers that embed a pointer to it, and the functions whose first parameter is a pointer to it.
-func TestEmbeddingHidesNoSize(t *testing.T) {
-	ownFields, ownOperations := map[string]int{}, map[string]int{}
-	embedded, wrappers := map[string][]string{}, map[string][]string{}
+func TestTypesStaySmall(t *testing.T) {
+	types := typeTable{}
 	for _, s := range sources(t) {
 		if s.test {
 			continue
@@ -106,60 +65,98 @@ func TestEmbeddingHidesNoSize(t *testing.T) {
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
-				if name := operand(n); name != "" && !deprecated(n.Doc) {
-					ownOperations[s.pkg+"."+name]++
-				}
-				return false
+				types.addFunc(s.pkg, n)
 			case *ast.TypeSpec:
-				st, ok := n.Type.(*ast.StructType)
-				if !ok {
-					return false
-				}
-				name := s.pkg + "." + n.Name.Name
-				ownFields[name] = countFields(st)
-				for _, field := range st.Fields.List {
-					if len(field.Names) > 0 {
-						continue
-					}
-					if part, ok := field.Type.(*ast.Ident); ok {
-						embedded[name] = append(embedded[name], s.pkg+"."+part.Name)
-					} else if wrapped := pointee(field.Type); wrapped != "" {
-						wrappers[s.pkg+"."+wrapped] = append(wrappers[s.pkg+"."+wrapped], name)
-					}
-				}
+				types.addStruct(s.pkg, n)
+			default:
+				return true
 			}
-			return true
+			return false
 		})
 	}
-	fields, operations := map[string]int{}, map[string]int{}
-	for name := range ownFields {
-		fields[name] = sumEmbedded(name, ownFields, embedded)
-		operations[name] = sumEmbedded(name, ownOperations, embedded)
-		for _, wrapper := range wrappers[name] {
-			operations[name] += ownOperations[wrapper]
-		}
+	operations, fields := map[string]int{}, map[string]int{}
+	for name, info := range types {
+		operations[name] = len(info.allOperations())
+		fields[name] = info.allFields()
 	}
-	checkSizes(t, "effective fields", fields, maxFields, effectiveFields)
-	checkSizes(t, "effective operations", operations, maxMethods, effectiveOperations)
+	checkSizes(t, "operations", operations, maxOperations, operationExceptions)
+	checkSizes(t, "fields", fields, maxFields, fieldExceptions)
 }
 
-func sumEmbedded(name string, own map[string]int, embedded map[string][]string) int {
-	n := own[name]
-	for _, part := range embedded[name] {
-		n += sumEmbedded(part, own, embedded)
+// typeTable holds the types by package and name.
+type typeTable map[string]*typeInfo
+
+type typeInfo struct {
+	fields     int
+	operations map[string]bool // by name, so that the variants of a function for several platforms count once
+	embedded   []*typeInfo
+	wrappers   []*typeInfo
+}
+
+func (types typeTable) get(pkg, name string) *typeInfo {
+	key := pkg + "." + name
+	if types[key] == nil {
+		types[key] = &typeInfo{operations: map[string]bool{}}
+	}
+	return types[key]
+}
+
+func (types typeTable) addFunc(pkg string, f *ast.FuncDecl) {
+	if deprecated(f.Doc) {
+		return
+	}
+	if f.Recv != nil {
+		types.get(pkg, receiver(f)).operations[receiver(f)+"."+f.Name.Name] = true
+		return
+	}
+	for _, param := range f.Type.Params.List {
+		if name := pointee(param.Type); name != "" {
+			types.get(pkg, name).operations[f.Name.Name] = true
+		}
+	}
+}
+
+func (types typeTable) addStruct(pkg string, spec *ast.TypeSpec) {
+	st, ok := spec.Type.(*ast.StructType)
+	if !ok {
+		return
+	}
+	info := types.get(pkg, spec.Name.Name)
+	info.fields = countFields(st)
+	for _, field := range st.Fields.List {
+		embeds := len(field.Names) == 0
+		if part, ok := field.Type.(*ast.Ident); ok && embeds {
+			info.embedded = append(info.embedded, types.get(pkg, part.Name))
+		} else if name := pointee(field.Type); name != "" && (embeds || info.fields <= 2) {
+			wrapped := types.get(pkg, name)
+			wrapped.wrappers = append(wrapped.wrappers, info)
+		}
+	}
+}
+
+func (info *typeInfo) allFields() int {
+	n := info.fields
+	for _, part := range info.embedded {
+		n += part.allFields()
 	}
 	return n
 }
 
-// operand is the receiver of a method, or the type that a function's first parameter points to.
-func operand(f *ast.FuncDecl) string {
-	if f.Recv != nil {
-		return receiver(f)
+func (info *typeInfo) allOperations() map[string]bool {
+	all, visited := map[string]bool{}, map[*typeInfo]bool{}
+	var visit func(*typeInfo)
+	visit = func(info *typeInfo) {
+		if visited[info] {
+			return
+		}
+		visited[info] = true
+		maps.Copy(all, info.operations)
+		for _, other := range slices.Concat(info.embedded, info.wrappers) {
+			visit(other)
+		}
 	}
-	if len(f.Type.Params.List) > 0 {
-		return pointee(f.Type.Params.List[0].Type)
-	}
-	return ""
+	visit(info)
+	return all
 }
 
 // pointee returns T for *T, if T belongs to the same package.
@@ -189,7 +186,7 @@ func checkSizes(t *testing.T, what string, sizes map[string]int, limit int, exce
 	t.Helper()
 	for name, n := range sizes {
 		if n > max(limit, exceptions[name]) {
-			t.Errorf("%s has %d %s, more than %d: split it", name, n, what, max(limit, exceptions[name]))
+			t.Errorf("%s has %d %s, more than %d: split it, or see types_test.go for when to raise its exception", name, n, what, max(limit, exceptions[name]))
 		}
 	}
 	for name, allowed := range exceptions {
