@@ -116,14 +116,15 @@ var step = regexp.MustCompile("`([a-z0-9_/]+\\.go)` `([A-Za-z0-9_]+)`")
 
 func TestArchitectureNamesExistingFunctions(t *testing.T) {
 	page := read(t, "ARCHITECTURE.md")
-	_, section, ok := strings.Cut(page, "\n## Produce path\n")
-	if !ok {
-		t.Fatal("docs/ARCHITECTURE.md has no section on the produce path")
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	steps := step.FindAllStringSubmatch(section, -1)
-	if len(steps) < 12 {
-		t.Errorf("the produce path names %d functions; it has more steps than that", len(steps))
+	for _, path := range []string{"Produce path", "Leader election"} {
+		_, section, ok := strings.Cut(page, "\n## "+path+"\n")
+		if !ok {
+			t.Fatalf("docs/ARCHITECTURE.md has no section %q", path)
+		}
+		section, _, _ = strings.Cut(section, "\n## ")
+		if steps := step.FindAllString(section, -1); len(steps) < 12 {
+			t.Errorf("the section %q names %d functions; it has more steps than that", path, len(steps))
+		}
 	}
 	for _, m := range step.FindAllStringSubmatch(page, -1) {
 		if !hasFunction(t, "../"+m[1], m[2]) {
@@ -149,6 +150,14 @@ func hasFunction(t *testing.T, path, name string) bool {
 
 // codePath is a file or folder of the project in a page's text. A star stands for what is new in a recipe.
 var codePath = regexp.MustCompile("`([a-z][a-z0-9_.-]*(?:/[A-Za-z0-9_.*-]+)+/?)`")
+
+func TestArchitectureNamesExistingFiles(t *testing.T) {
+	for _, m := range codePath.FindAllStringSubmatch(read(t, "ARCHITECTURE.md"), -1) {
+		if _, err := os.Stat("../" + m[1]); err != nil {
+			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[1])
+		}
+	}
+}
 
 func TestRecipesLeadToFilesThatExist(t *testing.T) {
 	found := 0
