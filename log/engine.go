@@ -13,9 +13,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Engine is the storage engine of one data directory. It has five goroutines, whatever the number of logs: the writer
-// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go) and the compactor (compact.go).
-// Workers for compaction by key (cleaner.go) run only while there is work.
+// Engine is the storage engine of one data directory. It has six goroutines, whatever the number of logs: the writer
+// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go), the checker of read errors
+// (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key (cleaner.go) run only while
+// there is work.
 //
 // Locks, in the order in which they may be taken: Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of
 // queue.mu, flow.mu and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of them.

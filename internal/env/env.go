@@ -1,6 +1,6 @@
-// Package env has the interfaces to the operating system: clock, random numbers, files, sockets. Production code is given an Env, and uses nothing
-// else of the machine. So tests can stop the clock, delay a sync, crash a disk or fill it. The package makes no decisions. Package node uses the
-// real environment (System), tests and the simulator build their own.
+// Package env has the interfaces to the operating system: clock, random numbers, files, sockets. A component that is given an Env lets
+// tests stop the clock, delay a sync, crash a disk or fill it. Code that needs no such control also uses packages time and os directly. The
+// package makes no decisions. Package node uses the real environment (System); tests and the simulator build their own.
 //
 // Read this file first, then fs.go, which has the file system that the storage engine uses.
 package env

@@ -15,8 +15,9 @@ import (
 	"strings"
 )
 
-// Memory is a node's memory budget in bytes. Its methods return the components' shares. The shares add up to about two thirds of the budget;
-// the remainder is for metadata, coordinator state, connections and uncollected garbage.
+// Memory is a node's memory budget in bytes. Its methods return the components' shares. Each share is a limit, not a
+// reservation, and the budget is overcommitted: at 1 GiB the shares add up to about nine tenths of it, while metadata and coordinator state
+// may take a further quarter. This relies on the components not all reaching their limits at once.
 type Memory int64
 
 const (

@@ -160,8 +160,8 @@ func readChunk(l *log.Log, from kafkaproto.Offset, q compare.Query, buffer []byt
 		read, err = l.Read(request)
 	}
 	if err == nil && q.Logical {
-		// Compaction removes aborted batches and their index entry together. The index is read first, so that no aborted batch looks
-		// committed.
+		// Compaction removes aborted batches first, and their index entry in a later pass, together with the marker. The index is
+		// therefore read before the batches: if the entry is already gone, so are the batches, and no aborted batch looks committed.
 		request.UpTo = read.Next
 		read.Release()
 		if c.aborted, err = abortedByProducer(l, from, request.UpTo); err == nil {
