@@ -127,10 +127,10 @@ bin/gotestsum:
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
 CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env/... ./internal/resources/... ./internal/rounds \
-  ./link/... ./log/... $(CONCURRENT_NODE) ./objstore/... ./partition ./peer ./registry/internal/rest ./security/audit ./security/certs \
-  ./security/jwks ./security/kerberos/... ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
+  ./link/... ./log/... ./node/... ./objstore/... ./partition ./peer ./registry/internal/rest ./security/audit ./security/certs \
+  ./security/jwks ./security/kerberos/... ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier $(CONCURRENT_ICEBERG)
 # Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
-CONCURRENT_NODE = $(shell go list ./node/... | grep -vE '/iceberg/(datafile|spec|translate)')
+CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
 
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
 using = go run ./internal/cmd/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")

@@ -2,31 +2,21 @@ package node
 
 import (
 	"context"
-	"errors"
 	"net"
-	"net/http"
-	"time"
 
 	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/node/internal/iceberg"
-	"github.com/streambus/streambus/node/internal/iceberg/table"
 	"github.com/streambus/streambus/objstore"
-	registryclient "github.com/streambus/streambus/registry/client"
 	"github.com/streambus/streambus/security"
 )
 
-// schemaTimeout limits a request for a schema to an external registry.
-const schemaTimeout = 10 * time.Second
-
 // warehouse is the store of the Iceberg tables. It is zero without iceberg.warehouse.url.
 type warehouse struct {
-	tables  *table.Warehouse
+	tables  *iceberg.Warehouse
 	binding warehouseBinding
-	permit  func(context.Context) error
 }
 
 // startService starts a broker's part of Iceberg topics. The schema registry must have been started.
@@ -37,7 +27,7 @@ func (w *warehouse) startService(n *Node) *iceberg.Service {
 		Dial: func(id int32) (net.Conn, error) {
 			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, callTimeout)
 		},
-		Warehouse: w.tables, Permit: w.permit, CheckMounted: w.binding.check,
+		Warehouse: w.tables,
 	}
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
@@ -68,8 +58,7 @@ func (o *objects) catalogOptions(n *Node) *admin.IcebergOptions {
 func (w *warehouse) open(ctx context.Context, n *Node) error {
 	const property = "iceberg.warehouse.url"
 	c := n.o.Config
-	external, err := externalCatalog(c)
-	if err != nil || c.String(property) == "" {
+	if err := iceberg.CheckConfig(c); err != nil || c.String(property) == "" {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
@@ -80,39 +69,7 @@ func (w *warehouse) open(ctx context.Context, n *Node) error {
 	}
 	w.binding = newWarehouseBinding(n.quorum, store)
 	bindEventually(ctx, n, w.binding.bind)
-	w.permit = startGuard(ctx, n, store, true).Permit
-	w.tables, err = table.NewWarehouse(table.Options{
-		Env: n.o.Env, Store: store.Guarded(w.permit), URL: c.String(property), External: external, DeleteDelay: c.Duration("iceberg.delete.delay.ms"),
-	})
+	guard := startGuard(ctx, n, store, true)
+	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.check})
 	return err
-}
-
-// externalCatalog returns nil for the built-in catalog.
-func externalCatalog(c *config.Config) (*table.ExternalCatalog, error) {
-	if c.String("iceberg.catalog.url") == "" {
-		for _, name := range []string{"ca.file", "credential", "namespace", "scope", "token", "token.url", "warehouse"} {
-			if c.Origin("iceberg.catalog."+name) != config.OriginDefault {
-				return nil, errors.New("iceberg.catalog." + name + " requires iceberg.catalog.url")
-			}
-		}
-		return nil, nil
-	}
-	if c.String("iceberg.warehouse.url") == "" {
-		return nil, errors.New("iceberg.catalog.url requires iceberg.warehouse.url")
-	}
-	return &table.ExternalCatalog{
-		URL: c.String("iceberg.catalog.url"), Warehouse: c.String("iceberg.catalog.warehouse"), Namespace: c.String("iceberg.catalog.namespace"),
-		Token: c.Secret("iceberg.catalog.token").Reveal(), Credential: c.Secret("iceberg.catalog.credential").Reveal(),
-		TokenURL: c.String("iceberg.catalog.token.url"), Scope: c.String("iceberg.catalog.scope"), CAFile: c.String("iceberg.catalog.ca.file"),
-	}, nil
-}
-
-// client returns a client of the registry that the console uses too, or nil if there is none.
-func (r *registryParts) client(c *config.Config) *registryclient.Client {
-	external := externalRegistry(c)
-	if len(external.URLs) == 0 {
-		return r.service.Client()
-	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	return &registryclient.Client{URLs: external.URLs, User: external.User, Password: external.Password, HTTP: &http.Client{Transport: transport, Timeout: schemaTimeout}}
 }

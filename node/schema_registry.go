@@ -2,14 +2,20 @@ package node
 
 import (
 	"net"
+	"net/http"
+	"time"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/registry"
+	registryclient "github.com/streambus/streambus/registry/client"
 	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 )
+
+// schemaTimeout limits a request for a schema to an external registry.
+const schemaTimeout = 10 * time.Second
 
 // registryParts are a broker's parts of the built-in schema registry.
 type registryParts struct {
@@ -50,4 +56,14 @@ func (r *registryParts) restOptions(n *Node) *registry.HandlerOptions {
 		Audit: n.securityByListener.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
 		Rights: func(who security.Client) registry.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
 	})
+}
+
+// client returns a client of the registry that the console uses too, or nil if there is none.
+func (r *registryParts) client(c *config.Config) *registryclient.Client {
+	external := externalRegistry(c)
+	if len(external.URLs) == 0 {
+		return r.service.Client()
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	return &registryclient.Client{URLs: external.URLs, User: external.User, Password: external.Password, HTTP: &http.Client{Transport: transport, Timeout: schemaTimeout}}
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/node/internal/iceberg"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"

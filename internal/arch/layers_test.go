@@ -58,6 +58,9 @@ var lines = map[string]int{
 	"health":    0,
 
 	"registry/client": 2,
+
+	"iceberg":          5,
+	"iceberg/internal": 3, // tables and file formats, which know neither partitions nor the controller
 }
 
 // outside are the packages that no production code may import, with the reason.

@@ -16,7 +16,7 @@ var publicPackages = strings.Fields(`
 	security/nodes shard shares shares/delivery shares/leader shares/letters shares/persister sim takeover takeover/disk
 	takeover/kafkatest telemetry telemetry/catalog telemetry/history telemetry/lag telemetry/recent telemetry/tracing tier
 	tier/carrier txns txns/courier
-	health link/wire registry registry/client registry/topicconfig security/kerberos tier/timeline
+	health iceberg link/wire registry registry/client registry/topicconfig security/kerberos tier/timeline
 `)
 
 func TestPublicPackagesAreFrozen(t *testing.T) {

@@ -118,7 +118,7 @@ var (
 	SchemaRegistry = &Service{Name: "schema registry"}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
 	AdminAPI = &Service{Name: "node"}
-	// IcebergTasks carries one task or status request (node/internal/iceberg/transport.go).
+	// IcebergTasks carries one task or status request (iceberg/transport.go).
 	IcebergTasks = &Service{Name: "iceberg"}
 )
 

@@ -1,0 +1,116 @@
+package table
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/iceberg/internal/table/rest"
+)
+
+// externalCatalog commits through a REST catalog, which writes the metadata files.
+type externalCatalog struct {
+	files  files
+	client *rest.Client
+	config ExternalCatalog
+}
+
+func (c externalCatalog) owner() string {
+	return fmt.Sprintf("the catalog %s (warehouse %q, namespace %q)", strings.TrimRight(c.config.URL, "/"), c.config.Warehouse, c.config.Namespace)
+}
+
+func (c externalCatalog) namespace() string { return c.config.Namespace }
+
+// externalNames returns the preferred name of a table, and the one to use if another table has that.
+func externalNames(id Identity) []string {
+	suffix := ""
+	if id.DeadLetters {
+		suffix = "_dlq"
+	}
+	return []string{id.Topic + suffix, id.Topic + "_" + id.ID[:8] + suffix}
+}
+
+func (c externalCatalog) load(ctx context.Context, id Identity) (state, error) {
+	var notFound error
+	for _, name := range externalNames(id) {
+		s, err := c.loadNamed(ctx, id, name)
+		if !errors.Is(err, ErrNotFound) {
+			return s, err
+		}
+		notFound = cmp.Or(notFound, err)
+	}
+	return state{}, notFound
+}
+
+// loadNamed also returns ErrNotFound if the name belongs to another table.
+func (c externalCatalog) loadNamed(ctx context.Context, id Identity, name string) (state, error) {
+	response, err := c.client.Load(ctx, name)
+	if errors.Is(err, rest.NotFound) {
+		return state{}, fmt.Errorf("%w: %v", ErrNotFound, err) // the response may be a proxy's, or concern a metadata file
+	} else if err != nil {
+		return state{}, err
+	}
+	var header struct{ Properties map[string]string } // another table may have any format version
+	if err := json.Unmarshal(response.Metadata, &header); err != nil {
+		return state{}, fmt.Errorf("invalid metadata of table %s: %w", name, err)
+	}
+	if header.Properties[idProperty] != id.key() {
+		return state{}, ErrNotFound
+	}
+	return c.parse(id, name, response)
+}
+
+func (c externalCatalog) parse(id Identity, name string, response rest.Table) (state, error) {
+	if response.MetadataLocation == "" {
+		return state{}, fmt.Errorf("the catalog returned no metadata location for table %s", name)
+	}
+	m, err := c.files.parseMetadata(id, response.MetadataLocation, response.Metadata)
+	return state{name: name, location: response.MetadataLocation, metadata: m}, err
+}
+
+func (c externalCatalog) create(ctx context.Context, id Identity, m *spec.Metadata) (state, error) {
+	for _, name := range externalNames(id) {
+		response, err := c.client.Create(ctx, name, m)
+		if err == nil {
+			return c.parse(id, name, response)
+		}
+		if !errors.Is(err, rest.Conflict) {
+			return state{}, err
+		}
+		if _, err := c.loadNamed(ctx, id, name); !errors.Is(err, ErrNotFound) {
+			return state{}, cmp.Or(err, ErrConflict)
+		}
+	}
+	return state{}, fmt.Errorf("the names %q belong to other tables in %s; rename or drop one of them", externalNames(id), c.owner())
+}
+
+func (c externalCatalog) commit(ctx context.Context, id Identity, base state, next *spec.Metadata) (state, error) {
+	// Requirements cannot detect a changed property, or a new tag on a snapshot that this commit expires.
+	if err := c.verify(ctx, id, base); err != nil {
+		return state{}, err
+	}
+	response, err := c.client.Commit(ctx, base.name, base.metadata, next)
+	if errors.Is(err, rest.Conflict) {
+		return state{}, fmt.Errorf("%w: %v", ErrConflict, err)
+	} else if err != nil {
+		return state{}, err
+	}
+	s, err := c.parse(id, base.name, response)
+	if err == nil && s.metadata.Refs[spec.MainBranch].SnapshotID != next.Refs[spec.MainBranch].SnapshotID {
+		// Some catalogs respond with the latest version. Adopting it would hide the other commit from the caller.
+		return state{}, errors.New("the catalog accepted the commit, but its current snapshot is already another one")
+	}
+	return s, err
+}
+
+func (c externalCatalog) verify(ctx context.Context, _ Identity, s state) error {
+	response, err := c.client.Load(ctx, s.name)
+	if errors.Is(err, rest.NotFound) || err == nil && response.MetadataLocation != s.location {
+		return ErrConflict
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package table
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/streambus/streambus/iceberg/internal/spec"
+)
+
+// The table properties that this package sets.
+const (
+	idProperty         = "streambus.table-id"
+	topicProperty      = "streambus.topic"
+	createdProperty    = "streambus.created-ms"
+	lastAppendProperty = "streambus.last-append-ms"
+)
+
+// Table is a table that is open for writing by one goroutine. After any error of Commit or Maintain, call Reload first.
+// It holds the table metadata, but no manifests.
+type Table struct {
+	w               *Warehouse
+	id              Identity
+	state           state
+	retention       time.Duration // of snapshots, from the last Maintain
+	compaction      compactionSchedule
+	gc              gcSchedule
+	expiryFailure   error
+	expiryConflicts conflictCount
+}
+
+func newTable(w *Warehouse, id Identity) *Table {
+	return &Table{w: w, id: id, retention: math.MaxInt64}
+}
+
+// Reload reads the current version of the table, and keeps the maintenance schedule. It returns ErrNotFound as Load does.
+func (t *Table) Reload(ctx context.Context) error {
+	s, err := t.w.catalog.load(ctx, t.id)
+	if errors.Is(err, ErrNotFound) {
+		if occupied := t.w.checkVacant(ctx, t.id); occupied != nil {
+			return fmt.Errorf("%v; %w", err, occupied)
+		}
+		return err
+	} else if err != nil {
+		return err
+	}
+	if err := t.w.claim(ctx, t.id, s); err != nil {
+		return err
+	}
+	t.state = s
+	return nil
+}
+
+// Name returns namespace.name.
+func (t *Table) Name() string { return t.w.catalog.namespace() + "." + t.state.name }
+
+// Schema returns the current schema, which the caller must not modify.
+func (t *Table) Schema() spec.Schema { return t.state.metadata.Schema() }
+
+// LastColumnID returns the highest field id that the table has ever assigned.
+func (t *Table) LastColumnID() int { return t.state.metadata.LastColumnID }
+
+// Transform returns the default partitioning, or Unpartitioned if another engine has set an unsupported one.
+func (t *Table) Transform() spec.Transform {
+	return cmp.Or(t.state.metadata.Transform(t.state.metadata.DefaultSpecID), spec.Unpartitioned)
+}
+
+// Property returns a table property, or "".
+func (t *Table) Property(name string) string { return t.state.metadata.Properties[name] }
+
+// Totals describe the current snapshot. Records includes rows that the delete files of other engines hide.
+type Totals struct {
+	Records, Files, Bytes int64
+	LastAppend            time.Time // of the last Commit with files; zero if there was none
+}
+
+// Totals does no I/O.
+func (t *Table) Totals() Totals {
+	c := counters(t.state.metadata.Current())
+	totals := Totals{Records: c[totalRecords], Files: c[totalFiles], Bytes: c[totalBytes]}
+	if millis := t.state.millis(lastAppendProperty); millis != 0 {
+		totals.LastAppend = time.UnixMilli(millis)
+	}
+	return totals
+}
+
+// millis returns an informational timestamp property, or 0.
+func (s state) millis(property string) int64 {
+	millis, _ := strconv.ParseInt(s.metadata.Properties[property], 10, 64)
+	return millis
+}
+
+func (t *Table) now() time.Time { return t.w.env.Clock.Now() }

@@ -1,0 +1,154 @@
+// Package translate converts Kafka records to the rows of an Iceberg table and of its dead-letter table, and evolves the table's
+// schema. It neither reads logs nor commits to tables. Read translator.go, then evolve.go; docs/iceberg-types.md has the mapping.
+package translate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/streambus/streambus/iceberg/internal/datafile"
+	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/registry/client"
+)
+
+const (
+	minMemoryBytes  = 8 << 20
+	maxReasonLength = 2000
+)
+
+// Layout is what a Translator must know about a table.
+type Layout struct {
+	Typed        bool           `json:"typed"`
+	Schema       spec.Schema    `json:"schema"`
+	LastColumnID int            `json:"last_column_id"`
+	Transform    spec.Transform `json:"transform"`
+	Mapping      string         `json:"mapping,omitempty"` // opaque; must be stored atomically with Schema
+}
+
+// Options configure a Translator.
+type Options struct {
+	Topic       string
+	Layout      Layout
+	Registry    *client.Client // only if Layout.Typed
+	MemoryBytes int64          // for all buffers, apart from one record; at least 8 MiB
+	Put         func(deadLetters bool, content objstore.Content) (uri string, err error)
+	// AwaitSchemas makes a schema that the registry lacks an ErrUnknownSchema instead of a dead letter.
+	AwaitSchemas bool
+}
+
+// ErrFull means that a record needs a file beyond the Translator's limit. Close it and continue with a new one.
+var ErrFull = errors.New("too many data files for one commit")
+
+// ErrUnknownSchema is returned only with Options.AwaitSchemas.
+var ErrUnknownSchema = errors.New("waiting for the schema to reach this cluster's registry")
+
+// EvolveError means that a record needs a schema change. Pass Change to Evolve.
+type EvolveError struct{ Change json.RawMessage }
+
+func (*EvolveError) Error() string { return "the table needs a schema change" }
+
+// Translator writes records to data files. It is not safe for concurrent use, and needs no Close if its result is not wanted.
+type Translator struct {
+	layout            Layout
+	rows, deadLetters *columns
+	files             files
+	plans             *plans // nil unless the layout is typed
+}
+
+// New returns a Translator. ctx applies to its registry requests.
+func New(ctx context.Context, o Options) (*Translator, error) {
+	if o.MemoryBytes < minMemoryBytes {
+		return nil, fmt.Errorf("translation needs %d bytes of memory, but has %d", minMemoryBytes, o.MemoryBytes)
+	}
+	rows, err := findColumns(o.Layout.Schema, BaseSchema(o.Layout.Typed))
+	if err != nil {
+		return nil, err
+	}
+	deadLetters, err := findColumns(DeadLetterSchema(), DeadLetterSchema())
+	if err != nil {
+		return nil, err
+	}
+	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters}
+	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes}
+	if o.Layout.Typed {
+		if t.plans, err = newPlans(ctx, o, rows.value); err != nil {
+			return nil, err
+		}
+		t.files.limit -= t.plans.limit
+	}
+	return t, nil
+}
+
+// Add writes the record to exactly one of the two tables, or adds nothing and returns an *EvolveError, ErrFull, or an error of the
+// registry or the store. After a failed upload, every call fails.
+func (t *Translator) Add(partition int32, r *kafkaproto.Record) error {
+	if err := t.files.makeRoom(); err != nil {
+		return err
+	}
+	if t.plans == nil || r.Value == nil {
+		return t.addRow(partition, r, func(row *datafile.Row) error {
+			if t.rows.value != nil {
+				writeNullable(row, t.rows.value, 0, r.Value)
+			}
+			return nil
+		})
+	}
+	p, payload, err := t.plans.find(r)
+	switch {
+	case err != nil:
+		return err
+	case p.rejection != nil:
+		return t.Reject(partition, r, p.rejection.Error())
+	case p.change != nil:
+		// Garbage that happens to start with a schema id must not change the table.
+		if err := p.decode(datafile.NewWriter(p.evolved).Begin(), payload); err != nil {
+			return t.Reject(partition, r, err.Error())
+		}
+		return &EvolveError{p.change}
+	}
+	return t.addRow(partition, r, func(row *datafile.Row) error { return p.decode(row, payload) })
+}
+
+func (t *Translator) addRow(partition int32, r *kafkaproto.Record, writeValue func(*datafile.Row) error) error {
+	key := fileKey{transform: t.layout.Transform}
+	if micros, ok := timestampMicros(r); ok {
+		key.partition = t.layout.Transform.Apply(micros)
+	}
+	f, err := t.files.get(key, t.rows.schema)
+	if err != nil {
+		return err
+	}
+	row := f.Begin()
+	t.rows.write(row, partition, r)
+	if err := cmp.Or(writeValue(row), row.Err()); err != nil {
+		t.files.rollback(f)
+		return t.Reject(partition, r, err.Error())
+	}
+	t.files.commit(f)
+	return nil
+}
+
+// Reject writes the record to the dead-letter table. Its errors are those of Add.
+func (t *Translator) Reject(partition int32, r *kafkaproto.Record, reason string) error {
+	if err := t.files.makeRoom(); err != nil {
+		return err
+	}
+	f, err := t.files.get(fileKey{deadLetters: true, transform: spec.Unpartitioned}, t.deadLetters.schema)
+	if err != nil {
+		return err
+	}
+	row := f.Begin()
+	t.deadLetters.write(row, partition, r)
+	writeNullable(row, t.deadLetters.value, 0, r.Value)
+	row.Bytes(t.deadLetters.reason, 0, []byte(validUTF8(reason[:min(len(reason), maxReasonLength)])))
+	t.files.commit(f)
+	return nil
+}
+
+// Close uploads the open files, and returns all files of both tables.
+func (t *Translator) Close() (rows, deadLetters []spec.DataFile, err error) { return t.files.close() }
