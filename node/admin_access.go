@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/node/internal/adminauth"
+	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )

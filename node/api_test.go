@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/node/internal/adminauth"
+	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
 )
 
 // apiUser calls the admin API of a node as curl does.

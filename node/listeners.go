@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/node/internal/clusterauth"
-	"github.com/streambus/streambus/node/internal/saslconfig"
+	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
+	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
@@ -28,7 +28,7 @@ type securityByListener struct {
 	options      map[string]*broker.ListenerOptions // of the Kafka listeners, by name
 	http         map[string]*broker.ListenerOptions // of the HTTP listeners
 	tls          listenerTLS
-	logins       *saslconfig.Builder
+	logins       *sasl.Builder
 	nodePassword *clusterauth.Password // may be nil
 	replays      kerberos.ReplayCache
 	audit        *audit.Log       // nil: there is none
@@ -59,8 +59,8 @@ func (n *Node) openListenerSecurity(context.Context) error {
 	return n.securityByListener.openHTTP(n)
 }
 
-func newLogins(n *Node) (*saslconfig.Builder, error) {
-	return saslconfig.New(saslconfig.Options{
+func newLogins(n *Node) (*sasl.Builder, error) {
+	return sasl.New(sasl.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
 		Replays: &n.securityByListener.replays,
 		Image:   func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/node/internal/clusterauth"
-	"github.com/streambus/streambus/node/internal/saslconfig"
+	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
+	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
@@ -188,7 +188,7 @@ func findNodePassword(n *Node) (password *clusterauth.Password, ofBrokers bool, 
 }
 
 // listenerPassword returns the nodes' password for a listener, or nil.
-func listenerPassword(n *Node, logins *saslconfig.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
+func listenerPassword(n *Node, logins *sasl.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
 	if !l.SASL() {
 		return nil, nil
 	}

@@ -45,9 +45,9 @@ var modules = map[string]struct {
 	"github.com/jcmturner/gokrb5":             {[]string{"security/kerberos", "internal/kerberostest"}, "Kerberos messages, keytabs and encryption"},
 	"github.com/minio/minio-go":               {[]string{"objstore"}, "S3's signatures and credentials"},
 	"github.com/Azure/azure-sdk-for-go/sdk":   {[]string{"objstore"}, "Azure's signatures and credentials"},
-	"golang.org/x/oauth2":                     {[]string{"objstore", "cli", "internal/openid", "node/internal/sso", "iceberg/internal"}, "OAuth flows, and Google's credentials; its own client would add 42 MB to the binary"},
+	"golang.org/x/oauth2":                     {[]string{"objstore", "cli", "internal/openid", "node/internal/auth/oidc"}, "OAuth flows, and Google's credentials; its own client would add 42 MB to the binary"},
 	"github.com/coreos/go-oidc":               {[]string{"internal/openid"}, "OpenID Connect discovery"},
-	"github.com/go-ldap/ldap":                 {[]string{"node/internal/directory"}, "the LDAP protocol and its filters"},
+	"github.com/go-ldap/ldap":                 {[]string{"node/internal/auth/ldap"}, "the LDAP protocol and its filters"},
 	"gopkg.in/ini.v1":                         {[]string{"objstore"}, "AWS profiles; minio-go links it already"},
 	"go.yaml.in/yaml/v3":                      {[]string{"cli", "cmd/streambus"}, "-o yaml"},
 }

@@ -1,4 +1,4 @@
-package saslconfig
+package sasl
 
 import (
 	"encoding/hex"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/node/internal/directory"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
 )
 
@@ -36,13 +36,13 @@ func (u *plainUsers) password(user string) (config.Secret, bool) {
 // plainLogin is one authentication by PLAIN, and afterwards its credential.
 type plainLogin struct {
 	users     *plainUsers
-	directory *directory.Directory // may be nil
+	directory *ldap.Directory // may be nil
 	user      string
 	password  config.Secret
 }
 
 // Directory returns the directory that Step may wait for, or nil.
-func (p *plainLogin) Directory() *directory.Directory { return p.directory }
+func (p *plainLogin) Directory() *ldap.Directory { return p.directory }
 
 // Step implements security.Mechanism.
 func (p *plainLogin) Step(now time.Time, message []byte) ([]byte, *security.Login, error) {

@@ -1,4 +1,4 @@
-package adminauth
+package admin
 
 import (
 	"crypto/rand"
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/ui"
-	"github.com/streambus/streambus/node/internal/sso"
+	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 )
 
@@ -30,7 +30,7 @@ func (a *Authenticator) SingleSignOn() ui.SingleSignOn {
 // singleSignOn implements ui.SingleSignOn.
 type singleSignOn struct {
 	auth       *Authenticator
-	client     *sso.Client
+	client     *oidc.Client
 	lastLogged atomic.Int64 // Unix seconds
 }
 
@@ -59,7 +59,7 @@ func (s *singleSignOn) Begin(w http.ResponseWriter, r *http.Request, to string) 
 	cookie.Value = secret + "." + base64.RawURLEncoding.EncodeToString([]byte(to))
 	cookie.MaxAge = int(attemptLifetime / time.Second)
 	http.SetCookie(w, cookie)
-	return s.client.LoginURL(sso.Attempt(secret))
+	return s.client.LoginURL(oidc.Attempt(secret))
 }
 
 func (s *singleSignOn) Finish(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -71,7 +71,7 @@ func (s *singleSignOn) Finish(w http.ResponseWriter, r *http.Request) (string, e
 	if cookie, err := r.Cookie(attempt.Name); err == nil {
 		secret, encodedPath, _ = strings.Cut(cookie.Value, ".")
 	}
-	login, err := s.client.Finish(r.Context(), sso.Attempt(secret), r.URL.Query())
+	login, err := s.client.Finish(r.Context(), oidc.Attempt(secret), r.URL.Query())
 	if err != nil {
 		s.logFailure(err)
 		err = &security.LoginError{Reason: err.Error(), ForClient: "single sign-on failed: try again, or ask an administrator for the reason in the log"}

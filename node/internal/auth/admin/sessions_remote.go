@@ -1,4 +1,4 @@
-package adminauth
+package admin
 
 // Nodes query each other's sessions over the cluster listener:
 //

@@ -1,11 +1,11 @@
-package saslconfig
+package sasl
 
 import (
 	"crypto/x509"
 	"strings"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/node/internal/directory"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
 )
 
 const (
@@ -14,7 +14,7 @@ const (
 )
 
 // directory returns the directory of a listener's PLAIN mechanism, or nil. Listeners with the same properties share one, and its cache.
-func (b *Builder) directory(v config.View) (*directory.Directory, error) {
+func (b *Builder) directory(v config.View) (*ldap.Directory, error) {
 	if len(v.List(ldapURLs)) == 0 {
 		return nil, nil
 	}
@@ -30,26 +30,26 @@ func (b *Builder) directory(v config.View) (*directory.Directory, error) {
 		if err != nil {
 			return nil, err
 		}
-		b.directories[key] = directory.New(directory.Options{
+		b.directories[key] = ldap.New(ldap.Options{
 			Servers: servers, CacheTime: v.Duration("sasl.ldap.cache.ms"), CheckName: b.local.check, Env: b.o.Env, Logger: b.o.Logger,
 		})
 	}
 	return b.directories[key], nil
 }
 
-func (b *Builder) ldapServers(v config.View) (s directory.Servers, err error) {
+func (b *Builder) ldapServers(v config.View) (s ldap.Servers, err error) {
 	const userFilter, groupFilter = "sasl.ldap.user.search.filter", "sasl.ldap.group.search.filter"
-	s = directory.Servers{
+	s = ldap.Servers{
 		Timeout: v.Duration("sasl.ldap.timeout.ms"), BindDN: v.String("sasl.ldap.bind.dn"), BindPassword: v.Secret("sasl.ldap.bind.password"),
-		Users: directory.Search{
+		Users: ldap.Search{
 			Base: v.String("sasl.ldap.user.search.base"), Filter: v.String(userFilter), NameAttribute: v.String("sasl.ldap.user.name.attribute"),
 		},
-		Groups: directory.Search{
+		Groups: ldap.Search{
 			Base: v.String("sasl.ldap.group.search.base"), Filter: v.String(groupFilter), NameAttribute: v.String("sasl.ldap.group.name.attribute"),
 		},
 	}
 	for _, text := range v.List(ldapURLs) {
-		u, err := directory.ParseURL(text)
+		u, err := ldap.ParseURL(text)
 		if err != nil {
 			return s, v.Error(ldapURLs, err.Error())
 		}

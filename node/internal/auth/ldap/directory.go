@@ -1,7 +1,7 @@
-// Package directory authenticates users and finds their groups in LDAP or Active Directory. It never writes to the directory, follows a
-// referral or connects without TLS. Package saslconfig passes it the PLAIN passwords of users that are not local. Read directory.go for the
-// cache and the handling of outages, and ldap.go for the queries.
-package directory
+// Package ldap authenticates users and finds their groups in LDAP or Active Directory. It never writes to the directory, follows a
+// referral or connects without TLS. Package sasl passes it the PLAIN passwords of users that are not local. Read directory.go for the
+// cache and the handling of outages, and servers.go for the queries.
+package ldap
 
 import (
 	"context"

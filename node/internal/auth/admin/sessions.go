@@ -1,4 +1,4 @@
-package adminauth
+package admin
 
 import (
 	"crypto/rand"
@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/node/internal/directory"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
 )
 
@@ -190,7 +190,7 @@ func (s *session) groups(now time.Time) (security.Groups, error) {
 	}
 	renewed, err := credential.Renew(now)
 	switch {
-	case errors.Is(err, directory.ErrUnavailable): // the session resumes after the outage
+	case errors.Is(err, ldap.ErrUnavailable): // the session resumes after the outage
 		return security.Groups{}, err
 	case err != nil || renewed.Principal != s.login.Principal:
 		s.owner.remove(s.id)

@@ -1,4 +1,4 @@
-package adminauth
+package admin
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/admin"
-	"github.com/streambus/streambus/node/internal/directory"
+	adminhttp "github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
 )
 
 const (
@@ -100,10 +100,10 @@ func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password 
 	}
 	release, err := p.throttle.acquire(ctx, p.now(), from)
 	if err != nil {
-		return verifiedLogin{}, admin.ErrRefused(fmt.Sprintf("too many authentication attempts from %v: try again later", from))
+		return verifiedLogin{}, adminhttp.ErrRefused(fmt.Sprintf("too many authentication attempts from %v: try again later", from))
 	}
 	result, err := p.check(p.now(), from, user, password)
-	_, lockedOut := errors.AsType[admin.ErrRefused](err)
+	_, lockedOut := errors.AsType[adminhttp.ErrRefused](err)
 	release(err != nil && !lockedOut)
 	if err != nil {
 		return verifiedLogin{}, err
@@ -129,13 +129,13 @@ func (p *passwords) check(now time.Time, from netip.Addr, user, password string)
 	p.mu.Unlock()
 	if failed.countAt(now) >= MaxFailures {
 		wait := lockoutTime - now.Sub(failed.last)
-		return verifiedLogin{}, admin.ErrRefused(fmt.Sprintf("%d failed logins for this user from %v: wait for %d s", failed.count, from, int(wait.Seconds())+1))
+		return verifiedLogin{}, adminhttp.ErrRefused(fmt.Sprintf("%d failed logins for this user from %v: wait for %d s", failed.count, from, int(wait.Seconds())+1))
 	}
 	if ok && cached.login.Check(now) == nil {
 		return cached, nil
 	}
 	result, err := p.verifyUncached(now, user, password)
-	if result.mechanism == ldapMechanism || errors.Is(err, directory.ErrUnavailable) {
+	if result.mechanism == ldapMechanism || errors.Is(err, ldap.ErrUnavailable) {
 		return result, err
 	}
 	p.mu.Lock()

@@ -1,4 +1,4 @@
-package clusterauth
+package cluster
 
 import (
 	"fmt"

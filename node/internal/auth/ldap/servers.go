@@ -1,4 +1,4 @@
-package directory
+package ldap
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-ldap/ldap/v3"
+	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
@@ -46,7 +46,7 @@ func ParseURL(text string) (*url.URL, error) {
 
 // CheckFilter rejects a malformed filter, and one with none of the placeholders, which would match the same entries for every user.
 func (s Search) CheckFilter(placeholders ...string) error {
-	if _, err := ldap.CompileFilter(s.filter("user", "dn")); err != nil {
+	if _, err := goldap.CompileFilter(s.filter("user", "dn")); err != nil {
 		return err
 	}
 	for _, p := range placeholders {
@@ -58,16 +58,16 @@ func (s Search) CheckFilter(placeholders ...string) error {
 }
 
 func (s Search) filter(user, dn string) string {
-	return strings.NewReplacer("{user}", ldap.EscapeFilter(user), "{dn}", ldap.EscapeFilter(dn)).Replace(s.Filter)
+	return strings.NewReplacer("{user}", goldap.EscapeFilter(user), "{dn}", goldap.EscapeFilter(dn)).Replace(s.Filter)
 }
 
 // run never returns part of a result: more than limit entries, or than the server's limit, reject the user.
-func (s Search) run(c *ldap.Conn, user, dn string, limit int) ([]*ldap.Entry, error) {
-	result, err := c.Search(&ldap.SearchRequest{
-		BaseDN: s.Base, Scope: ldap.ScopeWholeSubtree, Filter: s.filter(user, dn), Attributes: []string{s.NameAttribute},
+func (s Search) run(c *goldap.Conn, user, dn string, limit int) ([]*goldap.Entry, error) {
+	result, err := c.Search(&goldap.SearchRequest{
+		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: s.filter(user, dn), Attributes: []string{s.NameAttribute},
 		SizeLimit: limit, EnforceSizeLimit: true,
 	})
-	if errors.Is(err, ldap.ErrSizeLimitExceeded) || ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded) {
+	if errors.Is(err, goldap.ErrSizeLimitExceeded) || goldap.IsErrorWithCode(err, goldap.LDAPResultSizeLimitExceeded) {
 		return nil, rejected("", "too many entries match the user below "+s.Base)
 	}
 	if err != nil {
@@ -105,7 +105,7 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, passwo
 		}
 		socket = encrypted
 	}
-	c := ldap.NewConn(socket, !startTLS)
+	c := goldap.NewConn(socket, !startTLS)
 	c.SetTimeout(s.Timeout)
 	c.Start()
 	defer c.Close()
@@ -119,8 +119,8 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, passwo
 		return identity{}, err
 	}
 	switch err := c.Bind(dn, password.Reveal()); {
-	case ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication,
-		ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation, ldap.LDAPResultInsufficientAccessRights):
+	case goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInappropriateAuthentication,
+		goldap.LDAPResultUnwillingToPerform, goldap.LDAPResultConstraintViolation, goldap.LDAPResultInsufficientAccessRights):
 		return identity{}, rejected(name, "wrong password, or the account is locked")
 	case err != nil:
 		return identity{}, fmt.Errorf("bind as the user: %w", err)
@@ -129,15 +129,15 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, passwo
 	return identity{name, groups}, err
 }
 
-func (s *Servers) bindForSearch(c *ldap.Conn) error {
-	_, err := c.SimpleBind(&ldap.SimpleBindRequest{Username: s.BindDN, Password: s.BindPassword.Reveal(), AllowEmptyPassword: s.BindDN == ""})
+func (s *Servers) bindForSearch(c *goldap.Conn) error {
+	_, err := c.SimpleBind(&goldap.SimpleBindRequest{Username: s.BindDN, Password: s.BindPassword.Reveal(), AllowEmptyPassword: s.BindDN == ""})
 	if err != nil {
 		return fmt.Errorf("bind as sasl.ldap.bind.dn: %w", err)
 	}
 	return nil
 }
 
-func (s *Servers) findUser(c *ldap.Conn, user string) (dn, name string, err error) {
+func (s *Servers) findUser(c *goldap.Conn, user string) (dn, name string, err error) {
 	if err := s.bindForSearch(c); err != nil {
 		return "", "", err
 	}
@@ -156,7 +156,7 @@ func (s *Servers) findUser(c *ldap.Conn, user string) (dn, name string, err erro
 }
 
 // findGroups searches as the service account, because a user may be unable to see a group that a DENY names.
-func (s *Servers) findGroups(c *ldap.Conn, user, dn string) (security.Groups, error) {
+func (s *Servers) findGroups(c *goldap.Conn, user, dn string) (security.Groups, error) {
 	if s.Groups.Base == "" {
 		return security.NewGroups()
 	}

@@ -1,7 +1,7 @@
-// Package sso is a node's side of OpenID Connect: discovery, bearer tokens, and the console's authorization code flow. It keeps no sessions
-// and verifies no signatures: adminauth and security/jwks do. Package saslconfig builds it from the properties. Read provider.go, then
+// Package oidc is a node's side of OpenID Connect: discovery, bearer tokens, and the console's authorization code flow. It keeps no sessions
+// and verifies no signatures: auth/admin and security/jwks do. Package sasl builds it from the properties. Read provider.go, then
 // client.go.
-package sso
+package oidc
 
 import (
 	"context"

@@ -1,9 +1,9 @@
-// Package adminauth authenticates HTTP requests: the admin API, gRPC, the console and the REST proxy. It has no users or rules of its own. It
+// Package admin authenticates HTTP requests: the admin API, gRPC, the console and the REST proxy. It has no users or rules of its own. It
 // passes passwords, tokens and certificates to the mechanisms of the Kafka listeners, so each yields the same security.Login at every port.
-// It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with adminauth.go; sources.go selects the
+// It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with authenticator.go; sources.go selects the
 // listeners whose users are accepted, passwords.go and throttle.go limit guessing, and sessions.go has the console's cookies.
 // single_sign_on.go begins a session with OpenID Connect.
-package adminauth
+package admin
 
 import (
 	"errors"
@@ -14,10 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/admin"
+	adminhttp "github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/node/internal/directory"
-	"github.com/streambus/streambus/node/internal/sso"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
+	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -26,8 +26,8 @@ import (
 type Options struct {
 	Listener string // as in listener.name.NAME.*
 	Sources  Sources
-	Sessions *Sessions   // nil: cookies are ignored
-	Console  *sso.Client // nil: no single sign-on
+	Sessions *Sessions    // nil: cookies are ignored
+	Console  *oidc.Client // nil: no single sign-on
 	Logger   *slog.Logger
 	// Required reports whether requests without a credential are rejected.
 	Required func() bool
@@ -40,7 +40,7 @@ type Options struct {
 type Authenticator struct {
 	o         Options
 	passwords *passwords
-	directory *directory.Directory // may be nil
+	directory *ldap.Directory // may be nil
 	// directoryPasswords has its own queues and locks, so that local users never wait for the directory.
 	directoryPasswords *passwords
 
@@ -112,7 +112,7 @@ func (a *Authenticator) verifyPassword(r *http.Request, user, password string) (
 
 func (a *Authenticator) checkTransport(r *http.Request) error {
 	if r.TLS == nil && !remoteAddress(r).IsLoopback() {
-		return admin.ErrRefused("remote password authentication requires https: set listener.name." + a.o.Listener + ".ssl.keystore.location")
+		return adminhttp.ErrRefused("remote password authentication requires https: set listener.name." + a.o.Listener + ".ssl.keystore.location")
 	}
 	return nil
 }
@@ -139,12 +139,12 @@ func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
 	if hasCertificate(r) {
 		return a.o.Sources.verifyCertificate(now, r.TLS.PeerCertificates, a.o.Listener)
 	}
-	return nil, admin.ErrNoLogin
+	return nil, adminhttp.ErrNoLogin
 }
 
 // report audits the outcome of an authentication, and returns the error for the client.
 func (a *Authenticator) report(r *http.Request, login *security.Login, err error) error {
-	if _, lockedOut := errors.AsType[admin.ErrRefused](err); lockedOut || errors.Is(err, admin.ErrNoLogin) {
+	if _, lockedOut := errors.AsType[adminhttp.ErrRefused](err); lockedOut || errors.Is(err, adminhttp.ErrNoLogin) {
 		return err // no credential was checked
 	}
 	from := remoteAddress(r)

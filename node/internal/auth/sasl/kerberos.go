@@ -1,4 +1,4 @@
-package saslconfig
+package sasl
 
 import (
 	"cmp"

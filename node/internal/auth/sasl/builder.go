@@ -1,7 +1,7 @@
-// Package saslconfig turns Kafka's SASL properties and JAAS entries into the server-side mechanisms of a listener, and rejects configurations
+// Package sasl turns Kafka's SASL properties and JAAS entries into the server-side mechanisms of a listener, and rejects configurations
 // with which no client could authenticate. It serves no connections: node passes the mechanisms to the broker and to the HTTP listeners.
-// Start with Builder.Mechanisms in saslconfig.go.
-package saslconfig
+// Start with Builder.Mechanisms in builder.go.
+package sasl
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/node/internal/directory"
-	"github.com/streambus/streambus/node/internal/sso"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
+	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/jwks"
@@ -41,14 +41,14 @@ type Builder struct {
 	o           Options
 	file        security.JAASFile // of sasl.jaas.file
 	issuers     []*jwks.Issuer    // to be closed
-	providers   map[providerKey]*sso.Provider
-	directories map[string]*directory.Directory
+	providers   map[providerKey]*oidc.Provider
+	directories map[string]*ldap.Directory
 	local       *localNames
 }
 
 // New reads the JAAS file, if one is configured.
 func New(o Options) (*Builder, error) {
-	b := &Builder{o: o, providers: map[providerKey]*sso.Provider{}, directories: map[string]*directory.Directory{}}
+	b := &Builder{o: o, providers: map[providerKey]*oidc.Provider{}, directories: map[string]*ldap.Directory{}}
 	const property = "sasl.jaas.file"
 	if path := o.Config.String(property); path != "" {
 		text, err := o.Env.FS.ReadFile(path)
@@ -130,8 +130,8 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 			return nil, err
 		}
 		users := &plainUsers{view: v, file: b.file, listener: listener}
-		ldap, err := b.directory(v)
-		return func() security.Mechanism { return &plainLogin{users: users, directory: ldap} }, err
+		directory, err := b.directory(v)
+		return func() security.Mechanism { return &plainLogin{users: users, directory: directory} }, err
 	}
 	if m, ok := security.ScramMechanismNamed(name); ok {
 		return b.Scram(m), nil

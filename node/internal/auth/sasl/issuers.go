@@ -1,4 +1,4 @@
-package saslconfig
+package sasl
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/openid"
-	"github.com/streambus/streambus/node/internal/sso"
+	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/jwks"
 )
@@ -32,13 +32,13 @@ const (
 
 // issuers are those of one listener. A token is checked only with the keys of the issuer that it names.
 type issuers struct {
-	discovered map[string]*sso.Verifier
+	discovered map[string]*oidc.Verifier
 	static     *jwks.Issuer // of jwksURL, or nil
 }
 
 // Authenticate implements security.RevocableTokens.
 func (all *issuers) Authenticate(now time.Time, token string) (*security.Login, error) {
-	issuer := sso.ClaimedIssuer(token)
+	issuer := oidc.ClaimedIssuer(token)
 	if verifier := all.discovered[issuer]; verifier != nil {
 		return verifier.Authenticate(now, token)
 	}
@@ -64,7 +64,7 @@ func (b *Builder) openIssuers(v config.View, listener string) (_ security.TokenC
 	if err := requireExpected(v, "audience"); err != nil {
 		return nil, err
 	}
-	all := &issuers{discovered: map[string]*sso.Verifier{}}
+	all := &issuers{discovered: map[string]*oidc.Verifier{}}
 	if v.String(jwksURL) != "" {
 		if all.static, err = b.staticIssuer(v, listener); err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ type providerKey struct {
 }
 
 // verifier accepts the tokens of an OpenID Connect issuer, which property names.
-func (b *Builder) verifier(v config.View, listener, property, issuer string) (*sso.Verifier, error) {
+func (b *Builder) verifier(v config.View, listener, property, issuer string) (*oidc.Verifier, error) {
 	o, err := b.issuerOptions(v, listener, issuer)
 	if err != nil {
 		return nil, err
@@ -158,14 +158,14 @@ func (b *Builder) verifier(v config.View, listener, property, issuer string) (*s
 		key.trustOf = listener
 	}
 	if b.providers[key] == nil {
-		provider, err := sso.Open(o)
+		provider, err := oidc.Open(o)
 		if err != nil {
 			return nil, v.Error(property, err.Error())
 		}
 		b.providers[key] = provider
 	}
 	o.Claims.Issuer = issuer
-	return &sso.Verifier{Provider: b.providers[key], Claims: o.Claims, CheckName: b.local.check}, nil
+	return &oidc.Verifier{Provider: b.providers[key], Claims: o.Claims, CheckName: b.local.check}, nil
 }
 
 // anyGroupsClaim returns a property by which one of the listeners reads groups from tokens, or "".
@@ -197,7 +197,7 @@ func (b *Builder) checkStaticSettings(next *config.Config) error {
 
 // HTTPTokens accepts the bearer tokens of admin.oidc.issuer.url at an HTTP listener, or is nil. It reads the properties of OAUTHBEARER, so
 // that a user has the same name and groups at every port.
-func (b *Builder) HTTPTokens(listener string) (*sso.Verifier, error) {
+func (b *Builder) HTTPTokens(listener string) (*oidc.Verifier, error) {
 	v := b.o.Config.Listener(listener).Mechanism(security.OAuthMechanism)
 	if (b.o.Config.String(oidcIssuer) == "") != (b.o.Config.String(oidcClientID) == "") {
 		return nil, errors.New(oidcIssuer + " and " + oidcClientID + " must be set together")
@@ -226,14 +226,14 @@ func (b *Builder) HTTPTokens(listener string) (*sso.Verifier, error) {
 }
 
 // ConsoleClient returns the console's OpenID Connect client, or nil. bound is the address of the admin listener.
-func (b *Builder) ConsoleClient(admin config.Listener, bound net.Addr) (*sso.Client, error) {
+func (b *Builder) ConsoleClient(admin config.Listener, bound net.Addr) (*oidc.Client, error) {
 	verifier, err := b.HTTPTokens(admin.Name)
 	if verifier == nil {
 		return nil, err
 	}
 	verifier.Claims.Audiences = []string{b.o.Config.String(oidcClientID)}
 	verifier.Claims.RequiredScope = nil // ID tokens have no scope
-	c := &sso.Client{
+	c := &oidc.Client{
 		IDTokens: verifier, ID: b.o.Config.String(oidcClientID), Secret: b.o.Config.Secret("admin.oidc.client.secret"),
 		Scopes: b.o.Config.List("admin.oidc.scopes"), Now: b.o.Env.Clock.Now,
 	}
@@ -249,15 +249,15 @@ func (b *Builder) consoleOrigin(admin config.Listener, bound net.Addr) (string, 
 	text := b.o.Config.String(oidcRedirectURL)
 	if host, _, _ := net.SplitHostPort(b.o.Config.String("admin.listener")); text == "" && host != "" && !net.ParseIP(host).IsUnspecified() {
 		_, port, _ := net.SplitHostPort(bound.String())
-		u := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port), Path: sso.CallbackPath}
+		u := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port), Path: oidc.CallbackPath}
 		if admin.TLS() {
 			u.Scheme = "https"
 		}
 		text = u.String()
 	}
 	u, err := url.Parse(text)
-	if err != nil || openid.CheckURL(text) != nil || text != u.Scheme+"://"+u.Host+sso.CallbackPath {
-		return "", &config.Error{Key: oidcRedirectURL, Text: "set " + oidcRedirectURL + " to https://HOST[:PORT]" + sso.CallbackPath +
+	if err != nil || openid.CheckURL(text) != nil || text != u.Scheme+"://"+u.Host+oidc.CallbackPath {
+		return "", &config.Error{Key: oidcRedirectURL, Text: "set " + oidcRedirectURL + " to https://HOST[:PORT]" + oidc.CallbackPath +
 			", with the console's public host name (http is allowed only on loopback)"}
 	}
 	return u.Scheme + "://" + u.Host, nil

@@ -1,4 +1,4 @@
-package adminauth
+package admin
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/node/internal/directory"
-	"github.com/streambus/streambus/node/internal/sso"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
+	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 )
 
@@ -32,7 +32,7 @@ type Sources struct {
 	// BrokersMayUseScram replaces InterBroker on a dedicated controller, and is nil on other nodes.
 	BrokersMayUseScram func() bool
 	// Tokens alone decides about the bearer tokens of the console's issuer. It may be nil.
-	Tokens *sso.Verifier
+	Tokens *oidc.Verifier
 	// NoPasswords rejects all passwords, and the sessions that other nodes have begun with one.
 	NoPasswords bool
 }
@@ -92,12 +92,12 @@ func (s *Sources) offers(mechanism string) bool {
 }
 
 // anyDirectory returns the LDAP directory of an accepted mechanism, or nil.
-func (s *Sources) anyDirectory() *directory.Directory {
+func (s *Sources) anyDirectory() *ldap.Directory {
 	for _, m := range s.mechanisms() {
 		if m.Name != security.PlainMechanism {
 			continue
 		}
-		if plain, ok := m.Begin().(interface{ Directory() *directory.Directory }); ok && plain.Directory() != nil {
+		if plain, ok := m.Begin().(interface{ Directory() *ldap.Directory }); ok && plain.Directory() != nil {
 			return plain.Directory()
 		}
 	}
@@ -131,10 +131,10 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 			if rejected, ok := errors.AsType[*security.LoginError](err); ok && rejected.User != "" {
 				failure.User = user
 			}
-			if errors.Is(err, directory.ErrRejected) && !knownToScram {
+			if errors.Is(err, ldap.ErrRejected) && !knownToScram {
 				failure.Reason = err.Error()
 			}
-			unavailable = unavailable || errors.Is(err, directory.ErrUnavailable)
+			unavailable = unavailable || errors.Is(err, ldap.ErrUnavailable)
 		} else if scram, ok := m.Begin().(*security.Scram); ok && scram.Knows(user) {
 			failure.User = user
 			knownToScram = true
@@ -148,7 +148,7 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 		}
 	}
 	if unavailable && failure.User == "" { // a wrong password of a local user must count towards the lockout
-		return verifiedLogin{}, directory.ErrUnavailable
+		return verifiedLogin{}, ldap.ErrUnavailable
 	}
 	return verifiedLogin{}, failure
 }
@@ -158,7 +158,7 @@ func (s *Sources) verifyToken(now time.Time, token string) (*security.Login, err
 	failure := &security.LoginError{Reason: "OAUTHBEARER is not enabled", ForClient: "invalid bearer token"}
 	if s.Tokens != nil {
 		failure.Reason = "the token is not a JWT of admin.oidc.issuer.url"
-		if sso.ClaimedIssuer(token) == s.Tokens.Claims.Issuer {
+		if oidc.ClaimedIssuer(token) == s.Tokens.Claims.Issuer {
 			login, err := s.Tokens.Authenticate(now, token)
 			if err == nil {
 				return login, nil

@@ -1,9 +1,9 @@
-// Package clusterauth derives from a node's configuration how it authenticates on cluster listeners, and what peers may do on its own.
+// Package cluster derives from a node's configuration how it authenticates on cluster listeners, and what peers may do on its own.
 //
 // A node is secured if one of its listeners authenticates clients, or it has an authorizer. A secured node accepts forwarded principals only
 // from authenticated nodes. It serves metadata to unauthenticated peers only where Kafka would: on a controller listener that the
 // configuration names, if User:ANONYMOUS is authorized. docs/security.md has the table. security/nodes performs the handshakes.
-package clusterauth
+package cluster
 
 import (
 	"crypto/tls"
