@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/security"
 )
@@ -16,7 +17,7 @@ import (
 // warehouse is the store of the Iceberg tables. It is zero without iceberg.warehouse.url.
 type warehouse struct {
 	tables  *iceberg.Warehouse
-	binding warehouseBinding
+	binding *ownership.Binding
 }
 
 // startService starts a broker's part of Iceberg topics. The schema registry must have been started.
@@ -67,9 +68,11 @@ func (w *warehouse) open(ctx context.Context, n *Node) error {
 	if err != nil {
 		return err
 	}
-	w.binding = newWarehouseBinding(n.quorum, store)
-	bindEventually(ctx, n, w.binding.bind)
+	w.binding = ownership.NewWarehouseBinding(ownership.BindingOptions{
+		Clock: n.o.Env.Clock, Logger: n.log, Store: store, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
+	})
+	n.bindEventually(ctx, w.binding)
 	guard := startGuard(ctx, n, store, true)
-	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.check})
+	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.Check})
 	return err
 }

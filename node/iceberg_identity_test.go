@@ -158,7 +158,7 @@ func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)
-	w.check(w.node.objects.warehouse.binding.check(t.Context()))
+	w.check(w.node.objects.warehouse.binding.Check(t.Context()))
 	stopNode(t, w.node)
 	w.check(os.RemoveAll(w.warehouse))
 	w.check(os.Mkdir(w.warehouse, 0o750))
@@ -166,6 +166,6 @@ func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
 	w.create(1, 1)
 	w.send("a")
 	w.awaitError("is mounted")
-	w.check(os.WriteFile(filepath.Join(w.warehouse, w.node.objects.warehouse.binding.marker), nil, 0o600))
+	w.check(os.WriteFile(filepath.Join(w.warehouse, "iceberg-"+w.node.quorum.Image().ClusterID()+".marker"), nil, 0o600))
 	w.expect("a")
 }

@@ -502,9 +502,9 @@ func TestOnlyClusterWithoutTieredTopicsMovesToEmptyStore(t *testing.T) {
 		stopNode(t, b.node)
 		b.dir = t.TempDir()
 		b.start(disk)
-		binding := &storeBinding{n: b.node}
-		b.check(binding.bind(t.Context()))
-		if err := binding.check(t.Context()); !errors.Is(err, want) {
+		binding := b.node.newStoreBinding()
+		b.check(binding.Bind(t.Context()))
+		if err := binding.Check(t.Context()); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}

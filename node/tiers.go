@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node/internal/ownership"
@@ -107,6 +109,8 @@ func openCarrier(ctx context.Context, n *Node) error {
 			cache = min(cache, int64(total/20))
 		}
 	}
+	binding := n.newStoreBinding()
+	n.bindEventually(ctx, binding)
 	own := n.quorum.Image().Timeline()
 	var err error
 	n.objects.carrier, err = carrier.New(carrier.Options{
@@ -116,9 +120,26 @@ func openCarrier(ctx context.Context, n *Node) error {
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
-		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: bindStore(ctx, n).check,
+		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check,
 	})
 	return err
+}
+
+// newStoreBinding returns the binding of the store for tiered storage.
+func (n *Node) newStoreBinding() *ownership.Binding {
+	o := ownership.BindingOptions{Clock: n.o.Env.Clock, Logger: n.log, Store: n.objects.unguarded, Image: n.quorum.Image, Submit: n.quorum.Submit}
+	return ownership.NewStoreBinding(o, func(image *controller.Image) bool {
+		return slices.ContainsFunc(slices.Collect(image.Topics()), func(t *controller.Topic) bool { return isTiered(n, image, t) })
+	})
+}
+
+// bindEventually binds the cluster to a store, in the background unless that succeeds at once.
+func (n *Node) bindEventually(ctx context.Context, b *ownership.Binding) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if b.Bind(ctx) != nil {
+		n.running.Go(func() { b.RetryBind(n.ending) })
+	}
 }
 
 // probeAgain probes the store until it responds. If it lacks conditional writes, the node stops: nothing else would keep two

@@ -42,7 +42,7 @@ var (
 		"link.Service":             160,
 		"link.source":              120,
 		"log.Log":                  144,
-		"node.Node":                128,
+		"node.Node":                125,
 		"partition.Partition":      126,
 	}
 	fieldExceptions = map[string]int{

@@ -13,4 +13,6 @@
 //
 // A clone that starts while the original is down cannot be told from it, and wins. Deletions are delayed for that case, and Guard.Fork
 // lets the original continue with its objects.
+//
+// A Binding answers the converse question: whether a store is the one that this cluster has been using.
 package ownership
