@@ -70,7 +70,7 @@ func (c CreateACLs) Randomize(read func([]byte)) Command {
 	return c
 }
 
-func (d securityDecision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
+func (d *decision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
 	if len(c.IDs) < len(c.ACLs) {
 		return nil, fmt.Errorf("controller: %d ids for %d ACLs", len(c.IDs), len(c.ACLs))
 	}
@@ -90,7 +90,7 @@ func (d securityDecision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
 	return answers, nil
 }
 
-func (d securityDecision) checkACL(a *security.ACL) error {
+func (d *decision) checkACL(a *security.ACL) error {
 	if strings.Contains(a.Host, "/") && d.img.features[MetadataVersion] < rangesInACLs {
 		return kafkaproto.ErrUnsupportedVersion.With("CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 	}
@@ -112,7 +112,7 @@ func CheckGroupACL(a *security.ACL, level int16) error {
 	return nil
 }
 
-func (d securityDecision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
+func (d *decision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
 	answers, removed := make([]DeleteACLsAnswer, len(c.Filters)), map[[16]byte]bool{}
 	for i := range c.Filters {
 		f := &c.Filters[i]

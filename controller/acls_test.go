@@ -40,7 +40,7 @@ func TestGroupDenyNeedsAllNodesUpgraded(t *testing.T) {
 	for level, want := range map[int16]error{GroupACLLevel - 1: kafkaproto.ErrUnsupportedVersion, GroupACLLevel: nil} {
 		img := NewImage()
 		img.features = map[string]int16{StreambusVersion: level}
-		err := securityDecision{&decision{img: img}}.checkACL(&security.ACL{
+		err := (&decision{img: img}).checkACL(&security.ACL{
 			Resource: kmsg.ACLResourceTypeTopic, Name: "t", Pattern: kmsg.ACLResourcePatternTypeLiteral, Principal: "Group:interns", Host: "*",
 			Operation: kmsg.ACLOperationRead, Permission: kmsg.ACLPermissionTypeDeny,
 		})

@@ -52,10 +52,7 @@ const maxLinks = 64
 // the ids of the source, and would drop the first records of a new producer with such an id as repeated ones.
 const ProducerIDStride = 1 << 40
 
-// linkDecision is a Step about a link.
-type linkDecision struct{ *decision }
-
-func (d linkDecision) alter(c AlterLink) error {
+func (d *decision) alterLink(c AlterLink) error {
 	next, old := c.Link, d.img.Link(c.Link.Name)
 	if old == nil {
 		old = &Link{}
@@ -63,7 +60,7 @@ func (d linkDecision) alter(c AlterLink) error {
 	if old.Version != next.Version {
 		return kafkaproto.ErrInvalidUpdateVersion.With("link %s was modified concurrently", next.Name)
 	}
-	if err := d.check(old, &next); err != nil {
+	if err := d.checkLink(old, &next); err != nil {
 		return err
 	}
 	next.Version++
@@ -78,7 +75,7 @@ func (d linkDecision) alter(c AlterLink) error {
 	return err
 }
 
-func (d linkDecision) check(old, next *Link) error {
+func (d *decision) checkLink(old, next *Link) error {
 	invalid := kafkaproto.ErrInvalidRequest.With
 	switch {
 	case ValidateTopicName(next.Name) != nil:
@@ -106,16 +103,16 @@ func (d linkDecision) check(old, next *Link) error {
 	return nil
 }
 
-func (d linkDecision) turnTopics(from LinkState, c *AlterLink) error {
+func (d *decision) turnTopics(from LinkState, c *AlterLink) error {
 	l := &c.Link
 	switch to := l.State; {
 	case from == to, from == "" && (to == LinkFollowing || to == LinkLeading), from == LinkPromoting && to == LinkLeading, from == LinkLeading && to == "":
 	case from == LinkFollowing && to == "":
-		d.eachMirror(l, func(t *Topic) { emitTopicDeleted(d.decision, t.ID) })
+		d.eachMirror(l, func(t *Topic) { emitTopicDeleted(d, t.ID) })
 	case from == LinkFollowing && to == LinkPromoting:
-		return d.promote(l)
+		return d.promoteLink(l)
 	case to == LinkLeading:
-		d.eachMirror(l, func(t *Topic) { d.turn(t, Origin{}, 0) })
+		d.eachMirror(l, func(t *Topic) { d.turnTopic(t, Origin{}, 0) })
 	case l.Paired && from == LinkLeading && to == LinkHolding:
 		for t := range d.img.Topics() {
 			if !t.KeepsLost() {
@@ -123,14 +120,14 @@ func (d linkDecision) turnTopics(from LinkState, c *AlterLink) error {
 			}
 		}
 	case l.Paired && to == LinkFollowing:
-		return d.follow(c)
+		return d.followLink(c)
 	default:
 		return kafkaproto.ErrInvalidRequest.With("link %s is %s", l.Name, from)
 	}
 	return nil
 }
 
-func (d linkDecision) eachMirror(l *Link, do func(*Topic)) {
+func (d *decision) eachMirror(l *Link, do func(*Topic)) {
 	for t := range d.img.Topics() {
 		if t.MirroredBy() == l.Name {
 			do(t)
@@ -138,27 +135,27 @@ func (d linkDecision) eachMirror(l *Link, do func(*Topic)) {
 	}
 }
 
-// promote drops the copy of the transaction coordinators' topic. It may be ahead of other logs or behind them, so a producer that went on with
+// promoteLink drops the copy of the transaction coordinators' topic. It may be ahead of other logs or behind them, so a producer that went on with
 // it could commit half a transaction.
-func (d linkDecision) promote(l *Link) error {
+func (d *decision) promoteLink(l *Link) error {
 	epoch, err := epochAbove(d.img.HighestLeaderEpoch(), MirrorEpochGap)
 	d.eachMirror(l, func(t *Topic) {
 		if t.Name == kafkaproto.TransactionsTopic {
-			emitTopicDeleted(d.decision, t.ID)
+			emitTopicDeleted(d, t.ID)
 		} else {
-			d.turn(t, Origin{PromotedAt: epoch}, epoch)
+			d.turnTopic(t, Origin{PromotedAt: epoch}, epoch)
 		}
 	})
 	return err
 }
 
-func (d linkDecision) follow(c *AlterLink) error {
+func (d *decision) followLink(c *AlterLink) error {
 	epoch, err := epochAbove(c.PeerEpoch, MirrorEpochGap)
 	partitions, held := 0, true
 	for t := range d.img.Topics() {
 		if !t.KeepsLost() {
 			partitions, held = partitions+len(t.Partitions), held && t.MirroredBy() != ""
-			d.turn(t, Origin{Link: c.Link.Name, SourceID: t.ID, Via: []string{c.Link.Peer}}, epoch)
+			d.turnTopic(t, Origin{Link: c.Link.Name, SourceID: t.ID, Via: []string{c.Link.Peer}}, epoch)
 		}
 	}
 	if c.Copied >= 0 && (!held || partitions != int(c.Copied)) {
@@ -167,15 +164,15 @@ func (d linkDecision) follow(c *AlterLink) error {
 	return err
 }
 
-// turn gives a topic another origin, and each partition a new leader epoch that is not below least.
-func (d linkDecision) turn(t *Topic, o Origin, least kafkaproto.LeaderEpoch) {
+// turnTopic gives a topic another origin, and each partition a new leader epoch that is not below least.
+func (d *decision) turnTopic(t *Topic, o Origin, least kafkaproto.LeaderEpoch) {
 	d.emit(&OriginChanged{t.ID, o})
 	for _, p := range t.Partitions {
 		d.beginEpoch(t.ID, *p, max(p.LeaderEpoch+1, least))
 	}
 }
 
-func (d linkDecision) beginEpoch(topic kafkaproto.TopicID, p Partition, epoch kafkaproto.LeaderEpoch) {
+func (d *decision) beginEpoch(topic kafkaproto.TopicID, p Partition, epoch kafkaproto.LeaderEpoch) {
 	p.LeaderEpoch, p.PartitionEpoch = epoch, p.PartitionEpoch+1
 	d.emit(&PartitionChanged{Topic: topic, Partition: p})
 }

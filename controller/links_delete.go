@@ -4,7 +4,7 @@ import "github.com/streambus/streambus/kafkaproto"
 
 // checkMirrorDeletion rejects deleting a mirror while one of its brokers is fenced. The link creates the topic again with the same id, offsets
 // and leader epochs. So that broker would take its old log for a prefix of the new one, and keep the fault that the deletion should remove.
-func (d linkDecision) checkMirrorDeletion(t *Topic, row DeleteTopic) error {
+func (d *decision) checkMirrorDeletion(t *Topic, row DeleteTopic) error {
 	if t.MirroredBy() == "" {
 		return nil
 	}

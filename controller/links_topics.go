@@ -64,7 +64,7 @@ func codeMirrorTopicsAnswer(c *coder, v *[]MirrorTopicAnswer) {
 	sliceOf(c, v, func(c *coder, a *MirrorTopicAnswer) { codeError(c, &a.Err) })
 }
 
-func (d linkDecision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) {
+func (d *decision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) {
 	l := d.img.Link(c.Link)
 	if l == nil || l.State != LinkFollowing {
 		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s is not following its source", c.Link)
@@ -82,7 +82,7 @@ func (d linkDecision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) 
 	return answers, nil
 }
 
-func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation uint64) error {
+func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation uint64) error {
 	t, exists := d.img.Topic(m.Name)
 	switch {
 	case exists && t.ID == m.ID && t.MirroredBy() == m.Origin.Link:
@@ -90,12 +90,12 @@ func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generatio
 	case len(m.Epochs) == 0:
 		return kafkaproto.ErrUnknownTopicOrPartition
 	case exists && t.Internal && l.Paired: // the coordinators of a standby have nothing of their own
-		emitTopicDeleted(d.decision, t.ID)
+		emitTopicDeleted(d, t.ID)
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
 	}
-	batch := newTopics{decision: d.decision, ring: ring, named: map[string]int{}}
+	batch := newTopics{decision: d, ring: ring, named: map[string]int{}}
 	first := len(d.events)
 	if err := batch.create(CreateTopic{Name: m.Name, NumPartitions: int32(len(m.Epochs)), ReplicationFactor: m.Replicas, Configs: m.Configs}, m.ID).Err; err != nil {
 		return err
@@ -115,7 +115,7 @@ func setFirstEpochs(events []Event, source []int32) (err error) {
 	return err
 }
 
-func (d linkDecision) followPartitions(t *Topic, m *MirrorTopic, ring *ring) error {
+func (d *decision) followPartitions(t *Topic, m *MirrorTopic, ring *ring) error {
 	for _, n := range m.Renew {
 		if n >= 0 && int(n) < len(t.Partitions) {
 			d.beginEpoch(t.ID, *t.Partitions[n], t.Partitions[n].LeaderEpoch+1)

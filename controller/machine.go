@@ -46,7 +46,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		case witnessKey:
 			d.emit(d.election().settleWitnesses()...)
 		case tokensKey:
-			securityDecision{d}.tokensTimer()
+			d.tokensTimer()
 		default:
 			if err := d.sessionTimer(); err != nil {
 				d.events = nil
@@ -174,9 +174,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case UpdateFeatures:
 		return nil, d.updateFeatures(c)
 	case AlterLink:
-		return nil, linkDecision{d}.alter(c)
+		return nil, d.alterLink(c)
 	case MirrorTopics:
-		return linkDecision{d}.mirrorTopics(c)
+		return d.mirrorTopics(c)
 	case BindStore:
 		bindStore(d)
 		return nil, nil
@@ -196,13 +196,10 @@ func (d *decision) decide(c Command) (any, error) {
 		d.emit(c.event())
 		return nil, nil
 	}
-	return securityDecision{d}.decide(c)
+	return d.decideSecurity(c)
 }
 
-// securityDecision is a Step about who may log in, do what, and how much.
-type securityDecision struct{ *decision }
-
-func (d securityDecision) decide(c Command) (any, error) {
+func (d *decision) decideSecurity(c Command) (any, error) {
 	switch c := c.(type) {
 	case CreateACLs:
 		return d.createACLs(c)

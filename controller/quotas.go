@@ -75,7 +75,7 @@ func (c *coder) float64(v *float64) {
 // Quotas returns the quotas of the cluster. They are immutable.
 func (img *Image) Quotas() *security.Quotas { return img.quotas }
 
-func (d securityDecision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
+func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
 	var answers []AlterQuotasAnswer
 	index := map[security.QuotaEntity]int{}
 	for _, a := range c.Entities {
@@ -96,7 +96,7 @@ func (d securityDecision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error
 }
 
 // alterQuota makes all changes to an entity, or none if one of them is invalid. What is so already makes no event.
-func (d securityDecision) alterQuota(a AlterQuota) error {
+func (d *decision) alterQuota(a AlterQuota) error {
 	if err := a.Entity.Validate(); err != nil {
 		return err
 	}

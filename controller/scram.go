@@ -97,7 +97,7 @@ func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredent
 func scramKey(u ScramUser) string { return u.Name + string([]byte{0, byte(u.Mechanism)}) }
 
 // alterScram makes all changes that are valid. As in Kafka, a user who is named twice keeps all his credentials.
-func (d securityDecision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
+func (d *decision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
 	var answers []AlterScramAnswer
 	events, index := []Event{}, map[string]int{}
 	add := func(name string, e Event, err error) {

@@ -72,7 +72,7 @@ func (d *decision) takeOver() error {
 		}
 	}
 	d.rebalanceLater()
-	securityDecision{d}.removeTokensLater(d.defaults.TokenCheckInterval)
+	d.removeTokensLater(d.defaults.TokenCheckInterval)
 	return nil
 }
 

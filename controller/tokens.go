@@ -114,7 +114,7 @@ func later(now, by int64) int64 {
 	return now + by
 }
 
-func (d securityDecision) createToken(c CreateToken) DelegationToken {
+func (d *decision) createToken(c CreateToken) DelegationToken {
 	now := d.now.UnixMilli()
 	t := DelegationToken{
 		ID: base64.RawURLEncoding.EncodeToString(c.ID[:]), Owner: c.Owner, Requester: c.Requester, Renewers: c.Renewers,
@@ -125,7 +125,7 @@ func (d securityDecision) createToken(c CreateToken) DelegationToken {
 	return t
 }
 
-func (d securityDecision) renewToken(c RenewToken) (int64, error) {
+func (d *decision) renewToken(c RenewToken) (int64, error) {
 	t, now := d.img.Token(c.ID), d.now.UnixMilli()
 	switch {
 	case t == nil:
@@ -138,7 +138,7 @@ func (d securityDecision) renewToken(c RenewToken) (int64, error) {
 	return d.moveExpiry(t, later(now, c.Renewal)), nil
 }
 
-func (d securityDecision) expireToken(c ExpireToken) (int64, error) {
+func (d *decision) expireToken(c ExpireToken) (int64, error) {
 	t, now := d.img.Token(c.ID), d.now.UnixMilli()
 	switch {
 	case t == nil:
@@ -154,7 +154,7 @@ func (d securityDecision) expireToken(c ExpireToken) (int64, error) {
 	return d.moveExpiry(t, later(now, c.After)), nil
 }
 
-func (d securityDecision) moveExpiry(t *DelegationToken, to int64) int64 {
+func (d *decision) moveExpiry(t *DelegationToken, to int64) int64 {
 	changed := *t
 	changed.Expiry = min(t.Max, to)
 	d.emit(&TokenChanged{changed})
@@ -167,13 +167,13 @@ const tokensKey = "tokens"
 // maxTokensRemoved bounds one batch, as Kafka does.
 const maxTokensRemoved = 1000
 
-func (d securityDecision) removeTokensLater(after time.Duration) {
+func (d *decision) removeTokensLater(after time.Duration) {
 	if d.defaults.TokenCheckInterval > 0 {
 		d.timers = append(d.timers, machine.Timer{Key: tokensKey, At: d.now.Add(after)})
 	}
 }
 
-func (d securityDecision) tokensTimer() {
+func (d *decision) tokensTimer() {
 	removed := 0
 	for t := range d.img.Tokens() {
 		if !t.expired(d.now.UnixMilli()) {

@@ -14,7 +14,7 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 		answers[i] = DeleteTopicAnswer{Name: row.Name, ID: row.ID}
 		t, err := d.findForDelete(row, names, ids)
 		if err == nil {
-			err = linkDecision{d}.checkMirrorDeletion(t, row)
+			err = d.checkMirrorDeletion(t, row)
 		}
 		if err == nil {
 			err = checkRegistryDeletion(t, d.img.Config(TopicConfig, t.Name))

@@ -272,7 +272,7 @@ func (n *Node) register(ctx context.Context) error {
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.courier, Carrier: n.objects.carrier,
-		Stopped: n.liveness.Stopped, QuorumStopped: quorum.Voters{Quorum: n.quorum}.MajorityStopped,
+		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager

@@ -12,7 +12,6 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/controller/quorum"
 	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/peer"
@@ -120,7 +119,7 @@ func openClusterPolicy(n *Node, scope clusterauth.SecretScope) (*clusterauth.Pol
 
 // checkJoinedNodes stops a node that would lock out the nodes that have joined it, although its configuration names none.
 func checkJoinedNodes(n *Node) error {
-	if members, voters := quorum.CountMembers(n.quorum); members > 1 && !n.settings.hasOthers() {
+	if members, voters := n.quorum.CountMembers(); members > 1 && !n.settings.hasOthers() {
 		return n.secret.policy.CheckCluster(voters > 1)
 	}
 	return nil
@@ -199,7 +198,7 @@ func listenerPassword(n *Node, logins *sasl.Builder, l config.Listener, mechanis
 			return logins.LoginModules(c, l.Name, mechanism)
 		},
 		Alone: func() bool {
-			members, _ := quorum.CountMembers(n.quorum)
+			members, _ := n.quorum.CountMembers()
 			return members <= 1 && !n.settings.hasOthers()
 		},
 	})

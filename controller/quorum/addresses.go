@@ -71,9 +71,9 @@ func (b *addressBook) forget(server string) {
 	delete(b.found, server)
 }
 
-// find returns the member with a server id.
-func (m membership) find(id raft.ServerID) (raft.Server, bool) {
-	for _, s := range m.servers() {
+// findMember returns the member with a server id.
+func (q *Quorum) findMember(id raft.ServerID) (raft.Server, bool) {
+	for _, s := range q.servers() {
 		if s.ID == id {
 			return s, true
 		}
@@ -81,9 +81,9 @@ func (m membership) find(id raft.ServerID) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// stored reads the members from the log or the newest snapshot, for use before raft has started.
-func (m membership) stored() ([]raft.Server, error) {
-	snapshots, err := m.q.snapshots.List()
+// storedMembers reads the members from the log or the newest snapshot, for use before raft has started.
+func (q *Quorum) storedMembers() ([]raft.Server, error) {
+	snapshots, err := q.snapshots.List()
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +91,10 @@ func (m membership) stored() ([]raft.Server, error) {
 	if len(snapshots) > 0 {
 		newest = *snapshots[0]
 	}
-	last, _ := m.q.store.LastIndex() // it has no error
+	last, _ := q.store.LastIndex() // it has no error
 	for index := last; index > newest.Index; index-- {
 		var entry raft.Log
-		if err := m.q.store.GetLog(index, &entry); err != nil {
+		if err := q.store.GetLog(index, &entry); err != nil {
 			return nil, err
 		}
 		if entry.Type == raft.LogConfiguration {
@@ -104,24 +104,23 @@ func (m membership) stored() ([]raft.Server, error) {
 	return newest.Configuration.Servers, nil
 }
 
-// foundAt notes the address of a member if it differs from the stored one, and the member no longer responds there.
-func (m membership) foundAt(server, address string) {
-	s, member := m.find(raft.ServerID(server))
-	if !member || string(s.Address) == address || m.q.stream.addresses.lookup(server) == address {
+// memberFoundAt notes the address of a member if it differs from the stored one, and the member no longer responds there.
+func (q *Quorum) memberFoundAt(server, address string) {
+	s, member := q.findMember(raft.ServerID(server))
+	if !member || string(s.Address) == address || q.stream.addresses.lookup(server) == address {
 		return
 	}
-	if identities(m).checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
+	if q.checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
 		return
 	}
-	m.q.stream.addresses.set(server, address)
-	if _, due := m.q.stream.repeats.allow("found " + server); due {
-		m.q.options.Logger.Info("quorum member found at a new address", "node", server, "address", address, "stored", s.Address)
+	q.stream.addresses.set(server, address)
+	if _, due := q.stream.repeats.allow("found " + server); due {
+		q.options.Logger.Info("quorum member found at a new address", "node", server, "address", address, "stored", s.Address)
 	}
 }
 
-// discover probes the configured addresses whenever this member has no leader, until the quorum closes.
-func (m membership) discover() {
-	q := m.q
+// discoverAddresses probes the configured addresses whenever this member has no leader, until the quorum closes.
+func (q *Quorum) discoverAddresses() {
 	var configured []founder
 	for _, address := range q.others() {
 		configured = append(configured, founder{-1, address})
@@ -132,20 +131,20 @@ func (m membership) discover() {
 		}
 		for i, a := range q.founding.probe(configured) {
 			if a.err == nil {
-				m.foundAt(a.serverID(), configured[i].address)
+				q.memberFoundAt(a.serverID(), configured[i].address)
 			}
 		}
 	}
 }
 
 // storeOwnAddress updates the address of this node, which is the leader.
-func (m membership) storeOwnAddress() error {
-	if !m.q.hasDiskSpace() {
+func (q *Quorum) storeOwnAddress() error {
+	if !q.hasDiskSpace() {
 		return errFull
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
-	return m.q.addMember(ctx, m.q.id, raft.ServerAddress(m.q.options.Advertise), true, false)
+	return q.addMember(ctx, q.id, raft.ServerAddress(q.options.Advertise), true, false)
 }
 
 // storeAddress sets the address of a member, and adds it as a non-voter if it is none.

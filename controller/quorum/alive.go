@@ -28,9 +28,6 @@ const (
 // campaignTurn is the time between the candidacies of two voters after their leader has died, in addition to a round trip.
 const campaignTurn = 100 * time.Millisecond
 
-// deadProcesses finds out which nodes' processes have died.
-type deadProcesses struct{ q *Quorum }
-
 // suspect is a node whose connection broke.
 type suspect struct {
 	id      int32
@@ -40,8 +37,7 @@ type suspect struct {
 }
 
 // isDead returns true if no process listens at a node's address. False does not prove that the node lives.
-func (d deadProcesses) isDead(s suspect) bool {
-	q := d.q
+func (q *Quorum) isDead(s suspect) bool {
 	end := time.Now().Add(2 * probeTimeout)
 	for range probeTries {
 		c, _, err := q.stream.call(s.address, s.server, purposeProbe, probeTimeout)
@@ -60,10 +56,9 @@ func (d deadProcesses) isDead(s suspect) bool {
 }
 
 // fenceIfDead fences a broker if it is dead and this node is the active controller.
-func (d deadProcesses) fenceIfDead(s suspect) {
-	q := d.q
+func (q *Quorum) fenceIfDead(s suspect) {
 	b, ok := q.fsm.image.Load().Broker(s.id)
-	if s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leads() || !d.isDead(s) {
+	if s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leads() || !q.isDead(s) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForward)
@@ -76,10 +71,9 @@ func (d deadProcesses) fenceIfDead(s suspect) {
 	q.options.Logger.Warn("broker fenced: connection lost and reconnect refused", "node", s.id, "epoch", s.epoch, "address", s.address)
 }
 
-// checkVoters probes the brokers of all voters. A new leader calls it, because the last leader may have died together with its own broker,
+// checkVoterProcesses probes the brokers of all voters. A new leader calls it, because the last leader may have died together with its own broker,
 // and that broker has no connection to this node that could break.
-func (d deadProcesses) checkVoters() {
-	q := d.q
+func (q *Quorum) checkVoterProcesses() {
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return
@@ -91,27 +85,25 @@ func (d deadProcesses) checkVoters() {
 			continue
 		}
 		q.spawn(func() {
-			d.checkUntilHeard(suspect{id: id, epoch: b.Epoch, server: string(server.ID), address: string(server.Address)})
+			q.checkUntilHeard(suspect{id: id, epoch: b.Epoch, server: string(server.ID), address: string(server.Address)})
 		})
 	}
 }
 
 // checkUntilHeard probes a voter until its broker sends heartbeats to this node, because a broken connection shows its death from then on.
 // It stops after the length of a session, when the session timeout decides.
-func (d deadProcesses) checkUntilHeard(s suspect) {
-	q := d.q
+func (q *Quorum) checkUntilHeard(s suspect) {
 	for range q.options.Defaults.Session()/recheckPause + 1 {
-		d.fenceIfDead(s)
+		q.fenceIfDead(s)
 		b, ok := q.fsm.image.Load().Broker(s.id)
-		if !ok || b.Fenced || b.Epoch != s.epoch || !q.leads() || d.isHeard(s) || !q.stream.pause(recheckPause) {
+		if !ok || b.Fenced || b.Epoch != s.epoch || !q.leads() || q.isHeard(s) || !q.stream.pause(recheckPause) {
 			return
 		}
 	}
 }
 
 // isHeard returns true if a broker sends heartbeats over a connection that is open.
-func (d deadProcesses) isHeard(of suspect) bool {
-	q := d.q
+func (q *Quorum) isHeard(of suspect) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for s := range q.served {
@@ -127,16 +119,15 @@ func (d deadProcesses) isHeard(of suspect) bool {
 
 // replaceLeaderIfDead starts an election at once if the leader is dead, instead of waiting for the election timeout. The voters start one
 // after the other, so that they don't split the votes. If that election fails, elections.go repeats it.
-func (d deadProcesses) replaceLeaderIfDead(server, address string) {
-	q := d.q
+func (q *Quorum) replaceLeaderIfDead(server, address string) {
 	r := q.raft.Load()
 	term := r.CurrentTerm()
-	turn, ok := d.turn(server)
+	turn, ok := q.campaignOrder(server)
 	follows := func() bool {
 		_, leader := r.LeaderWithID()
 		return string(leader) == server
 	}
-	if !follows() || !d.isDead(suspect{server: server, address: address}) || !follows() {
+	if !follows() || !q.isDead(suspect{server: server, address: address}) || !follows() {
 		return
 	}
 	q.transport.elections.markLeaderDead(raft.ServerID(server))
@@ -150,9 +141,8 @@ func (d deadProcesses) replaceLeaderIfDead(server, address string) {
 	q.transport.campaign(q.id)
 }
 
-// turn returns this node's position among the voters without the dead one, and false if this node does not vote.
-func (d deadProcesses) turn(dead string) (int, bool) {
-	q := d.q
+// campaignOrder returns this node's position among the voters without the dead one, and false if this node does not vote.
+func (q *Quorum) campaignOrder(dead string) (int, bool) {
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return 0, false

@@ -95,7 +95,7 @@ func TestBrokerWhoseConnectionBreaksButWhoListensStays(t *testing.T) {
 			t.Skip("the leader moved meanwhile")
 		}
 		l.close()
-		if (deadProcesses{leader}).isDead(suspect{server: string(follower.id), address: follower.options.Advertise}) {
+		if leader.isDead(suspect{server: string(follower.id), address: follower.options.Advertise}) {
 			t.Error("a node that listens was taken for dead")
 		}
 		if a := beat(t, follower, epoch); a.Fenced {

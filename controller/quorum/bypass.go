@@ -45,12 +45,12 @@ func (b *DiskBypass) Resign(ctx context.Context) error {
 	q := b.Quorum
 	r := q.raft.Load()
 	now := q.options.Env.Clock.Now()
-	window := membership{q}.responseWindow()
+	window := q.responseWindow()
 	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window { // by then the voters of a successor are outside the window
 		return nil
 	}
 	term := r.CurrentTerm()
-	voters := votersOf(membership{q}.servers())
+	voters := votersOf(q.servers())
 	successors := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		p, ok := q.progress.of(s.ID, term)
 		return s.ID == q.id || !ok || now.Sub(p.asked) > window
@@ -84,11 +84,11 @@ func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat
 // would decide the command and then wait for its disk.
 func (b *DiskBypass) Submit(ctx context.Context, c controller.Command) error {
 	q := b.Quorum
-	voters := votersOf(membership{q}.servers())
+	voters := votersOf(q.servers())
 	if v := q.follower.view.Load(); v != nil && v.leader.known {
 		voters = []raft.Server{{ID: raft.ServerID(v.leader.server), Address: raft.ServerAddress(v.leader.address)}}
 	}
-	if q.options.Env.Clock.Now().Sub(b.resignedAt) < (membership{q}).responseWindow() {
+	if q.options.Env.Clock.Now().Sub(b.resignedAt) < q.responseWindow() {
 		voters = slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == q.id })
 	}
 	var requests sync.WaitGroup

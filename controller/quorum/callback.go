@@ -120,7 +120,7 @@ func (c *callbacks) confirm(s *stream, caller hello, challenge string) error {
 // log is empty on a new broker, and out of date on one that was stopped.
 func (c *callbacks) controllerAddress(s *stream, server string) (string, bool) {
 	controllers := c.q.others()
-	for _, member := range (membership{c.q}).servers() {
+	for _, member := range c.q.servers() {
 		if member.Suffrage != raft.Voter {
 			continue
 		}

@@ -82,7 +82,7 @@ func (c *claims) check(caller hello, authenticated bool) {
 	if !sameNode(wanted, q.id) || !c.alone() || wanted == q.id && (!waiting || q.member()) {
 		return
 	}
-	members := len(membership{q}.servers())
+	members := len(q.servers())
 	bootstrapped := c.bootstrapped.Load()
 	if members > 1 || members == 0 && !waiting && !bootstrapped {
 		return // a stale caller, or raft has not started yet
@@ -104,7 +104,7 @@ func (c *claims) check(caller hello, authenticated bool) {
 // member. It reports whether that is so and the other voters are a majority without it.
 func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 	q := c.q
-	members, err := membership{q}.stored()
+	members, err := q.storedMembers()
 	i := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID != q.id && sameNode(s.ID, raft.ServerID(foreign.serverID())) })
 	if err != nil || i < 0 {
 		return false, err

@@ -41,7 +41,7 @@ func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (n
 
 // memberOf returns how the quorum's configuration names a node, or would if the node were a member.
 func (q *Quorum) memberOf(node int32) (raft.Server, error) {
-	for _, s := range (membership{q}).servers() {
+	for _, s := range q.servers() {
 		if id, ok := nodeOf(s.ID); ok && id == node {
 			return s, nil
 		}

@@ -191,7 +191,7 @@ func (c *lossyCluster) join(id int32, interrupted bool) {
 		return
 	}
 	testwait.Until(c.t, "the node is admitted", func() bool {
-		_, admitted := membership{c.leader()}.find(n.id)
+		_, admitted := c.leader().findMember(n.id)
 		return admitted && c.leader().raft.Load().Barrier(0).Error() == nil
 	})
 	n.out.joinsLost.Store(true)
@@ -254,9 +254,9 @@ func (c *lossyCluster) converge() {
 	for _, n := range c.nodes {
 		for {
 			var got []string
-			for _, s := range (membership{n.Quorum}).servers() {
+			for _, s := range n.Quorum.servers() {
 				node, _ := nodeOf(s.ID)
-				got = append(got, fmt.Sprintf("%s voter=%v", s.ID, Members(n.Quorum)[node]))
+				got = append(got, fmt.Sprintf("%s voter=%v", s.ID, n.Quorum.Members()[node]))
 			}
 			if slices.Sort(got); slices.Equal(got, want) {
 				break

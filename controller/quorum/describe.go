@@ -88,7 +88,7 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 			s.Observers = append(s.Observers, m)
 		}
 	}
-	s.Observers = append(s.Observers, membership{q}.describeFollowers(servers, s.HighWatermark)...)
+	s.Observers = append(s.Observers, q.describeFollowers(servers, s.HighWatermark)...)
 	slices.SortFunc(s.Voters, func(a, b controller.QuorumMember) int { return cmp.Compare(a.ID, b.ID) })
 	return s, nil
 }
@@ -109,7 +109,7 @@ func directoryOf(id raft.ServerID) (directory [16]byte) {
 }
 
 // CountMembers returns the size of the quorum according to this node's log. Unlike Describe it needs no leader.
-func CountMembers(q *Quorum) (members, voters int) {
-	servers := membership{q}.servers()
+func (q *Quorum) CountMembers() (members, voters int) {
+	servers := q.servers()
 	return len(servers), len(votersOf(servers))
 }

@@ -154,7 +154,7 @@ func (d *driver) run() {
 		d.q.updateLeader(d.leading, d.term)
 		if d.checkVoters && d.leading {
 			d.checkVoters = false
-			d.q.spawn(deadProcesses{d.q}.checkVoters) // not before it is known that this node leads: it acts only then
+			d.q.spawn(d.q.checkVoterProcesses) // not before it is known that this node leads: it acts only then
 		}
 	}
 }

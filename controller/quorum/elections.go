@@ -114,7 +114,7 @@ func (e *elections) run() {
 // shouldCampaign implements rules 2 and 3.
 func (e *elections) shouldCampaign(stable time.Duration) bool {
 	q := e.q
-	voters := votersOf(membership{q}.servers())
+	voters := votersOf(q.servers())
 	if !slices.ContainsFunc(voters, func(s raft.Server) bool { return s.ID == q.id }) {
 		return false
 	}
@@ -174,7 +174,7 @@ func (e *elections) campaign() {
 // successor returns the responding voter that has most of this leader's log, or false if the responding voters are too few to elect it.
 func (e *elections) successor() (raft.Server, bool) {
 	q := e.q
-	voters := votersOf(membership{q}.servers())
+	voters := votersOf(q.servers())
 	responding := e.responding(voters)
 	if len(responding) == 0 || len(responding)+1 <= len(voters)/2 {
 		return raft.Server{}, false
@@ -188,6 +188,6 @@ func (e *elections) responding(voters []raft.Server) []raft.Server {
 	term := q.raft.Load().CurrentTerm()
 	return slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > membership{q}.responseWindow()
+		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > q.responseWindow()
 	})
 }

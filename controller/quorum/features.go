@@ -8,7 +8,7 @@ import (
 
 // askFeatures fills in what the members of the quorum support. They are asked each time, because a member may have been restarted
 // with another release, and the first release's registrations don't say it.
-func askFeatures(q *Quorum, u controller.UpdateFeatures) controller.UpdateFeatures {
+func (q *Quorum) askFeatures(u controller.UpdateFeatures) controller.UpdateFeatures {
 	u.Controller = q.options.NodeID
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {

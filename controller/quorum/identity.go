@@ -20,9 +20,6 @@ import (
 // errHolderUncertain means that a takeover can be neither accepted nor rejected yet.
 var errHolderUncertain = kafkaproto.ErrRequestTimedOut.With("cannot tell whether the node still runs at its previous address")
 
-// identities applies that rule.
-type identities struct{ q *Quorum }
-
 func errIdentityTaken(holder raft.Server) error {
 	node, _ := nodeOf(holder.ID)
 	return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s, which is running at %s. To move the node, stop that process first. "+
@@ -30,12 +27,11 @@ func errIdentityTaken(holder raft.Server) error {
 }
 
 // checkTakeover returns nil if the successor may replace the holder of a node id. Errors: DUPLICATE_BROKER_REGISTRATION, errHolderUncertain.
-func (i identities) checkTakeover(holder, successor raft.Server) error {
-	q := i.q
+func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
 	if holder.Address == successor.Address || successor.ID == q.id && string(successor.Address) == q.options.Advertise {
 		return nil // checkStart covers both
 	}
-	err := i.probe(holder)
+	err := q.probeIdentity(holder)
 	unanswered := q.stream.addresses.recordProbe(holder.ID, err, q.options.Env.Clock.Now())
 	switch {
 	case holder.ID == successor.ID && unanswered > movedAfter:
@@ -46,21 +42,21 @@ func (i identities) checkTakeover(holder, successor raft.Server) error {
 		return nil
 	case holder.ID != successor.ID:
 		return errIdentityTaken(holder)
-	case i.probe(successor) != nil:
+	case q.probeIdentity(successor) != nil:
 		return errHolderUncertain
 	}
 	// Both addresses may lead to one process that advertises a new name. Older releases have no process id, and count as one process.
-	before, _ := i.status(holder, false)
-	now, _ := i.status(successor, false)
+	before, _ := q.statusOf(holder, false)
+	now, _ := q.statusOf(successor, false)
 	if before.Process != now.Process {
 		return errIdentityTaken(holder)
 	}
 	return nil
 }
 
-// probe connects to exactly this address, and returns nil if the server responds there.
-func (i identities) probe(s raft.Server) error {
-	conn, _, err := i.q.stream.callAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+// probeIdentity connects to exactly this address, and returns nil if the server responds there.
+func (q *Quorum) probeIdentity(s raft.Server) error {
+	conn, _, err := q.stream.callAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -74,12 +70,12 @@ func isPaused(err error) bool {
 }
 
 // checkRegistration also protects brokers that are not members of the quorum.
-func (i identities) checkRegistration(c controller.RegisterBroker) error {
-	old, known := i.q.fsm.image.Load().Broker(c.ID)
+func (q *Quorum) checkRegistration(c controller.RegisterBroker) error {
+	old, known := q.fsm.image.Load().Broker(c.ID)
 	if !known || old.Incarnation == c.Incarnation || old.Site.Address == "" || c.Site.Address == "" {
 		return nil
 	}
-	err := i.checkTakeover(serverOf(old), serverOf(&controller.Broker{ID: c.ID, Site: c.Site}))
+	err := q.checkTakeover(serverOf(old), serverOf(&controller.Broker{ID: c.ID, Site: c.Site}))
 	switch {
 	case err != errHolderUncertain:
 		return err
@@ -89,11 +85,10 @@ func (i identities) checkRegistration(c controller.RegisterBroker) error {
 	return errIdentityTaken(serverOf(old)) // the successor retries until the holder's session has expired
 }
 
-// checkStart fails if another process has this member's identity, at its stored or its advertised address. It runs before raft starts,
+// checkOwnIdentity fails if another process has this member's identity, at its stored or its advertised address. It runs before raft starts,
 // so that a copy neither votes nor stands for election. The copy of a single node is a separate cluster, and may start.
-func (i identities) checkStart() error {
-	q := i.q
-	members, err := membership{q}.stored()
+func (q *Quorum) checkOwnIdentity() error {
+	members, err := q.storedMembers()
 	if err != nil || len(members) <= 1 && len(q.follower.remembered()) == 0 {
 		return err
 	}
@@ -108,7 +103,7 @@ func (i identities) checkStart() error {
 		if string(address) == q.options.Listener.Addr().String() {
 			continue
 		}
-		if status, err := i.status(holder, false); err == nil && status.Process != q.options.process {
+		if status, err := q.statusOf(holder, false); err == nil && status.Process != q.options.process {
 			return fmt.Errorf("this data directory is a copy of a running node's: %w", errIdentityTaken(holder))
 		}
 	}
@@ -116,13 +111,12 @@ func (i identities) checkStart() error {
 }
 
 // displacedAt returns the address of a member that has stored another address for this node, or "".
-func (i identities) displacedAt() string {
-	q := i.q
-	for _, s := range (membership{q}).servers() {
+func (q *Quorum) displacedAt() string {
+	for _, s := range q.servers() {
 		if s.ID == q.id {
 			continue
 		}
-		if status, err := i.status(s, false); err == nil && status.HasLeader && status.CallerAddress != "" && status.CallerAddress != q.options.Advertise {
+		if status, err := q.statusOf(s, false); err == nil && status.HasLeader && status.CallerAddress != "" && status.CallerAddress != q.options.Advertise {
 			return string(s.Address)
 		}
 	}

@@ -86,7 +86,7 @@ func TestMemberCorrectsItsStoredAddress(t *testing.T) {
 		_ = moved.Close()
 		back := ready(t, n.reopen(original))
 		testwait.Until(t, "the address is corrected", func() bool {
-			s, _ := membership{leader}.find(back.id)
+			s, _ := leader.findMember(back.id)
 			return s.Address == raft.ServerAddress(back.options.Advertise)
 		})
 	})

@@ -27,11 +27,10 @@ const (
 // join asks the members of a cluster to add this node, until the quorum's configuration has it with its current address and ServerID, or
 // it is told to follow. It returns false if the cluster rejects it, or the quorum closes.
 func (q *Quorum) join() bool {
-	m := membership{q}
 	for !q.joined() {
 		if q.leads() {
-			q.stream.retrying("quorum_join", m.storeOwnAddress())
-		} else if err := m.askToJoin(m.knownAddresses()); err != nil && !q.joined() {
+			q.stream.retrying("quorum_join", q.storeOwnAddress())
+		} else if err := q.askToJoin(q.knownAddresses()); err != nil && !q.joined() {
 			q.options.Logger.Error("cannot join the cluster: request rejected", "error", err)
 			q.refuseJoin(err)
 			return false
@@ -71,8 +70,7 @@ func (q *Quorum) joined() bool {
 
 // askToJoin sends a join request to one address after the other, until a member accepts it. The request is idempotent (roles.go), and only
 // joined says whether it has taken effect. askToJoin reports temporary failures itself, and returns a rejection if no member has accepted.
-func (m membership) askToJoin(addresses []string) (rejection error) {
-	q := m.q
+func (q *Quorum) askToJoin(addresses []string) (rejection error) {
 	for _, address := range addresses {
 		if q.stream.isClosing() {
 			return nil
@@ -81,7 +79,7 @@ func (m membership) askToJoin(addresses []string) (rejection error) {
 		case err == nil:
 			return nil
 		case errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration),
-			errors.Is(err, errRefused) && slices.Contains(m.configuredAddresses(), address): // a stored one may belong to another cluster by now
+			errors.Is(err, errRefused) && slices.Contains(q.configuredAddresses(), address): // a stored one may belong to another cluster by now
 			rejection = cmp.Or(rejection, err)
 		default:
 			q.stream.retrying("quorum_join", err, "member", address)
@@ -101,16 +99,15 @@ func (q *Quorum) sendJoin(address string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	if q.options.MayFollow && !q.member() {
-		if err := (membership{q}).requestPlace(ctx, l, askPlace); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
+		if err := q.requestPlace(ctx, l, askPlace); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			return err
 		} // else the member or the leader is of an earlier release
 	}
-	return membership{q}.requestPlace(ctx, l, askJoin)
+	return q.requestPlace(ctx, l, askJoin)
 }
 
 // requestPlace sends askJoin or askPlace.
-func (m membership) requestPlace(ctx context.Context, l *link, kind byte) error {
-	q := m.q
+func (q *Quorum) requestPlace(ctx context.Context, l *link, kind byte) error {
 	f, err := l.ask(ctx, kind, q.joinRequest(), q.closing)
 	if err != nil {
 		return err
@@ -149,7 +146,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	if _, ok := nodeOf(id); !ok || len(address) > maxHelloText {
 		return answerFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
-	membership{q}.foundAt(string(id), address)
+	q.memberFoundAt(string(id), address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	q.mu.Lock()
@@ -159,7 +156,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	case leader.leading:
 		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == askPlace)
 		if err == errNoRoom {
-			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, membership{q}.servers()}.bytes(), nil)
+			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, q.servers()}.bytes(), nil)
 		}
 		if err == errRetry {
 			break
@@ -182,7 +179,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 // addMember makes a node a member, or updates the address of a member. A member with the same node id and another directory is removed
 // first: that directory was lost. errNoRoom: the node has to follow. errRetry: this node does not lead.
 func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
-	c, err := membership{q}.beginChange(ctx)
+	c, err := q.beginChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -190,7 +187,7 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	node, _ := nodeOf(id)
 	old, known := c.memberOf(node)
 	if known {
-		err := identities{q}.checkTakeover(old, raft.Server{ID: id, Address: address})
+		err := q.checkTakeover(old, raft.Server{ID: id, Address: address})
 		if err != nil && (err != errHolderUncertain || !q.isSilent(old.ID)) {
 			return err
 		}
@@ -205,7 +202,7 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	if mayFollow && mustFollow(q.fsm.image.Load(), c.intended(), id, role == controller.VoterRole) {
 		return errNoRoom
 	}
-	if known && !c.hasEnded(old) {
+	if known && !q.hasEnded(old) {
 		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", node, old.ID, old.Address)
 	}
 	if !known && role == controller.ObserverRole && c.pending[node] == controller.NoRole {

@@ -8,9 +8,9 @@ import (
 
 // Members maps the ids of the quorum's members to whether they vote, according to this node's log. Unlike Describe it needs no leader. It is
 // empty on a broker that follows the metadata without being a member.
-func Members(q *Quorum) map[int32]bool {
+func (q *Quorum) Members() map[int32]bool {
 	members := map[int32]bool{}
-	for _, s := range (membership{q}).servers() {
+	for _, s := range q.servers() {
 		if id, ok := nodeOf(s.ID); ok {
 			members[id] = members[id] || s.Suffrage == raft.Voter
 		}

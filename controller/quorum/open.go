@@ -66,7 +66,7 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
 	q.commandLinks = &links{q: q, purpose: purposeAsk}
 	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
-		q.spawn(func() { deadProcesses{q}.replaceLeaderIfDead(server, address) })
+		q.spawn(func() { q.replaceLeaderIfDead(server, address) })
 	}}
 	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
 	q.feed = newFeed()
@@ -164,7 +164,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if err := q.bootstrap(ctx); err != nil {
 		return err
 	}
-	if err := (identities{q}).checkStart(); err != nil {
+	if err := q.checkOwnIdentity(); err != nil {
 		return err
 	}
 	r, err := raft.NewRaft(config, q.fsm, q.store, q.store, q.snapshots, q.transport)
@@ -181,9 +181,9 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.spawn(q.stream.standby.run)
 	q.spawn(q.transport.elections.run)
 	q.spawn(q.stream.standby.resignIfUnreachable)
-	q.spawn(membership{q}.stay)
-	q.spawn(membership{q}.discover)
-	q.spawn(membership{q}.finishRoleChanges)
+	q.spawn(q.maintainMembership)
+	q.spawn(q.discoverAddresses)
+	q.spawn(q.finishRoleChanges)
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)
@@ -245,7 +245,7 @@ func (q *Quorum) hello(caller string) hello {
 		h.ClusterID = q.options.ClusterID
 	}
 	if caller != "" {
-		h.Member = slices.ContainsFunc(membership{q}.servers(), func(s raft.Server) bool {
+		h.Member = slices.ContainsFunc(q.servers(), func(s raft.Server) bool {
 			return string(s.ID) == caller
 		})
 	}

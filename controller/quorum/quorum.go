@@ -201,17 +201,17 @@ func (q *Quorum) leads() bool {
 func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 	switch command := c.command.(type) {
 	case controller.AlterQuorum:
-		return outcome{err: membership{q}.alter(ctx, command)}
+		return outcome{err: q.alterMembership(ctx, command)}
 	case controller.RegisterBroker:
-		if err := (identities{q}).checkRegistration(command); err != nil {
+		if err := q.checkRegistration(command); err != nil {
 			return outcome{err: err}
 		}
 	case controller.UpdateFeatures:
-		c.command = askFeatures(q, command)
+		c.command = q.askFeatures(command)
 	}
 	o := q.askMachine(ctx, c)
 	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
-		o.err = membership{q}.forgetBroker(ctx, u.ID)
+		o.err = q.forgetBroker(ctx, u.ID)
 	}
 	return o
 }
@@ -280,7 +280,7 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 			return q.stream.restores.admit()
 		}
 		if err := q.awaitChange(ctx, changed); err != nil {
-			return waits{q}.notReady(err)
+			return q.notReady(err)
 		}
 	}
 }

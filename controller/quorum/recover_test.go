@@ -49,9 +49,9 @@ func awaitStoredVoters(t *testing.T, all []*Quorum) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for _, q := range all {
-		for !q.joined() || len(votersOf(membership{q}.servers())) != len(all) {
+		for !q.joined() || len(votersOf(q.servers())) != len(all) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s at %s has the members %v", q.id, q.options.Advertise, membership{q}.servers())
+				t.Fatalf("%s at %s has the members %v", q.id, q.options.Advertise, q.servers())
 			}
 			time.Sleep(10 * time.Millisecond)
 		}

@@ -41,7 +41,7 @@ func (t *transport) pause(d delivery, retries int) bool {
 		return false
 	}
 	r := t.q.raft.Load()
-	member, ok := membership{t.q}.find(d.id)
+	member, ok := t.q.findMember(d.id)
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == d.term && ok && member.Address == d.address
 }
 

@@ -45,22 +45,21 @@ func (c changeQueue) roleStored() {
 	}
 }
 
-func (m membership) pendingRoles() map[int32]controller.QuorumRole {
-	return controller.ParsePendingRoles(m.q.fsm.image.Load().Config(controller.PendingRolesConfig, ""))
+func (q *Quorum) pendingRoles() map[int32]controller.QuorumRole {
+	return controller.ParsePendingRoles(q.fsm.image.Load().Config(controller.PendingRolesConfig, ""))
 }
 
 // memberChange is the leader's exclusive right to change the membership, together with the state that it decides on. It is valid for one term,
 // because another leader may change that state.
 type memberChange struct {
-	membership
+	q       *Quorum
 	term    uint64
 	members []raft.Server
 	pending map[int32]controller.QuorumRole
 }
 
 // beginChange waits for the previous change. The caller must call end unless there is an error. errRetry: this node does not lead.
-func (m membership) beginChange(ctx context.Context) (*memberChange, error) {
-	q := m.q
+func (q *Quorum) beginChange(ctx context.Context) (*memberChange, error) {
 	select {
 	case q.changes.slot <- struct{}{}:
 	case <-ctx.Done():
@@ -71,7 +70,7 @@ func (m membership) beginChange(ctx context.Context) (*memberChange, error) {
 	q.mu.Lock()
 	leader := q.leader
 	q.mu.Unlock()
-	c := &memberChange{membership: m, term: leader.term, members: m.servers(), pending: m.pendingRoles()}
+	c := &memberChange{q: q, term: leader.term, members: q.servers(), pending: q.pendingRoles()}
 	if !leader.leading || c.checkTerm() != nil {
 		c.end()
 		return nil, errRetry
@@ -169,8 +168,7 @@ func (c *memberChange) roleOfNew(id raft.ServerID, wantsVote bool) controller.Qu
 }
 
 // finishRoleChanges completes the stored role changes whenever this node leads, until the quorum closes.
-func (m membership) finishRoleChanges() {
-	q := m.q
+func (q *Quorum) finishRoleChanges() {
 	var need uint64
 	var roundEnd time.Time
 	polls := 0 // since nothing was pending
@@ -178,12 +176,12 @@ func (m membership) finishRoleChanges() {
 		q.mu.Lock()
 		leading, leaderChanged := q.leader.leading, q.changed
 		q.mu.Unlock()
-		if leading && len(m.pendingRoles()) > 0 {
+		if leading && len(q.pendingRoles()) > 0 {
 			if now := q.options.Env.Clock.Now(); now.After(roundEnd) {
 				need = q.raft.Load().CommitIndex()
 				roundEnd = now.Add(catchUpRound + 2*q.RoundTrip())
 			}
-			done, err := m.applyPendingRoles(need)
+			done, err := q.applyPendingRoles(need)
 			pause := backoff.Delay(catchUpPause, catchUpRound/4, polls/100) // a pending voter may be down for long
 			polls++
 			if err != nil && err != errRetry {
@@ -209,8 +207,8 @@ func (m membership) finishRoleChanges() {
 
 // applyPendingRoles promotes the pending voters that are running and have the log up to need, and deletes the records that are no longer
 // needed. It returns true if nothing is left for the leader to do.
-func (m membership) applyPendingRoles(need uint64) (done bool, err error) {
-	c, err := m.beginChange(context.Background())
+func (q *Quorum) applyPendingRoles(need uint64) (done bool, err error) {
+	c, err := q.beginChange(context.Background())
 	if err != nil {
 		return false, err
 	}
@@ -229,7 +227,7 @@ func (m membership) applyPendingRoles(need uint64) (done bool, err error) {
 			if err := c.configure(raft.AddVoter, s); err != nil {
 				return false, err
 			}
-			m.q.options.Logger.Info("voter added to the metadata quorum", "node", s.ID, "address", s.Address)
+			q.options.Logger.Info("voter added to the metadata quorum", "node", s.ID, "address", s.Address)
 		}
 		if err := c.setPending(node, controller.NoRole); err != nil {
 			return false, err
@@ -242,7 +240,7 @@ func (m membership) applyPendingRoles(need uint64) (done bool, err error) {
 func (c *memberChange) canVote(id raft.ServerID, need uint64) bool {
 	o := &c.q.options
 	p, ok := c.q.progress.of(id, c.term)
-	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.responseWindow()
+	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.q.responseWindow()
 }
 
 // notController turns Raft's errors for a membership change into NOT_CONTROLLER, after which the caller retries with the current leader.

@@ -15,8 +15,8 @@ import (
 // awaitRoles waits until no stored role is left that could still change the members, and then checks who votes.
 func awaitRoles(t *testing.T, q *Quorum, want map[int32]bool) {
 	t.Helper()
-	testwait.Until(t, "all role changes are finished", func() bool { return len(membership{q}.pendingRoles()) == 0 })
-	if got := Members(q); !maps.Equal(got, want) {
+	testwait.Until(t, "all role changes are finished", func() bool { return len(q.pendingRoles()) == 0 })
+	if got := q.Members(); !maps.Equal(got, want) {
 		t.Errorf("votes by node: got %v, want %v", got, want)
 	}
 }
@@ -75,15 +75,15 @@ func TestDemotionDeletesTheRecordOfThePromotion(t *testing.T) {
 		second := ready(t, joiner(t, 2, leader, nil))
 		awaitRoles(t, leader, map[int32]bool{1: true, 2: true})
 		testwait.Until(t, "the voter is demoted while its record exists", func() bool {
-			c, err := membership{leaderOf(t, []*Quorum{leader, second})}.beginChange(testContext(t))
+			c, err := leaderOf(t, []*Quorum{leader, second}).beginChange(testContext(t))
 			if err != nil {
 				return false
 			}
 			defer c.end()
-			if Members(c.q)[2] && c.setPending(2, controller.VoterRole) != nil {
+			if c.q.Members()[2] && c.setPending(2, controller.VoterRole) != nil {
 				return false
 			}
-			return c.removeVoter(second.id) == nil || !Members(c.q)[2]
+			return c.removeVoter(second.id) == nil || !c.q.Members()[2]
 		})
 		mustCreateNothing(t, leader)
 		awaitRoles(t, leader, map[int32]bool{1: true, 2: false})
@@ -98,15 +98,15 @@ func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
 		if err := leader.addMember(testContext(t), raft.ServerID(serverID(2, [16]byte{2})), raft.ServerAddress(l.Addr().String()), true, false); err != nil {
 			t.Fatal(err)
 		}
-		if done, err := (membership{leader}).applyPendingRoles(0); done || err != nil || Members(leader)[2] {
-			t.Fatalf("done %v, error %v, votes %v", done, err, Members(leader))
+		if done, err := leader.applyPendingRoles(0); done || err != nil || leader.Members()[2] {
+			t.Fatalf("done %v, error %v, votes %v", done, err, leader.Members())
 		}
 		ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
-		testwait.Until(t, "node 3 votes", func() bool { return Members(leader)[3] })
-		if err := (membership{leader}).alter(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
+		testwait.Until(t, "node 3 votes", func() bool { return leader.Members()[3] })
+		if err := leader.alterMembership(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
 			t.Fatal(err)
 		}
-		if role := (membership{leader}).pendingRoles()[2]; role != controller.NoRole {
+		if role := leader.pendingRoles()[2]; role != controller.NoRole {
 			t.Errorf("node 2 still has the pending role %q after its removal as a voter", role)
 		}
 	})
@@ -115,7 +115,7 @@ func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
 func TestChangeEndsWithItsTerm(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
-		c, err := membership{leader}.beginChange(testContext(t))
+		c, err := leader.beginChange(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -60,7 +60,7 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 	delete(q.served, s)
 	q.mu.Unlock()
 	if s.hasBroker {
-		deadProcesses{q}.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
+		q.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
 	}
 }
 

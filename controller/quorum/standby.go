@@ -58,10 +58,9 @@ type standbyTarget struct {
 
 // targets returns the connections that the current membership requires.
 func (s *standby) targets() map[standbyTarget]bool {
-	m := membership{s.q}
-	self, member := m.find(s.q.id)
+	self, member := s.q.findMember(s.q.id)
 	targets := map[standbyTarget]bool{}
-	for _, other := range m.servers() {
+	for _, other := range s.q.servers() {
 		if sameNode(other.ID, s.q.id) {
 			continue
 		}
@@ -108,7 +107,7 @@ func (s *standby) keep(ctx context.Context, t standbyTarget) {
 	q := s.q
 	for failures := 0; ctx.Err() == nil; failures++ {
 		// A spare waits for the link, so that an unreachable voter is not dialed three times as often.
-		other, _ := membership{q}.find(t.id)
+		other, _ := q.findMember(t.id)
 		if t.purpose == purposeAlive || other.Suffrage != raft.Voter || s.link(t.id) != nil {
 			if s.openAndHold(ctx, t) {
 				failures = 0
@@ -161,7 +160,7 @@ func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 		q.commandLinks.drop(string(t.id))
 		q.heartbeatLinks.drop(string(t.id))
 	default:
-		q.spawn(func() { deadProcesses{q}.replaceLeaderIfDead(string(t.id), string(t.address)) })
+		q.spawn(func() { q.replaceLeaderIfDead(string(t.id), string(t.address)) })
 	}
 	return responded
 }
@@ -207,13 +206,10 @@ func (s *standby) link(id raft.ServerID) *link {
 	return nil
 }
 
-// Voters is what a node's standby connections reveal about the voters.
-type Voters struct{ Quorum *Quorum }
-
-// MajorityStopped reports whether so many voters refuse connections that no controller can be active. It does not block.
-func (v Voters) MajorityStopped() bool {
-	voters := votersOf(membership{v.Quorum}.servers())
-	s := v.Quorum.stream.standby
+// MajorityStopped reports whether so many voters refuse standby connections that no controller can be active. It does not block.
+func (q *Quorum) MajorityStopped() bool {
+	voters := votersOf(q.servers())
+	s := q.stream.standby
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stopped := 0
@@ -251,7 +247,7 @@ func (s *standby) recordSession(id raft.ServerID, response hello) {
 // a moment later, and apply its own. Only a voter that this process has never reached is not accounted for.
 func (s *standby) leaseDuration() time.Duration {
 	voters := map[raft.ServerID]bool{}
-	for _, v := range votersOf(membership{s.q}.servers()) {
+	for _, v := range votersOf(s.q.servers()) {
 		voters[v.ID] = true
 	}
 	if _, leader := s.q.raft.Load().LeaderWithID(); leader != "" {

@@ -33,9 +33,9 @@ func (p logPosition) before(other logPosition) bool {
 	return cmp.Or(cmp.Compare(p.Term, other.Term), cmp.Compare(p.Index, other.Index)) < 0
 }
 
-// status asks the server at exactly this address.
-func (i identities) status(s raft.Server, withEpoch bool) (status nodeStatus, err error) {
-	conn, _, err := i.q.stream.callAt(string(s.Address), string(s.ID), purposeAsk, probeTimeout)
+// statusOf asks the server at exactly this address.
+func (q *Quorum) statusOf(s raft.Server, withEpoch bool) (status nodeStatus, err error) {
+	conn, _, err := q.stream.callAt(string(s.Address), string(s.ID), purposeAsk, probeTimeout)
 	if err != nil {
 		return status, err
 	}
@@ -43,7 +43,7 @@ func (i identities) status(s raft.Server, withEpoch bool) (status nodeStatus, er
 	defer l.close()
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	return requestStatus(ctx, l, withEpoch, i.q.closing)
+	return requestStatus(ctx, l, withEpoch, q.closing)
 }
 
 func requestStatus(ctx context.Context, l *link, withEpoch bool, abort <-chan struct{}) (status nodeStatus, err error) {
@@ -62,11 +62,11 @@ func (s *served) status(f frame) frame {
 	q := s.q
 	status := nodeStatus{Process: q.options.process, Log: q.store.lastPosition()}
 	_, _, status.HasLeader = q.Leader()
-	if caller, ok := (membership{q}).find(raft.ServerID(s.caller.serverID())); ok {
+	if caller, ok := q.findMember(raft.ServerID(s.caller.serverID())); ok {
 		status.CallerAddress = string(caller.Address)
 	}
 	if len(f.body) > 0 && !status.HasLeader {
-		_, status.CallerEpoch = identities{q}.brokerEpochs(s.caller.NodeID)
+		_, status.CallerEpoch = q.brokerEpochs(s.caller.NodeID)
 	}
 	body, err := json.Marshal(status)
 	return answerFrame(f, 0, body, err)
@@ -83,8 +83,8 @@ func (s *store) lastPosition() logPosition {
 
 // brokerEpochs returns the latest epochs in which a broker has registered and has been unfenced. It reads the log, because a node
 // applies nothing until it has a leader.
-func (i identities) brokerEpochs(broker int32) (registered, unfenced int64) {
-	store := i.q.store
+func (q *Quorum) brokerEpochs(broker int32) (registered, unfenced int64) {
+	store := q.store
 	var entry raft.Log
 	for index, _ := store.LastIndex(); index > 0 && unfenced == 0 && store.GetLog(index, &entry) == nil; index-- {
 		if entry.Type != raft.LogCommand {
@@ -103,7 +103,7 @@ func (i identities) brokerEpochs(broker int32) (registered, unfenced int64) {
 			}
 		}
 	}
-	if b, ok := i.q.fsm.image.Load().Broker(broker); ok {
+	if b, ok := q.fsm.image.Load().Broker(broker); ok {
 		registered = max(registered, b.Epoch)
 		if !b.Fenced {
 			unfenced = max(unfenced, b.Epoch)

@@ -38,8 +38,8 @@ func (t Timeouts) redial() time.Duration { return max(t.Election*5/2, time.Secon
 
 // responseWindow is the longest time between two responses of a healthy member to its leader, with a margin. Raft sends a heartbeat at most
 // a fifth of the fetch timeout after the last response.
-func (m membership) responseWindow() time.Duration {
-	return m.q.options.Timeouts.withDefaults().Fetch/3 + 2*m.q.RoundTrip()
+func (q *Quorum) responseWindow() time.Duration {
+	return q.options.Timeouts.withDefaults().Fetch/3 + 2*q.RoundTrip()
 }
 
 const (

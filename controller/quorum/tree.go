@@ -101,11 +101,11 @@ func parseView(b []byte) (v view, ok bool) {
 }
 
 // servers returns the members as this node knows them: by its log, or as its source has told it.
-func (m membership) servers() []raft.Server {
-	if v := m.q.follower.view.Load(); v != nil {
+func (q *Quorum) servers() []raft.Server {
+	if v := q.follower.view.Load(); v != nil {
 		return v.members
 	}
-	if r := m.q.raft.Load(); r != nil {
+	if r := q.raft.Load(); r != nil {
 		if members := r.GetConfiguration(); members.Error() == nil {
 			return members.Configuration().Servers
 		}
@@ -126,8 +126,8 @@ func (c *memberChange) admitFollower(id raft.ServerID) error {
 
 // describeFollowers returns the followers as observers, with what they have told this node, the leader, beside their heartbeats. end is the end
 // of raft's log, of which followers get only the batches.
-func (m membership) describeFollowers(servers []raft.Server, end int64) (observers []controller.QuorumMember) {
-	q, told := m.q, map[int32]memberProgress{}
+func (q *Quorum) describeFollowers(servers []raft.Server, end int64) (observers []controller.QuorumMember) {
+	told := map[int32]memberProgress{}
 	q.mu.Lock()
 	for s := range q.served {
 		s.mu.Lock()

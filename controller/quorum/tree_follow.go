@@ -107,7 +107,7 @@ func (f *follower) run() {
 func (f *follower) askForMembers() {
 	q := f.q
 	q.stream.retrying("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.remembered())
-	q.stream.retrying("quorum_join", membership{q}.askToJoin(q.others()))
+	q.stream.retrying("quorum_join", q.askToJoin(q.others()))
 	q.stream.pause(joinPause)
 }
 

@@ -148,7 +148,7 @@ func (s *source) sendView() error {
 	q.mu.Unlock()
 	f := frame{kind: sendView}
 	if leader.known && !q.follower.lost.Load() {
-		f.body = view{leader, membership{q}.servers()}.bytes()
+		f.body = view{leader, q.servers()}.bytes()
 	}
 	return s.send(f.bytes())
 }

@@ -132,7 +132,7 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 		}
 		n, first := addBroker(t, 20, leader)
 		_, second := addBroker(t, 21, first)
-		if first.member() || second.member() || len(membership{leader}.servers()) != len(members) {
+		if first.member() || second.member() || len(leader.servers()) != len(members) {
 			t.Fatal("the quorum has taken more members")
 		}
 		mustCreate(t, second, "own")
@@ -232,7 +232,7 @@ func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
 		mustCreate(t, follower, "after-the-snapshot")
 		testwait.Until(t, "it votes", func() bool {
 			_, _ = follower.Submit(testContext(t), controller.AlterQuorum{Change: controller.AddVoter, ID: 20, Directory: follower.options.DirectoryID})
-			return len(votersOf(membership{leader}.servers())) == 2
+			return len(votersOf(leader.servers())) == 2
 		})
 		testwait.Until(t, "it leads", func() bool {
 			leader.StepDown()

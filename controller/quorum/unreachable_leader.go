@@ -64,7 +64,7 @@ func (s *standby) resignIfUnreachable() {
 	q := s.q
 	for q.stream.pause(reachabilityPoll) {
 		responding := map[raft.ServerID]bool{}
-		voters := votersOf(membership{q}.servers())
+		voters := votersOf(q.servers())
 		if q.raft.Load().State() == raft.Leader {
 			for _, v := range q.transport.elections.responding(voters) {
 				responding[v.ID] = true

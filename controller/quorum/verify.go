@@ -77,7 +77,7 @@ func (q *Quorum) confirmLeadership() bool {
 			if err != nil {
 				return false
 			}
-			if confirmedSince(q, term, began) {
+			if q.confirmedSince(term, began) {
 				return true
 			}
 			if tries < verifyTries {
@@ -85,7 +85,7 @@ func (q *Quorum) confirmLeadership() bool {
 				go verify()
 			}
 		case <-poll.C:
-			if confirmedSince(q, term, began) {
+			if q.confirmedSince(term, began) {
 				return true
 			}
 			if r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {
@@ -98,7 +98,7 @@ func (q *Quorum) confirmLeadership() bool {
 }
 
 // confirmedSince reports whether this node leads in term, and a majority of the voters has accepted a request sent at or after began.
-func confirmedSince(q *Quorum, term uint64, began time.Time) bool {
+func (q *Quorum) confirmedSince(term uint64, began time.Time) bool {
 	r := q.raft.Load()
 	members := r.GetConfiguration()
 	if members.Error() != nil || r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {

@@ -113,7 +113,7 @@ func (g *voteGuard) run() {
 // pollAll does not wait for the responses, so that a silent voter delays nothing.
 func (g *voteGuard) pollAll() {
 	q := g.q
-	servers := votersOf(membership{q}.servers())
+	servers := votersOf(q.servers())
 	_, _, hasLeader := q.Leader()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -140,10 +140,10 @@ func (g *voteGuard) poll(s raft.Server, v *voterPoll) {
 	if found := q.stream.addresses.lookup(string(s.ID)); found != "" {
 		s.Address = raft.ServerAddress(found)
 	}
-	status, err := identities{q}.status(s, !v.epochKnown)
+	status, err := q.statusOf(s, !v.epochKnown)
 	rolledBack := false
 	if status.CallerEpoch > 0 && q.store.lastPosition().before(status.Log) {
-		registered, _ := identities{q}.brokerEpochs(q.options.NodeID)
+		registered, _ := q.brokerEpochs(q.options.NodeID)
 		rolledBack = registered < status.CallerEpoch
 	}
 	g.mu.Lock()
@@ -191,7 +191,7 @@ func clockTerm(now time.Time) uint64 {
 // raiseTerm implements rule 3.
 func (g *voteGuard) raiseTerm() {
 	q := g.q
-	if self, ok := (membership{q}).find(q.id); !ok || self.Suffrage != raft.Voter {
+	if self, ok := q.findMember(q.id); !ok || self.Suffrage != raft.Voter {
 		return
 	}
 	if _, leader := q.raft.Load().LeaderWithID(); leader != "" {

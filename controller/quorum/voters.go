@@ -27,14 +27,11 @@ const handOverPause = 50 * time.Millisecond
 // voterChangeWait is how long a change of the voters waits for the previous one, or for a join.
 const voterChangeWait = 2 * time.Second
 
-// membership changes who is in the quorum.
-type membership struct{ q *Quorum }
-
-// alter executes an operator's membership change on the leader. errRetry: this node does not lead.
-func (m membership) alter(ctx context.Context, request controller.AlterQuorum) error {
+// alterMembership executes an operator's membership change on the leader. errRetry: this node does not lead.
+func (q *Quorum) alterMembership(ctx context.Context, request controller.AlterQuorum) error {
 	waiting, cancel := context.WithTimeout(ctx, voterChangeWait)
 	defer cancel()
-	c, err := m.beginChange(waiting)
+	c, err := q.beginChange(waiting)
 	if err != nil {
 		return err
 	}
@@ -102,7 +99,7 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 	case len(rest) == 0:
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
 	}
-	if living, silent := c.livingOf(rest); living <= len(rest)/2 {
+	if living, silent := c.q.livingOf(rest); living <= len(rest)/2 {
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d are reachable. Unreachable: %s",
 			replicaKey(id), living, len(rest), replicaKeys(silent))
 	}
@@ -114,15 +111,14 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 		return err
 	}
 	if id == q.id {
-		q.spawn(func() { c.handOver(rest) })
+		q.spawn(func() { c.q.handOver(rest) })
 	}
 	return nil
 }
 
 // handOver lets the voter that has most of the log stand for election at once, instead of after the election timeout. It waits a moment,
 // because whoever waits for this node's answers gives up when there is another leader.
-func (m membership) handOver(voters []raft.Server) {
-	q := m.q
+func (q *Quorum) handOver(voters []raft.Server) {
 	if !q.stream.pause(handOverPause) {
 		return
 	}
@@ -149,18 +145,18 @@ func (c *memberChange) removeController(id int32) error {
 		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(s.ID))
 	case broker:
 		return nil
-	case c.responds(s):
+	case c.q.responds(s):
 		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, s.Address)
 	}
 	return c.removeMember(s)
 }
 
 // forgetBroker removes a member whose broker was unregistered, if it neither votes nor runs: the leader would send it the log for ever.
-func (m membership) forgetBroker(ctx context.Context, id int32) error {
-	c, err := m.beginChange(ctx)
+func (q *Quorum) forgetBroker(ctx context.Context, id int32) error {
+	c, err := q.beginChange(ctx)
 	if err == nil {
 		defer c.end()
-		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && !c.responds(s) {
+		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && !c.q.responds(s) {
 			err = c.removeMember(s)
 		}
 	}
@@ -172,8 +168,8 @@ func (m membership) forgetBroker(ctx context.Context, id int32) error {
 
 // responds probes a non-voter that an operator wants to remove. Unlike hasEnded it needs no proof of death, which the address of a deleted
 // machine never gives: no majority depends on the member, and it joins again if it was only unreachable (rejoin.go).
-func (m membership) responds(s raft.Server) bool {
-	c, _, err := m.q.stream.call(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+func (q *Quorum) responds(s raft.Server) bool {
+	c, _, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = c.Close()
 	}
@@ -192,8 +188,7 @@ func (c *memberChange) removeMember(s raft.Server) error {
 
 // hasEnded returns true if a member's process has certainly ended: no process listens at its address, or another node does. If the address
 // can't be reached, the member must have been silent for silentAfter.
-func (m membership) hasEnded(s raft.Server) bool {
-	q := m.q
+func (q *Quorum) hasEnded(s raft.Server) bool {
 	c, _, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
 	if err == nil {
 		_ = c.Close()
@@ -203,8 +198,7 @@ func (m membership) hasEnded(s raft.Server) bool {
 }
 
 // livingOf asks members whether they run. It returns how many do, and the others.
-func (m membership) livingOf(servers []raft.Server) (living int, silent []raft.Server) {
-	q := m.q
+func (q *Quorum) livingOf(servers []raft.Server) (living int, silent []raft.Server) {
 	var nodes []founder
 	for _, s := range servers {
 		id, _ := nodeOf(s.ID)

@@ -209,7 +209,7 @@ func TestUnregisteredBrokerAtASilentAddressLeavesTheQuorum(t *testing.T) {
 		defer silent.Close()
 		submit[any](t, first, controller.FenceBroker{ID: 2, Epoch: epoch})
 		submit[any](t, first, controller.UnregisterBroker{ID: 2})
-		if members, _ := CountMembers(first); members != 1 {
+		if members, _ := first.CountMembers(); members != 1 {
 			t.Errorf("the quorum has %d members", members)
 		}
 	})

@@ -31,7 +31,7 @@ const (
 
 // ExplainWait asks the other nodes for their state. A silent one delays it by a few seconds.
 func (q *Quorum) ExplainWait() Wait {
-	w := waits{q}.explain()
+	w := q.waitReason()
 	if q.transport.votes.isRolledBack() {
 		w.Detail = fmt.Errorf("%w; %s", w.Detail, rolledBackHint)
 	}
@@ -41,18 +41,14 @@ func (q *Quorum) ExplainWait() Wait {
 	return w
 }
 
-// waits finds the reason of a Wait.
-type waits struct{ q *Quorum }
-
-func (w waits) explain() Wait {
-	q := w.q
+func (q *Quorum) waitReason() Wait {
 	if q.follower.view.Load() != nil {
 		return Wait{reasonCatchingUp, fmt.Errorf("it has joined, but has not received the metadata from any of %v", q.follower.remembered())}
 	}
 	if leader, _, known := q.Leader(); known {
 		return Wait{reasonCatchingUp, fmt.Errorf("node %d is the active controller", leader)}
 	}
-	voters := votersOf(membership{q}.servers())
+	voters := votersOf(q.servers())
 	var nodes []founder
 	for _, s := range voters {
 		id, _ := nodeOf(s.ID)
@@ -63,9 +59,9 @@ func (w waits) explain() Wait {
 			nodes = append(nodes, founder{-1, address})
 		}
 	}
-	who, responding := w.whoResponds(nodes)
+	who, responding := q.whoResponds(nodes)
 	for _, s := range responding {
-		if status, err := (identities{q}).status(s, false); err == nil && status.HasLeader {
+		if status, err := q.statusOf(s, false); err == nil && status.HasLeader {
 			return Wait{reasonNotReached, fmt.Errorf("%s. The cluster has an active controller, which must be able to connect to %s. "+
 				"A cached DNS entry expires by itself; otherwise check cluster.advertised.listener and the firewall", who, q.options.Advertise)}
 		}
@@ -75,7 +71,7 @@ func (w waits) explain() Wait {
 			"To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters (--quorum)", who)}
 	}
 	running := len(responding)
-	if self, ok := (membership{q}).find(q.id); ok && self.Suffrage == raft.Voter {
+	if self, ok := q.findMember(q.id); ok && self.Suffrage == raft.Voter {
 		running++
 	}
 	if running > len(voters)/2 {
@@ -85,8 +81,7 @@ func (w waits) explain() Wait {
 }
 
 // notReady adds to an error of WaitReady what this node has waited for, unless the caller has only cancelled the wait.
-func (w waits) notReady(err error) error {
-	q := w.q
+func (q *Quorum) notReady(err error) error {
 	if q.fatal.failed() || errors.Is(err, errClosed) || errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -95,8 +90,7 @@ func (w waits) notReady(err error) error {
 }
 
 // whoResponds probes the nodes. It returns a text that says for each whether it responds, and the other nodes that do.
-func (w waits) whoResponds(nodes []founder) (text string, responding []raft.Server) {
-	q := w.q
+func (q *Quorum) whoResponds(nodes []founder) (text string, responding []raft.Server) {
 	var list []string
 	for i, a := range q.founding.probe(nodes) {
 		name := nodes[i].address

@@ -141,7 +141,7 @@ func (m *Monitor) collect() {
 	)
 	described.Go(func() { state, quorumErr = m.o.Quorum.Describe() })
 	statuses := map[int32]*response{}
-	members := quorum.Members(m.o.Quorum)
+	members := m.o.Quorum.Members()
 	m.addStatuses(statuses, members, m.o.Quorum.Image())
 	described.Wait()
 	for _, v := range state.Voters {
