@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/partition"
 )
 
 // idlePieceInterval is how long a log without news has no piece. So the last hour of rounds tells of every log how far the store has it.
@@ -127,7 +126,7 @@ func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunk
 			epoch = kafkaproto.LeaderEpoch(state.Cut)
 			generation = uint64(state.From)
 		}
-		if generation == l.Generation && epoch >= 0 && p.Next <= l.End && partition.EpochBelow(l.p, p.Next) == epoch {
+		if generation == l.Generation && epoch >= 0 && p.Next <= l.End && l.p.EpochBelow(p.Next) == epoch {
 			// told is 0, so the log gets a piece in this round: see history.current.
 			w.at[id] = position{epoch: l.Epoch, generation: generation, next: p.Next, tiered: p.Tiered, seen: p.at, whole: p.Since}
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/partition"
 )
 
 // round collects the pieces that one node uploads for one restore point.
@@ -51,7 +50,7 @@ func (l led) continues(old position) bool {
 // overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
 // would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
 func (l led) overtaken(next kafkaproto.Offset, seen kafkaproto.Timestamp) bool {
-	return next < l.High && partition.MayHaveExpired(l.p, next, seen)
+	return next < l.High && l.p.MayHaveExpired(next, seen)
 }
 
 var (
@@ -104,7 +103,7 @@ func (r *round) add(l *led) error {
 
 func (r *round) addIncomplete(l *led, err error) {
 	r.addPiece(l.piece(kindIncomplete, l.High), len(r.chunk.data))
-	if now, lost := partition.SpanOf(l.p); lost == nil && now.Epoch == l.Epoch {
+	if now, lost := l.p.Span(); lost == nil && now.Epoch == l.Epoch {
 		r.failures = errors.Join(r.failures, fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err))
 	}
 }
@@ -120,7 +119,7 @@ func (r *round) addState(l *led, pos *position) {
 		pos.pinnedAt = r.at
 	}
 	pos.pinned = l.Manifest
-	last := partition.EpochBelow(l.p, pos.next)
+	last := l.p.EpochBelow(pos.next)
 	if l.Manifest != nil || l.Generation != 0 || last != l.Epoch && last >= 0 {
 		p := l.piece(kindState, kafkaproto.Offset(l.Generation))
 		p.Since = pos.pinnedAt
@@ -214,7 +213,7 @@ func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 		if err == nil {
 			continue
 		}
-		now, lost := partition.SpanOf(l.p)
+		now, lost := l.p.Span()
 		if lost != nil || now.Epoch != l.Epoch || now.Start <= p.Next {
 			return fmt.Errorf("%w at offset %d: %w", errRead, p.Next, err)
 		}

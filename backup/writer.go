@@ -143,7 +143,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	var all []led
 	if w.o.Partitions != nil {
 		for _, p := range w.o.Partitions.Partitions() {
-			if s, err := partition.SpanOf(p); err == nil {
+			if s, err := p.Span(); err == nil {
 				all = append(all, led{p, s})
 			}
 		}

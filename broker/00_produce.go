@@ -378,7 +378,7 @@ func (p *produce) addBroker(image *controller.Image, id int32) {
 			return
 		}
 	}
-	if l, rack, ok := endpoint(topologyFor(p.r.conn, image), id); ok {
+	if l, rack, ok := endpoint(p.r.conn.topology(image), id); ok {
 		p.resp.Brokers = append(p.resp.Brokers, kafkaproto.ResponseBroker{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
 	}
 }

@@ -87,7 +87,7 @@ func (f *fetch) inRack(rack string) func(int32) bool {
 			return false
 		}
 		b, ok := f.session.image.Broker(id)
-		return ok && b.Rack != nil && *b.Rack == rack && topologyFor(f.r.conn, f.session.image).stays(id)
+		return ok && b.Rack != nil && *b.Rack == rack && f.r.conn.topology(f.session.image).stays(id)
 	}
 }
 

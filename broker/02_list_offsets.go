@@ -127,7 +127,7 @@ func tellUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartit
 		unread := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}
 		if asked[1] != out.Offset {
 			var err error
-			if unread, err = partition.FindUnread(part, kafkaproto.Offset(asked[0]), kafkaproto.Offset(out.Offset)); err != nil {
+			if unread, err = part.FindUnread(kafkaproto.Offset(asked[0]), kafkaproto.Offset(out.Offset)); err != nil {
 				out.ErrorCode = kafkaproto.Code(err)
 				return
 			}

@@ -43,7 +43,7 @@ func handleMetadata(s *Server, r *request) {
 		s.liveness.AwaitFencing(r.ctx)
 	}
 	m := describer{
-		topology: topologyFor(r.conn, s.quorum.Image()), r: r, version: req.Version,
+		topology: r.conn.topology(s.quorum.Image()), r: r, version: req.Version,
 		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID),
 	}
 	if sentOn(r, m.image) != nil {
@@ -51,7 +51,7 @@ func handleMetadata(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		m.topology = topologyFor(r.conn, s.quorum.Image())
+		m.topology = r.conn.topology(s.quorum.Image())
 	}
 	resp := kmsg.NewPtrMetadataResponse()
 	if m.image.Standby() != nil {

@@ -116,7 +116,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 		none.err = kafkaproto.ErrCoordinatorNotAvailable
 		return none
 	}
-	t := topologyFor(r.conn, s.quorum.Image())
+	t := r.conn.topology(s.quorum.Image())
 	p := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))]
 	leader := p.Leader
 	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) && !isolation.hides(kafkaproto.TopicPartition{Topic: topic.ID, Partition: p.ID}, leader) {
@@ -133,7 +133,7 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	if t, ok := image.Topic(name); ok {
 		return t
 	}
-	answers, err := createOnDemand([]controller.CreateTopic{s.topicOnDemand(name, image)}, s)
+	answers, err := s.createOnDemand([]controller.CreateTopic{s.topicOnDemand(name, image)})
 	if err == nil && len(answers) == 1 {
 		err = answers[0].Err
 	}

@@ -38,7 +38,7 @@ func handleJoinGroup(s *Server, r *request) {
 		return
 	}
 	r.releaseFrame()
-	joinAfterSwitch(s, req.Group, input, switchTries, func(value any, err error) {
+	s.joinAfterSwitch(req.Group, input, switchTries, func(value any, err error) {
 		answer, err := answerOf[classic.JoinGroupAnswer](value, err)
 		if err != nil {
 			p.reply(joinRefused("", err))

@@ -41,7 +41,7 @@ func handleAPIVersions(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		if err := s.checkDestination(req, brokerID(r.conn)); err != nil && !r.conn.login.needed {
+		if err := s.checkDestination(req, r.conn.brokerID()); err != nil && !r.conn.login.needed {
 			resp.ErrorCode = kafkaproto.Code(err)
 			r.reply(resp)
 			return

@@ -65,7 +65,7 @@ func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg
 	err := r.authorizeConfigs(kmsg.ACLOperationDescribeConfigs, asked.ResourceType, asked.ResourceName)
 	var configs []config.Described
 	if err == nil {
-		asked.ResourceName = ownName(r.conn, asked.ResourceType, asked.ResourceName)
+		asked.ResourceName = r.conn.ownName(asked.ResourceType, asked.ResourceName)
 		configs, err = s.configsOf(image, asked)
 	}
 	if err != nil {

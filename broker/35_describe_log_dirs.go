@@ -50,12 +50,12 @@ func handleDescribeLogDirs(s *Server, r *request) {
 		}
 		resp.Dirs = append(resp.Dirs, dir)
 	}
-	servePrivateCall(s, r, resp)
+	s.servePrivateCall(r, resp)
 	r.reply(resp)
 }
 
 func tagImported(tags *kmsg.Tags, e *log.Engine) {
-	s, held := log.Linked(e)
+	s, held := e.Linked()
 	unfinished := int64(0)
 	if held {
 		unfinished = 1

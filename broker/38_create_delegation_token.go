@@ -38,7 +38,7 @@ func handleCreateDelegationToken(s *Server, r *request) {
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = r.principal.Type, r.principal.Name
 	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = t.Issued, t.Expiry, t.Max
 	if err == nil {
-		resp.HMAC = security.TokenHMAC(tokenKey(s), t.ID)
+		resp.HMAC = security.TokenHMAC(s.tokenKey(), t.ID)
 	}
 	r.reply(resp)
 }
@@ -79,6 +79,6 @@ func (r *request) mayAskForTokens() bool {
 	return *r.principal != security.Anonymous && !r.conn.credentials.byToken()
 }
 
-func tokenKey(s *Server) config.Secret { return s.config.Secret("delegation.token.secret.key") }
+func (s *Server) tokenKey() config.Secret { return s.config.Secret("delegation.token.secret.key") }
 
-func servesTokens(s *Server) bool { return tokenKey(s).Reveal() != "" }
+func servesTokens(s *Server) bool { return s.tokenKey().Reveal() != "" }

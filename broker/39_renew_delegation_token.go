@@ -37,7 +37,7 @@ func (r *request) changeToken(s *Server, secret []byte, command func(id string) 
 		return noTokenTime, kafkaproto.ErrDelegationTokenAuthDisabled
 	}
 	for t := range s.quorum.Image().Tokens() {
-		if hmac.Equal(security.TokenHMAC(tokenKey(s), t.ID), secret) {
+		if hmac.Equal(security.TokenHMAC(s.tokenKey(), t.ID), secret) {
 			r.audit.tokenID = t.ID
 			if expiry, err = submit[int64](s, command(t.ID), 0); err != nil {
 				return noTokenTime, err

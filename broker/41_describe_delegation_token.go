@@ -32,7 +32,7 @@ func handleDescribeDelegationToken(s *Server, r *request) {
 		owners := r.req.(*kmsg.DescribeDelegationTokenRequest).Owners
 		for t := range s.quorum.Image().Tokens() {
 			if r.seesToken(t, owners) {
-				resp.TokenDetails = append(resp.TokenDetails, tokenDetail(t, tokenKey(s)))
+				resp.TokenDetails = append(resp.TokenDetails, tokenDetail(t, s.tokenKey()))
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func handleDescribeCluster(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.ControllerID = -1
 	resp.Brokers = []kmsg.DescribeClusterResponseBroker{}
-	if servePrivateCall(s, r, resp) {
+	if s.servePrivateCall(r, resp) {
 		r.reply(resp)
 		return
 	}
@@ -37,7 +37,7 @@ func handleDescribeCluster(s *Server, r *request) {
 			return
 		}
 	}
-	t := topologyFor(r.conn, s.quorum.Image())
+	t := r.conn.topology(s.quorum.Image())
 	resp.EndpointType = brokerEndpoints
 	resp.ClusterID = s.node.clusterID()
 	resp.ControllerID = s.controllerID(t)

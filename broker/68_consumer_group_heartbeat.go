@@ -62,11 +62,11 @@ func handleConsumerGroupHeartbeat(s *Server, r *request) {
 
 // servesConsumerGroups tells whether groups may speak the consumer protocol.
 func servesConsumerGroups(s *Server) bool {
-	return servesProtocol(s, controller.GroupVersion, "consumer")
+	return s.servesProtocol(controller.GroupVersion, "consumer")
 }
 
 // servesProtocol tells whether the cluster has the feature that a protocol of groups needs, and this broker is to serve it.
-func servesProtocol(s *Server, feature, protocol string) bool {
+func (s *Server) servesProtocol(feature, protocol string) bool {
 	return s.quorum.Image().Features()[feature] >= 1 && slices.Contains(s.config.List("group.coordinator.rebalance.protocols"), protocol)
 }
 

@@ -40,7 +40,7 @@ func handleListConfigResources(s *Server, r *request) {
 			return
 		}
 	}
-	t := topologyFor(r.conn, s.quorum.Image())
+	t := r.conn.topology(s.quorum.Image())
 	for _, kind := range listedTypes {
 		if len(wanted) > 0 && !slices.Contains(wanted, int8(kind)) {
 			continue

@@ -29,7 +29,7 @@ func handleDescribeTopicPartitions(s *Server, r *request) {
 	}
 	limit := min(int(req.ResponsePartitionLimit), s.config.Int("max.request.partition.size.limit"))
 	page := topicPage{
-		topology: topologyFor(r.conn, image), r: r, resp: kmsg.NewPtrDescribeTopicPartitionsResponse(), left: max(1, limit),
+		topology: r.conn.topology(image), r: r, resp: kmsg.NewPtrDescribeTopicPartitionsResponse(), left: max(1, limit),
 	}
 	page.resp.Topics = []kmsg.DescribeTopicPartitionsResponseTopic{}
 	for _, name := range names {

@@ -181,7 +181,7 @@ func (s *sharing) leaderFor(r *request, at sessionKey, err error, known func(id 
 	image := s.quorum.Image()
 	leader, leaderEpoch := s.newLeader(image, at, -1, kafkaproto.NoLeaderEpoch)
 	if leader >= 0 && !known(leader) {
-		if l, rack, ok := endpoint(topologyFor(r.conn, image), leader); ok {
+		if l, rack, ok := endpoint(r.conn.topology(image), leader); ok {
 			add(leader, l, rack)
 		}
 	}

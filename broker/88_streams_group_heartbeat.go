@@ -48,7 +48,7 @@ func handleStreamsGroupHeartbeat(s *Server, r *request) {
 
 // servesStreamsGroups tells whether there may be streams groups.
 func servesStreamsGroups(s *Server) bool {
-	return servesProtocol(s, controller.StreamsVersion, "streams")
+	return s.servesProtocol(controller.StreamsVersion, "streams")
 }
 
 // checkTopology refuses topics that an application may not use.

@@ -177,7 +177,7 @@ func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease)
 		lease = &a.lease
 	}
 	if a.leased || !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(r.header.Key) { // the lease must not be held behind earlier responses
-		endFetchWait(c)
+		c.endFetchWait()
 		c.in.awaitResponses(r)
 	}
 	if c.loginUntil.Load() != 0 {

@@ -93,7 +93,7 @@ func noteChanges(r *request, api string, list *changes.List) {
 }
 
 // noteAutoCreated records the topics that were created as a side effect of the request with the event e.
-func noteAutoCreated(s *Server, e audit.Event, answers []controller.CreateTopicAnswer) {
+func (s *Server) noteAutoCreated(e audit.Event, answers []controller.CreateTopicAnswer) {
 	var events []audit.Event
 	for _, a := range answers {
 		if a.Err == nil {
@@ -150,7 +150,7 @@ const certificateMechanism = "SSL"
 var errLoginAbandoned = errors.New("the connection ended during authentication")
 
 // noteAuthentication records a successful or failed authentication.
-func noteAuthentication(c *conn, mechanism string, err error) {
+func (c *conn) noteAuthentication(mechanism string, err error) {
 	e := audit.Event{Event: audit.LoggedIn, Host: c.ip, Listener: c.listener, Client: textOf(c.clientID), API: mechanism}
 	if err == nil {
 		e.Principal = c.principal.String()
@@ -169,8 +169,8 @@ func noteAuthentication(c *conn, mechanism string, err error) {
 }
 
 // noteRejectedCertificate records a TLS handshake that failed because of the certificate that the client presented.
-func noteRejectedCertificate(c *conn, err error) {
+func (c *conn) noteRejectedCertificate(err error) {
 	if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(rejected.UnverifiedCertificates) > 0 {
-		noteAuthentication(c, certificateMechanism, security.WithUser(err, rejected.UnverifiedCertificates[0].Subject.String()))
+		c.noteAuthentication(certificateMechanism, security.WithUser(err, rejected.UnverifiedCertificates[0].Subject.String()))
 	}
 }

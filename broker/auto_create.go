@@ -17,7 +17,7 @@ const autoCreateMillis = 5000
 
 // createOnDemand creates topics for a request that blocks its connection meanwhile. Without a controller it fails at once: the client
 // repeats the request, and its writes to other topics would otherwise wait behind each attempt.
-func createOnDemand(topics []controller.CreateTopic, s *Server) ([]controller.CreateTopicAnswer, error) {
+func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.CreateTopicAnswer, error) {
 	if s.partitions.LeaseExpired() {
 		return nil, kafkaproto.ErrNotController.With("this broker reaches no active controller")
 	}
@@ -42,7 +42,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	if len(topics) == 0 {
 		return failed
 	}
-	answers, err := createOnDemand(topics, s)
+	answers, err := s.createOnDemand(topics)
 	if err != nil {
 		s.log.Warn("cannot auto-create topics", "topics", len(topics), "first", topics[0].Name, "error", err)
 		for _, t := range topics {
@@ -50,7 +50,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 		}
 		return failed
 	}
-	noteAutoCreated(s, r.event(audit.Changed), answers)
+	s.noteAutoCreated(r.event(audit.Changed), answers)
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
@@ -40,6 +41,9 @@ type conn struct {
 	reserved bool          // an inline turn, see package taskpool; the reader's own
 	ready    taskpool.Task // writeReady
 	socket   socketState
+
+	gateway  *gateway.Client // nil until a request is forwarded; the reader's own
+	caughtUp atomic.Bool     // the last forwarded fetch returned few records
 
 	mu       sync.Mutex
 	changed  sync.Cond // on mu: an answer became ready or was written, or the connection ended
@@ -146,7 +150,7 @@ func (c *conn) serve() {
 // readEnded decides what the end of reading means: a client that hung up, a bad frame, or our own drain.
 func (c *conn) readEnded(err error) {
 	if l := c.login.running; l != nil && l.started { // some clients hang up when their OAuth token is rejected
-		noteAuthentication(c, l.by.Name, errLoginAbandoned)
+		c.noteAuthentication(l.by.Name, errLoginAbandoned)
 	}
 	c.mu.Lock()
 	draining, closed := c.draining, c.closed

@@ -8,3 +8,9 @@ type GroupCoordinator interface {
 	Each(input any, done func(values []any, err error))
 	Partitions() (n int32, ok bool)
 }
+
+// Deprecated: Use [Server.CreateOffsetsTopic].
+func CreateOffsetsTopic(s *Server) { s.CreateOffsetsTopic() }
+
+// Deprecated: Use [Server.CreateShareStateTopic].
+func CreateShareStateTopic(s *Server) { s.CreateShareStateTopic() }

@@ -59,7 +59,7 @@ func (c *conn) dispatch(f *frame) bool {
 		return false
 	}
 	if c.forwarded {
-		endFetchWait(c)
+		c.endFetchWait()
 	}
 	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {
 		c.in.awaitResponses(r) // as in Kafka it sees what the requests before did, and nothing answered waits for it

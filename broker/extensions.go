@@ -22,7 +22,7 @@ type replicaCheck interface {
 }
 
 // handlerOf returns nil if this broker does not serve a call. It then ignores the tag, as Apache Kafka does.
-func handlerOf(s *Server, call *extension.Call) callHandler {
+func (s *Server) handlerOf(call *extension.Call) callHandler {
 	switch {
 	case call == extension.Link && s.links != nil:
 		return serveLinks
@@ -64,10 +64,10 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 }
 
 // servePrivateCall adds the outcome of a request's private call to resp. It returns false if the request has none.
-func servePrivateCall(s *Server, r *request, resp kmsg.Response) bool {
+func (s *Server) servePrivateCall(r *request, resp kmsg.Response) bool {
 	for _, call := range extension.Calls {
 		body, found := call.Body(r.req)
-		handle := handlerOf(s, call)
+		handle := s.handlerOf(call)
 		if !found || handle == nil {
 			continue
 		}

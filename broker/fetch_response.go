@@ -296,7 +296,7 @@ func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sess
 			return
 		}
 	}
-	if l, rack, ok := endpoint(topologyFor(b.f.r.conn, b.f.session.image), id); ok {
+	if l, rack, ok := endpoint(b.f.r.conn.topology(b.f.session.image), id); ok {
 		b.resp.Brokers = append(b.resp.Brokers, kafkaproto.ResponseBroker{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
 	}
 }

@@ -132,7 +132,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 
 // endFetchWait answers the fetch that waits on a forwarded connection, because the next request has come. That is how a gateway takes a
 // question back.
-func endFetchWait(c *conn) {
+func (c *conn) endFetchWait() {
 	var wake func()
 	c.mu.Lock()
 	if r := c.tail; r != nil && gateway.Serial(r.header.Key) {
@@ -145,7 +145,7 @@ func endFetchWait(c *conn) {
 }
 
 // brokerID is the id by which a connection's client knows this broker.
-func brokerID(c *conn) int32 {
+func (c *conn) brokerID() int32 {
 	if c.options.Gateway != nil {
 		return kafkaproto.GatewayID
 	}
@@ -158,8 +158,8 @@ func namesBroker(kind kmsg.ConfigResourceType, name string) bool {
 }
 
 // ownName returns this node's id in place of the one by which the client knows it, and other names of resources as they are.
-func ownName(c *conn, kind kmsg.ConfigResourceType, name string) string {
-	if namesBroker(kind, name) && name == strconv.Itoa(int(brokerID(c))) {
+func (c *conn) ownName(kind kmsg.ConfigResourceType, name string) string {
+	if namesBroker(kind, name) && name == strconv.Itoa(int(c.brokerID())) {
 		return strconv.Itoa(int(c.s.nodeID))
 	}
 	return name

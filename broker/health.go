@@ -31,14 +31,14 @@ func serveHealth(s *Server, r *request, body []byte, authorize func(kmsg.ACLOper
 	if err := authorize(need); err != nil {
 		return nil, err
 	}
-	result, err := runHealthRequest(s, r, req)
+	result, err := s.runHealthRequest(r, req)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(result)
 }
 
-func runHealthRequest(s *Server, r *request, req health.Request) (any, error) {
+func (s *Server) runHealthRequest(r *request, req health.Request) (any, error) {
 	o := health.Options{Ignore: req.Ignore, MayDescribe: func(kind health.Kind, name string) bool {
 		if kind == health.KindGroup {
 			return r.may(describeGroup, name)

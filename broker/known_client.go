@@ -19,7 +19,7 @@ func (s *Server) ServeKnown(nc net.Conn, listener string, who security.Client) {
 	c.gate, c.forwarded = openGate, listener == ForwardedListener
 	c.known, c.principal, c.remote = true, &who.Principal, who.Address.String()
 	c.groups = who.Groups
-	startConn(c)
+	c.start()
 }
 
 const nodeName = "node-"

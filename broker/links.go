@@ -41,7 +41,7 @@ func serveLinks(s *Server, r *request, body []byte, authorize func(kmsg.ACLOpera
 }
 
 // CreateOffsetsTopic creates the topic of the group coordinators if it is missing.
-func CreateOffsetsTopic(s *Server) { s.coordinatorTopic(kafkaproto.OffsetsTopic) }
+func (s *Server) CreateOffsetsTopic() { s.coordinatorTopic(kafkaproto.OffsetsTopic) }
 
 // CreateShareStateTopic creates the topic of the share coordinators if it is missing.
-func CreateShareStateTopic(s *Server) { s.coordinatorTopic(kafkaproto.ShareGroupsTopic) }
+func (s *Server) CreateShareStateTopic() { s.coordinatorTopic(kafkaproto.ShareGroupsTopic) }

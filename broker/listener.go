@@ -64,11 +64,11 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 func (s *Server) accept(nc net.Conn, listenerName string) {
 	c := newConn(s, nc, listenerName, peerIP(nc))
 	c.secure()
-	startConn(c)
+	c.start()
 }
 
-// startConn is accept for a connection that nobody serves yet.
-func startConn(c *conn) {
+// start is accept for a connection that nobody serves yet.
+func (c *conn) start() {
 	s := c.s
 	s.mu.Lock()
 	refused, replaced := s.admitLocked(c)

@@ -5,12 +5,9 @@ import (
 	"crypto/x509"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/broker/gateway"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
-	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
 )
 
@@ -35,22 +32,8 @@ type listenerSecurity struct {
 	tls         *tls.Conn // conn.nc, if the listener has TLS
 	gate        int64     // see login.go
 	login       login
-	gateway     *gateway.Client // nil until a request is forwarded
-	caughtUp    atomic.Bool     // the last forwarded fetch returned few records
-	loginUntil  atomic.Int64    // when the client must be ready to send requests, 0 if it is
+	loginUntil  atomic.Int64 // when the client must be ready to send requests, 0 if it is
 	credentials credentials
-}
-
-// securityByListener are a server's options for all listeners.
-type securityByListener struct {
-	listenerOptions        map[string]*ListenerOptions
-	nodeCredential         nodeCredential
-	onlyNodesAct           bool // requests that only nodes send need the nodeCredential
-	audit                  *audit.Log
-	checkListeners         func(next *config.Config) error
-	unauthenticatedClients unauthenticatedClients
-
-	links Links // where a standby sends its clients
 }
 
 // nodeCredential is how other brokers authenticate. Both fields may be nil.

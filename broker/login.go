@@ -203,7 +203,7 @@ func (c *conn) noteLogin(mechanism string, err error) {
 	if c.s.events.Login != nil {
 		c.s.events.Login(c.listener, mechanism, err == nil)
 	}
-	noteAuthentication(c, mechanism, err)
+	c.noteAuthentication(mechanism, err)
 }
 
 // bareToken takes a message that has no request around it. Its answer has no header either, and a failed login has none.

@@ -23,7 +23,7 @@ func pipeTo(t *testing.T, b *testBroker) (net.Conn, *conn) {
 	t.Cleanup(func() { client.Close() })
 	c := newConn(b.server, server, "PLAINTEXT", "127.0.0.1")
 	c.secure()
-	startConn(c)
+	c.start()
 	return client, c
 }
 

@@ -387,7 +387,7 @@ func (w *responseWriter) addChunk(r *request, chunk kafkaproto.Chunk) (err error
 	case piped:
 		w.c.cork(true)
 		if err = w.flush(); err == nil {
-			err = sendPipe(w.c, pipe)
+			err = w.c.sendPipe(pipe)
 		}
 	case chunk.Span.File == nil && len(chunk.Bytes) < writeBatchBytes:
 		err = w.buffer(chunk.Bytes)
@@ -541,7 +541,7 @@ func (w *responseWriter) write(b []byte) error {
 	return nil
 }
 
-func sendPipe(c *conn, pipe *env.Pipe) error {
+func (c *conn) sendPipe(pipe *env.Pipe) error {
 	return peerError(pipe.SendTo(c.raw, func(n int) {
 		c.socket.unread.add(n)
 		c.progress()

@@ -88,7 +88,7 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	defer client.Close()
 	c := newConn(b.server, server, "PLAINTEXT", "127.0.0.1")
 	c.secure()
-	startConn(c)
+	c.start()
 	_, err := client.Write(frameOf(req, 1))
 	must(t, err)
 	testwait.Until(t, "the response is being sent", func() bool { return c.sending.Load() != 0 })

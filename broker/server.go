@@ -132,7 +132,14 @@ type Server struct {
 	liveness   Liveness
 	authorizer authorizer // nil: everybody may do everything
 	node       nodeCalls
-	securityByListener
+	links      Links // where a standby sends its clients
+
+	listenerOptions        map[string]*ListenerOptions
+	nodeCredential         nodeCredential
+	onlyNodesAct           bool // requests that only nodes send need the nodeCredential
+	audit                  *audit.Log
+	checkListeners         func(next *config.Config) error
+	unauthenticatedClients unauthenticatedClients
 
 	quotas        *quotaUse
 	limits        limits
@@ -224,11 +231,16 @@ func NewServer(o Options) *Server {
 	s := &Server{
 		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, newGatewayEviction(o.Health)}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
-		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeCredential: nodeCredential{o.NodeLogin, o.CheckScram}, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
-		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
-		limits:             readLimits(o.Config, budget),
-		crowd:              taskpool.Pool{Background: true},
-		clientMetrics:      clientmetrics.NewManager(),
+		links:           o.Links,
+		listenerOptions: o.Listeners,
+		nodeCredential:  nodeCredential{o.NodeLogin, o.CheckScram},
+		onlyNodesAct:    o.NodeLogin != nil && !o.AnyoneMayBeANode,
+		audit:           o.Audit,
+		checkListeners:  o.CheckListeners,
+		quotas:          newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
+		limits:          readLimits(o.Config, budget),
+		crowd:           taskpool.Pool{Background: true},
+		clientMetrics:   clientmetrics.NewManager(),
 		connections: connections{
 			listeners:   map[net.Listener]string{},
 			conns:       map[*conn]struct{}{},
@@ -237,7 +249,6 @@ func NewServer(o Options) *Server {
 			emptied:     make(chan struct{}),
 		},
 	}
-	s.links = o.Links
 	s.sharing = sharing{Server: s, state: o.ShareState, deliveries: o.Deliveries}
 	if s.authorizer == nil {
 		s.authorizer = newAuthorizer(o.Config, o.Quorum)

@@ -224,7 +224,7 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 
 // metadataWithoutLeaders has clients ask this cluster again, until the other one responses or this one is promoted.
 func metadataWithoutLeaders(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
-	m := describer{topology: topologyFor(r.conn, image)}
+	m := describer{topology: r.conn.topology(image)}
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Brokers, resp.ClusterID = m.brokers(nil), kmsg.StringPtr(image.ClusterID())
 	for _, t := range req.Topics {

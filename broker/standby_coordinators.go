@@ -61,18 +61,18 @@ func keepsOldCoordinator(r *request, group string) bool {
 const switchTries = 200
 
 // joinAfterSwitch is askGroup for a JoinGroup. In a cluster of a pair it waits for a coordinator of this node that is just starting.
-func joinAfterSwitch(s *Server, group string, input any, tries int, done func(any, error)) {
+func (s *Server) joinAfterSwitch(group string, input any, tries int, done func(any, error)) {
 	s.askGroup(group, input, func(value any, err error) {
 		starts := errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) || errors.Is(err, kafkaproto.ErrNotCoordinator)
-		if !starts || tries == 0 || !coordinatesInPair(s, group) {
+		if !starts || tries == 0 || !s.coordinatesInPair(group) {
 			done(value, err)
 			return
 		}
-		s.env.Clock.AfterFunc(standbyPause, func() { joinAfterSwitch(s, group, input, tries-1, done) })
+		s.env.Clock.AfterFunc(standbyPause, func() { s.joinAfterSwitch(group, input, tries-1, done) })
 	})
 }
 
-func coordinatesInPair(s *Server, group string) bool {
+func (s *Server) coordinatesInPair(group string) bool {
 	image := s.quorum.Image()
 	topic, ok := image.Topic(kafkaproto.OffsetsTopic)
 	return ok && image.Standby() == nil && slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Paired }) &&

@@ -31,10 +31,10 @@ const (
 
 func (m *memoryPools) initStateLimits(s *Server, limit int64) {
 	m.groups = stateLimit{"groups", readGroup, fairshare.Ledger{Limit: limit, Measure: func() (map[string]int64, bool) {
-		return measureState(s.groups, groups.Usage{}, s)
+		return s.measureState(s.groups, groups.Usage{})
 	}}}
 	m.transactions = stateLimit{"transactional ids", writeTransactionalID, fairshare.Ledger{Limit: limit, Measure: func() (map[string]int64, bool) {
-		return measureState(s.txns, txns.Usage{}, s)
+		return s.measureState(s.txns, txns.Usage{})
 	}}}
 	m.producers.Limit = limit
 	m.producers.Measure = func() (bytes int64) {
@@ -47,7 +47,7 @@ func (m *memoryPools) initStateLimits(s *Server, limit int64) {
 	}
 }
 
-func measureState(coordinators Coordinators, input any, s *Server) (map[string]int64, bool) {
+func (s *Server) measureState(coordinators Coordinators, input any) (map[string]int64, bool) {
 	if coordinators == nil {
 		return nil, true
 	}

@@ -51,7 +51,7 @@ func (r *request) createInternal(topics []streams.InternalTopic, pause time.Dura
 	}
 	missing, failures := s.creations.begin(topics, s.env.Clock.Now())
 	if len(missing) > 0 {
-		go createInternalTopics(s, missing, pause, r.event(audit.Changed))
+		go s.createInternalTopics(missing, pause, r.event(audit.Changed))
 	}
 	return failures
 }
@@ -95,7 +95,7 @@ func newInternalTopic(t *streams.InternalTopic) controller.CreateTopic {
 }
 
 // createInternalTopics notes which topics could not be created. Nobody tries again before the pause is over.
-func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time.Duration, cause audit.Event) {
+func (s *Server) createInternalTopics(topics []controller.CreateTopic, pause time.Duration, cause audit.Event) {
 	refused := map[string]error{}
 	command := controller.CreateTopics{}
 	for _, t := range topics {
@@ -109,7 +109,7 @@ func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time
 	}
 	if len(command.Topics) > 0 {
 		answers, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
-		noteAutoCreated(s, cause, answers)
+		s.noteAutoCreated(cause, answers)
 		for _, t := range command.Topics {
 			refused[t.Name] = err
 		}

@@ -49,7 +49,7 @@ func (c *conn) handshake() bool {
 		return true
 	}
 	if err := certs.Handshake(c.tls); err != nil {
-		noteRejectedCertificate(c, err)
+		c.noteRejectedCertificate(err)
 		c.readEnded(handshakeError(err))
 		return false
 	}
@@ -63,13 +63,13 @@ func (c *conn) handshake() bool {
 	if len(shown) > 0 {
 		name, err := c.options.nameOf(shown[0])
 		if err != nil {
-			noteAuthentication(c, certificateMechanism, security.WithUser(err, shown[0].Subject.String()))
+			c.noteAuthentication(certificateMechanism, security.WithUser(err, shown[0].Subject.String()))
 			c.close(unauthenticatedError{err})
 			return false
 		}
 		user := security.User(name)
 		c.principal = &user
-		noteAuthentication(c, certificateMechanism, nil)
+		c.noteAuthentication(certificateMechanism, nil)
 	}
 	c.loginUntil.Store(0)
 	return true

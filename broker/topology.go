@@ -18,7 +18,7 @@ type topology struct {
 	alive []int32
 }
 
-func topologyFor(c *conn, image *controller.Image) topology {
+func (c *conn) topology(image *controller.Image) topology {
 	return topology{image: image, listener: c.listener, byID: c.known, gateway: c.options.Gateway}
 }
 

@@ -158,7 +158,7 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, tur
 			return err
 		}
 		if next > c.Position.Offset { // compaction has removed the last batches
-			c.advance(partition.EpochBelow(c.p, next), next, next)
+			c.advance(c.p.EpochBelow(next), next, next)
 		}
 		if res.AtEnd { // the delivery delay was raised
 			c.End = c.Position.Offset

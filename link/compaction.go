@@ -68,7 +68,7 @@ func (s *source) pendingGrants(t *controller.Topic) (grants []partition.Compacti
 		if err != nil {
 			continue // no replica here
 		}
-		if g, ok := partition.PendingCompaction(p); ok {
+		if g, ok := p.PendingCompaction(); ok {
 			grants = append(grants, g)
 		}
 	}

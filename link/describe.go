@@ -95,7 +95,7 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if r.Groups {
-		return report{Groups: groupLags{run}.local(ctx, r.Ends)}, nil
+		return report{Groups: run.localGroupLags(ctx, r.Ends)}, nil
 	}
 	if r.Confirm {
 		run.copier.mu.Lock()

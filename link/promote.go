@@ -52,9 +52,9 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	if lag.Stopped > 0 {
 		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their last consistent state", lag.Stopped))
 	}
-	notes = append(notes, registryCheck{run.source}.notes()...)
+	notes = append(notes, run.registryNotes()...)
 	notes = append(notes, all.abortedNotes()...)
-	lags, groupNotes := groupLags{run}.gather(ctx, all)
+	lags, groupNotes := run.gatherGroupLags(ctx, all)
 	answer := done(r, append(notes, groupNotes...)...)
 	answer.Groups = lags
 	return answer, run.takeWrites(ctx, r.DryRun)

@@ -68,14 +68,11 @@ func (c *copyTimes) ages(now time.Time) map[string]float64 {
 	return ages
 }
 
-// groupLags makes the report for one link.
-type groupLags struct{ link *running }
-
-// local reads the partitions of __consumer_offsets that this broker leads. It cannot ask the coordinators, because a standby runs none.
+// localGroupLags reads the partitions of __consumer_offsets that this broker leads. It cannot ask the coordinators, because a standby runs none.
 // ends has the mirrors, with offset -1 where the end is unknown.
-func (g groupLags) local(ctx context.Context, ends []offset) *groupReport {
-	out := &groupReport{Ages: g.link.offsetsCopied.ages(g.link.now())}
-	t, ok := g.link.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
+func (run *running) localGroupLags(ctx context.Context, ends []offset) *groupReport {
+	out := &groupReport{Ages: run.offsetsCopied.ages(run.now())}
+	t, ok := run.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
 		return out
 	}
@@ -85,24 +82,24 @@ func (g groupLags) local(ctx context.Context, ends []offset) *groupReport {
 	for _, end := range ends {
 		endOf[end.place] = end.Offset
 	}
-	g.link.eachLed([]*controller.Topic{t}, func(_ *controller.Topic, at place, m partition.Mirror) {
+	run.eachLed([]*controller.Topic{t}, func(_ *controller.Topic, at place, m partition.Mirror) {
 		offsets, err := offsetlog.Read(ctx, m)
 		if err != nil {
-			g.link.Logger.Warn("reading group offsets failed", "link", g.link.opened.Name, "partition", at.String(), "error", err)
+			run.Logger.Warn("reading group offsets failed", "link", run.opened.Name, "partition", at.String(), "error", err)
 			return
 		}
 		out.Partitions = append(out.Partitions, at.Partition)
-		out.Groups = append(out.Groups, g.sum(offsets, endOf)...)
+		out.Groups = append(out.Groups, run.sumGroupLags(offsets, endOf)...)
 	})
 	return out
 }
 
-// sum adds up the offsets in mirrors of the groups that the link copies.
-func (g groupLags) sum(offsets map[offsetlog.Key]int64, ends map[place]int64) []wire.LinkGroup {
+// sumGroupLags adds up the offsets in mirrors of the groups that the link copies.
+func (run *running) sumGroupLags(offsets map[offsetlog.Key]int64, ends map[place]int64) []wire.LinkGroup {
 	sums := map[string]wire.LinkGroup{}
 	for key, committed := range offsets {
 		end, mirrored := ends[place{key.Topic, key.Partition}]
-		if !mirrored || committed < 0 || !g.link.groups.selects(key.Group) {
+		if !mirrored || committed < 0 || !run.groups.selects(key.Group) {
 			continue
 		}
 		sum := sums[key.Group]
@@ -118,13 +115,13 @@ func (g groupLags) sum(offsets map[offsetlog.Key]int64, ends map[place]int64) []
 	return slices.Collect(maps.Values(sums))
 }
 
-// gather returns the groups, sorted by name, and notes that explain them and say what is unknown. It never fails a promotion.
-func (g groupLags) gather(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
-	if !g.link.opened.Paired && !g.link.copiesOffsets() {
+// gatherGroupLags returns the groups, sorted by name, and notes that explain them and say what is unknown. It never fails a promotion.
+func (run *running) gatherGroupLags(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
+	if !run.opened.Paired && !run.copiesOffsets() {
 		return nil, []string{exactlyOnceNote, "the link copies no offsets (--skip groups), so the source's groups start at their auto.offset.reset"}
 	}
-	image := g.link.Quorum.Image()
-	all, err := g.requestAll(ctx, image, mirrors)
+	image := run.Quorum.Image()
+	all, err := run.requestGroupLags(ctx, image, mirrors)
 	partitions := 0
 	if t, ok := image.Topic(kafkaproto.OffsetsTopic); ok {
 		partitions = len(t.Partitions)
@@ -133,7 +130,7 @@ func (g groupLags) gather(ctx context.Context, mirrors *report) ([]wire.LinkGrou
 	for i := range all.Groups {
 		group := &all.Groups[i]
 		group.SecondsBehind = cmp.Or(all.Ages[group.Group], -1)
-		if g.link.opened.Paired && partitions > 0 { // a pair copies __consumer_offsets like any topic
+		if run.opened.Paired && partitions > 0 { // a pair copies __consumer_offsets like any topic
 			if p := byPlace[place{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
 				group.SecondsBehind = p.SecondsBehind
 			}
@@ -157,8 +154,8 @@ func (g groupLags) gather(ctx context.Context, mirrors *report) ([]wire.LinkGrou
 	return all.Groups, notes
 }
 
-// requestAll merges the reports of the brokers that respond.
-func (g groupLags) requestAll(ctx context.Context, image *controller.Image, mirrors *report) (all groupReport, errs error) {
+// requestGroupLags merges the reports of the brokers that respond.
+func (run *running) requestGroupLags(ctx context.Context, image *controller.Image, mirrors *report) (all groupReport, errs error) {
 	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout)
 	defer cancel()
 	r := request{Groups: true}
@@ -168,7 +165,7 @@ func (g groupLags) requestAll(ctx context.Context, image *controller.Image, mirr
 	all.Ages = map[string]float64{}
 	var mu sync.Mutex
 	inParallel(unfencedBrokers(image), partitionsAtOnce, func(id int32) {
-		part, err := callNode[report](ctx, g.link.source, id, opReport, r)
+		part, err := callNode[report](ctx, run.source, id, opReport, r)
 		if err == nil && part.Groups == nil {
 			err = fmt.Errorf("broker %d runs an older release", id)
 		}

@@ -15,48 +15,44 @@ import (
 
 const registryListenerKey = "schema.registry.listener"
 
-// registryCheck looks for a schema registry at the source of a link.
-type registryCheck struct{ source *source }
-
-func (c registryCheck) mirrorsSchemas() bool {
-	s := c.source
+func (s *source) mirrorsSchemas() bool {
 	t, ok := s.Quorum.Image().Topic(topicconfig.Topic)
 	return ok && t.MirroredBy() == s.opened.Name
 }
 
-// notes tells the operator how to complete the registry's move. In a pair, the ownership moves with the writes.
-func (c registryCheck) notes() []string {
-	if c.source.opened.Paired || !c.mirrorsSchemas() {
+// registryNotes tells the operator how to complete the registry's move. In a pair, the ownership moves with the writes.
+func (s *source) registryNotes() []string {
+	if s.opened.Paired || !s.mirrorsSchemas() {
 		return nil
 	}
 	return []string{"the built-in schema registry here is read-only: once no registry writes at the source, run `streambus schema adopt`"}
 }
 
-// beforeSwitch fails while a registry may write at the source. With force it returns that as a warning among the notes.
-func (c registryCheck) beforeSwitch(ctx context.Context, force bool) (notes []string, err error) {
-	if c.mirrorsSchemas() {
-		err = errors.Join(c.checkOwner(ctx), c.checkGroups(ctx))
-	} else if c.source.opened.Standby && c.source.copies("groups") { // an external registry's topic can have any name
-		err = c.checkGroups(ctx)
+// checkRegistryBeforeSwitch fails while a registry may write at the source. With force it returns that as a warning among the notes.
+func (s *source) checkRegistryBeforeSwitch(ctx context.Context, force bool) (notes []string, err error) {
+	if s.mirrorsSchemas() {
+		err = errors.Join(s.checkRegistryOwner(ctx), s.checkRegistryGroups(ctx))
+	} else if s.opened.Standby && s.copies("groups") { // an external registry's topic can have any name
+		err = s.checkRegistryGroups(ctx)
 	}
-	if c.source.opened.Standby && !c.mirrorsSchemas() && c.source.Config.String(registryListenerKey) != "" {
-		err = errors.Join(err, c.checkListeners(ctx))
+	if s.opened.Standby && !s.mirrorsSchemas() && s.Config.String(registryListenerKey) != "" {
+		err = errors.Join(err, s.checkRegistryListeners(ctx))
 	}
 	if err == nil {
-		return c.notes(), nil
+		return s.registryNotes(), nil
 	}
 	risk := "two schema registries could assign the same ids: " + summary(lines(err))
 	if !force {
 		return nil, errors.New(risk + "; --force switches anyway")
 	}
-	return append(c.notes(), "warning: "+risk), nil
+	return append(s.registryNotes(), "warning: "+risk), nil
 }
 
-func (c registryCheck) checkOwner(ctx context.Context) error {
-	name := c.source.sourceName(topicconfig.Topic)
+func (s *source) checkRegistryOwner(ctx context.Context) error {
+	name := s.sourceName(topicconfig.Topic)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
-	resp, err := req.RequestWith(ctx, c.source)
+	resp, err := req.RequestWith(ctx, s)
 	switch {
 	case err != nil:
 		return err
@@ -65,12 +61,12 @@ func (c registryCheck) checkOwner(ctx context.Context) error {
 	case topicconfig.Owned(copiedConfigs(resp.Resources[0].Configs, nil)):
 		return fmt.Errorf("the source's registry owns %s, so run `streambus schema release` there first", name)
 	}
-	return c.source.sourceError(resp.Resources[0].ErrorCode, "DescribeConfigs", "--topic "+name)
+	return s.sourceError(resp.Resources[0].ErrorCode, "DescribeConfigs", "--topic "+name)
 }
 
-// checkListeners finds a built-in registry without a topic. Each side would create one for its first schema, and own it.
-func (c registryCheck) checkListeners(ctx context.Context) error {
-	cluster, err := c.source.metadata(ctx, []string{})
+// checkRegistryListeners finds a built-in registry without a topic. Each side would create one for its first schema, and own it.
+func (s *source) checkRegistryListeners(ctx context.Context) error {
+	cluster, err := s.metadata(ctx, []string{})
 	if err != nil {
 		return err
 	}
@@ -80,12 +76,12 @@ func (c registryCheck) checkListeners(ctx context.Context) error {
 			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b.NodeID)), ConfigNames: []string{registryListenerKey},
 		})
 	}
-	resp, err := req.RequestWith(ctx, c.source)
+	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
 		return fmt.Errorf("cannot read the configs of the source's brokers: %w", err)
 	}
 	for _, r := range resp.Resources {
-		if err := c.source.sourceError(r.ErrorCode, "DescribeConfigs", "--cluster"); err != nil {
+		if err := s.sourceError(r.ErrorCode, "DescribeConfigs", "--cluster"); err != nil {
 			return err
 		}
 		for _, config := range r.Configs {
@@ -97,10 +93,10 @@ func (c registryCheck) checkListeners(ctx context.Context) error {
 	return nil
 }
 
-func (c registryCheck) checkGroups(ctx context.Context) error {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, c.source)
+func (s *source) checkRegistryGroups(ctx context.Context) error {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, s)
 	if err == nil {
-		err = c.source.sourceError(resp.ErrorCode, "Describe", "--cluster")
+		err = s.sourceError(resp.ErrorCode, "Describe", "--cluster")
 	}
 	if err != nil {
 		return fmt.Errorf("cannot list the source's groups: %w", err)

@@ -19,7 +19,7 @@ const idleTime = time.Second
 
 // switchFromIdle is the switch from a source that can't be made to wait. It is a promotion after the proof that nothing is missing.
 func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *request, within time.Duration) (any, error) {
-	registryNotes, err := registryCheck{s}.beforeSwitch(ctx, r.Force)
+	registryNotes, err := s.checkRegistryBeforeSwitch(ctx, r.Force)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
 	if l.e.env.Clock.Now().Sub(since) < retention {
 		return false
 	}
-	end, err := CleanedEnd(l, from, l.Ends().Written)
+	end, err := l.CleanedEnd(from, l.Ends().Written)
 	return err != nil || end > from
 }
 

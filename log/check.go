@@ -19,7 +19,7 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 		}
 		checked := int(x.length)
 		if l.e.linked.has(x.file) {
-			checked, err = checkLinkedAt(l.e, x.file, next, maxBytes)
+			checked, err = l.e.checkLinkedAt(x.file, next, maxBytes)
 		} else {
 			err = x.check()
 		}

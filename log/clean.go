@@ -152,7 +152,7 @@ func (d *dirtyPart) add(r *run, bytes int64, bound offset) {
 }
 
 // CleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.
-func CleanedEnd(l *Log, from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
+func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
 	err := l.e.index.runs(l.id, from, upTo, func(r *run) (bool, error) {
 		if r.cleaned {

@@ -61,7 +61,7 @@ func (p *pendingSegment) resume(w *segmentWalk) {
 
 // cleanableEnd returns the end of the closed segments that are below stable and older than min.compaction.lag.ms. It returns 0 if all
 // of them are cleaned.
-func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
+func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 	l.mu.Lock()
 	w := newSegmentWalk(l)
 	known := l.rare().cleanable
@@ -69,7 +69,7 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 		known = cleanable{cfg: l.cfg, truncations: l.truncations}
 	}
 	l.mu.Unlock()
-	cleaned, err := CleanedEnd(l, w.next, w.sealed)
+	cleaned, err := l.CleanedEnd(w.next, w.sealed)
 	if err != nil {
 		return 0, l.e.indexDamage(err)
 	}
@@ -117,7 +117,7 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 // addClosedSegments fills in the dirty part of a log that keeps its active segment. The last run may reach beyond the bound.
 func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
 	l := d.l
-	end, err := cleanableEnd(l, stable, now)
+	end, err := l.cleanableEnd(stable, now)
 	if err != nil {
 		return err
 	}

@@ -126,7 +126,7 @@ func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 					l.mu.Lock()
 					l.ownRare().cleanable = known
 					l.mu.Unlock()
-					end, err := cleanableEnd(l, l.Ends().Written, w.clock.Now())
+					end, err := l.cleanableEnd(l.Ends().Written, w.clock.Now())
 					must(t, err)
 					return end, l.rare().cleanable
 				}

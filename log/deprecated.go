@@ -35,3 +35,17 @@ func (r *Rollback) Truncate() error { return r.Log.Truncate(r.To) }
 
 // Deprecated: Use [Log.PauseCompaction].
 func (r *Rollback) PauseCompaction() (resume func(), err error) { return r.Log.PauseCompaction() }
+
+// Deprecated: Use [Log.CleanedEnd].
+func CleanedEnd(l *Log, from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
+	return l.CleanedEnd(from, upTo)
+}
+
+// Deprecated: Use [Log.ImportedEnd].
+func ImportedEnd(l *Log) (kafkaproto.Offset, bool) { return l.ImportedEnd() }
+
+// Deprecated: Use [Engine.CheckLinked].
+func CheckLinked(e *Engine, progress func(bytes int64)) error { return e.CheckLinked(progress) }
+
+// Deprecated: Use [Engine.Linked].
+func Linked(e *Engine) (_ LinkedStats, kafkaHoldsRoom bool) { return e.Linked() }

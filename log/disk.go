@@ -159,14 +159,14 @@ func (a *Append) usesReserve(l *Log) bool {
 	for rest := a.Data; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil || !b.IsControl() {
-			return isInternal(l)
+			return l.isInternal()
 		}
 		rest = tail
 	}
 	return true
 }
 
-func isInternal(l *Log) bool {
+func (l *Log) isInternal() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.cfg.Internal

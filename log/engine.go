@@ -186,7 +186,7 @@ func (e *Engine) Close() error {
 	}
 	e.sync.close()
 	if e.Failed() != nil {
-		closeFailed(e)
+		e.closeFailed()
 		return e.Failed()
 	}
 	e.wg.Wait()
@@ -199,7 +199,7 @@ func (e *Engine) Close() error {
 
 // closeFailed releases the files and the index of a failed engine. After a fatal error of Pebble, the sealer or closing the index may
 // never return (indexLogger). The index then stays open.
-func closeFailed(e *Engine) {
+func (e *Engine) closeFailed() {
 	defer e.files.closeAll()
 	done := make(chan struct{})
 	go func() {

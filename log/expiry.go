@@ -116,7 +116,7 @@ func defaultExpiryDelay(deadline time.Duration) time.Duration {
 
 // FollowStart is AdvanceStart for a log that takes its start from another one, such as the leader's. The reason for the move is not
 // known then. It counts as an expiry if the log's own retention is about to delete exactly the same segments.
-func (l *Log) FollowStart(to kafkaproto.Offset) error { return moveLogStart(l, to, expiresUpTo(l, to)) }
+func (l *Log) FollowStart(to kafkaproto.Offset) error { return l.moveLogStart(to, l.expiresUpTo(to)) }
 
 // The leader's retention may be this far ahead of a follower's, because their clocks differ and the leader has more records.
 const (
@@ -125,7 +125,7 @@ const (
 )
 
 // expiresUpTo reports whether a segment ends at the offset to, and is due for retention with all before it. In doubt it returns false.
-func expiresUpTo(l *Log, to offset) (expires bool) {
+func (l *Log) expiresUpTo(to offset) (expires bool) {
 	l.mu.Lock()
 	if !l.cfg.Delete || to <= l.start || to > l.next || l.usable() != nil {
 		l.mu.Unlock()
@@ -174,7 +174,7 @@ func (b *indexChange) now() uint32 { return uint32(max(b.s.e.env.Clock.Now().Uni
 // so all data would be written twice.
 func (b *indexChange) exempt(id tp) bool {
 	l := b.s.e.lookup(id)
-	return l != nil && isInternal(l)
+	return l != nil && l.isInternal()
 }
 
 // markRemoved notes that a file keeps bytes of records which a captured change has removed.

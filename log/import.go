@@ -204,7 +204,7 @@ func closeInto(c io.Closer, err *error) { *err = cmp.Or(*err, c.Close()) }
 // ImportedEnd returns up to where a log has the same records as its segments, as far as it has any: where it ended when it was imported,
 // or less if a truncation has removed or replaced some. Leader epochs tell that, as between replicas. It returns false if the log was not
 // imported into this directory.
-func ImportedEnd(l *Log) (kafkaproto.Offset, bool) {
+func (l *Log) ImportedEnd() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o, ok := l.e.linked.origins[l.id]
@@ -256,7 +256,7 @@ func Unchecked(f env.FS, dir string) (files int, bytes int64, err error) {
 
 // CheckLinked does the first check of all linked files that have not passed it, without a limit of its rate. progress is called with the
 // bytes that were read so far, and may be nil. The error has a *CorruptionError for each damaged place.
-func CheckLinked(e *Engine, progress func(bytes int64)) error {
+func (e *Engine) CheckLinked(progress func(bytes int64)) error {
 	read := int64(0)
 	pace := func(n int64) error {
 		if read += n; progress != nil {

@@ -13,7 +13,7 @@ func TestIndexReadAfterCloseFails(t *testing.T) {
 		mustAppend(t, l, spec{n: 1, size: 100, text: "x"})
 		closeEngine(t, e)
 
-		_, scanErr := CleanedEnd(l, 0, 1)
+		_, scanErr := l.CleanedEnd(0, 1)
 		_, getErr := e.index.engineState()
 		_, _, beforeErr := e.index.before(l.id, 1)
 		_, runsErr := e.index.runsIn(nil)

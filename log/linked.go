@@ -77,7 +77,7 @@ func (s LinkedStats) plus(o LinkedStats) LinkedStats {
 }
 
 // Linked returns Stats.Linked alone, which costs less, and Directory.KafkaHoldsRoom.
-func Linked(e *Engine) (_ LinkedStats, kafkaHoldsRoom bool) {
+func (e *Engine) Linked() (_ LinkedStats, kafkaHoldsRoom bool) {
 	return e.linked.stats(), e.opts.Directory.KafkaHoldsRoom()
 }
 

@@ -277,7 +277,7 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 }
 
 // checkLinkedAt is Log.CheckAt within one linked file. It also returns how many bytes count as checked.
-func checkLinkedAt(e *Engine, id uint32, from offset, bytes int) (int, error) {
+func (e *Engine) checkLinkedAt(id uint32, from offset, bytes int) (int, error) {
 	damage, err := linkCheck{e, func(int64) error { return e.usable() }}.again(id, from, bytes)
 	if err != nil {
 		return 0, err

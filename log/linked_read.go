@@ -99,7 +99,7 @@ func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
 
 // shortenLinked is Engine.shorten for a linked file. maxTime stays that of the whole file, which would have to be read to lower it. It
 // reads no batch from to on, because a log is truncated where damage begins.
-func shortenLinked(e *Engine, of *entry, to offset) (kept, error) {
+func (e *Engine) shortenLinked(of *entry, to offset) (kept, error) {
 	k := kept{entry: *of}
 	k.length, k.last = 0, of.base-1
 	pieces, err := e.linked.pieces(of.file)

@@ -104,7 +104,7 @@ func TestImportedProducersAndTransactionsGoOn(t *testing.T) {
 			aborted, err := l.Aborted(0, 30)
 			must(t, err)
 			again := mustAppend(t, l, spec{n: 3, pid: 7, leader: 6})
-			end, _ := ImportedEnd(l)
+			end, _ := l.ImportedEnd()
 			if !slices.Equal(aborted, k.Aborted) || !again.Duplicate || again.First != 9 || l.LastStable(21) != 15 || end != importedEnd {
 				t.Errorf("aborted %v, sent again %+v, stable below %d, imported up to %d", aborted, again, l.LastStable(21), end)
 			}
@@ -119,7 +119,7 @@ func TestImportedProducersAndTransactionsGoOn(t *testing.T) {
 			check(l, 21)
 		}
 		must(t, l.e.DeleteLogs(k.ID))
-		if _, imported := ImportedEnd(mustLog(t, l.e, k.ID)); imported {
+		if _, imported := mustLog(t, l.e, k.ID).ImportedEnd(); imported {
 			t.Error("a log that was made again counts as imported")
 		}
 	})
@@ -261,7 +261,7 @@ func TestReaderRepeatsNothingWhenAFileIsDividedAnew(t *testing.T) {
 		r, err := l.Read(ReadRequest{UpTo: k.End, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
 		must(t, err)
 		r.Release()
-		if must(t, CheckLinked(e, nil)); e.linked.cached(1)[0].last == cursor.entry.last {
+		if must(t, e.CheckLinked(nil)); e.linked.cached(1)[0].last == cursor.entry.last {
 			t.Fatal("the bounds are the same")
 		}
 		r, err = l.Read(ReadRequest{From: r.Next, UpTo: k.End, MaxBytes: 1 << 20, Cursor: &cursor})
@@ -302,7 +302,7 @@ func TestFirstCheckAcceptsTheEpochsOfOldLogs(t *testing.T) {
 		}
 		k.roll()
 		e, _ := k.open()
-		must(t, CheckLinked(e, nil))
+		must(t, e.CheckLinked(nil))
 	})
 }
 
@@ -370,7 +370,7 @@ func TestAfterItsFirstCheckEachByteOfALinkedFileHasAChecksum(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 1, 20, 10)
 		e, _ := k.open()
-		must(t, CheckLinked(e, nil))
+		must(t, e.CheckLinked(nil))
 		closeEngine(t, e)
 		k.flip(19, 15*8) // a higher epoch at the end, which breaks no order
 		e, l := k.openOn(w)
@@ -426,7 +426,7 @@ func TestDamageToTableOrChecksLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, rng := plainKafkaLog(newWorld(t), 2, 9, 10), rand.New(rand.NewPCG(1, 2))
 		e, _ := k.open()
-		must(t, CheckLinked(e, nil))
+		must(t, e.CheckLinked(nil))
 		for i := range 30 {
 			w := k.w.crashed(true)
 			path := linkedPath([]string{tableFile, checksFile}[i%2])
@@ -449,7 +449,7 @@ func TestFirstCheckPassesOnAFullDisk(t *testing.T) {
 			}
 			return n, nil
 		}})
-		must(t, CheckLinked(e, nil))
+		must(t, e.CheckLinked(nil))
 		wantUnchecked(k.w, 0)
 		wantBatches(t, readAll(t, l, 0, 300), k.batches)
 	})
@@ -464,7 +464,7 @@ func TestLinkedFilesAreReadWhileTheyAreCheckedAndUnlinked(t *testing.T) {
 	var done atomic.Bool
 	defer done.Store(true)
 	for _, work := range []func() error{
-		func() error { return CheckLinked(e, nil) },
+		func() error { return e.CheckLinked(nil) },
 		func() error { return l.CheckAt(l.Ends().Start, 2000) },
 		func() error { _, _, err := l.FindTimestamp(0, k.End); return err },
 		func() error {

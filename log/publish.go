@@ -48,7 +48,7 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 	}
 	l.touch(h.at.file())
 	if h.first < l.start && l.start == l.written {
-		if err := rewindEmpty(l, h.first); err != nil {
+		if err := l.rewindEmpty(h.first); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 // DeleteRecords can leave the log start offset inside a batch, but batches are replicated whole. So an empty replica that starts there
 // receives a batch with a lower base offset, and restarts at that offset, as in Kafka. The caller of Append then advances the start again.
 // No control record is needed: replay derives the same from the offsets of the frame.
-func rewindEmpty(l *Log, to offset) error {
+func (l *Log) rewindEmpty(to offset) error {
 	if err := l.applyTruncate(to); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func rewindEmpty(l *Log, to offset) error {
 	l.unsealed.dropBelow(to)
 	l.state.table.reset()
 	l.setCutSegment(nil)
-	Carried{l}.set(nil)
+	l.setTiered(nil)
 	return nil
 }
 
@@ -216,11 +216,11 @@ func (l *Log) change(h *frameHeader, c *control, replaying bool) error {
 	case ctlStart:
 		l.applyStart(offset(c.int()), decodeSegment(c.body[8:]))
 	case ctlLogStart:
-		Carried{l}.applyStart(offset(c.int()))
+		l.applyTieredStart(offset(c.int()))
 	case ctlTieredEnd:
-		Carried{l}.applyEnd(offset(c.int()))
+		l.applyTieredEnd(offset(c.int()))
 	case ctlState:
-		return Carried{l}.applyState(c.body)
+		return l.applyState(c.body)
 	case ctlEpoch:
 		l.applyEpoch(c)
 	case ctlCheckpoint:
@@ -333,7 +333,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 		l.state.table.reset() // the skipped offsets may hold markers and later sequence numbers
 		l.changes.state = true
 	}
-	Carried{l}.forgetEpochs()
+	l.forgetEpochs()
 }
 
 // setCutSegment sets the part below the log start of the segment that the start lies in, nil for none.
@@ -375,7 +375,7 @@ func (l *Log) restore(cp *checkpoint) error {
 	}
 	l.written = cp.meta.next
 	l.setCutSegment(nil) // records behind the checkpoint set both
-	Carried{l}.set(nil)
+	l.setTiered(nil)
 	if cp.meta.start < l.start {
 		// What was replayed before belongs to an earlier log with the same id.
 		l.start, l.changes.started = cp.meta.start, true

@@ -8,19 +8,19 @@ import (
 
 // Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
 // rebuild can reopen a compacted transaction. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
-func Repair(l *Log) { repairTransactions(l, true) }
+func Repair(l *Log) { l.repairTransactions(true) }
 
 // RepairOnce is Repair for every start: it does not read transaction markers that have been checked before.
-func RepairOnce(l *Log) { repairTransactions(l, false) }
+func (l *Log) RepairOnce() { l.repairTransactions(false) }
 
-func repairTransactions(l *Log, force bool) {
+func (l *Log) repairTransactions(force bool) {
 	if l.Ends().Written == 0 {
 		return
 	}
-	if err := repairOpen(l, nil); err != nil {
+	if err := l.repairOpen(nil); err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
-	if err := repairAborted(l, force); err != nil {
+	if err := l.repairAborted(force); err != nil {
 		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
 	}
 }
@@ -35,29 +35,29 @@ func repairTransactions(l *Log, force bool) {
 //
 // lastBatches has the last offsets of some transactions that had ended before a truncation. Only that batch is read, not the whole
 // range of the transaction: its producer resends nothing, and needs only its epoch and sequence number.
-func repairOpen(l *Log, lastBatches map[kafkaproto.ProducerID]offset) error {
+func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 	if _, open := l.FirstUnstable(); !open {
 		return nil
 	}
-	cleanedEnd, err := CleanedEnd(l, 0, l.Ends().Written)
+	cleanedEnd, err := l.CleanedEnd(0, l.Ends().Written)
 	if err != nil {
 		return l.e.indexDamage(err)
 	}
 	if _, corrupt := l.FirstHole(); corrupt {
 		cleanedEnd = 0 // a missing batch proves nothing
 	}
-	found, from := uncheckedTxns(l, cleanedEnd, lastBatches)
+	found, from := l.uncheckedTxns(cleanedEnd, lastBatches)
 	if len(found) == 0 {
 		return nil
 	}
 	for id, d := range found {
 		if last, known := lastBatches[id]; known && max(d.txnStart, l.Ends().Local) <= last && last < from && d.txnStart >= cleanedEnd {
-			if err := readLastBatches(l, last, last+1, found); err != nil {
+			if err := l.readLastBatches(last, last+1, found); err != nil {
 				return err
 			}
 		}
 	}
-	if err := readLastBatches(l, from, l.Ends().Written, found); err != nil {
+	if err := l.readLastBatches(from, l.Ends().Written, found); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -77,8 +77,8 @@ func repairOpen(l *Log, lastBatches map[kafkaproto.ProducerID]offset) error {
 }
 
 // uncheckedTxns returns an empty state for each producer that repairOpen must check, and the offset from which the log must be read.
-func uncheckedTxns(
-	l *Log, cleanedEnd offset, lastBatches map[kafkaproto.ProducerID]offset,
+func (l *Log) uncheckedTxns(
+	cleanedEnd offset, lastBatches map[kafkaproto.ProducerID]offset,
 ) (found map[kafkaproto.ProducerID]*producerData, from offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +101,7 @@ func uncheckedTxns(
 }
 
 // readLastBatches adds the data batches of the producers' open transactions between two offsets to their states.
-func readLastBatches(l *Log, from, upTo offset, producers map[kafkaproto.ProducerID]*producerData) error {
+func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.ProducerID]*producerData) error {
 	for b, err := range l.Batches(from, upTo) {
 		if err != nil {
 			return err

@@ -16,9 +16,9 @@ import (
 // The record only saves work. A rebuilt index starts without it.
 
 // repairAborted drops the aborted transactions of a log that have no marker. Unless force is set, it trusts the record of earlier checks.
-func repairAborted(l *Log, force bool) error {
+func (l *Log) repairAborted(force bool) error {
 	e := l.e
-	end, err := CleanedEnd(l, 0, l.Ends().Written)
+	end, err := l.CleanedEnd(0, l.Ends().Written)
 	if err != nil || end == 0 {
 		return err
 	}

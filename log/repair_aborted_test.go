@@ -37,7 +37,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 	repairReads := func(when string, minBytes, maxBytes int64) {
 		t.Helper()
 		l = restarted(t, w, l)
-		if read := bytesRead(meter, func() { RepairOnce(l) }); read < minBytes || read > maxBytes {
+		if read := bytesRead(meter, func() { l.RepairOnce() }); read < minBytes || read > maxBytes {
 			t.Errorf("%s: the repair read %d bytes, want %d to %d", when, read, minBytes, maxBytes)
 		}
 		wantAborted(t, manyAborts)(when, l)
@@ -89,7 +89,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 	setIndexKey(t, e, offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2}))
 	l = restarted(t, w, l)
 	wantAborted(t, 1)("as the older release left it", l)
-	RepairOnce(l)
+	l.RepairOnce()
 	acrossRestarts(t, w, l, wantAborted(t, 0))
 }
 

@@ -441,7 +441,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	l.touch(h.at.file())
 	switch claim := h.first - offset(h.gap); {
 	case claim < l.start: // the start was inside the first batch, or belonged to an earlier log of the same name
-		if err := rewindEmpty(l, claim); err != nil {
+		if err := l.rewindEmpty(claim); err != nil {
 			return err
 		}
 	case claim < l.written:

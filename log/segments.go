@@ -299,7 +299,7 @@ func (c *LogConfig) segmentTime() time.Duration {
 
 // segmentBelow returns the part below an offset of the segment that has the offset. It returns nil if a segment begins there, or if the
 // records can't be read.
-func segmentBelow(l *Log, to offset) *segment {
+func (l *Log) segmentBelow(to offset) *segment {
 	for retries := 0; retries < maxRetries; retries++ {
 		l.mu.Lock()
 		if to <= l.start || to > l.next || l.usable() != nil {

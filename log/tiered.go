@@ -132,40 +132,40 @@ func (r *rareState) logStart(local offset) offset {
 
 // The next ones apply records. The log's lock is held.
 
-// set replaces what is known of the object store.
-func (c Carried) set(t *Tiered) {
-	if t != nil || c.l.rare().tiered != nil {
-		c.l.ownRare().tiered = t
-		c.l.changes.tiered = true
+// setTiered replaces what is known of the object store.
+func (l *Log) setTiered(t *Tiered) {
+	if t != nil || l.rare().tiered != nil {
+		l.ownRare().tiered = t
+		l.changes.tiered = true
 	}
 }
 
-// applyEnd applies the record of SetEnd or Forget.
-func (c Carried) applyEnd(end offset) {
+// applyTieredEnd applies the record of Carried.SetEnd or Carried.Forget.
+func (l *Log) applyTieredEnd(end offset) {
 	if end < 0 {
-		c.noteLogStart(c.l.start)
-		c.set(nil)
-		c.forgetEpochs()
+		l.noteTieredStart(l.start)
+		l.setTiered(nil)
+		l.forgetEpochs()
 		return
 	}
-	c.set(&Tiered{c.l.rare().logStart(c.l.start), end})
-	c.l.retentionSkip = retentionSkip{}
+	l.setTiered(&Tiered{l.rare().logStart(l.start), end})
+	l.retentionSkip = retentionSkip{}
 }
 
-// applyStart moves the log start offset of a tiered log. The first record of that kind says that the log is tiered.
-func (c Carried) applyStart(to offset) {
+// applyTieredStart moves the log start offset of a tiered log. The first record of that kind says that the log is tiered.
+func (l *Log) applyTieredStart(to offset) {
 	t := Tiered{Start: to, End: to}
-	if old := c.l.rare().tiered; old != nil {
+	if old := l.rare().tiered; old != nil {
 		t = Tiered{max(to, old.Start), old.End}
 	}
-	c.noteLogStart(t.Start)
-	c.set(&t)
-	c.forgetEpochs()
+	l.noteTieredStart(t.Start)
+	l.setTiered(&t)
+	l.forgetEpochs()
 }
 
-// noteLogStart is called before the log start offset of a tiered log is set. The disk may have expired copies of what it passes.
-func (c Carried) noteLogStart(to offset) {
-	l, t := c.l, c.l.rare().tiered
+// noteTieredStart is called before the log start offset of a tiered log is set. The disk may have expired copies of what it passes.
+func (l *Log) noteTieredStart(to offset) {
+	t := l.rare().tiered
 	if t == nil || t.Start >= min(to, l.start) || l.cfg.SameLimits && t.Start >= l.expiry.stored.Value().loweredAt {
 		return
 	}
@@ -174,31 +174,30 @@ func (c Carried) noteLogStart(to offset) {
 }
 
 // applyState replaces the epochs and producers.
-func (c Carried) applyState(body []byte) error {
+func (l *Log) applyState(body []byte) error {
 	s := &logState{}
 	if err := s.decode(body); err != nil {
 		return err
 	}
-	if aborted := c.l.state.producers().aborted; len(aborted) > 0 {
+	if aborted := l.state.producers().aborted; len(aborted) > 0 {
 		s.ownProducers().aborted = aborted // neither the record nor the index has them
 	}
-	c.l.state, c.l.changes.state = s, true
+	l.state, l.changes.state = s, true
 	return nil
 }
 
 // forgetEpochs removes the leader epochs that ended below the log start offset.
-func (c Carried) forgetEpochs() {
-	l := c.l
+func (l *Log) forgetEpochs() {
 	if e := l.state.epochs.advance(l.rare().logStart(l.start)); len(e) != len(l.state.epochs) || len(e) > 0 && e[0] != l.state.epochs[0] {
 		l.state.epochs = e
 		l.changes.state = true
 	}
 }
 
-// cut lowers the tiered end to a truncation: what the store has behind it may be another history.
-func (c Carried) cut(to offset) {
-	if t := c.l.rare().tiered; t != nil && t.End > to {
-		c.set(&Tiered{t.Start, to})
+// truncateTiered lowers the tiered end to a truncation: what the store has behind it may be another history.
+func (l *Log) truncateTiered(to offset) {
+	if t := l.rare().tiered; t != nil && t.End > to {
+		l.setTiered(&Tiered{t.Start, to})
 	}
 }
 

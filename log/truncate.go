@@ -55,7 +55,7 @@ func (t *Truncation) write() error {
 		return appendTruncate(nil, l.id, end, t.reopenedBelow(end)), nil
 	})
 	if err == nil && removed {
-		if err := repairOpen(l, t.lastBatches); err != nil { // the truncation has succeeded, and the next start repeats the repair
+		if err := l.repairOpen(t.lastBatches); err != nil { // the truncation has succeeded, and the next start repeats the repair
 			l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 		}
 	}
@@ -85,18 +85,18 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 // is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
 //
 // This is an explicit deletion, to which Options.DeletionDeadline applies without a delay. See also FollowStart.
-func (l *Log) AdvanceStart(to kafkaproto.Offset) error { return moveLogStart(l, to, false) }
+func (l *Log) AdvanceStart(to kafkaproto.Offset) error { return l.moveLogStart(to, false) }
 
-func moveLogStart(l *Log, to offset, expired bool) error {
-	if err := writeStart(l, to, expired); err != nil || l.Ends().Start >= to {
+func (l *Log) moveLogStart(to offset, expired bool) error {
+	if err := l.writeStart(to, expired); err != nil || l.Ends().Start >= to {
 		return err
 	}
 	// The record that makes the log tiered was queued but not yet applied, so only the local start has moved.
-	return writeStart(l, to, expired)
+	return l.writeStart(to, expired)
 }
 
-func writeStart(l *Log, to offset, expired bool) error {
-	cut := segmentBelow(l, to)
+func (l *Log) writeStart(to offset, expired bool) error {
+	cut := l.segmentBelow(to)
 	beyond := func() bool { return to > l.written }
 	return l.control(beyond, func() ([]byte, error) {
 		var body []byte
@@ -304,7 +304,7 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 		return nil
 	}
 	l.cutHoles(to)
-	Carried{l}.cut(to)
+	l.truncateTiered(to)
 	left, err := l.shortened(to)
 	if err != nil {
 		return err
@@ -377,7 +377,7 @@ type kept struct {
 // shorten returns an entry with only those batches of an entry that end below to.
 func (e *Engine) shorten(of *entry, to offset) (kept, error) {
 	if e.linked.has(of.file) {
-		return shortenLinked(e, of, to)
+		return e.shortenLinked(of, to)
 	}
 	k := kept{entry: *of}
 	k.length, k.maxTime, k.last = 0, -1, of.base-1

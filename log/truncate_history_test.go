@@ -58,7 +58,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 					w = w.crashed(n == 6)
 					closeEngine(t, l.e)
 					l, _ = w.open(compacting).Log(l.id)
-					RepairOnce(l)
+					l.RepairOnce()
 				case n == 7 || n == 8:
 					step = "seal"
 					must(t, l.e.sealActive())

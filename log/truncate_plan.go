@@ -164,7 +164,7 @@ func (t *Truncation) RemovesCompacted() (bool, error) {
 	l.mu.Lock()
 	start, sealed := l.start, l.sealed // above sealed, the index may still have the runs that an earlier truncation removed
 	l.mu.Unlock()
-	end, err := CleanedEnd(l, start, sealed)
+	end, err := l.CleanedEnd(start, sealed)
 	return t.to > start && end > t.to, l.e.indexDamage(err)
 }
 

@@ -29,7 +29,7 @@ func (b *backupTest) startTiering(disk env.FS) {
 func (b *backupTest) awaitTiered(what string, ok func(partition.Span) bool) {
 	b.Helper()
 	testwait.Until(b, what, func() bool {
-		s, err := partition.SpanOf(leader(b, b.node, "tiered", 0))
+		s, err := leader(b, b.node, "tiered", 0).Span()
 		return err == nil && ok(s)
 	})
 }

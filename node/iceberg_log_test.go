@@ -132,7 +132,7 @@ func TestIcebergReadsAndHoldsTieredRecords(t *testing.T) {
 	w.createPaused(1, "remote.storage.enable=true", "retention.ms=1")
 	awaitSpan := func(what string, ok func(partition.Span) bool) {
 		testwait.Until(t, what, func() bool {
-			s, err := partition.SpanOf(leader(t, w.node, "orders", 0))
+			s, err := leader(t, w.node, "orders", 0).Span()
 			return err == nil && ok(s)
 		})
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/link"
 )
 
@@ -11,8 +10,8 @@ import (
 func newLinks(n *Node) *link.Service {
 	return link.New(link.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
-		Peers: n.peers, CatchUp: n.catchUp, Retrying: n.metrics.Retrying, CreateOffsetsTopic: func() { broker.CreateOffsetsTopic(n.server) },
-		CreateShareStateTopic: func() { broker.CreateShareStateTopic(n.server) },
+		Peers: n.peers, CatchUp: n.catchUp, Retrying: n.metrics.Retrying, CreateOffsetsTopic: func() { n.server.CreateOffsetsTopic() },
+		CreateShareStateTopic: func() { n.server.CreateShareStateTopic() },
 	})
 }
 

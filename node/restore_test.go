@@ -23,7 +23,6 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -109,7 +108,7 @@ func (b *backupTest) createTiered() {
 func (b *backupTest) upload(value string) {
 	produce(b, b.client, "tiered", value)
 	await(b.T, "the record is tiered", []*Node{b.node}, func(*controller.Image) bool {
-		s, err := partition.SpanOf(leader(b, b.node, "tiered", 0))
+		s, err := leader(b, b.node, "tiered", 0).Span()
 		return err == nil && s.Tiered == s.High
 	})
 }

@@ -262,7 +262,7 @@ func (s *step) open() {
 		}
 		for i, w := range list {
 			delete(s.m.lostLogs, w.id)
-			log.RepairOnce(logs[i])
+			logs[i].RepairOnce()
 			w.into.partitions[w.id.Partition] = s.m.newPartition(w.id, stored{logs[i], k.dir}, w.into.settings)
 		}
 	}
@@ -346,7 +346,7 @@ func (s *step) delete() {
 		part, known := s.next.Partition(p.id)
 		// With backups Carrier.Sweep deletes what the store has, as a restore may need it yet.
 		if c := s.m.carrier; c != nil && !known && !s.all && p.tiering.Load() != nil && !s.m.config.Bool("backup.enable") {
-			defer c.Forget(storageID(p), math.MaxInt32)
+			defer c.Forget(p.storageID(), math.MaxInt32)
 		}
 		if known {
 			p.retire(notLeader, leaderHint{part.Leader, part.LeaderEpoch})

@@ -40,7 +40,7 @@ func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Of
 	switch {
 	case err != nil:
 		return kafkaproto.NoOffset, kafkaproto.NoOffset, err
-	case r.Inline && !r.Continued && flushedAlone(p):
+	case r.Inline && !r.Continued && p.flushedAlone():
 		l.LeaveForSync(nil)
 	case r.Inline:
 		l.WriteInline(nil)
@@ -86,7 +86,7 @@ func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, 
 }
 
 // flushedAlone returns whether nobody reads or acknowledges records before this node has flushed them.
-func flushedAlone(p *Partition) bool {
+func (p *Partition) flushedAlone() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.insync == nil && p.leader.Durable()
@@ -94,11 +94,11 @@ func flushedAlone(p *Partition) bool {
 
 // Precedes returns whether records that are appended to q can't outlive those that were written to p before: no other node has a replica of
 // either partition, and one write-ahead log keeps both in the order of their writes.
-func Precedes(p, q *Partition) bool {
-	return p.Dir() == q.Dir() && isOnlyHere(p) && isOnlyHere(q)
+func (p *Partition) Precedes(q *Partition) bool {
+	return p.Dir() == q.Dir() && p.isOnlyHere() && q.isOnlyHere()
 }
 
-func isOnlyHere(p *Partition) bool {
+func (p *Partition) isOnlyHere() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.unavailable == nil && p.insync == nil && p.move == nil

@@ -156,13 +156,13 @@ func TestWhatOneDirectoryKeepsInOrderOnThisNodeAloneIsFlushedInOrder(t *testing.
 			all = append(all, n.partition(id, i))
 		}
 		for _, p := range all[1:] {
-			if got, want := Precedes(all[0], p), all[0].Dir() == p.Dir(); got != want {
+			if got, want := all[0].Precedes(p), all[0].Dir() == p.Dir(); got != want {
 				t.Errorf("%s in %s precedes %s in %s: %v", all[0].ID(), all[0].Dir().Path, p.ID(), p.Dir().Path, got)
 			}
 		}
 		c := startCluster(t, "always")
 		alone, replicated := part(c.topicOn("alone", 1), 0), part(c.topicOn("replicated", 1, 2), 0)
-		if a, r := c.on(1, alone), c.on(1, replicated); !Precedes(a, a) || Precedes(a, r) || Precedes(r, a) {
+		if a, r := c.on(1, alone), c.on(1, replicated); !a.Precedes(a) || a.Precedes(r) || r.Precedes(a) {
 			t.Error("another node may have flushed a replica's records before this one has flushed what precedes them")
 		}
 	})

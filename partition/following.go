@@ -191,7 +191,7 @@ func (f *following) update(change func(*replication.Follower)) {
 
 // report reports an error after which the follower retries.
 func (f *following) report(err error) {
-	f.p.manager.retrying("replica_fetch", err, append(logAttrs(f.p), "leader", f.metadataLeader.id)...)
+	f.p.manager.retrying("replica_fetch", err, append(f.p.logAttrs(), "leader", f.metadataLeader.id)...)
 }
 
 // failed reports an error, delays the next fetch, and reads the ends of the log again.
@@ -255,7 +255,7 @@ func (f *following) dropUnverified(leaderStart kafkaproto.Offset) error {
 		if err := f.p.log().AdvanceStart(leaderStart); err != nil {
 			return err
 		}
-		log.RepairOnce(f.p.log())
+		f.p.log().RepairOnce()
 		return nil
 	})
 }

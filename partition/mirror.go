@@ -39,7 +39,7 @@ func (t *topic) withOrigin(o *controller.Origin) *topic {
 }
 
 // beginEpoch tells the log of a new leader epoch, and returns its ends. role is locked.
-func beginEpoch(p *Partition, epoch kafkaproto.LeaderEpoch) log.Ends {
+func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
 	t, ends := p.topic.Load(), p.log().Ends()
 	if latest, _ := p.log().LatestEpoch(); latest < epoch && !t.mirror {
 		p.log().AssignEpoch(epoch, ends.Next)
@@ -47,13 +47,13 @@ func beginEpoch(p *Partition, epoch kafkaproto.LeaderEpoch) log.Ends {
 	if t.promotedAt == 0 {
 		return ends
 	}
-	abortCopied(p, epoch, t.promotedAt)
+	p.abortCopied(epoch, t.promotedAt)
 	return p.log().Ends()
 }
 
 // abortCopied aborts the transactions that were open when a mirror was promoted. Every later leader looks for them, because the markers of the first
 // one may not have reached it. So if the disk takes no marker now, the next epoch tries again.
-func abortCopied(p *Partition, epoch, promotedAt kafkaproto.LeaderEpoch) {
+func (p *Partition) abortCopied(epoch, promotedAt kafkaproto.LeaderEpoch) {
 	l := p.log()
 	if l.Truncate(math.MaxInt64) != nil { // cuts nothing, and waits until all appends are written
 		return
@@ -65,7 +65,7 @@ func abortCopied(p *Partition, epoch, promotedAt kafkaproto.LeaderEpoch) {
 		}
 		m := Marker{ProducerID: open.ID, ProducerEpoch: open.Epoch, CoordinatorEpoch: max(open.CoordinatorEpoch, 0)}
 		if _, err := l.Append(log.Append{Data: m.Batch(now), Epoch: epoch, Now: now, Origin: log.OriginCoordinator, Done: func(error) {}}); err != nil {
-			p.manager.retrying("link_abort_transactions", err, logAttrs(p)...)
+			p.manager.retrying("link_abort_transactions", err, p.logAttrs()...)
 			return
 		}
 	}

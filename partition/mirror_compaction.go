@@ -15,7 +15,7 @@ type CompactionGrant struct {
 }
 
 // PendingCompaction returns a grant for the replica's stable records, or false if it needs none.
-func PendingCompaction(p *Partition) (CompactionGrant, bool) {
+func (p *Partition) PendingCompaction() (CompactionGrant, bool) {
 	if !p.topic.Load().needsCompactionGrant() {
 		return CompactionGrant{}, false
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 )
 
 // ErrCutTiered rejects a Cut that would change records in tiered storage.
@@ -16,7 +15,7 @@ var ErrCutTiered = errors.New("tiered storage has records of the abandoned histo
 // Compaction reports whether records of the log may have been compacted, and up to which offset this replica has done that.
 func (m Mirror) Compaction() (compacted bool, end kafkaproto.Offset, err error) {
 	ends := m.P.log().Ends()
-	end, err = log.CleanedEnd(m.P.log(), ends.Local, ends.Written)
+	end, err = m.P.log().CleanedEnd(ends.Local, ends.Written)
 	return m.P.topic.Load().log.Compact || end > ends.Local, end, err
 }
 

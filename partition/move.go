@@ -71,7 +71,7 @@ func (q *movers) run(d *Dir) {
 		if err == nil || v.ctx.Err() != nil || d.Failed() != nil || v.p.Dir().Failed() != nil {
 			continue
 		}
-		q.m.retrying("log_dir_move", err, append(logAttrs(v.p), "dir", d.Path)...)
+		q.m.retrying("log_dir_move", err, append(v.p.logAttrs(), "dir", d.Path)...)
 		if errors.Is(err, log.ErrCorrupt) || errors.Is(err, kafkaproto.ErrCorruptMessage) {
 			q.m.suspects.add(v.p, v.log.Ends().Next)
 		}

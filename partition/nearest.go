@@ -28,7 +28,7 @@ const (
 )
 
 // sendToFollower names a follower in the result if one is nearer to the consumer than this node, the leader. It returns whether it did.
-func sendToFollower(p *Partition, r *ReadRequest, res *ReadResult) bool {
+func (p *Partition) sendToFollower(r *ReadRequest, res *ReadResult) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	res.Preferred, res.Redirected = p.leader.Nearest(r.Offset, r.Near)
@@ -36,8 +36,8 @@ func sendToFollower(p *Partition, r *ReadRequest, res *ReadResult) bool {
 }
 
 // readAtFollower reads for a consumer on a node that does not lead. refused is the answer if it does not follow, either.
-func readAtFollower(p *Partition, r *ReadRequest, refused ReadResult) ReadResult {
-	f, high, hears := noteConsumer(p)
+func (p *Partition) readAtFollower(r *ReadRequest, refused ReadResult) ReadResult {
+	f, high, hears := p.noteConsumer()
 	if f == nil {
 		return refused
 	}
@@ -57,7 +57,7 @@ func readAtFollower(p *Partition, r *ReadRequest, refused ReadResult) ReadResult
 		p.mu.Lock()
 		f.lane.push(f) // the leader's knowledge of what this disk has is out of date
 		p.mu.Unlock()
-	} else if inSync && readCommittedCopy(p, r, &res) {
+	} else if inSync && p.readCommittedCopy(r, &res) {
 		return res
 	}
 	if r.Near == nil {
@@ -69,7 +69,7 @@ func readAtFollower(p *Partition, r *ReadRequest, refused ReadResult) ReadResult
 
 // readCommittedCopy reads a follower's log up to the bounds in res. It returns false if the leader has to answer: the log can't be read, or
 // the consumer's last record is not in it.
-func readCommittedCopy(p *Partition, r *ReadRequest, res *ReadResult) bool {
+func (p *Partition) readCommittedCopy(r *ReadRequest, res *ReadResult) bool {
 	if end, err := p.diverging(r); end != nil || err != nil {
 		return false
 	}
@@ -79,7 +79,7 @@ func readCommittedCopy(p *Partition, r *ReadRequest, res *ReadResult) bool {
 
 // noteConsumer notes that a consumer reads at this follower. It returns nil if the replica follows nobody, else also its high watermark and
 // whether it hears from the leader.
-func noteConsumer(p *Partition) (f *following, high kafkaproto.Offset, hears bool) {
+func (p *Partition) noteConsumer() (f *following, high kafkaproto.Offset, hears bool) {
 	now := p.manager.elapsed()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -66,11 +66,11 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		}
 		return ListResult{Offset: bound, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: v.metadataLeader.epoch}, nil
 	case EarliestTimestamp:
-		return placeOf(p, p.log().Ends().Start), nil
+		return p.placeOf(p.log().Ends().Start), nil
 	case EarliestLocalTimestamp:
-		return placeOf(p, p.log().Ends().Local), nil
+		return p.placeOf(p.log().Ends().Local), nil
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
-		return listTiered(p, r.Timestamp), nil
+		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
 		// As in Kafka: if the record with the largest timestamp is not stable yet, readers of committed records get none.
 		at, ok, err := p.log().FindMaxTimestamp(v.high)
@@ -80,7 +80,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
 		if ends := p.log().Ends(); ends.Start < ends.Local {
-			if at, ok, err := findCold(p, kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
+			if at, ok, err := p.findCold(kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
 				return p.found(v, at, ok && at.Offset < bound, err)
 			}
 		}
@@ -90,12 +90,12 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 }
 
 // placeOf is the answer for an offset that was not found by a time.
-func placeOf(p *Partition, o kafkaproto.Offset) ListResult {
+func (p *Partition) placeOf(o kafkaproto.Offset) ListResult {
 	return ListResult{Offset: o, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: p.epochAt(o)}
 }
 
 // listTiered returns the last offset that an object store has, or the first that it has not yet. Both are -1 if the topic is not tiered.
-func listTiered(p *Partition, asked int64) ListResult {
+func (p *Partition) listTiered(asked int64) ListResult {
 	if !p.topic.Load().config.Tiering.Enable {
 		return noListResult
 	}
@@ -104,9 +104,9 @@ func listTiered(p *Partition, asked int64) ListResult {
 	case asked == LatestTieredTimestamp && end < 0:
 		return noListResult
 	case asked == LatestTieredTimestamp:
-		return placeOf(p, end-1)
+		return p.placeOf(end - 1)
 	}
-	return placeOf(p, max(end, ends.Start))
+	return p.placeOf(max(end, ends.Start))
 }
 
 // found returns the result of a search. If nothing was found and this leader has not caught up with the high watermark of earlier ones, the

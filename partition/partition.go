@@ -85,7 +85,7 @@ func (p *Partition) lead(a replication.Decided) {
 	}
 	self := p.manager.nodeID
 	p.role.Lock()
-	ends := beginEpoch(p, a.Epoch)
+	ends := p.beginEpoch(a.Epoch)
 	positions := p.log().Positions()
 	failed := p.Dir().Failed()
 	p.mu.Lock()
@@ -105,7 +105,7 @@ func (p *Partition) lead(a replication.Decided) {
 	old.stop()
 	n.notify()
 	p.logMoved() // the ends may have moved since they were read above, and that was reported to the old epoch
-	carry(p, len(a.ISR), len(a.Replicas))
+	p.carry(len(a.ISR), len(a.Replicas))
 }
 
 // reassign applies a change of the replicas or the ISR within the leader epoch that this node leads already. It returns false for any
@@ -159,7 +159,7 @@ func (p *Partition) become(why error, leader leaderHint, f *following) {
 	old.stop()
 	n.notify()
 	p.dropUnverified(why)
-	carry(p, 0, 0)
+	p.carry(0, 0)
 }
 
 // configure applies new settings of the topic. It may come before or after the log's, and those of other replicas.
@@ -181,7 +181,7 @@ func (p *Partition) configure(t *topic) {
 	n := p.collect(moved, policyChanged) // relaxed followers must learn that syncs are required
 	p.mu.Unlock()
 	n.notify()
-	carry(p, 0, 0)
+	p.carry(0, 0)
 }
 
 // logMoved is the engine's callback: a position or the start of the log has moved, or the engine has failed.

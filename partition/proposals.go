@@ -111,7 +111,7 @@ func (q *proposals) send(rows []proposed) bool {
 		if answers[i].Err != nil || answers[i].Partition == nil {
 			accepted = false
 			if !errors.Is(answers[i].Err, kafkaproto.ErrNewLeaderElected) { // that is how a reassignment completes
-				q.m.retrying("isr_update", answers[i].Err, logAttrs(r.p)...)
+				q.m.retrying("isr_update", answers[i].Err, r.p.logAttrs()...)
 			}
 			r.p.decided(r.Proposal, replication.Decided{}, answers[i].Err)
 			continue

@@ -103,7 +103,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 	}
 	if res.Err = v.err; res.Err != nil {
 		if r.AnyReplica {
-			return readAtFollower(p, &r, res)
+			return p.readAtFollower(&r, res)
 		}
 		return res
 	}
@@ -138,7 +138,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 		}
 		res.AtEnd = member && r.Offset >= bound && !res.SyncIsDue(r.Report)
 		return p.readForFollower(&r, bound, res)
-	case r.Near != nil && sendToFollower(p, &r, &res):
+	case r.Near != nil && p.sendToFollower(&r, &res):
 		return res
 	}
 	res.AtEnd = p.Gate.read(&r, &res)
@@ -169,7 +169,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable,
 	})
 	if r.ReplicaID < 0 && errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
-		readCold(p, r, bound, res)
+		p.readCold(r, bound, res)
 		res.More = res.Read != nil && res.Read.Bytes > 0 && res.Read.Next < bound
 		return
 	}
@@ -229,7 +229,7 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	read, err := p.readLog(log.ReadRequest{From: offset, UpTo: bound, MaxBytes: math.MaxInt32, MinOneBatch: true})
 	if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
 		cold := ReadResult{}
-		readCold(p, &ReadRequest{Offset: offset, MaxBytes: coldAvailable, MinOneBatch: true}, bound, &cold)
+		p.readCold(&ReadRequest{Offset: offset, MaxBytes: coldAvailable, MinOneBatch: true}, bound, &cold)
 		read, err = cold.Read, cold.Err
 	}
 	if err != nil {

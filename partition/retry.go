@@ -100,7 +100,7 @@ func (m *Manager) retry() {
 	for _, id := range u.clear {
 		if p, err := m.Partition(id); err == nil && p.moving() == nil {
 			if err := m.clearShadow(id); err != nil {
-				m.retrying("log_dir_move", err, logAttrs(p)...)
+				m.retrying("log_dir_move", err, p.logAttrs()...)
 				m.clearLater(id, err)
 			}
 		}
@@ -115,6 +115,6 @@ func (m *Manager) retrying(operation string, err error, attrs ...any) {
 }
 
 // logAttrs returns the slog attributes that name a partition.
-func logAttrs(p *Partition) []any {
+func (p *Partition) logAttrs() []any {
 	return []any{"topic", p.TopicName(), "partition", int32(p.id.Partition)}
 }

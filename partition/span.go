@@ -22,8 +22,8 @@ type Span struct {
 	Manifest   *tier.Manifest // ends at Tiered; nil if the log has none, or it has not been read
 }
 
-// SpanOf returns that of a partition that this node leads, else an error.
-func SpanOf(p *Partition) (Span, error) {
+// Span returns the partition's span, or an error if this node does not lead it.
+func (p *Partition) Span() (Span, error) {
 	topic := p.topic.Load()
 	ends := p.log().Ends()
 	s := Span{Start: ends.Start, Local: ends.Local, End: ends.Written, Tiered: tieredEnd(p.log()), Generation: topic.generation}
@@ -43,12 +43,12 @@ func SpanOf(p *Partition) (Span, error) {
 }
 
 // MayHaveExpired is log.Carried.MayHaveExpired for the partition's log.
-func MayHaveExpired(p *Partition, from kafkaproto.Offset, since kafkaproto.Timestamp) bool {
+func (p *Partition) MayHaveExpired(from kafkaproto.Offset, since kafkaproto.Timestamp) bool {
 	return log.Carry(p.log()).MayHaveExpired(from, time.UnixMilli(int64(since)))
 }
 
 // EpochBelow returns the leader epoch of the partition's last record below an offset, or NoLeaderEpoch.
-func EpochBelow(p *Partition, end kafkaproto.Offset) kafkaproto.LeaderEpoch {
+func (p *Partition) EpochBelow(end kafkaproto.Offset) kafkaproto.LeaderEpoch {
 	for _, e := range slices.Backward(log.Carry(p.log()).Epochs()) {
 		if e.Start < end {
 			return e.Epoch

@@ -34,7 +34,7 @@ const tieredSegment = 64 << 20
 
 // carry starts, reconfigures or stops uploading after a change of leadership or topic settings. inSync and replicas are the sizes of the ISR and
 // the replica set if this node has just been elected, else 0. Manager.applying is held.
-func carry(p *Partition, inSync, replicas int) {
+func (p *Partition) carry(inSync, replicas int) {
 	c, settings := p.manager.carrier, p.topic.Load().tiering()
 	epoch, err := p.Epoch()
 	wanted := c != nil && err == nil && settings != nil
@@ -49,7 +49,7 @@ func carry(p *Partition, inSync, replicas int) {
 	}
 	if !wanted {
 		if _, ok := log.Carry(p.log()).Tiered(); ok && p.topic.Load().config.Tiering.DeleteOnDisable && settings == nil {
-			untier(p, err == nil)
+			p.untier(err == nil)
 		}
 		return
 	}
@@ -67,9 +67,9 @@ func carry(p *Partition, inSync, replicas int) {
 }
 
 // untier gives up what the store has of a log whose topic is not tiered any more. The leader deletes it.
-func untier(p *Partition, leads bool) {
+func (p *Partition) untier(leads bool) {
 	if epoch, _ := p.Epoch(); leads && p.manager.carrier != nil {
-		p.manager.carrier.Forget(storageID(p), epoch) // at once: if the topic is tiered again, Carrier.Lead has to know of it
+		p.manager.carrier.Forget(p.storageID(), epoch) // at once: if the topic is tiered again, Carrier.Lead has to know of it
 	}
 	go func() { // it waits for the disk
 		p.role.RLock()
@@ -172,16 +172,16 @@ func (s storeChecker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done f
 		done(from)
 		return
 	}
-	s.m.carrier.CheckAs(l, storageID(p), from, to, t != nil, done)
+	s.m.carrier.CheckAs(l, p.storageID(), from, to, t != nil, done)
 }
 
 // storageID returns the id under which the partition is tiered.
-func storageID(p *Partition) kafkaproto.TopicPartition {
+func (p *Partition) storageID() kafkaproto.TopicPartition {
 	return timeline.StorageID(p.id, p.topic.Load().generation)
 }
 
 // readCold reads what only the store has. If that is on its way, the answer is empty, and the waiters fire when it has come.
-func readCold(p *Partition, r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
+func (p *Partition) readCold(r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
 	t := p.tiering.Load()
 	if t == nil {
 		res.Err = storageError(errNoStore)
@@ -209,7 +209,7 @@ func readCold(p *Partition, r *ReadRequest, bound kafkaproto.Offset, res *ReadRe
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
 
 // findCold looks for a record by its time in what only the store has. It waits for the store.
-func findCold(p *Partition, at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+func (p *Partition) findCold(at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {
 	t := p.tiering.Load()
 	if t == nil {
 		return log.TimestampOffset{}, false, errNoStore
@@ -270,7 +270,7 @@ func (r *round) adopt(now time.Time, f *following) {
 	at, err := r.askOffset(f, EarliestLocalTimestamp)
 	var s carrier.State
 	if err == nil {
-		s, err = c.StateAt(r.ctx, storageID(f.p), at)
+		s, err = c.StateAt(r.ctx, f.p.storageID(), at)
 	}
 	if err == nil {
 		err = f.change(func() error {

@@ -308,7 +308,7 @@ func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 		end := c.mustProduce(id, "b")
 		var res ReadResult
 		testwait.Until(t, "records from the disk", func() bool {
-			readCold(p, &ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
+			p.readCold(&ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
 			return len(bytesOf(t, res)) > 0
 		})
 		if len(res.Aborted) != 1 {

@@ -23,7 +23,7 @@ const (
 var unreadBuffers = sync.Pool{New: func() any { return new([unreadWindow]byte) }}
 
 // FindUnread looks at what a reader has not read of a partition between an offset and the high watermark, which ListOffset has told.
-func FindUnread(p *Partition, from, high kafkaproto.Offset) (Unread, error) {
+func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 	u := Unread{Records: max(int64(high-from), 0), Since: kafkaproto.NoTimestamp}
 	ends := p.log().Ends()
 	next := max(from, ends.Start)

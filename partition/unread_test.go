@@ -24,7 +24,7 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 			{3, testTime}, // the marker at 8 is too far away to be seen
 			{1, testTime}, {0, -1}, {0, -1},
 		} {
-			got, err := FindUnread(p, kafkaproto.Offset(from), 9)
+			got, err := p.FindUnread(kafkaproto.Offset(from), 9)
 			if err != nil || got != want {
 				t.Errorf("from %d: %+v, %v, want %+v", from, got, err, want)
 			}
@@ -32,7 +32,7 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 		if _, err := p.DeleteRecords(6); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := FindUnread(p, 1, 9); err != nil || got != (Unread{8, testTime}) {
+		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, testTime}) {
 			t.Errorf("from before the log start: %+v, %v", got, err)
 		}
 	})

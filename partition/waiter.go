@@ -63,12 +63,12 @@ func (p *Partition) Unwait(w *Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if i := slices.Index(p.waiters, w); i >= 0 {
-		removeWaiter(p, i)
+		p.removeWaiter(i)
 	}
 }
 
 // removeWaiter puts the last waiter in the place of another. p.mu is held.
-func removeWaiter(p *Partition, i int) {
+func (p *Partition) removeWaiter(i int) {
 	if p.waiters[i].replica {
 		p.replicas--
 	}
@@ -86,7 +86,7 @@ func (p *Partition) disarmWaiters(consumers, replicas bool) (wake []*Waiter) {
 		w := p.waiters[i]
 		if (w.replica && replicas || w.high && consumers) && w.idle.CompareAndSwap(false, true) {
 			if wake = append(wake, w); w.oneTime {
-				removeWaiter(p, i)
+				p.removeWaiter(i)
 				i--
 			}
 		}

@@ -75,7 +75,7 @@ func (h *Host) Submit(partition int32, input any, done func(value any, err error
 	s.submit(queued{input: input, done: done})
 }
 
-// SubmitContinued is Submit for somebody who only goes on with an append that the records of the input precede (partition.Precedes): the
+// SubmitContinued is Submit for somebody who only goes on with an append that the records of the input precede (Partition.Precedes): the
 // answer comes as soon as they are written.
 func (h *Host) SubmitContinued(partition int32, input any, done func(value any, err error)) {
 	s, err := h.shard(partition)

@@ -16,7 +16,7 @@ type Courier interface {
 	// block: the goroutine may be the storage engine's. With it, it may append to partitions of this node.
 	Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error))
 	// Precedes returns whether all that a message to a place leads to is appended to the write-ahead log of the coordinator's own partition,
-	// as partition.Precedes has it. The message then leaves when its records are written.
+	// as Partition.Precedes has it. The message then leaves when its records are written.
 	Precedes(coordinator *partition.Partition, to machine.Place) bool
 }
 

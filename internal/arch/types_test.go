@@ -33,7 +33,7 @@ var (
 		"admin/ui.console":         130,
 		"admin/ui.visit":           128,
 		"broker.Server":            179,
-		"broker.request":           183,
+		"broker.request":           181,
 		"cli/kafkatools.Command":   128,
 		"cli/kafkatools.call":      128,
 		"cli/kafkatools.given":     139,
@@ -41,12 +41,12 @@ var (
 		"controller/quorum.Quorum": 126,
 		"link.Service":             160,
 		"link.source":              120,
-		"log.Log":                  144,
+		"log.Log":                  143,
 		"node.Node":                125,
 		"partition.Partition":      126,
 	}
 	fieldExceptions = map[string]int{
-		"broker.Server":     48,
+		"broker.Server":     47,
 		"broker.conn":       53,
 		"log.Log":           38,
 		"log.Options":       33,

@@ -48,7 +48,7 @@ func (l *backLog) path(name string) string { return filepath.Join(l.dir, l.name.
 func (l *backLog) plan(dirs []string) error {
 	has := func(dir string) bool { return isDir(l.fs, filepath.Join(dir, l.name.String())) }
 	l.dir, l.ends = dirs[max(0, slices.IndexFunc(dirs, has))], l.log.Ends()
-	if end, imported := log.ImportedEnd(l.log); imported && has(l.dir) && end >= l.ends.Start {
+	if end, imported := l.log.ImportedEnd(); imported && has(l.dir) && end >= l.ends.Start {
 		l.common = end
 	}
 	if l.ends.Local > l.ends.Start {

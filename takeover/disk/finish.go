@@ -120,7 +120,7 @@ func (im *Imported) checkDirectory(own string, progress func(int64)) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(log.CheckLinked(e, progress), e.Close())
+	return cmp.Or(e.CheckLinked(progress), e.Close())
 }
 
 // removeKafka first makes sure that Kafka does not start on a part of its logs. That also frees the few blocks that the state needs on a

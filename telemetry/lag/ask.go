@@ -69,7 +69,7 @@ func (s *Sampler) askOwn(all []question) {
 		}
 		if end.Offset == q.knownEnd() {
 			q.repeat()
-		} else if u, err := partition.FindUnread(p, q.of.Committed, end.Offset); err == nil {
+		} else if u, err := p.FindUnread(q.of.Committed, end.Offset); err == nil {
 			q.answer(end.Offset, u)
 		}
 	}

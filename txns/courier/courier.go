@@ -103,5 +103,5 @@ func (c *Courier) partitionAt(at machine.Place) *partition.Partition {
 // that has no replicas elsewhere.
 func (c *Courier) Precedes(coordinator *partition.Partition, to machine.Place) bool {
 	p := c.partitionAt(to)
-	return p != nil && partition.Precedes(coordinator, p)
+	return p != nil && coordinator.Precedes(p)
 }

@@ -110,7 +110,7 @@ func (s *Service) wasCompacted(id kafkaproto.TopicPartition, r partition.Replica
 		return true, nil
 	}
 	start := r.Log.Ends().Local // the policy may have changed under an older release, which kept no state
-	cleaned, err := log.CleanedEnd(r.Log, start, start+1)
+	cleaned, err := r.Log.CleanedEnd(start, start+1)
 	return cleaned > start, err
 }
 

@@ -120,7 +120,7 @@ func (l *Leader) endTurn(node int32) {
 }
 
 func positionAt(p *partition.Partition, offset kafkaproto.Offset) position {
-	return position{Topic: p.ID().Topic, Offset: offset, Epoch: partition.EpochBelow(p, offset)}
+	return position{Topic: p.ID().Topic, Offset: offset, Epoch: p.EpochBelow(offset)}
 }
 
 // read reports a high watermark that covers every acknowledged write: ListOffset fails until a new leader has caught up, and a deposed one
@@ -142,7 +142,7 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 	resp.High = latest.Offset
 	resp.Time = kafkaproto.Timestamp(now.UnixMilli())
 	from := req.At.Offset
-	missedTombstones := req.Since != 0 && from < resp.High && partition.MayHaveExpired(p, from, req.Since)
+	missedTombstones := req.Since != 0 && from < resp.High && p.MayHaveExpired(from, req.Since)
 	if from < ends.Start || from > ends.Next || req.At != positionAt(p, from) || missedTombstones {
 		resp.Reset = true
 		resp.Next = positionAt(p, ends.Start)
