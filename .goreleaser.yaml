@@ -32,7 +32,7 @@ builds:
 
 archives:
   - formats: [tar.gz]
-    files: [LICENSE, README.md, docs/*.md]
+    files: [LICENSE, README.md, docs/*.md, docs/upgrading/*.md]
 
 checksum:
   name_template: checksums.txt

@@ -92,7 +92,7 @@ const (
 	maxFrameBytes  = 16 << 10 // of HTTP/2: a connection allocates a frame's buffer before any authentication
 )
 
-// limits are documented in docs/api.md.
+// limits are documented in docs/limits.md.
 var limits = budget.Limits{
 	Connections:            2048,
 	Requests:               1024,

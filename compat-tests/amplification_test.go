@@ -1,6 +1,6 @@
 package compat
 
-// The amplification test fills each string, array, pattern and compressed field of every Kafka API up to the limits of docs/sizing.md.
+// The amplification test fills each string, array, pattern and compressed field of every Kafka API up to the limits of docs/limits.md.
 // The node must stay within its memory budget, use CPU in proportion to the input, and keep serving another client.
 
 import (

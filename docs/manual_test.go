@@ -26,14 +26,22 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// pages are the manual: README.md and every page in docs/.
+func glob(t *testing.T, patterns ...string) (paths []string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no file matches %s: %v", pattern, err)
+		}
+		paths = append(paths, found...)
+	}
+	return paths
+}
+
+// pages are the manual: README.md, every page in docs/, and the upgrade notes of each release.
 func pages(t *testing.T) []string {
 	t.Helper()
-	found, err := filepath.Glob("*.md")
-	if err != nil || len(found) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
-	return append(found, "../README.md")
+	return glob(t, "*.md", "upgrading/*.md", "../README.md")
 }
 
 func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
@@ -51,9 +59,31 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "README.md")
-	for _, page := range pages(t) {
-		if filepath.Base(page) != "README.md" && !strings.Contains(index, "]("+page+") | ") {
+	for _, page := range glob(t, "*.md") {
+		if page != "README.md" && !strings.Contains(index, "]("+page+") | ") {
 			t.Errorf("docs/README.md has no table row for %s", page)
+		}
+	}
+	releases := read(t, "upgrading.md")
+	for _, page := range glob(t, "upgrading/*.md") {
+		if !strings.Contains(releases, "]("+page+") |") {
+			t.Errorf("docs/upgrading.md has no table row for %s", page)
+		}
+	}
+}
+
+func TestReleaseArchiveHasEveryPage(t *testing.T) {
+	_, list, _ := strings.Cut(read(t, "../.goreleaser.yaml"), "    files: [")
+	list, _, _ = strings.Cut(list, "]")
+	archived := map[string]bool{}
+	for pattern := range strings.SplitSeq(list, ", ") {
+		for _, path := range glob(t, "../"+pattern) {
+			archived[path] = true
+		}
+	}
+	for _, page := range pages(t) {
+		if !archived[filepath.Join("../docs", page)] {
+			t.Errorf("the archive in .goreleaser.yaml lacks %s", page)
 		}
 	}
 }
@@ -80,7 +110,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
-	for _, page := range pages(t) {
+	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md")...) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue

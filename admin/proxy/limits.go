@@ -5,7 +5,7 @@ import (
 	"github.com/streambus/streambus/internal/regex"
 )
 
-// Limits on what a consumer instance keeps. They are documented in docs/api.md.
+// Limits on what a consumer instance keeps. They are documented in docs/limits.md.
 const (
 	maxNameBytes  = 1024 // of a group, an instance or a pattern
 	maxTopics     = 1000 // of a subscription or a list of partitions

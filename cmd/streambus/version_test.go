@@ -68,7 +68,9 @@ func TestEverythingHasOneReleaseName(t *testing.T) {
 		t.Errorf("--version prints %q", out)
 	}
 	expectInFile(t, "deploy/helm/streambus/Chart.yaml", "\nversion: "+release+"\n", "\nappVersion: "+release+"\n")
-	expectInFile(t, "docs/upgrading.md", "\n| "+release+" | this release |", "\n## To "+release+"\n")
+	expectInFile(t, "docs/upgrading.md", "\n| "+release+" | this release |")
+	number, _, _ := strings.Cut(release, "-")
+	expectInFile(t, "docs/upgrading/"+number+".md", "# Upgrading to "+release+"\n")
 	expectInFile(t, ".goreleaser.yaml", `mustReadFile "cmd/streambus/VERSION"`, "grep -Fx {{ .Version }} cmd/streambus/VERSION", "-X main.commit=")
 
 	packaged := strings.ReplaceAll(release, "-", "~")

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// These limits are documented in docs/api.md.
+// These limits are documented in docs/limits.md.
 const (
 	decodedBytes   = 64 << 20
 	receivedBytes  = 16 << 20
