@@ -77,6 +77,9 @@ func (h *headline) markdown() string {
 	fmt.Fprintf(&b, "\nAt 10,000 records/s, the producer's p99 latency is %.0f ms (Kafka: %.0f ms).", latency.value[ours].Median, latency.value[theirs].Median)
 	fleet := h.figure("fleet", p99)
 	fmt.Fprintf(&b, " In the fleet it is %.1f ms (Kafka: %.1f ms).", fleet.value[ours].Median, fleet.value[theirs].Median)
+	median := h.figure("fleet", p50)
+	fmt.Fprintf(&b, "\nThe fleet's median latency is %.1f ms (Kafka: %.1f ms).", median.value[ours].Median, median.value[theirs].Median)
+	b.WriteString(" Its rounds are short, so its CPU figure excludes most background sorting.")
 	return b.String()
 }
 
@@ -94,14 +97,4 @@ func (h *headline) chart() string {
 	}
 	fleet := []chartPanel{fleetPanel("300 clients: CPU per produce request, µs", cpuRequest), fleetPanel("300 clients: p99 produce latency, ms", p99)}
 	return barChart("Broker CPU and latency (lower is better)", panels, fleet)
-}
-
-// loadAverage tells readers whether other work competed with a run.
-func loadAverage() string {
-	text, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return "unknown"
-	}
-	lastMinute, _, _ := strings.Cut(string(text), " ")
-	return lastMinute
 }

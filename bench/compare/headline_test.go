@@ -37,7 +37,7 @@ func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 	if err := publishHeadline(checkout, "conditions", outcomes); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"before\n" + headlineBegin + "|", "0.10x to 0.50x", "6 ms (Kafka: 10 ms)", "4 KB | Fixed rate | 0.80x", "fleet it is 8.0 ms", "conditions\n" + headlineEnd + "after\n"} {
+	for _, want := range []string{"before\n" + headlineBegin + "|", "0.10x to 0.50x", "6 ms (Kafka: 10 ms)", "4 KB | Fixed rate | 0.80x", "fleet it is 8.0 ms", "median latency is 8.0 ms (Kafka: 10.0 ms)", "conditions\n" + headlineEnd + "after\n"} {
 		if got := read("README.md"); !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}

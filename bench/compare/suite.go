@@ -122,7 +122,6 @@ func (s settings) targets(ctx context.Context, p plan) (err error) {
 func (u *suite) run(ctx context.Context, rows []row) error {
 	var outcomes []outcome
 	var failed error
-	load := loadAverage()
 	for _, r := range rows {
 		o := u.measure(ctx, r)
 		outcomes = append(outcomes, o)
@@ -141,7 +140,7 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 		failed = errors.Join(failed, u.writeTargets(outcomes))
 	}
 	if u.headline != "" && failed == nil {
-		conditions := fmt.Sprintf("Medians of %s of rounds; load average before the run: %s.\n%s", count(u.plan.pairs, "pair"), load, describeRun(u.settings))
+		conditions := fmt.Sprintf("Medians of %s of rounds.\n%s", count(u.plan.pairs, "pair"), describeRun(u.settings))
 		return publishHeadline(u.headline, conditions, outcomes)
 	}
 	return failed
