@@ -2,13 +2,13 @@ package quorum
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/socket"
 )
 
 // handshakeSteps limits a whole handshake to this many timeouts. It has up to four round trips after TCP's.
@@ -54,12 +54,7 @@ func (c *outgoingConn) SetDeadline(t time.Time) error {
 }
 
 // SyscallConn lets a gateway splice records from the connection without copying them.
-func (c *outgoingConn) SyscallConn() (syscall.RawConn, error) {
-	if socket, ok := c.Conn.(syscall.Conn); ok {
-		return socket.SyscallConn()
-	}
-	return nil, errors.ErrUnsupported
-}
+func (c *outgoingConn) SyscallConn() (syscall.RawConn, error) { return socket.RawConn(c.Conn) }
 
 func (c *outgoingConn) Close() error {
 	c.release()

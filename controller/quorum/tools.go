@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -45,12 +46,7 @@ type rereadConn struct {
 func (c rereadConn) Read(b []byte) (int, error) { return c.in.Read(b) }
 
 // SyscallConn lets a broker send files to the connection without copying them.
-func (c rereadConn) SyscallConn() (syscall.RawConn, error) {
-	if socket, ok := c.Conn.(syscall.Conn); ok {
-		return socket.SyscallConn()
-	}
-	return nil, errors.ErrUnsupported
-}
+func (c rereadConn) SyscallConn() (syscall.RawConn, error) { return socket.RawConn(c.Conn) }
 
 // muteConn sends nothing.
 type muteConn struct{ net.Conn }

@@ -13,6 +13,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/internal/socket"
 )
 
 // Channel makes connections between cluster listeners secret. They are TLS 1.3 with certificates that nobody checks: each end proves instead
@@ -188,9 +190,4 @@ func (p *peeked) Read(b []byte) (int, error) {
 }
 
 // SyscallConn lets a broker use sendfile on a plaintext connection.
-func (p *peeked) SyscallConn() (syscall.RawConn, error) {
-	if socket, ok := p.Conn.(syscall.Conn); ok {
-		return socket.SyscallConn()
-	}
-	return nil, errors.ErrUnsupported
-}
+func (p *peeked) SyscallConn() (syscall.RawConn, error) { return socket.RawConn(p.Conn) }
