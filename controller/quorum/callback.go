@@ -18,7 +18,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -26,8 +25,7 @@ import (
 )
 
 const (
-	challengePrefix = "\nchallenge="
-	maxChallenges   = 256 // a leader has a few connections to each of at most nine members
+	maxChallenges = 256 // a leader has a few connections to each of at most nine members
 	// A callback may overtake the answer that carries its challenge, so the leader looks several times.
 	challengePause = 10 * time.Millisecond
 	challengeTries = 100
@@ -47,15 +45,14 @@ func challengeKey(address, challenge string) string { return address + " " + cha
 
 // addChallenge is step 1.
 func addChallenge(answer *hello) string {
-	challenge := rand.Text()
-	answer.Wanted += challengePrefix + challenge
-	return challenge
+	answer.Info.challenge = rand.Text()
+	return answer.Info.challenge
 }
 
 // record is step 2.
 func (c *callbacks) record(address string, answer hello) {
-	_, challenge, ok := strings.Cut(answer.Wanted, challengePrefix)
-	if !ok {
+	challenge := answer.Info.challenge
+	if challenge == "" {
 		return
 	}
 	c.mu.Lock()

@@ -28,7 +28,7 @@ func (q *Quorum) askFeatures(u controller.UpdateFeatures) controller.UpdateFeatu
 			conn, answer, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
 			if err == nil {
 				_ = conn.Close()
-				n.Answered, n.Features = true, answer.features()
+				n.Answered, n.Features = true, answer.Info.features
 			}
 		})
 	}

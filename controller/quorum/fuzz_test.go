@@ -25,7 +25,7 @@ func FuzzHello(f *testing.F) {
 		if err := h.write(&out); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := readHello(&out); err != nil || again != h {
+		if again, err := readHello(&out); err != nil || !reflect.DeepEqual(again, h) {
 			t.Fatalf("%+v came back as %+v, %v", h, again, err)
 		}
 	})

@@ -1,15 +1,13 @@
 package quorum
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -21,9 +19,10 @@ type hello struct {
 	ClusterID   string // empty while the cluster has none
 	NodeID      int32
 	DirectoryID [16]byte
-	Wanted      string // the ServerID that the caller means; empty if any will do. In the answer: answerText
-	Refusal     string // in the answer: why not; empty if accepted. In the request: fence.history
-	Member      bool   // in the answer: the caller is in the quorum's configuration
+	Wanted      string   // in the request: the ServerID of the intended peer; empty if any will do
+	Info        nodeInfo // in the response, where it takes the place of Wanted
+	Refusal     string   // in the answer: why not; empty if accepted. In the request: fence.history
+	Member      bool     // in the answer: the caller is in the quorum's configuration
 }
 
 // Purposes of a connection.
@@ -42,47 +41,13 @@ const (
 	maxHelloText = 1024
 )
 
-// answerText is what an answer says of the node that gives it, on a line each: its features (controller.FormatFeatures) and, to a
-// probe, what a founder needs to know. A node of the first release says nothing.
-func answerText(f foundingState, purpose byte) string {
-	text := controller.FormatFeatures(controller.SupportedFeatures())
-	if purpose == purposeProbe {
-		text += "\n" + f.text()
-	}
-	return text
-}
-
-// features are those of the node that answered.
-func (h hello) features() []controller.FeatureRange {
-	first, _, _ := strings.Cut(h.Wanted, "\n")
-	return controller.ParseFeatures(first)
-}
-
-// founding is what the node that answered a probe says to founders; not ok if its version says nothing.
-func (h hello) founding() (foundingState, bool) {
-	_, second, _ := strings.Cut(h.Wanted, "\n")
-	second, _, _ = strings.Cut(second, "\n")
-	return parseFounding(second)
-}
-
-// sessionPrefix starts a line in the response to purposeAlive, with the node's broker.session.timeout.ms.
-const sessionPrefix = "\nsession="
-
-// session returns the session timeout of the node that has responded, or false if its release sends none.
-func (h hello) session() (time.Duration, bool) {
-	_, line, _ := strings.Cut(h.Wanted, sessionPrefix)
-	line, _, _ = strings.Cut(line, "\n")
-	millis, err := strconv.ParseUint(line, 10, 32)
-	return time.Duration(millis) * time.Millisecond, err == nil
-}
-
 func (h hello) serverID() string { return serverID(h.NodeID, h.DirectoryID) }
 
 func (h hello) write(w io.Writer) error {
 	b := append([]byte(helloMagic), h.Purpose)
 	b = binary.BigEndian.AppendUint32(b, uint32(h.NodeID))
 	b = append(b, h.DirectoryID[:]...)
-	for _, s := range []string{h.ClusterID, h.Wanted, h.Refusal} {
+	for _, s := range []string{h.ClusterID, cmp.Or(h.Wanted, h.Info.encode()), h.Refusal} {
 		s = s[:min(len(s), maxHelloText)]
 		b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
 		b = append(b, s...)
@@ -114,6 +79,15 @@ func stranger(head [len(helloMagic)]byte) error {
 	return errNotCluster
 }
 
+// readHelloResponse reads the listener's hello, and parses its nodeInfo.
+func readHelloResponse(r io.Reader) (hello, error) {
+	h, err := readHello(r)
+	h.Info = parseNodeInfo(h.Wanted)
+	h.Wanted = ""
+	return h, err
+}
+
+// readHello reads a caller's hello.
 func readHello(r io.Reader) (hello, error) {
 	var h hello
 	var magic [len(helloMagic)]byte

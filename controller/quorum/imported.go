@@ -62,7 +62,7 @@ func (f *founding) newestVoter() (raft.Server, error) {
 			return newest, fmt.Errorf("no response from %s: %w", s.Address, err)
 		}
 		_ = c.Close()
-		if other, _ := answer.founding(); other.kafkaEnd.after(end) {
+		if other := answer.Info.founding; other.kafkaEnd.after(end) {
 			newest, end = s, other.kafkaEnd
 		}
 	}

@@ -227,7 +227,7 @@ func (f *founding) probe(named []founder) []probed {
 		go func() {
 			if n.id == q.options.NodeID || n.address == q.options.Advertise {
 				answers[i].hello = q.hello("")
-				answers[i].Wanted = answerText(f.state(), purposeProbe)
+				answers[i].Info = nodeInfo{features: controller.SupportedFeatures(), founding: f.state(), hasFounding: true}
 			} else {
 				c, answer, err := q.stream.call(n.address, "", purposeProbe, foundingProbeTimeout)
 				if err == nil {
@@ -251,7 +251,7 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 	for i, n := range named {
 		a := answers[i]
 		id := raft.ServerID(a.serverID())
-		other, told := a.founding()
+		other, told := a.Info.founding, a.Info.hasFounding
 		who := fmt.Sprintf("node %d at %s", a.NodeID, n.address)
 		switch {
 		case errors.Is(a.err, errRefused):

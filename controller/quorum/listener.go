@@ -161,10 +161,7 @@ func (s *stream) handshake(c net.Conn) {
 		answer.Refusal = answer.refusal(caller)
 		s.claims.check(caller, peer.Authenticated())
 	}
-	answer.Wanted = answerText(s.founding(), caller.Purpose) + s.restores.describe(caller.NodeID)
-	if caller.Purpose == purposeAlive {
-		answer.Wanted += fmt.Sprint(sessionPrefix, s.session.Milliseconds())
-	}
+	answer.Info = s.info(caller)
 	challenge := ""
 	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
 		challenge = addChallenge(&answer)
@@ -197,6 +194,20 @@ func (s *stream) handshake(c net.Conn) {
 	case <-s.closing:
 		_ = c.Close()
 	}
+}
+
+// info returns what this node reports about itself to a caller.
+func (s *stream) info(caller hello) nodeInfo {
+	n := nodeInfo{features: controller.SupportedFeatures(), restore: s.restores.describe(caller.NodeID)}
+	switch caller.Purpose {
+	case purposeProbe:
+		n.founding = s.founding()
+		n.hasFounding = true
+	case purposeAlive:
+		n.session = s.session
+		n.hasSession = true
+	}
+	return n
 }
 
 // authenticate secures an accepted connection and reads its hello. If the peer is not permitted that purpose, it closes the connection and
@@ -297,7 +308,7 @@ func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Durat
 	err = me.write(c)
 	var answer hello
 	if err == nil {
-		answer, err = readHello(c)
+		answer, err = readHelloResponse(c)
 	}
 	switch {
 	case err != nil:

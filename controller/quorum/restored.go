@@ -21,10 +21,7 @@ import (
 //   - The caller starts from a restored directory for the first time, and the cluster has not begun at the same restore point, or this broker
 //     has registered there before. Older releases say nothing, so the node also checks the metadata once it has that.
 
-const (
-	restoreIDFile = "restore-id"
-	restorePrefix = "\nrestore="
-)
+const restoreIDFile = "restore-id"
 
 var errForeignRestore = errors.New("a restored data directory can join only the cluster that its restore began")
 
@@ -60,30 +57,28 @@ func restoredState(image *controller.Image, node int32) string {
 	return state + "/"
 }
 
-// describe returns the line for a hello response.
-func (g *restoreGuard) describe(caller int32) string {
+// describe returns the fork for a hello response, or nil if the node has never been in a cluster.
+func (g *restoreGuard) describe(caller int32) *restoreInfo {
 	if image := g.q.fsm.image.Load(); image.ClusterID() != "" {
-		return restorePrefix + g.id() + " " + restoredState(image, caller)
+		return &restoreInfo{id: g.id(), state: restoredState(image, caller)}
 	}
 	if g.stored == "" {
-		return ""
+		return nil
 	}
-	return restorePrefix + g.stored
+	return &restoreInfo{id: g.stored}
 }
 
 // checkResponse rejects a node of another fork. A nil guard accepts all.
 func (g *restoreGuard) checkResponse(address string, response hello) error {
-	_, line, ok := strings.Cut(response.Wanted, restorePrefix)
-	if g == nil || !ok {
+	other := response.Info.restore
+	if g == nil || other == nil {
 		return nil
 	}
-	line, _, _ = strings.Cut(line, "\n")
-	id, state, _ := strings.Cut(line, " ")
-	if own := g.id(); own != "" && own != id {
+	if own := g.id(); own != "" && own != other.id {
 		return fmt.Errorf("%w: %s and this node come from different restores of the cluster (%s and %s); "+
-			"restore all nodes together, and keep the earlier ones shut down", errRefused, address, id, own)
+			"restore all nodes together, and keep the earlier ones shut down", errRefused, address, other.id, own)
 	}
-	if err := g.checkFirstStart(state); state != "" && err != nil {
+	if err := g.checkFirstStart(other.state); other.state != "" && err != nil {
 		return fmt.Errorf("%w: %w", errRefused, err)
 	}
 	return nil

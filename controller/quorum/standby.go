@@ -227,7 +227,7 @@ const oldDefaultSession = 3 * time.Second
 // recordSession stores the session timeout in a voter's hello. Releases up to 0.4.0 send none. They are assumed to have this node's
 // configuration, which for an unset property means their own default.
 func (s *standby) recordSession(id raft.ServerID, response hello) {
-	session, ok := response.session()
+	session, ok := response.Info.session, response.Info.hasSession
 	s.reachability.expectPings(id, ok) // both came with the same release
 	if !ok {
 		session = s.q.options.Defaults.Session()

@@ -1,0 +1,88 @@
+package quorum
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+)
+
+// nodeInfo is what a node reports about itself in a hello response. It is sent as lines of text, in the field that a request uses for
+// hello.Wanted. Each part is optional, because earlier releases omit it. docs/format/hello.md describes the lines.
+type nodeInfo struct {
+	features []controller.FeatureRange
+
+	// founding is sent in response to purposeProbe.
+	founding    foundingState
+	hasFounding bool
+
+	// restore is sent by a node that has been in a cluster.
+	restore *restoreInfo
+
+	// session is the node's broker.session.timeout.ms. It is sent in response to purposeAlive.
+	session    time.Duration
+	hasSession bool
+
+	// challenge, unless empty, asks the caller to confirm a raft connection (callback.go).
+	challenge string
+}
+
+// restoreInfo identifies the fork of a restored cluster that a node belongs to (restored.go).
+type restoreInfo struct {
+	id    string
+	state string // restoredState for the caller; empty until the node has metadata
+}
+
+// The names of the lines that have the form NAME=VALUE.
+const (
+	restoreLine   = "restore"
+	sessionLine   = "session"
+	challengeLine = "challenge"
+)
+
+// encode returns the text of the info. Earlier releases depend on the order: they find the features and the bootstrap state by line
+// number, and read the challenge up to the end of the text. So a new line goes before the challenge.
+func (n nodeInfo) encode() string {
+	lines := []string{controller.FormatFeatures(n.features)}
+	if n.hasFounding {
+		lines = append(lines, n.founding.text())
+	}
+	if r := n.restore; r != nil {
+		line := restoreLine + "=" + r.id
+		if r.state != "" {
+			line += " " + r.state
+		}
+		lines = append(lines, line)
+	}
+	if n.hasSession {
+		lines = append(lines, sessionLine+"="+strconv.FormatInt(n.session.Milliseconds(), 10))
+	}
+	if n.challenge != "" {
+		lines = append(lines, challengeLine+"="+n.challenge)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// parseNodeInfo reverses encode. It skips unknown lines, which a later release may add.
+func parseNodeInfo(text string) nodeInfo {
+	lines := strings.Split(text, "\n")
+	n := nodeInfo{features: controller.ParseFeatures(lines[0])}
+	for i, line := range lines[1:] {
+		switch name, value, _ := strings.Cut(line, "="); {
+		case name == restoreLine:
+			id, state, _ := strings.Cut(value, " ")
+			n.restore = &restoreInfo{id: id, state: state}
+		case name == sessionLine:
+			if millis, err := strconv.ParseUint(value, 10, 32); err == nil {
+				n.session = time.Duration(millis) * time.Millisecond
+				n.hasSession = true
+			}
+		case name == challengeLine:
+			n.challenge = value
+		case i == 0:
+			n.founding, n.hasFounding = parseFounding(line)
+		}
+	}
+	return n
+}
