@@ -168,9 +168,7 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	}
 	delete(d.sessions, c.ID)
 	d.emit(&BrokerUnregistered{ID: c.ID, Epoch: b.Epoch})
-	for _, removal := range d.img.configEvents(slowMarksOf(c.ID), nil) {
-		d.emit(removal)
-	}
+	d.emit(slowReplicaField.replaceAll(d.img, brokerResource(c.ID), nil)...)
 	// Its directory ids go with the registration, so a successor with an empty disk could not be recognized later.
 	e := d.election()
 	e.leaving = c.ID

@@ -1,6 +1,9 @@
 package controller
 
-import "encoding/base64"
+import (
+	"encoding/base64"
+	"encoding/hex"
+)
 
 // createCluster makes what every cluster has from its first moment.
 func (d *decision) createCluster(c CreateCluster) (string, error) {
@@ -17,7 +20,7 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 		}
 		mintTimeline(d, c)
 		if c.Restored.Timeline().Pending() {
-			d.emit(restoreIDRecord(c.ID))
+			d.emit(restoreIDField.set("", hex.EncodeToString(c.ID[:8])))
 		}
 		return c.Restored.ClusterID(), nil
 	}

@@ -10,50 +10,43 @@ import (
 // A broker that was down finds logs of which the metadata has no replica. Their absence proves nothing: after a restore or a quorum
 // recovery, the metadata can be older than the logs. So the broker deletes a log only on the evidence in this file, and quarantines the rest.
 
-// deletedTopicsConfig is the resource kind of a ring of the latest deleted topic ids. Each slot is a resource, so that a deletion does not
-// copy the others. The resource without a name has the next slot.
-const deletedTopicsConfig ConfigKind = 114
-
-// maxDeletedTopics is the size of the ring.
+// maxDeletedTopics is the size of the ring of the latest deleted topic ids. Each slot is a resource of deletedTopicsConfig, so that a
+// deletion does not copy the others. The resource without a name has the next slot.
 const maxDeletedTopics = 4096
 
-const (
-	deletedTopicKey = "id"
-	nextSlotKey     = "next"
-)
-
-// emitTopicDeleted deletes a topic together with its generation and table binding, and records the deletion.
-func emitTopicDeleted(d *decision, id kafkaproto.TopicID) {
-	d.emit(&TopicDeleted{ID: id})
-	if d.img.Generation(id) != 0 {
-		d.emit(&ConfigChanged{Resource: ConfigResource{timelineConfig, id.String()}, Key: "generation"})
+// emitTopicDeleted deletes a topic, and applies the deletion rules of the private metadata.
+func emitTopicDeleted(d *decision, t *Topic) {
+	d.emit(&TopicDeleted{ID: t.ID})
+	for _, k := range privateKinds {
+		d.emit(k.onTopicDeletion(deletionInput{kind: k.kind, img: d.img, topic: t, emitted: d.events})...)
 	}
-	BindIcebergTable{Topic: id, Table: ""}.emit(d)
-	slot := nextDeletionSlot(d.img.Config(deletedTopicsConfig, "")[nextSlotKey], d.events)
-	topic := id.String()
-	next := strconv.Itoa((slot + 1) % maxDeletedTopics)
-	d.emit(&ConfigChanged{Resource: ConfigResource{deletedTopicsConfig, strconv.Itoa(slot)}, Key: deletedTopicKey, Value: &topic})
-	d.emit(&ConfigChanged{Resource: ConfigResource{Kind: deletedTopicsConfig}, Key: nextSlotKey, Value: &next})
+}
+
+// recordDeletion adds the topic to the ring.
+func recordDeletion(d deletionInput) []Event {
+	slot := nextDeletionSlot(d)
+	return []Event{
+		deletedTopicField.set(strconv.FormatUint(slot, 10), d.topic.ID),
+		nextSlotField.set("", (slot+1)%maxDeletedTopics),
+	}
 }
 
 // nextDeletionSlot returns the stored slot, or the one that follows the deletions among the emitted events.
-func nextDeletionSlot(next string, emitted []Event) int {
-	for _, event := range slices.Backward(emitted) {
+func nextDeletionSlot(d deletionInput) uint64 {
+	for _, event := range slices.Backward(d.emitted) {
 		if e, ok := event.(*ConfigChanged); ok && e.Resource == (ConfigResource{Kind: deletedTopicsConfig}) {
-			next = *e.Value
-			break
+			return nextSlotField.decode(*e.Value)
 		}
 	}
-	slot, _ := strconv.Atoi(next) // 0 before the first deletion
-	return slot
+	return nextSlotField.get(d.img, "")
 }
 
 // DeletedTopics returns the ids of recently deleted topics. An id that a new mirror uses again is left out.
 func DeletedTopics(img *Image) map[kafkaproto.TopicID]bool {
 	deleted := map[kafkaproto.TopicID]bool{}
 	for slot := range img.ConfigNames(deletedTopicsConfig) {
-		id, err := kafkaproto.ParseTopicID(img.Config(deletedTopicsConfig, slot)[deletedTopicKey])
-		if _, exists := img.TopicByID(id); err == nil && !exists {
+		id := deletedTopicField.get(img, slot)
+		if _, exists := img.TopicByID(id); id != (kafkaproto.TopicID{}) && !exists {
 			deleted[id] = true
 		}
 	}

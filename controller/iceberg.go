@@ -5,9 +5,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// icebergTableKey holds the binding in a topic's timelineConfig resource.
-const icebergTableKey = "iceberg"
-
 // BindIcebergTable records that a topic's table exists. A warehouse without it is then the wrong one, rather than an empty one. The binding
 // ends when iceberg.mode changes. Answered with nil.
 type BindIcebergTable struct {
@@ -33,18 +30,18 @@ func (c *BindIcebergTable) code(w *coder) {
 
 // Applied reports whether the topic is bound to the table.
 func (c BindIcebergTable) Applied(img *Image) bool {
-	return img.Config(timelineConfig, c.Topic.String())[icebergTableKey] == c.Table
+	return icebergTableField.get(img, c.Topic.String()) == c.Table
 }
 
 func (c BindIcebergTable) emit(d *decision) {
 	if c.Applied(d.img) {
 		return
 	}
-	e := &ConfigChanged{Resource: ConfigResource{timelineConfig, c.Topic.String()}, Key: icebergTableKey}
-	if c.Table != "" {
-		e.Value = &c.Table
+	if c.Table == "" {
+		d.emit(icebergTableField.remove(c.Topic.String()))
+	} else {
+		d.emit(icebergTableField.set(c.Topic.String(), c.Table))
 	}
-	d.emit(e)
 }
 
 // warehousesResource is the timelineConfig resource whose keys are the markers of BindWarehouse.
@@ -59,11 +56,11 @@ func (BindWarehouse) command() {}
 
 // Applied reports whether the command has been committed.
 func (c BindWarehouse) Applied(img *Image) bool {
-	return img.Config(timelineConfig, warehousesResource)[c.Marker] != ""
+	return warehouseBoundField.withKey(c.Marker).get(img, warehousesResource)
 }
 
 func (c BindWarehouse) decide(d *decision) {
 	if !c.Applied(d.img) {
-		d.emit(timelineRecord(warehousesResource, c.Marker, "bound"))
+		d.emit(warehouseBoundField.withKey(c.Marker).set(warehousesResource, true))
 	}
 }

@@ -1,9 +1,5 @@
 package controller
 
-// OriginConfig is the kind of the resource in which a cluster that was imported from Apache Kafka keeps Kafka's last metadata
-// (takeover.WithOrigin). Requests can neither read nor change it.
-const OriginConfig ConfigKind = 110
-
 // BackStep returns the step that `streambus import back` has asked of all nodes, "" if there is none. During any step no partition takes
 // writes. It has no effect in a cluster that was not imported.
 func (img *Image) BackStep() string {

@@ -108,7 +108,7 @@ func (d *decision) turnTopics(from LinkState, c *AlterLink) error {
 	switch to := l.State; {
 	case from == to, from == "" && (to == LinkFollowing || to == LinkLeading), from == LinkPromoting && to == LinkLeading, from == LinkLeading && to == "":
 	case from == LinkFollowing && to == "":
-		d.eachMirror(l, func(t *Topic) { emitTopicDeleted(d, t.ID) })
+		d.eachMirror(l, func(t *Topic) { emitTopicDeleted(d, t) })
 	case from == LinkFollowing && to == LinkPromoting:
 		return d.promoteLink(l)
 	case to == LinkLeading:
@@ -141,7 +141,7 @@ func (d *decision) promoteLink(l *Link) error {
 	epoch, err := epochAbove(d.img.HighestLeaderEpoch(), MirrorEpochGap)
 	d.eachMirror(l, func(t *Topic) {
 		if t.Name == kafkaproto.TransactionsTopic {
-			emitTopicDeleted(d, t.ID)
+			emitTopicDeleted(d, t)
 		} else {
 			d.turnTopic(t, Origin{PromotedAt: epoch}, epoch)
 		}

@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"strconv"
-
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -90,7 +88,7 @@ func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation u
 	case len(m.Epochs) == 0:
 		return kafkaproto.ErrUnknownTopicOrPartition
 	case exists && t.Internal && l.Paired: // the coordinators of a standby have nothing of their own
-		emitTopicDeleted(d, t.ID)
+		emitTopicDeleted(d, t)
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
@@ -101,7 +99,7 @@ func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation u
 		return err
 	}
 	d.emit(&OriginChanged{m.ID, m.Origin})
-	d.emit(timelineRecord(m.ID.String(), "generation", strconv.FormatUint(generation, 16)))
+	d.emit(generationField.set(m.ID.String(), generation))
 	return setFirstEpochs(d.events[first:], m.Epochs)
 }
 

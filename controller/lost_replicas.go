@@ -2,8 +2,8 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -17,35 +17,50 @@ import (
 // accepts the loss instead: it raises the leader epoch, which invalidates the record. Out-of-sync replicas of an offline partition are
 // recorded too, so that this election prefers a replica that still has records.
 //
-// The records are configs of a resource kind that requests cannot reach. Every release replays those, so the protection does not wait
-// for a new level of streambus.version.
-
-// lostReplicasConfig is the resource kind of the records. The resource name is the broker id, the key is lostReplicaKey.
-const lostReplicasConfig ConfigKind = 111
+// The records are private metadata (lostReplicaField), so the protection does not wait for a new level of streambus.version.
 
 // lostReplica records a replica of an offline partition whose data directories are missing.
 type lostReplica struct {
 	leaderEpoch kafkaproto.LeaderEpoch // the record is valid while the partition has no leader in this epoch
 	eligible    bool                   // it was in the ISR or ELR
 	lastLeader  bool
-	directories string // comma-separated ids
+	directories []string // their ids
+	invalid     bool     // the stored record does not parse, so the other fields are unknown
 }
 
 func (l lostReplica) couldLead() bool { return l.eligible || l.lastLeader }
 
 const lostReplicaFormat = "%d %t %t %s"
 
-func (l lostReplica) String() string {
-	return fmt.Sprintf(lostReplicaFormat, l.leaderEpoch, l.eligible, l.lastLeader, l.directories)
+var lostReplicaCodec = fieldCodec[lostReplica]{
+	format: func(l lostReplica) string {
+		return fmt.Sprintf(lostReplicaFormat, l.leaderEpoch, l.eligible, l.lastLeader, strings.Join(l.directories, ","))
+	},
+	parse: func(text string) (l lostReplica, ok bool) {
+		var directories string
+		_, err := fmt.Sscanf(text, lostReplicaFormat, &l.leaderEpoch, &l.eligible, &l.lastLeader, &directories)
+		l.directories = strings.Split(directories, ",")
+		return l, err == nil
+	},
 }
 
-func parseLostReplica(text string) (l lostReplica, ok bool) {
-	_, err := fmt.Sscanf(text, lostReplicaFormat, &l.leaderEpoch, &l.eligible, &l.lastLeader, &l.directories)
-	return l, err == nil
-}
-
-func lostReplicaKey(topic kafkaproto.TopicID, p *Partition) string {
-	return fmt.Sprintf("%s-%d", topic, p.ID)
+// restoreLostReplicas drops the records if the logs are restored. Otherwise the replicas stay lost, so their records follow the
+// partitions into the new leader epochs.
+func restoreLostReplicas(r restoreInput) (events []Event) {
+	if r.full() {
+		return dropOnRestore(r)
+	}
+	for broker := range r.img.ConfigNames(r.kind) {
+		records := r.img.Config(r.kind, broker)
+		for _, key := range slices.Sorted(maps.Keys(records)) {
+			field := lostReplicaField.withKey(key)
+			if l := field.in(records); !l.invalid {
+				l.leaderEpoch += restoredEpochs
+				events = append(events, field.set(broker, l))
+			}
+		}
+	}
+	return events
 }
 
 func directoryNames(ids [][16]byte) []string {
@@ -59,19 +74,15 @@ func directoryNames(ids [][16]byte) []string {
 // foundIn reports whether all directories that may hold the replica are present.
 func (l lostReplica) foundIn(directories [][16]byte) bool {
 	present := directoryNames(directories)
-	return !slices.ContainsFunc(strings.Split(l.directories, ","), func(id string) bool { return !slices.Contains(present, id) })
+	return !slices.ContainsFunc(l.directories, func(id string) bool { return !slices.Contains(present, id) })
 }
 
 func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int32) (lostReplica, bool) {
 	if p.Leader != NoLeader {
 		return lostReplica{}, false
 	}
-	records := img.Config(lostReplicasConfig, strconv.Itoa(int(broker)))
-	if len(records) == 0 {
-		return lostReplica{}, false
-	}
-	l, ok := parseLostReplica(records[lostReplicaKey(topic, p)])
-	return l, ok && l.leaderEpoch == p.LeaderEpoch
+	l, ok := lostReplicaField.ofReplica(img, topic, p, broker)
+	return l, ok && !l.invalid && l.leaderEpoch == p.LeaderEpoch
 }
 
 // ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing data directory.
@@ -80,10 +91,11 @@ func (img *Image) ReplicaLost(topic kafkaproto.TopicID, p *Partition, broker int
 	return lost && l.couldLead()
 }
 
-// replicaEmpty is like ReplicaLost, but includes replicas that were out of sync.
+// replicaEmpty is like ReplicaLost, but includes replicas that were out of sync. An invalid record counts too, unless the replica is a
+// candidate for election, which a lost one never is.
 func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
-	_, lost := img.lostReplica(topic, p, broker)
-	return lost
+	l, lost := img.lostReplica(topic, p, broker)
+	return lost || l.invalid && !slices.Contains(p.candidates(), broker)
 }
 
 // electForDirectories emits the partition changes for a broker whose registration c replaces latest, which may be nil. It also updates the
@@ -95,9 +107,9 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 	if latest != nil {
 		before = latest.Directories
 	}
-	marks := map[string]string{}
+	marks := map[string]replicaMark{}
 	replaced := len(before) > 0 && !shareDirectory(before, now)
-	records := map[string]string{}
+	records := map[string]lostReplica{}
 	unflushed := make(map[kafkaproto.TopicID]bool, len(c.Unflushed))
 	for _, id := range c.Unflushed {
 		unflushed[id] = true
@@ -118,7 +130,7 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 			case found && record.couldLead():
 				next = e.reinstated(p, record, rules)
 			case lost && !found:
-				records[lostReplicaKey(t.ID, p)] = record.String()
+				records[replicaKey(t.ID, p)] = record
 				continue
 			case e.affects(p):
 				next = e.changed(p, rules)
@@ -129,22 +141,20 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
 			if mark := e.markToStore(t.ID, p, next, c); mark != unmarked {
-				marks[lostReplicaKey(t.ID, p)] = string(mark)
+				marks[replicaKey(t.ID, p)] = mark
 			}
 			if e.emptyDisk && next.Leader == NoLeader {
-				records[lostReplicaKey(t.ID, p)] = lostReplica{
+				records[replicaKey(t.ID, p)] = lostReplica{
 					leaderEpoch: next.LeaderEpoch,
 					eligible:    slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker),
 					lastLeader:  p.Leader == broker || slices.Contains(p.LastKnownELR, broker),
-					directories: strings.Join(directoryNames(before), ","),
-				}.String()
+					directories: directoryNames(before),
+				}
 			}
 		}
 	}
-	resource := ConfigResource{lostReplicasConfig, strconv.Itoa(int(broker))}
-	for _, event := range append(d.img.configEvents(resource, records), d.img.configEvents(marksOf(broker), marks)...) {
-		d.emit(event)
-	}
+	d.emit(lostReplicaField.replaceAll(d.img, brokerResource(broker), records)...)
+	d.emit(replicaMarkField.replaceAll(d.img, brokerResource(broker), marks)...)
 }
 
 // reinstated returns the partition after the registering broker has brought its lost replica back.

@@ -7,21 +7,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// recoveryConfig is the resource kind that records forced quorum recoveries. Requests cannot reach it. The resource without a name has
-// the id of the latest recovery, and the keys of fencedVoters are the raft server ids of the voters that recoveries have removed.
-const recoveryConfig ConfigKind = 112
-
-const (
-	recoveryIDKey = "id"
-	fencedVoters  = "fenced"
-)
+// fencedVoters is the resource of fencedVoterField.
+const fencedVoters = "fenced"
 
 // RecoveryID returns the id of the latest forced quorum recovery, or "" if there was none.
-func (img *Image) RecoveryID() string { return img.Config(recoveryConfig, "")[recoveryIDKey] }
+func (img *Image) RecoveryID() string { return recoveryIDField.get(img, "") }
 
 // VoterFenced reports whether a forced quorum recovery has removed the voter with this raft server id.
 func (img *Image) VoterFenced(server string) bool {
-	_, fenced := img.Config(recoveryConfig, fencedVoters)[server]
+	_, fenced := fencedVoterField.withKey(server).lookup(img.Config(recoveryConfig, fencedVoters))
 	return fenced
 }
 
@@ -57,8 +51,8 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 	for _, server := range o.KeptServers {
 		delete(fenced, server)
 	}
-	events := append(base.configEvents(ConfigResource{recoveryConfig, fencedVoters}, fenced),
-		&ConfigChanged{Resource: ConfigResource{Kind: recoveryConfig}, Key: recoveryIDKey, Value: &o.ID},
+	events := append(fencedVoterField.replaceAll(base, fencedVoters, fenced),
+		recoveryIDField.set("", o.ID),
 		&BrokerUnregistered{ID: -1, Epoch: img.lastBrokerEpoch + restoredEpochs})
 	var losses []PartitionLoss
 	for t := range base.Topics() {

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"encoding/hex"
 	"fmt"
 	"slices"
 
@@ -52,44 +51,15 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 			}
 			p.Leader, p.LeaderEpoch, p.PartitionEpoch = NoLeader, p.LeaderEpoch+kafkaproto.LeaderEpoch(restoredEpochs), p.PartitionEpoch+1
 			events[i] = &PartitionChanged{Topic: e.Topic, Partition: p}
-		case *ConfigChanged:
-			if e.Resource.Kind != lostReplicasConfig || o.Directory != nil {
-				continue
-			}
-			if l, ok := parseLostReplica(*e.Value); ok {
-				l.leaderEpoch += restoredEpochs // the replica stays lost
-				value := l.String()
-				events[i] = &ConfigChanged{Resource: e.Resource, Key: e.Key, Value: &value}
-			}
 		case *ProducerIDsAllocated:
 			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next+restoredProducerIDs)}
 		}
 	}
-	events = append(events, img.configEvents(ConfigResource{Kind: PendingRolesConfig}, nil)...) // they belong to the lost quorum
-	for slot := range img.ConfigNames(deletedTopicsConfig) {                                    // a later mirror, which img lacks, may have reused an id
-		events = append(events, img.configEvents(ConfigResource{deletedTopicsConfig, slot}, nil)...)
-	}
-	if o.ForkedAt != 0 {
-		events = append(events, forkEvents(img.Timeline(), o.ForkedAt)...)
-	} else {
-		token := img.Timeline().Token
-		token.Recovered = true
-		events = append(events, token.events(img, storeToken)...)
-		if token = img.Timeline().WarehouseToken; token.ID != "" {
-			token.Recovered = true
-			events = append(events, token.events(img, warehouseToken)...)
-		}
+	for _, k := range privateKinds {
+		events = append(events, k.onRestore(restoreInput{kind: k.kind, img: img, options: o})...)
 	}
 	out, _, err := NewImage().Replay(events)
 	return out, err
-}
-
-// restoreConfig is the resource kind of the record behind Timeline.RestoreID.
-const restoreConfig ConfigKind = 119
-
-func restoreIDRecord(random [16]byte) Event {
-	id := hex.EncodeToString(random[:8])
-	return &ConfigChanged{Resource: ConfigResource{Kind: restoreConfig}, Key: "id", Value: &id}
 }
 
 // Pending reports whether this is the timeline of a restored image, from which no cluster has begun yet.

@@ -16,9 +16,6 @@ import (
 // The marks are private configs, which every release replays; an older controller or leader ignores them. Each names the broker epoch
 // in which it was set, and is void in any other, because the next process may run a release that would never remove it.
 
-// slowReplicasConfig is the resource kind of the marks. The resource name is the broker id, the key is lostReplicaKey.
-const slowReplicasConfig ConfigKind = 123
-
 type slowMark string
 
 const (
@@ -30,6 +27,22 @@ const (
 	// markReturning: its disk has recovered, and it gets that leadership back once it is in the ISR.
 	markReturning slowMark = "returning"
 )
+
+// slowReplica is the stored form of a mark.
+type slowReplica struct {
+	mark        slowMark
+	brokerEpoch int64
+}
+
+var slowReplicaCodec = fieldCodec[slowReplica]{
+	format: func(s slowReplica) string { return string(s.mark) + " " + strconv.FormatInt(s.brokerEpoch, 10) },
+	parse: func(text string) (slowReplica, bool) {
+		word, number, _ := strings.Cut(text, " ")
+		mark := slowMark(word)
+		epoch, err := strconv.ParseInt(number, 10, 64)
+		return slowReplica{mark, epoch}, err == nil && (mark == markSlow || mark == markResigned || mark == markReturning)
+	},
+}
 
 // ReportSlowReplicas lists all replicas of a broker that are on slow disks, and so replaces its previous report. The broker repeats it
 // while SlowReplicas.Outdated. Answered with nil.
@@ -61,14 +74,6 @@ func (c ReportSlowReplicas) decide(d *decision) error {
 // SlowReplicas tells which replicas of an image are on slow disks.
 type SlowReplicas struct{ Image *Image }
 
-func slowMarksOf(broker int32) ConfigResource {
-	return ConfigResource{slowReplicasConfig, strconv.Itoa(int(broker))}
-}
-
-func (s SlowReplicas) stored(broker int32) map[string]string {
-	return s.Image.Config(slowReplicasConfig, slowMarksOf(broker).Name)
-}
-
 // Exist reports cheaply whether any replica may be slow.
 func (s SlowReplicas) Exist() bool {
 	for range s.Image.ConfigNames(slowReplicasConfig) {
@@ -80,8 +85,10 @@ func (s SlowReplicas) Exist() bool {
 // Changed reports whether the marks may be among the changes.
 func (SlowReplicas) Changed(c Changes) bool { return c.ConfigsOf(slowReplicasConfig) }
 
-// Marked reports whether a broker has marks, which only its reports remove.
-func (s SlowReplicas) Marked(broker int32) bool { return len(s.stored(broker)) > 0 }
+// Marked reports whether a broker has marks, which its reports must remove.
+func (s SlowReplicas) Marked(broker int32) bool {
+	return len(s.Image.Config(slowReplicasConfig, brokerResource(broker))) > 0
+}
 
 // Outdated reports whether the controller would act on a report.
 func (s SlowReplicas) Outdated(c ReportSlowReplicas) bool { return len(s.changes(c)) > 0 }
@@ -101,15 +108,14 @@ func (s SlowReplicas) has(topic kafkaproto.TopicID, p *Partition, broker int32) 
 }
 
 func (s SlowReplicas) mark(topic kafkaproto.TopicID, p *Partition, broker int32) slowMark {
-	marks := s.stored(broker)
-	if len(marks) == 0 {
+	stored, ok := slowReplicaField.ofReplica(s.Image, topic, p, broker)
+	if !ok {
 		return notSlow
 	}
-	mark, epoch, _ := strings.Cut(marks[lostReplicaKey(topic, p)], " ")
-	if b, ok := s.Image.Broker(broker); !ok || epoch != strconv.FormatInt(b.Epoch, 10) {
+	if b, ok := s.Image.Broker(broker); !ok || b.Epoch != stored.brokerEpoch {
 		return notSlow
 	}
-	return slowMark(mark)
+	return stored.mark
 }
 
 // changes returns the events that a report causes.
@@ -119,8 +125,7 @@ func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
 		listed[id] = true
 	}
 	drained := s.Image.takesNoLeaders()
-	epoch := " " + strconv.FormatInt(c.BrokerEpoch, 10)
-	marks := map[string]string{}
+	marks := map[string]slowReplica{}
 	for t := range s.Image.Topics() {
 		for _, p := range t.Partitions {
 			if !slices.Contains(p.Replicas, c.BrokerID) {
@@ -128,7 +133,7 @@ func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
 			}
 			mark, leader := s.next(t.ID, p, c.BrokerID, listed[kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}], drained)
 			if mark != notSlow {
-				marks[lostReplicaKey(t.ID, p)] = string(mark) + epoch
+				marks[replicaKey(t.ID, p)] = slowReplica{mark, c.BrokerEpoch}
 			}
 			if leader != p.Leader {
 				n := *p
@@ -139,7 +144,7 @@ func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
 			}
 		}
 	}
-	return append(events, s.Image.configEvents(slowMarksOf(c.BrokerID), marks)...)
+	return append(events, slowReplicaField.replaceAll(s.Image, brokerResource(c.BrokerID), marks)...)
 }
 
 // next returns the mark of a broker's replica and the partition's leader after a report.

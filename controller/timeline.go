@@ -1,9 +1,8 @@
 package controller
 
 import (
+	"cmp"
 	"encoding/hex"
-	"strconv"
-	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -11,9 +10,6 @@ import (
 // Cluster id, topic id and leader epoch do not identify a history: all three repeat after a restore, a second import, or a bootstrap with a
 // configured cluster id. Each of these starts a new timeline, which has its own prefix in the object store. A mirror repeats the id of a single
 // topic, so it gets a random generation for the same purpose.
-
-// timelineConfig is the resource kind of the records, which every release replays. The resource name is empty, or the id of a topic.
-const timelineConfig ConfigKind = 120
 
 // InitialTimeline is the timeline of a cluster that has a random id, or was created before timelines existed.
 const InitialTimeline = "initial"
@@ -37,32 +33,23 @@ type Timeline struct {
 // Timeline returns the cluster's timeline.
 func (img *Image) Timeline() Timeline {
 	records := img.Config(timelineConfig, "")
-	t := Timeline{ID: records["id"], Ancestors: strings.Fields(records["ancestors"]), RestoreID: img.Config(restoreConfig, "")["id"]}
-	if t.ID == "" {
-		t.ID = InitialTimeline
+	id := cmp.Or(timelineIDField.in(records), InitialTimeline)
+	return Timeline{
+		ID:                    id,
+		Ancestors:             append([]string{}, ancestorsField.in(records)...), // never nil
+		ForkedAt:              forkedAtField.in(records),
+		Token:                 writerTokenIn(img.Config(writerTokenConfig, storeToken)),
+		WarehouseToken:        writerTokenIn(img.Config(writerTokenConfig, warehouseToken)),
+		TokenHistory:          TokenHistory{img.Config(writerTokenConfig, storeToken+historySuffix)},
+		WarehouseTokenHistory: TokenHistory{img.Config(writerTokenConfig, warehouseToken+historySuffix)},
+		InheritsManifests:     inheritsField.in(records) == id,
+		RestoreID:             restoreIDField.get(img, ""),
 	}
-	at, _ := strconv.ParseInt(records["forked"], 10, 64)
-	t.ForkedAt = kafkaproto.Timestamp(at)
-	t.Token = parseWriterToken(img.Config(writerTokenConfig, storeToken))
-	t.WarehouseToken = parseWriterToken(img.Config(writerTokenConfig, warehouseToken))
-	t.TokenHistory = TokenHistory{img.Config(writerTokenConfig, storeToken+historySuffix)}
-	t.WarehouseTokenHistory = TokenHistory{img.Config(writerTokenConfig, warehouseToken+historySuffix)}
-	t.InheritsManifests = records["inherits"] == t.ID
-	return t
 }
 
 // Generation distinguishes successive mirrors of one topic. It is 0 for a topic that no link has created.
 func (img *Image) Generation(id kafkaproto.TopicID) uint64 {
-	text, ok := img.Config(timelineConfig, id.String())["generation"]
-	if !ok {
-		return 0
-	}
-	generation, _ := strconv.ParseUint(text, 16, 64)
-	return generation
-}
-
-func timelineRecord(resource, key, value string) Event {
-	return &ConfigChanged{Resource: ConfigResource{timelineConfig, resource}, Key: key, Value: &value}
+	return generationField.get(img, id.String())
 }
 
 // pendingTimeline is the id in a restored image. The nodes are restored separately and need identical images, so the first leader mints the id.
@@ -71,10 +58,19 @@ const pendingTimeline = "pending"
 // forkEvents turn an image into that of a child timeline.
 func forkEvents(parent Timeline, at kafkaproto.Timestamp) []Event {
 	return []Event{
-		timelineRecord("", "id", pendingTimeline),
-		timelineRecord("", "ancestors", strings.Join(append([]string{parent.ID}, parent.Ancestors...), " ")),
-		timelineRecord("", "forked", strconv.FormatInt(int64(at), 10)),
+		timelineIDField.set("", pendingTimeline),
+		ancestorsField.set("", append([]string{parent.ID}, parent.Ancestors...)),
+		forkedAtField.set("", at),
 	}
+}
+
+// restoreTimeline forks the timeline if the restore asks for that. The bindings and generations stay, because the restored cluster uses
+// the same stores.
+func restoreTimeline(r restoreInput) []Event {
+	if r.options.ForkedAt == 0 {
+		return nil
+	}
+	return forkEvents(r.img.Timeline(), r.options.ForkedAt)
 }
 
 // mintTimeline starts a timeline if the new cluster's id may have been used before. A metadata-only restore continues its timeline.
@@ -84,7 +80,7 @@ func mintTimeline(d *decision, c CreateCluster) {
 		forks = c.Imported || c.Restored.Timeline().ID == pendingTimeline
 	}
 	if forks {
-		d.emit(timelineRecord("", "id", hex.EncodeToString(c.ID[:4])+hex.EncodeToString(c.ID[12:])))
+		d.emit(timelineIDField.set("", hex.EncodeToString(c.ID[:4])+hex.EncodeToString(c.ID[12:])))
 	}
 }
 
@@ -95,10 +91,10 @@ type BindStore struct{}
 func (BindStore) command() {}
 
 // StoreBound reports whether a BindStore has been committed.
-func StoreBound(img *Image) bool { return img.Config(timelineConfig, "")["store"] != "" }
+func StoreBound(img *Image) bool { return storeBoundField.get(img, "") }
 
 func bindStore(d *decision) {
 	if !StoreBound(d.img) {
-		d.emit(timelineRecord("", "store", "bound"))
+		d.emit(storeBoundField.set("", true))
 	}
 }

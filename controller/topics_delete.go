@@ -28,7 +28,7 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 		}
 		deleted[t.ID] = true
 		answers[i].Name, answers[i].ID = t.Name, t.ID
-		emitTopicDeleted(d, t.ID)
+		emitTopicDeleted(d, t)
 	}
 	return answers
 }

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -14,9 +13,6 @@ import (
 // controller marks it, and no election chooses it until it has rejoined the ISR or won a comparison of the logs (log_comparison.go).
 //
 // The marks are private configs, which every release replays. A controller of an older release ignores them.
-
-// replicaMarksConfig is the resource kind of the marks. The resource name is the broker id, the key is lostReplicaKey.
-const replicaMarksConfig ConfigKind = 115
 
 type replicaMark string
 
@@ -110,16 +106,9 @@ func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
 	return removeIf(p.candidates(), u.Image.Active)
 }
 
-func marksOf(broker int32) ConfigResource {
-	return ConfigResource{replicaMarksConfig, strconv.Itoa(int(broker))}
-}
-
 func (u UnprovenReplicas) stored(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
-	marks := u.Image.Config(replicaMarksConfig, marksOf(broker).Name)
-	if len(marks) == 0 {
-		return unmarked
-	}
-	return replicaMark(marks[lostReplicaKey(topic, p)])
+	mark, _ := replicaMarkField.ofReplica(u.Image, topic, p, broker) // unmarked if absent
+	return mark
 }
 
 // mark ignores a mark that a controller of an older release has left behind.
@@ -134,7 +123,7 @@ func (u UnprovenReplicas) mark(topic kafkaproto.TopicID, p *Partition, broker in
 }
 
 func removeMark(topic kafkaproto.TopicID, p *Partition, broker int32) *ConfigChanged {
-	return &ConfigChanged{Resource: marksOf(broker), Key: lostReplicaKey(topic, p)}
+	return replicaMarkField.withKey(replicaKey(topic, p)).remove(brokerResource(broker))
 }
 
 // obsoleteMarks returns the events that remove the marks which other events have made meaningless. It skips a broker that these events
@@ -165,12 +154,6 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 		case *PartitionChanged:
 			if before, ok := u.Image.Partition(kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}); ok {
 				check(e.Topic, before, &e.Partition)
-			}
-		case *TopicDeleted:
-			if t, ok := u.Image.TopicByID(e.ID); ok {
-				for _, p := range t.Partitions {
-					check(t.ID, p, &Partition{})
-				}
 			}
 		}
 	}

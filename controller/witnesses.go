@@ -30,7 +30,7 @@ func (e election) settleWitnesses() []Event {
 	for _, left := range *e.departures {
 		p, ok := e.img.Partition(left.id)
 		if ok && p.PartitionEpoch == left.partitionEpoch && e.sessions[p.Leader].confirmed.IsZero() {
-			events = append(events, &ConfigChanged{Resource: marksOf(left.broker), Key: lostReplicaKey(left.id.Topic, p), Value: new(string(markWitness))})
+			events = append(events, replicaMarkField.withKey(replicaKey(left.id.Topic, p)).set(brokerResource(left.broker), markWitness))
 		}
 	}
 	*e.departures = nil
@@ -66,7 +66,7 @@ func (u UnprovenReplicas) hasWitness(topic kafkaproto.TopicID, p *Partition) boo
 func (u UnprovenReplicas) witnessesExist() bool {
 	for broker := range u.Image.ConfigNames(replicaMarksConfig) {
 		for _, m := range u.Image.Config(replicaMarksConfig, broker) {
-			if replicaMark(m) == markWitness {
+			if replicaMarkField.decode(m) == markWitness {
 				return true
 			}
 		}

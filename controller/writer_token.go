@@ -6,13 +6,9 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"strconv"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
-
-// writerTokenConfig is the resource kind of the writer tokens.
-const writerTokenConfig ConfigKind = 117
 
 // The resource names of the writer tokens.
 const (
@@ -30,16 +26,40 @@ type WriterToken struct {
 	Recovered bool
 }
 
-func parseWriterToken(records map[string]string) WriterToken {
-	sequence, _ := strconv.ParseUint(records["sequence"], 10, 64)
-	issued, _ := strconv.ParseInt(records["issued"], 10, 64)
-	return WriterToken{sequence, records["id"], records["replaces"], kafkaproto.Timestamp(issued), records["recovered"] == "true"}
+func writerTokenIn(records map[string]string) WriterToken {
+	return WriterToken{
+		Sequence:  tokenSequenceField.in(records),
+		ID:        tokenIDField.in(records),
+		Replaces:  tokenReplacesField.in(records),
+		IssuedAt:  tokenIssuedField.in(records),
+		Recovered: tokenRecoveredField.in(records),
+	}
 }
 
+// events returns the events that store the token under a resource name.
 func (t WriterToken) events(img *Image, name string) []Event {
-	return img.configEvents(ConfigResource{writerTokenConfig, name}, map[string]string{
-		"sequence": fmt.Sprint(t.Sequence), "id": t.ID, "replaces": t.Replaces, "issued": fmt.Sprint(int64(t.IssuedAt)), "recovered": fmt.Sprint(t.Recovered),
-	})
+	records := map[string]string{}
+	tokenSequenceField.put(records, t.Sequence)
+	tokenIDField.put(records, t.ID)
+	tokenReplacesField.put(records, t.Replaces)
+	tokenIssuedField.put(records, t.IssuedAt)
+	tokenRecoveredField.put(records, t.Recovered)
+	return img.configEvents(ConfigResource{writerTokenConfig, name}, records)
+}
+
+// restoreWriterTokens sets Recovered if the timeline continues. A new timeline has no token in the store yet, so it needs no change.
+func restoreWriterTokens(r restoreInput) []Event {
+	if r.options.ForkedAt != 0 {
+		return nil
+	}
+	timeline := r.img.Timeline()
+	timeline.Token.Recovered = true
+	events := timeline.Token.events(r.img, storeToken)
+	if token := timeline.WarehouseToken; token.ID != "" {
+		token.Recovered = true
+		events = append(events, token.events(r.img, warehouseToken)...)
+	}
+	return events
 }
 
 // SwapWriterToken replaces the writer token if it equals Old. Answered with nil in either case; the image shows the outcome. The zero value
@@ -58,7 +78,7 @@ type SwapWarehouseToken SwapWriterToken
 func (SwapWarehouseToken) command() {}
 
 func (c SwapWriterToken) decide(d *decision, name string) {
-	if c.Old == c.New || c.Old != parseWriterToken(d.img.Config(writerTokenConfig, name)) {
+	if c.Old == c.New || c.Old != writerTokenIn(d.img.Config(writerTokenConfig, name)) {
 		return
 	}
 	history := TokenHistory{d.img.Config(writerTokenConfig, name+historySuffix)}
@@ -66,7 +86,7 @@ func (c SwapWriterToken) decide(d *decision, name string) {
 	if c.Fork != 0 {
 		id := fmt.Sprintf("%016x", c.Fork)
 		events = append(events, forkEvents(d.img.Timeline(), c.Old.IssuedAt)...)
-		events = append(events, timelineRecord("", "id", id), timelineRecord("", "inherits", id))
+		events = append(events, timelineIDField.set("", id), inheritsField.set("", id))
 	}
 	for _, e := range events {
 		d.emit(e)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -22,10 +21,6 @@ type TokenHistory struct{ records map[string]string }
 
 const (
 	historySuffix = "/history" // follows the resource name of the token
-	// The keys of that resource.
-	historyLatest = "latest"  // ID of the last recorded token
-	historySince  = "since"   // the sequence number from which all tokens are recorded
-	historyBranch = "branch." // followed by a finished branch; the value is its last sequence number
 
 	// branchDigits is the length of the branch at the start of a token's ID. An ID of release 0.4.0 is just that long.
 	branchDigits = 16
@@ -41,32 +36,28 @@ func (h TokenHistory) Includes(current, t WriterToken) bool {
 	switch {
 	case t.ID == current.ID, t.ID == current.Replaces: // a recovered cluster replaces a token that it has no record of
 		return true
-	case h.records[historyLatest] != current.ID, t.Branch() == current.Branch():
+	case historyLatestField.in(h.records) != current.ID, t.Branch() == current.Branch():
 		return t.Sequence < current.Sequence
 	}
-	return t.Sequence < h.sequence(historySince) || t.Sequence <= h.sequence(historyBranch+t.Branch())
-}
-
-func (h TokenHistory) sequence(key string) uint64 {
-	n, _ := strconv.ParseUint(h.records[key], 10, 64)
-	return n
+	return t.Sequence < historySinceField.in(h.records) || t.Sequence <= historyBranchField.withKey(t.Branch()).in(h.records)
 }
 
 // after returns the records of the history once next has replaced old.
 func (h TokenHistory) after(old, next WriterToken) map[string]string {
 	records := map[string]string{}
 	maps.Copy(records, h.records)
-	records[historyLatest] = next.ID
-	if h.records[historyLatest] != old.ID {
-		records[historySince] = strconv.FormatUint(old.Sequence, 10)
+	historyLatestField.put(records, next.ID)
+	if historyLatestField.in(h.records) != old.ID {
+		historySinceField.put(records, old.Sequence)
 	}
 	if old.ID == "" || old.Branch() == next.Branch() {
 		return records
 	}
-	records[historyBranch+old.Branch()] = strconv.FormatUint(old.Sequence, 10)
-	branches := slices.DeleteFunc(slices.Sorted(maps.Keys(h.records)), func(key string) bool { return !strings.HasPrefix(key, historyBranch) })
+	historyBranchField.withKey(old.Branch()).put(records, old.Sequence)
+	branches := slices.DeleteFunc(slices.Sorted(maps.Keys(h.records)), func(key string) bool { return !strings.HasPrefix(key, historyBranchField.key) })
 	if len(branches) >= maxBranches {
-		delete(records, slices.MinFunc(branches, func(a, b string) int { return cmp.Compare(h.sequence(a), h.sequence(b)) }))
+		last := func(key string) uint64 { return historyBranchField.decode(h.records[key]) }
+		delete(records, slices.MinFunc(branches, func(a, b string) int { return cmp.Compare(last(a), last(b)) }))
 	}
 	return records
 }

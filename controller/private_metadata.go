@@ -1,0 +1,242 @@
+package controller
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Private metadata is controller state that is stored as the configs of resource kinds that requests cannot reach. Every release replays
+// such configs and keeps them in its snapshots, so a new kind needs no new level of streambus.version.
+//
+// This file declares all of it: the kinds, their typed fields, and what a restore and a topic deletion do to each kind. The rules only
+// produce ordinary ConfigChanged events. Replay knows nothing of them, so nodes of different releases compute the same image.
+// docs/format/events.md lists the stored text.
+
+// The private kinds. Their numbers are stored.
+const (
+	// OriginConfig is the kind of the resource in which a cluster that was imported from Apache Kafka keeps Kafka's last metadata
+	// (takeover.WithOrigin). Requests can neither read nor change it.
+	OriginConfig       ConfigKind = 110
+	lostReplicasConfig ConfigKind = 111
+	recoveryConfig     ConfigKind = 112
+	// PendingRolesConfig is the kind of the records of SetPendingRole. The resource has no name, and its keys are node ids.
+	PendingRolesConfig  ConfigKind = 113
+	deletedTopicsConfig ConfigKind = 114
+	replicaMarksConfig  ConfigKind = 115
+	writerTokenConfig   ConfigKind = 117
+	restoreConfig       ConfigKind = 119
+	timelineConfig      ConfigKind = 120
+	slowReplicasConfig  ConfigKind = 123
+)
+
+// privateKind is a row of privateKinds. No part of it has a default.
+type privateKind struct {
+	kind   ConfigKind
+	fields []anyField
+	// onRestore returns the changes for Image.Restored: a full restore, a metadata-only restore or a forced quorum recovery.
+	onRestore func(restoreInput) []Event
+	// onTopicDeletion returns the events that follow a TopicDeleted. A mirror may later reuse the topic's id.
+	onTopicDeletion func(deletionInput) []Event
+}
+
+// privateKinds has a row for each private kind. The rules run in this order.
+var privateKinds = []privateKind{
+	{
+		kind:            OriginConfig,
+		fields:          []anyField{originField},
+		onRestore:       keepOnRestore,  // the restored cluster has the same origin
+		onTopicDeletion: keepOnDeletion, // a rollback compares the origin with the current topics
+	},
+	{
+		kind:            lostReplicasConfig,
+		fields:          []anyField{lostReplicaField},
+		onRestore:       restoreLostReplicas,
+		onTopicDeletion: dropReplicaRecords,
+	},
+	{
+		kind:            recoveryConfig,
+		fields:          []anyField{recoveryIDField, fencedVoterField},
+		onRestore:       keepOnRestore, // removed voters must stay fenced, and the next recovery counts on from the id
+		onTopicDeletion: keepOnDeletion,
+	},
+	{
+		kind:            PendingRolesConfig,
+		fields:          []anyField{pendingRoleField},
+		onRestore:       dropOnRestore, // they belong to the lost quorum
+		onTopicDeletion: keepOnDeletion,
+	},
+	{
+		kind:            replicaMarksConfig,
+		fields:          []anyField{replicaMarkField},
+		onRestore:       dropOnFullRestore,
+		onTopicDeletion: dropReplicaRecords,
+	},
+	{
+		kind:            slowReplicasConfig,
+		fields:          []anyField{slowReplicaField},
+		onRestore:       dropOnFullRestore,
+		onTopicDeletion: dropReplicaRecords,
+	},
+	{
+		kind: writerTokenConfig,
+		fields: []anyField{
+			tokenSequenceField, tokenIDField, tokenReplacesField, tokenIssuedField, tokenRecoveredField,
+			historyLatestField, historySinceField, historyBranchField,
+		},
+		onRestore:       restoreWriterTokens,
+		onTopicDeletion: keepOnDeletion,
+	},
+	{
+		kind:            restoreConfig,
+		fields:          []anyField{restoreIDField},
+		onRestore:       keepOnRestore, // after a full restore, createCluster replaces it with a random id
+		onTopicDeletion: keepOnDeletion,
+	},
+	{
+		kind: timelineConfig,
+		fields: []anyField{
+			timelineIDField, ancestorsField, forkedAtField, inheritsField, storeBoundField,
+			warehouseBoundField, generationField, icebergTableField,
+		},
+		onRestore:       restoreTimeline,
+		onTopicDeletion: dropTopicResource,
+	},
+	{
+		kind:            deletedTopicsConfig,
+		fields:          []anyField{deletedTopicField, nextSlotField},
+		onRestore:       dropOnRestore, // a later mirror, which the image lacks, may have reused an id
+		onTopicDeletion: recordDeletion,
+	},
+}
+
+// The fields. The last argument of newField is what a stored value reads as if it does not parse, which only a bug or a later release can
+// cause. Replay must not reject such a value, because older nodes accept it, so each field names the reading that risks no records.
+// A textField accepts any value.
+var (
+	// Package takeover encodes and checks this snapshot.
+	originField = textField(OriginConfig, "metadata")
+
+	// The resource of these three is brokerResource, and the key is replicaKey.
+	//
+	// An invalid record makes no replica eligible again, but elections still prefer the other replicas (Image.replicaEmpty).
+	lostReplicaField = newField(lostReplicasConfig, "", lostReplicaCodec, lostReplica{invalid: true})
+	// To ignore an unknown mark would elect a replica that is in doubt. As unclean, it leads only after a comparison of the logs.
+	replicaMarkField = newField(replicaMarksConfig, "", enumCodec(markUnclean, markStale, markWitness), markUnclean)
+	// A slow mark is only a preference, so an invalid one is ignored. The broker's next report replaces it.
+	slowReplicaField = newField(slowReplicasConfig, "", slowReplicaCodec, slowReplica{})
+
+	recoveryIDField = textField(recoveryConfig, "id")
+	// The resource is fencedVoters, the key a raft server id, and the value the id of the recovery that has removed that voter.
+	fencedVoterField = textField(recoveryConfig, "")
+
+	// The key is a node id. An unknown role is passed on: the quorum promotes no node for it, and deletes the record.
+	pendingRoleField = newField(PendingRolesConfig, "", textCodec[QuorumRole](), NoRole)
+
+	// The resource is storeToken or warehouseToken.
+	//
+	// With sequence number 0, the store's earlier tokens look like a clone's, so the cluster stops writing rather than overwrite objects.
+	tokenSequenceField = newField(writerTokenConfig, "sequence", uintCodec(10), 0)
+	tokenIDField       = textField(writerTokenConfig, "id")
+	tokenReplacesField = textField(writerTokenConfig, "replaces")
+	// The time decides no ownership. It becomes the forkedAtField of a fork.
+	tokenIssuedField = newField(writerTokenConfig, "issued", timestampCodec, 0)
+	// Only true permits the cluster to replace a token that it has no record of.
+	tokenRecoveredField = newField(writerTokenConfig, "recovered", boolCodec, false)
+
+	// The resource is that of the token, followed by historySuffix. Sequence number 0 claims no token as the cluster's own.
+	historyLatestField = textField(writerTokenConfig, "latest")                   // ID of the last recorded token
+	historySinceField  = newField(writerTokenConfig, "since", uintCodec(10), 0)   // all tokens from this sequence number on are recorded
+	historyBranchField = newField(writerTokenConfig, "branch.", uintCodec(10), 0) // the last sequence number of a finished branch
+
+	restoreIDField = textField(restoreConfig, "id")
+
+	timelineIDField = textField(timelineConfig, "id")
+	ancestorsField  = newField(timelineConfig, "ancestors", wordsCodec, nil)
+	// With time 0, the parent seems to have continued after the fork, so a restore does not assume that this timeline has replaced it.
+	forkedAtField = newField(timelineConfig, "forked", timestampCodec, 0)
+	inheritsField = textField(timelineConfig, "inherits") // the id of the timeline that inherits its parent's manifests
+	// An unbound cluster would accept an empty store in place of its own, so any value binds.
+	storeBoundField     = newField(timelineConfig, "store", boundCodec, true)
+	warehouseBoundField = newField(timelineConfig, "", boundCodec, true) // the resource is warehousesResource, the key a marker's URL
+
+	// The resource of these two is a topic id.
+	//
+	// Generation 0 would share the objects of the topic that had this id before the first mirror.
+	generationField   = newField(timelineConfig, "generation", uintCodec(16), math.MaxUint64)
+	icebergTableField = textField(timelineConfig, "iceberg")
+
+	// The resource is a slot of the ring. An invalid id proves no deletion, so brokers quarantine the logs instead of deleting them.
+	deletedTopicField = newField(deletedTopicsConfig, "id", topicIDCodec, kafkaproto.TopicID{})
+	// To restart at slot 0 only forgets some deletions early, with the same result.
+	nextSlotField = newField(deletedTopicsConfig, "next", uintCodec(10), 0)
+)
+
+// brokerResource is the name of the resource that has the records of a broker's replicas.
+func brokerResource(broker int32) string { return strconv.Itoa(int(broker)) }
+
+// replicaKey is the key of a replica's record in that resource.
+func replicaKey(topic kafkaproto.TopicID, p *Partition) string {
+	return topic.String() + "-" + strconv.Itoa(int(p.ID))
+}
+
+// restoreInput is the argument of a restore rule.
+type restoreInput struct {
+	kind    ConfigKind
+	img     *Image // before the restore
+	options RestoreOptions
+}
+
+// full reports whether the logs are restored too, so that every replica is a new and complete copy.
+func (r restoreInput) full() bool { return r.options.Directory != nil }
+
+func keepOnRestore(restoreInput) []Event { return nil }
+
+func dropOnRestore(r restoreInput) (events []Event) {
+	for name := range r.img.ConfigNames(r.kind) {
+		events = append(events, r.img.configEvents(ConfigResource{r.kind, name}, nil)...)
+	}
+	return events
+}
+
+// dropOnFullRestore is the rule for records that describe the brokers' disks, which only a full restore replaces.
+func dropOnFullRestore(r restoreInput) []Event {
+	if r.full() {
+		return dropOnRestore(r)
+	}
+	return nil
+}
+
+// deletionInput is the argument of a topic deletion rule.
+type deletionInput struct {
+	kind    ConfigKind
+	img     *Image // still has the topic
+	topic   *Topic
+	emitted []Event // by the same command; img may lack them
+}
+
+func keepOnDeletion(deletionInput) []Event { return nil }
+
+// dropTopicResource removes the resource that is named after the topic's id.
+func dropTopicResource(d deletionInput) []Event {
+	return d.img.configEvents(ConfigResource{d.kind, d.topic.ID.String()}, nil)
+}
+
+// dropReplicaRecords removes the records of the topic's replicas.
+func dropReplicaRecords(d deletionInput) (events []Event) {
+	for _, p := range d.topic.Partitions {
+		for _, broker := range p.Replicas {
+			resource := ConfigResource{d.kind, brokerResource(broker)}
+			records := d.img.Config(resource.Kind, resource.Name)
+			if len(records) == 0 {
+				continue
+			}
+			key := replicaKey(d.topic.ID, p)
+			if _, ok := records[key]; ok {
+				events = append(events, &ConfigChanged{Resource: resource, Key: key})
+			}
+		}
+	}
+	return events
+}
