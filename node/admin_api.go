@@ -14,15 +14,15 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/telemetry"
 	"github.com/streambus/streambus/telemetry/history"
 )
 
 // newAdminAPI makes the calls of the admin API.
-func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
-	dialer := adminDialer{n}
+func (n *Node) newAdminAPI(access *httpAccess) *rpc.Server {
 	o := rpc.Options{
-		Dial: dialer.dial, Address: dialer.address, Listeners: dialer.listeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
-		Nodes: dialer.activeBrokers, DialNode: dialer.dialNode, HistoryNames: n.metrics.History().Names,
+		Dial: n.dialAdmin, Address: n.clientAddress, Listeners: n.advertisedListeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
+		Nodes: n.activeBrokers, DialNode: n.dialAdminAPI, HistoryNames: n.metrics.History().Names,
 		History: func(metric, of string, from time.Time, distance time.Duration, points int) []float32 {
 			return n.metrics.History().Read(history.Key{Metric: metric, Of: of}, from, distance, points)
 		},
@@ -30,12 +30,12 @@ func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
 			return env.DialTCP(ctx, n.o.Env.Net, address, callTimeout)
 		},
 		InactiveNodes: func() []int32 { return inactiveBrokers(n.quorum.Image()) },
-		Diagnose:      diagnose(n),
+		Diagnose:      n.diagnose(),
 		Rights:        func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
 		Health:        n.monitor,
 		HealthRights:  access.healthRights,
-		Topics:        dialer.topics,
-		SlowRequests:  func() []*v1.SlowRequest { return slowRequests(n) },
+		Topics:        n.visibleTopics,
+		SlowRequests:  func() []*v1.SlowRequest { return slowRequests(n.metrics) },
 	}
 	if log := n.securityByListener.audit; log != nil {
 		o.AuditLog = func(wanted func([]byte) bool, take func(*v1.AuditEvent) bool) error {
@@ -45,8 +45,8 @@ func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
 	return rpc.New(o)
 }
 
-func slowRequests(n *Node) (list []*v1.SlowRequest) {
-	for _, r := range n.metrics.SlowRequests() {
+func slowRequests(metrics *telemetry.Metrics) (list []*v1.SlowRequest) {
+	for _, r := range metrics.SlowRequests() {
 		slow := &v1.SlowRequest{
 			Time: api.Timestamp(r.Received), Api: kmsg.NameForKey(r.Key), TookMs: millis(r.Total), ClientId: r.Client(), Peer: r.Remote, Listener: r.Listener,
 			Topic: optional(r.Topic), BytesIn: int64(r.BytesIn), BytesOut: int64(r.BytesOut),

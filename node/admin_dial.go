@@ -19,20 +19,17 @@ import (
 // callTimeout limits how long connecting to another node's broker takes.
 const callTimeout = 5 * time.Second
 
-// adminDialer connects users of the admin listener, and clients of gateway listeners, to brokers: to this node's without a port, to others by way of their cluster listeners.
-type adminDialer struct{ *Node }
-
-// dial is rpc.Dial.
-func (n adminDialer) dial(_ context.Context, who security.Client, address string) (net.Conn, error) {
+// dialAdmin is rpc.Dial. It connects a user of the admin listener to the broker that address names, or else to any active one.
+func (n *Node) dialAdmin(_ context.Context, who security.Client, address string) (net.Conn, error) {
 	if id, ok := broker.ParseNodeAddress(address); ok {
-		return n.call(id, who)
+		return n.dialAdminBroker(id, who)
 	}
 	if n.server != nil {
-		return n.call(n.settings.nodeID, who)
+		return n.dialAdminBroker(n.settings.nodeID, who)
 	}
 	err := error(kafkaproto.ErrNetworkException.With("no broker is active"))
 	for _, id := range n.activeBrokers() {
-		c, failed := n.call(id, who)
+		c, failed := n.dialAdminBroker(id, who)
 		if failed == nil {
 			return c, nil
 		}
@@ -41,8 +38,8 @@ func (n adminDialer) dial(_ context.Context, who security.Client, address string
 	return nil, err
 }
 
-func (n adminDialer) call(id int32, who security.Client) (net.Conn, error) {
-	return n.connect(id, broker.AdminListener, "", who)
+func (n *Node) dialAdminBroker(id int32, who security.Client) (net.Conn, error) {
+	return n.dialBrokerAs(id, broker.AdminListener, "", who)
 }
 
 // ofGateway stands before a client of a gateway listener, where another node is told who it is.
@@ -52,8 +49,8 @@ const ofGateway = "gateway "
 // itself, and a small one makes writer and reader take turns more often.
 const ownFetchBuffer = 2 << 20
 
-// forward is broker.Gateway.Dial.
-func (n adminDialer) forward(id int32, who security.Client, fetches bool) (net.Conn, error) {
+// dialGateway is broker.Gateway.Dial.
+func (n *Node) dialGateway(id int32, who security.Client, fetches bool) (net.Conn, error) {
 	if fetches && id == n.settings.nodeID && !n.o.noSocketPairs {
 		here, there, err := env.SocketPair()
 		if err != nil {
@@ -63,10 +60,11 @@ func (n adminDialer) forward(id int32, who security.Client, fetches bool) (net.C
 		n.server.ServeKnown(there, broker.ForwardedListener, who)
 		return here, nil
 	}
-	return n.connect(id, broker.ForwardedListener, ofGateway, who)
+	return n.dialBrokerAs(id, broker.ForwardedListener, ofGateway, who)
 }
 
-func (n adminDialer) connect(id int32, listener, prefix string, who security.Client) (net.Conn, error) {
+// dialBrokerAs connects to a broker on behalf of an authenticated client: to this node's through a pipe, to others through their cluster listeners.
+func (n *Node) dialBrokerAs(id int32, listener, prefix string, who security.Client) (net.Conn, error) {
 	if id != n.settings.nodeID || n.server == nil {
 		c, err := n.quorum.CallBroker(id, prefix+who.String(), callTimeout)
 		if err != nil {
@@ -79,7 +77,7 @@ func (n adminDialer) connect(id int32, listener, prefix string, who security.Cli
 	return here, nil
 }
 
-func (n adminDialer) activeBrokers() (ids []int32) {
+func (n *Node) activeBrokers() (ids []int32) {
 	for b := range n.quorum.Image().Brokers() {
 		if b.Active() {
 			ids = append(ids, b.ID)
@@ -100,13 +98,13 @@ func inactiveBrokers(image *controller.Image) (ids []int32) {
 	return ids
 }
 
-// dialNode is rpc.Options.DialNode.
-func (n adminDialer) dialNode(id int32) (net.Conn, error) {
+// dialAdminAPI is rpc.Options.DialNode.
+func (n *Node) dialAdminAPI(id int32) (net.Conn, error) {
 	return n.quorum.CallBroker(id, extension.AdminAPI.Name, callTimeout)
 }
 
-// address is rpc.Options.Address: that of a broker's first listener for clients.
-func (n adminDialer) address(id int32) (host string, port int32, ok bool) {
+// clientAddress is rpc.Options.Address: that of a broker's first listener for clients.
+func (n *Node) clientAddress(id int32) (host string, port int32, ok bool) {
 	b, ok := n.quorum.Image().Broker(id)
 	if !ok || len(b.Listeners) == 0 {
 		return "", 0, false
@@ -114,8 +112,8 @@ func (n adminDialer) address(id int32) (host string, port int32, ok bool) {
 	return b.Listeners[0].Host, b.Listeners[0].Port, true
 }
 
-// listeners is rpc.Options.Listeners.
-func (n adminDialer) listeners() (cluster string, list []doctor.Listener) {
+// advertisedListeners is rpc.Options.Listeners.
+func (n *Node) advertisedListeners() (cluster string, list []doctor.Listener) {
 	image := n.quorum.Image()
 	for b := range image.Brokers() {
 		for _, l := range b.Listeners {
@@ -126,8 +124,8 @@ func (n adminDialer) listeners() (cluster string, list []doctor.Listener) {
 	return image.ClusterID(), list
 }
 
-// topics is rpc.Options.Topics. A node without a broker may lack the brokers' rules.
-func (n adminDialer) topics(ctx context.Context, who security.Client) cli.Topics {
+// visibleTopics is rpc.Options.Topics. A node without a broker may lack the brokers' rules.
+func (n *Node) visibleTopics(ctx context.Context, who security.Client) cli.Topics {
 	if n.server == nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 	who := security.Client{Principal: security.User(user), Address: netip.MustParseAddr(address)}
 	c, err := kgo.NewClient(append(cli.SharedOptions(callTimeout), kgo.SeedBrokers("cluster:1"),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			return adminDialer{n}.dial(ctx, who, address)
+			return n.dialAdmin(ctx, who, address)
 		}))...)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
 		admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
-		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
+		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(nodes[1].activeBrokers()) == 3 })
 		if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +79,7 @@ func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
 				t.Errorf("another user, or another address: %v", err)
 			}
 		}
-		if _, err := (adminDialer{nodes[1]}).call(9, security.Client{Principal: security.User("alice")}); err == nil || !strings.Contains(err.Error(), "node 9") {
+		if _, err := nodes[1].dialAdminBroker(9, security.Client{Principal: security.User("alice")}); err == nil || !strings.Contains(err.Error(), "node 9") {
 			t.Errorf("a node that is not there: %v", err)
 		}
 	})

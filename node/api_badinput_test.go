@@ -138,7 +138,7 @@ func TestTheAPIOfANodeAnswersForTheOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")
 		u := apiUser{t: t, address: nodes[1].AdminAddr()}
-		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
+		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(nodes[1].activeBrokers()) == 3 })
 		u.must("POST /v1/topics", `{"topic":"orders","replicaAssignment":"1,2,3"}`)
 		for partition := range 3 {
 			u.must(fmt.Sprintf("POST /v1/topics/orders/records?partition=%d", partition), "x")
@@ -162,7 +162,7 @@ func TestTheNextListHasWhatWasJustChanged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		allowSlowCatchUp(t)
 		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")
-		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
+		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(nodes[1].activeBrokers()) == 3 })
 		for i := range 30 {
 			changing, looking := apiUser{t: t, address: nodes[1+i%3].AdminAddr()}, apiUser{t: t, address: nodes[1+(i+1)%3].AdminAddr()}
 			changing.must("POST /v1/topics", `{"topic":"orders"}`)

@@ -94,7 +94,7 @@ func (s *settings) listenerCeiling(name string) resources.Ceiling {
 }
 
 // listenBelow opens a listener whose connections stay below a descriptor ceiling.
-func listenBelow(n *Node, ceiling resources.Ceiling, name, address string) (net.Listener, error) {
+func (n *Node) listenBelow(ceiling resources.Ceiling, name, address string) (net.Listener, error) {
 	l, err := n.o.Env.Net.Listen("tcp", address)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 )
 
 // diagnose is rpc.Options.Diagnose: files about this process, by name. A processor is not profiled if somebody else does so already.
-func diagnose(n *Node) func(ctx context.Context, profile time.Duration) map[string][]byte {
+func (n *Node) diagnose() func(ctx context.Context, profile time.Duration) map[string][]byte {
 	return func(ctx context.Context, profile time.Duration) map[string][]byte {
 		files := map[string][]byte{}
 		if h, ok := n.log.Handler().(*recent.Handler); ok {

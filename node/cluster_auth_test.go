@@ -36,7 +36,7 @@ func forwardUser(t *testing.T, from, to *Node) error {
 		_, ok := img.Broker(to.settings.nodeID)
 		return ok
 	})
-	c, err := adminDialer{from}.call(to.settings.nodeID, security.Client{Principal: security.User("alice"), Address: netip.MustParseAddr("127.0.0.1")})
+	c, err := from.dialAdminBroker(to.settings.nodeID, security.Client{Principal: security.User("alice"), Address: netip.MustParseAddr("127.0.0.1")})
 	if err != nil {
 		return err
 	}

@@ -9,18 +9,16 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// clusterServer serves the connections that other nodes open through the cluster listener.
-type clusterServer struct{ node *Node }
-
-// serve is quorum.Options.ServeClient. client is the name of a private service, or the client whose connection another node forwards.
-func (s clusterServer) serve(c net.Conn, client string) {
+// serveClusterConn is quorum.Options.ServeClient: it serves a connection that another node has opened through the cluster listener.
+// client is the name of a private service, or the client whose connection another node forwards.
+func (n *Node) serveClusterConn(c net.Conn, client string) {
 	service := extension.ServiceNamed(client)
 	var handle func(net.Conn)
 	switch {
-	case service != nil && (service.BeforeReady || s.isReady()):
-		handle = s.serviceHandler(service)
-	case service == nil && s.isReady():
-		handle = s.clientHandler(client)
+	case service != nil && (service.BeforeReady || n.isReady()):
+		handle = n.serviceHandler(service)
+	case service == nil && n.isReady():
+		handle = n.clientHandler(client)
 	}
 	if handle == nil {
 		_ = c.Close()
@@ -29,9 +27,9 @@ func (s clusterServer) serve(c net.Conn, client string) {
 	handle(c)
 }
 
-func (s clusterServer) isReady() bool {
+func (n *Node) isReady() bool {
 	select {
-	case <-s.node.ready:
+	case <-n.ready:
 		return true
 	default:
 		return false
@@ -39,30 +37,30 @@ func (s clusterServer) isReady() bool {
 }
 
 // serviceHandler returns nil if this node lacks a service.
-func (s clusterServer) serviceHandler(service *extension.Service) func(net.Conn) {
+func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 	switch {
 	case service == extension.NodeStatus:
-		return func(c net.Conn) { s.node.monitor.Local.ServeStatus(c, s.node.o.Env.Clock) }
-	case service == extension.SchemaRegistry && s.node.http.registry.service != nil:
-		return func(c net.Conn) { s.node.http.registry.service.ServeBroker(s.node.ending, c) }
-	case service == extension.IcebergTasks && s.node.objects.iceberg != nil:
-		return s.node.objects.iceberg.ServeBroker
-	case service == extension.AdminAPI && s.node.http.server != nil:
-		return s.node.http.server.ServeNode
+		return func(c net.Conn) { n.monitor.Local.ServeStatus(c, n.o.Env.Clock) }
+	case service == extension.SchemaRegistry && n.http.registry.service != nil:
+		return func(c net.Conn) { n.http.registry.service.ServeBroker(n.ending, c) }
+	case service == extension.IcebergTasks && n.objects.iceberg != nil:
+		return n.objects.iceberg.ServeBroker
+	case service == extension.AdminAPI && n.http.server != nil:
+		return n.http.server.ServeNode
 	}
 	return nil
 }
 
 // clientHandler returns nil if this node has no broker, or client is not a user.
-func (s clusterServer) clientHandler(client string) func(net.Conn) {
+func (n *Node) clientHandler(client string) func(net.Conn) {
 	listener := broker.AdminListener
 	user, forwarded := strings.CutPrefix(client, ofGateway)
 	if forwarded {
 		listener = broker.ForwardedListener
 	}
 	who, err := security.ParseClient(user)
-	if err != nil || who.Principal.Type != security.UserType || s.node.server == nil {
+	if err != nil || who.Principal.Type != security.UserType || n.server == nil {
 		return nil
 	}
-	return func(c net.Conn) { s.node.server.ServeKnown(c, listener, who) }
+	return func(c net.Conn) { n.server.ServeKnown(c, listener, who) }
 }

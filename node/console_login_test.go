@@ -62,7 +62,7 @@ func TestASessionOfTheConsoleIsGoodOnAllNodesUntilThePasswordChanges(t *testing.
 		nodes, _, _ := startThree(t, withSecret, "admin.listener=127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users=User:admin", "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool {
-			return len(adminDialer{nodes[1]}.activeBrokers()) == 3 && img.ScramCredential("admin", security.ScramSHA512) != nil
+			return len(nodes[1].activeBrokers()) == 3 && img.ScramCredential("admin", security.ScramSHA512) != nil
 		})
 		b, one, two := newBrowser(t), "http://"+nodes[1].AdminAddr(), "http://"+nodes[2].AdminAddr()
 		at, page := b.visit(one + "/topics?filter=x")

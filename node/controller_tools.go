@@ -17,7 +17,7 @@ type controllerTools struct {
 
 // serveTools lets Kafka's tools call a controller's cluster listener (--bootstrap-controller). They come in as the controllers' listener is
 // configured. The node starts even if they can't: other nodes need none of those settings.
-func serveTools(n *Node) {
+func (n *Node) serveTools() {
 	if !n.settings.controller {
 		return
 	}

@@ -47,7 +47,7 @@ func idOf(d *log.Directory) string { return kafkaproto.TopicID(d.ID()).String() 
 // openDirectories locks the data directories and recovers the engines in them.
 func (n *Node) openDirectories(context.Context) error {
 	began := n.o.Env.Clock.Now()
-	if err := openImport(n); err != nil {
+	if err := n.openImport(); err != nil {
 		return err
 	}
 	if err := n.refuseKafkaData(); err != nil {
@@ -182,7 +182,7 @@ func (n *Node) checkDirectories() error {
 
 // recallDirectories rebuilds noteReplicaDirs from the broker's last registration if the first directory, which holds that note, was
 // replaced while others remain. If all were replaced, the controller keeps the partitions offline.
-func recallDirectories(n *Node) error {
+func (n *Node) recallDirectories() error {
 	first := n.dirs[0].dir
 	b, known := n.quorum.Image().Broker(n.settings.nodeID)
 	registered := func(id [16]byte) bool { return known && slices.Contains(b.Directories, id) }

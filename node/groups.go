@@ -15,7 +15,7 @@ import (
 // openGroups makes the host of the group coordinators. It starts each coordinator when the metadata makes this node its leader.
 func (n *Node) openGroups() {
 	c := n.o.Config
-	n.groups = newShareParts(n)
+	n.groups = n.newShareParts()
 	n.groups.Host = shard.NewHost(shard.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.OffsetsTopic, Partitions: n.manager,
 		New: func(int32, kafkaproto.LeaderEpoch) shard.Machine {

@@ -22,21 +22,21 @@ func (o *Options) version() string {
 	return cmp.Or(o.Version, "dev")
 }
 
-func connectMonitor(n *Node) {
+func (n *Node) connectMonitor() {
 	n.monitor.Connect(monitor.Options{
 		Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers, Partitions: n.manager, Liveness: n.liveness,
 	})
 }
 
 // startMonitoring is the last step of a start: the node reports itself as up from here on. The functions are nil without a broker.
-func startMonitoring(n *Node, links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
+func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.objects.guards.Conflict,
 	}
 	if n.settings.broker {
-		s.Lag = lagSampler(n)
+		s.Lag = n.lagSampler()
 		s.Iceberg = n.objects.iceberg.LocalStatus
 	}
 	if registry := n.http.registry.service; registry != nil {

@@ -29,9 +29,10 @@ type httpListeners struct {
 	starting         *startup.Listener                  // admin, if it was opened early
 }
 
-// openEarly lets the admin port report the progress of the start. Errors are left to open and serve, which run after the checks of the data
-// directories, and know the dynamic configs.
-func (h *httpListeners) openEarly(n *Node) {
+// openAdminEarly lets the admin port report the progress of the start. Errors are left to openHTTPListeners and serveHTTPListeners,
+// which run after the checks of the data directories, and know the dynamic configs.
+func (n *Node) openAdminEarly() {
+	h := &n.http
 	if n.settings.admin == "" {
 		return
 	}
@@ -46,7 +47,7 @@ func (h *httpListeners) openEarly(n *Node) {
 			keys = t
 		}
 	}
-	if port, err := listenBelow(n, n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err == nil {
+	if port, err := n.listenBelow(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err == nil {
 		h.starting = startup.Serve(port, func(l net.Listener) net.Listener { return withHTTPS(l, keys) }, "opening the data directories")
 		h.admin = h.starting
 	}
@@ -73,10 +74,11 @@ func (h *httpListeners) finishStart() {
 	}
 }
 
-// open binds the listeners, and doesn't accept connections yet.
-func (h *httpListeners) open(n *Node) (err error) {
+// openHTTPListeners binds the listeners, and doesn't accept connections yet.
+func (n *Node) openHTTPListeners() (err error) {
+	h := &n.http
 	if n.settings.admin != "" && h.admin == nil {
-		if h.admin, err = listenBelow(n, n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
+		if h.admin, err = n.listenBelow(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
 			return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
 		}
 	}
@@ -84,7 +86,7 @@ func (h *httpListeners) open(n *Node) (err error) {
 		if h.admin == nil {
 			return errors.New("schema.registry.listener needs an admin listener: set admin.listener")
 		}
-		if h.registry.listener, err = listenBelow(n, n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
+		if h.registry.listener, err = n.listenBelow(n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
 			return listenError("the schema registry listener", "schema.registry.listener (empty: none)", err)
 		}
 	} else if n.settings.schemaRegistry != "" {
@@ -96,7 +98,7 @@ func (h *httpListeners) open(n *Node) (err error) {
 	if h.admin == nil {
 		return errors.New("rest.listener needs an admin listener: set admin.listener")
 	}
-	if h.restProxy, err = listenBelow(n, n.settings.budget.descriptors.Clients, "rest", n.settings.restProxy); err != nil {
+	if h.restProxy, err = n.listenBelow(n.settings.budget.descriptors.Clients, "rest", n.settings.restProxy); err != nil {
 		return listenError("the REST Proxy listener", "rest.listener (empty: none)", err)
 	}
 	return nil
@@ -116,7 +118,8 @@ func (h *httpListeners) close() error {
 	return errors.Join(errs...)
 }
 
-func (h *httpListeners) serve(n *Node) error {
+func (n *Node) serveHTTPListeners() error {
+	h := &n.http
 	if h.admin == nil {
 		return nil
 	}
@@ -133,7 +136,7 @@ func (h *httpListeners) serve(n *Node) error {
 		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
 	}
 	sessions := adminauth.NewSessions(adminauth.SessionOptions{
-		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: adminDialer{n}.dialNode,
+		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: n.dialAdminAPI,
 	})
 	h.sessions.Store(sessions)
 	authenticators, err := n.securityByListener.httpAuthenticators(n, access, sessions)
@@ -142,10 +145,10 @@ func (h *httpListeners) serve(n *Node) error {
 	}
 	auth := authenticators[config.AdminHTTP]
 	o := admin.Options{
-		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: newAdminAPI(n, access),
+		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: n.newAdminAPI(access),
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
-		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.objects.catalogOptions(n),
+		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.icebergCatalogOptions(),
 		MayProfile: func(r *http.Request) error {
 			if !access.required() {
 				return nil
@@ -164,7 +167,7 @@ func (h *httpListeners) serve(n *Node) error {
 		o.RESTLogin = authenticators[config.RESTHTTP].User
 	}
 	if h.registry.listener != nil {
-		o.SchemaRegistry = h.registry.restOptions(n)
+		o.SchemaRegistry = n.registryHandlerOptions()
 		o.RegistryLogin = authenticators[config.RegistryHTTP].User
 	}
 	h.server = admin.New(o)

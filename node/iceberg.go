@@ -20,15 +20,15 @@ type warehouse struct {
 	binding *ownership.Binding
 }
 
-// startService starts a broker's part of Iceberg topics. The schema registry must have been started.
-func (w *warehouse) startService(n *Node) *iceberg.Service {
+// startIceberg starts a broker's part of Iceberg topics. The schema registry must have been started.
+func (n *Node) startIceberg() *iceberg.Service {
 	o := iceberg.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Partitions: n.manager, MemoryBytes: n.settings.budget.memory.Iceberg(),
 		Image: n.quorum.LatestImage, Submit: n.quorum.Submit, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
 			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, callTimeout)
 		},
-		Warehouse: w.tables,
+		Warehouse: n.objects.warehouse.tables,
 	}
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
@@ -42,21 +42,21 @@ func (w *warehouse) startService(n *Node) *iceberg.Service {
 	return service
 }
 
-// catalogOptions returns nil on a node without the built-in catalog.
-func (o *objects) catalogOptions(n *Node) *admin.IcebergOptions {
-	if o.iceberg == nil || o.iceberg.Catalog() == nil {
+// icebergCatalogOptions returns nil on a node without the built-in catalog.
+func (n *Node) icebergCatalogOptions() *admin.IcebergOptions {
+	if n.objects.iceberg == nil || n.objects.iceberg.Catalog() == nil {
 		return nil
 	}
 	return &admin.IcebergOptions{
-		Catalog: o.iceberg.Catalog(),
+		Catalog: n.objects.iceberg.Catalog(),
 		Rights:  func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
 		Audit:   n.securityByListener.audit.Note,
 		Failed:  func(err error) { n.metrics.Retrying("iceberg_catalog", err) },
 	}
 }
 
-// open precedes the broker's registration, because an unavailable store delays it.
-func (w *warehouse) open(ctx context.Context, n *Node) error {
+// openWarehouse precedes the broker's registration, because an unavailable store delays it.
+func (n *Node) openWarehouse(ctx context.Context) error {
 	const property = "iceberg.warehouse.url"
 	c := n.o.Config
 	if err := iceberg.CheckConfig(c); err != nil || c.String(property) == "" {
@@ -64,15 +64,16 @@ func (w *warehouse) open(ctx context.Context, n *Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	store, err := openProbed(ctx, n, property, objstore.Options{Env: n.o.Env, Attempts: 3, GroupReadable: true})
+	store, err := n.openProbed(ctx, property, objstore.Options{Env: n.o.Env, Attempts: 3, GroupReadable: true})
 	if err != nil {
 		return err
 	}
+	w := &n.objects.warehouse
 	w.binding = ownership.NewWarehouseBinding(ownership.BindingOptions{
 		Clock: n.o.Env.Clock, Logger: n.log, Store: store, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
 	})
 	n.bindEventually(ctx, w.binding)
-	guard := startGuard(ctx, n, store, true)
+	guard := n.startGuard(ctx, store, true)
 	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.Check})
 	return err
 }

@@ -43,7 +43,7 @@ type backStep struct {
 }
 
 // watchWayBack has a node of an imported cluster follow the steps.
-func watchWayBack(n *Node) *wayBack {
+func (n *Node) watchWayBack() *wayBack {
 	w := &wayBack{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
 	if n.quorum.Image().Config(controller.OriginConfig, "") != nil {
 		n.quorum.Watch(func(next *controller.Image, _ controller.Changes) { w.begin(next.BackStep()) })

@@ -7,7 +7,7 @@ import (
 )
 
 // newLinks makes the broker's part of links to other clusters.
-func newLinks(n *Node) *link.Service {
+func (n *Node) newLinks() *link.Service {
 	return link.New(link.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
 		Peers: n.peers, CatchUp: n.catchUp, Retrying: n.metrics.Retrying, CreateOffsetsTopic: func() { n.server.CreateOffsetsTopic() },
@@ -16,7 +16,7 @@ func newLinks(n *Node) *link.Service {
 }
 
 // startLinks is called when the server is made, and before it accepts clients.
-func startLinks(ctx context.Context, n *Node, links *link.Service) {
+func (n *Node) startLinks(ctx context.Context, links *link.Service) {
 	links.AskPeers(ctx)
 	n.running.Go(func() { links.Run(n.ending) })
 	n.metrics.WatchLinks(links.Figures)

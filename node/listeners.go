@@ -59,7 +59,7 @@ func (n *Node) openListenerSecurity(context.Context) error {
 	return n.securityByListener.openHTTP(n)
 }
 
-func newLogins(n *Node) (*sasl.Builder, error) {
+func (n *Node) newLogins() (*sasl.Builder, error) {
 	return sasl.New(sasl.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
 		Replays: &n.securityByListener.replays,
@@ -71,7 +71,7 @@ func newLogins(n *Node) (*sasl.Builder, error) {
 func (e *securityByListener) prepare(n *Node, withAudit bool) (err error) {
 	e.options, e.tls = map[string]*broker.ListenerOptions{}, listenerTLS{}
 	e.nodePassword = n.secret.password
-	if e.logins, err = newLogins(n); err != nil {
+	if e.logins, err = n.newLogins(); err != nil {
 		return err
 	}
 	if file := n.o.Config.String("audit.file"); file != "" && withAudit {
@@ -92,7 +92,7 @@ func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.Listen
 	o = &broker.ListenerOptions{ClientsOnly: l.Name != n.settings.interBroker}
 	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
-		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: adminDialer{n}.forward}
+		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: n.dialGateway}
 	}
 	if l.TLS() {
 		o.TLS, err = certs.Open(certs.Options{

@@ -123,12 +123,12 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.ending, n.end = context.WithCancelCause(context.Background())
 	n.monitor = monitor.New(n.ending, o.version(), o.Env.Clock.Now())
 	n.log.Info("starting", "version", o.version(), "node", set.nodeID)
-	n.http.openEarly(n)
+	n.openAdminEarly()
 	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openListenerSecurity, n.bind, n.register, n.serve}
 	if !set.broker {
 		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
 	}
-	ctx, cancel := startWaits{n}.begin(ctx)
+	ctx, cancel := n.startContext(ctx)
 	defer cancel()
 	for _, step := range steps {
 		err := withExpiredLimit(ctx, step(ctx))
@@ -148,7 +148,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 func (n *Node) openQuorum(ctx context.Context) error {
 	const phase = "waiting for the metadata quorum"
 	n.http.setPhase(phase)
-	ctx, cancel := startWaits{n}.untilRegistered(ctx)
+	ctx, cancel := n.registrationContext(ctx)
 	defer cancel()
 	if err := n.readSecret(); err != nil {
 		return err
@@ -157,11 +157,11 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	restored, imported, err := firstImage(n)
+	restored, imported, err := n.firstImage()
 	if err != nil {
 		return err
 	}
-	l, err := listenBelow(n, n.settings.budget.descriptors.Cluster, "cluster", n.settings.cluster.Addr())
+	l, err := n.listenBelow(n.settings.budget.descriptors.Cluster, "cluster", n.settings.cluster.Addr())
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
@@ -170,7 +170,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
-		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: clusterServer{n}.serve, Policy: n.secret.policy,
+		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
 		DefaultSession:  n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
 		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
@@ -192,20 +192,20 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		NodeID: n.settings.nodeID, Quorum: n.quorum, SessionTimeout: n.settings.defaults.Session(), BrokerEpoch: n.session.servingEpoch,
 		Defaults: n.settings.defaults, Logger: n.log, Retrying: n.metrics.Retrying,
 	})
-	if err := checkJoinedNodes(n); err != nil {
+	if err := n.checkJoinedNodes(); err != nil {
 		return err
 	}
-	if err := (startWaits{n}).await(ctx, phase, n.quorum.WaitReady); err != nil {
+	if err := n.awaitQuorum(ctx, phase, n.quorum.WaitReady); err != nil {
 		return err
 	}
 	if err := n.refuseLeftovers(); err != nil {
 		return err
 	}
-	if err := removeFirstImage(n); err != nil {
+	if err := n.removeFirstImage(); err != nil {
 		return err
 	}
 	n.quorum.Watch(newOverrideWarnings(n.log, n.o.Config).apply)
-	if err := recallDirectories(n); err != nil {
+	if err := n.recallDirectories(); err != nil {
 		return err
 	}
 	return n.joinCluster(n.quorum.Image().ClusterID())
@@ -218,13 +218,13 @@ func (n *Node) bind(context.Context) error {
 	n.http.finishStart()
 	for i := range n.settings.listeners {
 		name := n.settings.listeners[i].Name
-		l, err := listenBelow(n, n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
+		l, err := n.listenBelow(n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
 		if err != nil {
 			return listenError("listener "+n.settings.listeners[i].Name, "listeners (--listen)", err)
 		}
 		n.clients = append(n.clients, l)
 	}
-	return n.http.open(n)
+	return n.openHTTPListeners()
 }
 
 // listenError returns an error that names the listener that can't be opened and the setting of its address.
@@ -260,10 +260,10 @@ func advertisedPort(c config.Listener, l net.Listener) int {
 func (n *Node) register(ctx context.Context) error {
 	n.openPeers()
 	n.courier = n.newCourier()
-	if err := openCarrier(ctx, n); err != nil {
+	if err := n.openCarrier(ctx); err != nil {
 		return err
 	}
-	if err := n.objects.warehouse.open(ctx, n); err != nil {
+	if err := n.openWarehouse(ctx); err != nil {
 		return err
 	}
 	previous, current := n.session.previousRun()
@@ -282,12 +282,12 @@ func (n *Node) register(ctx context.Context) error {
 	n.openTransactions()
 	n.scrub()
 	cmd := n.session.firstRegistration(previous)
-	succeedKafka(n, &cmd)
+	n.succeedKafka(&cmd)
 	phase := fmt.Sprintf("registering broker %d", n.settings.nodeID)
-	registering, cancel := startWaits{n}.untilRegistered(ctx)
+	registering, cancel := n.registrationContext(ctx)
 	defer cancel()
 	defer n.http.finishStart() // a long wait resumes the responses that bind has ended
-	if err := (startWaits{n}).await(registering, phase, func(ctx context.Context) error { return n.session.register(ctx, cmd) }); err != nil {
+	if err := n.awaitQuorum(registering, phase, func(ctx context.Context) error { return n.session.register(ctx, cmd) }); err != nil {
 		return err
 	}
 	applied := make(chan struct{})
@@ -305,7 +305,7 @@ func (n *Node) register(ctx context.Context) error {
 	if err := n.forgetLostDirectories(); err != nil {
 		return err
 	}
-	if err := (startWaits{n}).await(ctx, phase, n.session.unfence); err != nil {
+	if err := n.awaitQuorum(ctx, phase, n.session.unfence); err != nil {
 		return err
 	}
 	logLostReplicas(n.log, n.quorum.Image(), n.settings.nodeID)
@@ -315,34 +315,34 @@ func (n *Node) register(ctx context.Context) error {
 
 // serve starts to accept connections from clients.
 func (n *Node) serve(ctx context.Context) error {
-	if err := trace(n); err != nil {
+	if err := n.startTracing(); err != nil {
 		return err
 	}
 	events := n.metrics.BrokerEvents()
 	if n.http.admin == nil {
 		events.ClientMetrics = nil // nobody could read them
 	}
-	links := newLinks(n)
-	connectMonitor(n)
+	links := n.newLinks()
+	n.connectMonitor()
 	replicaCheck := replicacheck.New(n.ending, replicacheck.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, MemoryBytes: int64(n.settings.budget.memory),
 		Image: n.quorum.LatestImage, Partitions: n.manager, Broker: n.peers.Requestor, Retrying: n.metrics.Retrying,
 	})
 	n.quorum.Watch(replicaCheck.Apply)
 	n.running.Go(replicaCheck.Run)
-	schemas := n.http.registry.start(n)
-	n.objects.iceberg = n.objects.warehouse.startService(n)
+	schemas := n.startRegistry()
+	n.objects.iceberg = n.startIceberg()
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.objects.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
-		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
+		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchWayBack().answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: schemas,
 		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.objects.iceberg.Status,
 	})
 	n.running.Go(n.session.run)
-	startLinks(ctx, n, links)
-	startBalancer(n)
+	n.startLinks(ctx, links)
+	n.startBalancer()
 	for i, l := range n.clients {
 		name := n.settings.listeners[i].Name
 		n.running.Go(func() { n.server.Serve(l, name) })
@@ -351,14 +351,14 @@ func (n *Node) serve(ctx context.Context) error {
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, SlowDisks: n.manager.SlowDisks, Iceberg: n.objects.iceberg.LocalStatus,
-		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
+		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: n.startSampling(), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
-	if err := n.http.serve(n); err != nil {
+	if err := n.serveHTTPListeners(); err != nil {
 		return err
 	}
-	n.running.Go(func() { backUp(n) })
-	serveTools(n)
-	startMonitoring(n, links.Figures, replicaCheck.Findings)
+	n.running.Go(func() { n.backUp() })
+	n.serveTools()
+	n.startMonitoring(links.Figures, replicaCheck.Findings)
 	close(n.ready)
 	// Scripts and test libraries wait for one of these texts in Kafka's log.
 	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))
@@ -367,23 +367,23 @@ func (n *Node) serve(ctx context.Context) error {
 
 // serveController replaces register and serve on a node that is only a controller. Its part of the quorum already runs.
 func (n *Node) serveController(ctx context.Context) error {
-	if err := openStore(ctx, n); err != nil {
+	if err := n.openStore(ctx); err != nil {
 		return err
 	}
-	startBalancer(n)
-	watchWayBack(n)
-	connectMonitor(n)
+	n.startBalancer()
+	n.watchWayBack()
+	n.connectMonitor()
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages,
-		Groups: func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
+		Groups: func() map[string]int { return nil }, Lag: n.startSampling(), MostSeries: n.o.Config.Int("metrics.series.max"),
 	})
-	if err := n.http.serve(n); err != nil {
+	if err := n.serveHTTPListeners(); err != nil {
 		return err
 	}
-	n.running.Go(func() { backUp(n) })
-	serveTools(n)
-	startMonitoring(n, nil, nil)
+	n.running.Go(func() { n.backUp() })
+	n.serveTools()
+	n.startMonitoring(nil, nil)
 	close(n.ready)
 	return nil
 }

@@ -15,7 +15,7 @@ func RecoverQuorum(o Options, keep []int32, approve func(quorum.Recovery) error)
 		return err
 	}
 	n := &Node{o: o, log: o.Logger, settings: set}
-	if err := openImport(n); err != nil {
+	if err := n.openImport(); err != nil {
 		return err
 	}
 	if n.kafka.imported != nil {

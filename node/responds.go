@@ -16,7 +16,7 @@ import (
 // It waits for no other node and writes nothing, because a restart mends neither the network nor a disk.
 func (n *Node) Responds() error {
 	if n.server != nil {
-		if err := askItself(n); err != nil {
+		if err := n.requestLocalMetadata(); err != nil {
 			return fmt.Errorf("request to the local broker: %w", err)
 		}
 	}
@@ -26,9 +26,9 @@ func (n *Node) Responds() error {
 	return n.alive()
 }
 
-// askItself sends a request for the metadata of no topic over a connection of its own.
-func askItself(n *Node) error {
-	conn, err := adminDialer{n}.call(n.settings.nodeID, security.Client{Principal: security.Anonymous, Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})})
+// requestLocalMetadata sends a request for the metadata of no topic over a connection of its own.
+func (n *Node) requestLocalMetadata() error {
+	conn, err := n.dialAdminBroker(n.settings.nodeID, security.Client{Principal: security.Anonymous, Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})})
 	if err != nil {
 		return err
 	}

@@ -299,7 +299,7 @@ func TestRestoredClusterOutlivesRetiredParent(t *testing.T) {
 	b.startRestored(backup.Selection{At: early})
 	b.upload("x")
 	b.round()
-	b.check(sweepStore(b.node))
+	b.check(b.node.sweepStore())
 	stopNode(t, b.node)
 	b.expectBackup("tiered", late, "ab")
 	if _, err := b.read("tiered", time.Time{}); !errors.Is(err, backup.ErrAmbiguous) {

@@ -10,12 +10,12 @@ import (
 	"github.com/streambus/streambus/telemetry/lag"
 )
 
-// watch takes samples of what a scrape could not ask for, until the node ends: how far the groups that it coordinates are behind, rates, and the
+// startSampling takes samples of what a scrape could not ask for, until the node ends: how far the groups that it coordinates are behind, rates, and the
 // history. It returns where the newest lag is. Without an admin listener nobody could read it, so nothing is sampled.
-func watch(n *Node) func() *lag.Sample {
+func (n *Node) startSampling() func() *lag.Sample {
 	take, last := func(context.Context) {}, func() *lag.Sample { return &lag.Sample{} }
 	if n.settings.broker {
-		s := lagSampler(n)
+		s := n.lagSampler()
 		take, last = s.Take, s.Last
 	}
 	if n.http.admin == nil {
@@ -38,7 +38,7 @@ func watch(n *Node) func() *lag.Sample {
 	return last
 }
 
-func lagSampler(n *Node) *lag.Sampler {
+func (n *Node) lagSampler() *lag.Sampler {
 	return lag.New(lag.Options{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: n.quorum.Image, Groups: n.groups.Each, Partition: n.manager.Partition,
 		Ask: func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {

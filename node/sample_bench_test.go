@@ -33,7 +33,7 @@ func BenchmarkSample(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	s := lagSampler(n)
+	s := n.lagSampler()
 	for b.Loop() {
 		s.Take(b.Context())
 		n.metrics.Record()

@@ -42,7 +42,7 @@ func TestLagIsToldByTheCoordinatorWhoeverLeadsThePartition(t *testing.T) {
 		}
 		admin := kadm.NewClient(c)
 		commitAll(t, admin, 1, "a", "b", "c", "d")
-		samplers := []*lag.Sampler{lagSampler(nodes[1]), lagSampler(nodes[2]), lagSampler(nodes[3])}
+		samplers := []*lag.Sampler{nodes[1].lagSampler(), nodes[2].lagSampler(), nodes[3].lagSampler()}
 		for _, group := range []string{"a", "b", "c", "d"} {
 			p := lagOf(t, samplers, group)
 			if behind := p.Behind(time.Now()); p.Records != 2 || p.End != 3 || behind < 60*time.Second || behind > 90*time.Second {
@@ -78,7 +78,7 @@ func TestBehindACommittedTransactionTheLagIsZero(t *testing.T) {
 		transact(t, c, "one")
 		transact(t, c, "two")
 		admin := adminOf(t, n)
-		s := lagSampler(n)
+		s := n.lagSampler()
 		for offset, want := range map[int64]int64{1: 1, 2: 1, 3: 0, 4: 0} {
 			commitAll(t, admin, offset, "billing")
 			if p := lagOf(t, []*lag.Sampler{s}, "billing"); p.Records != want || (p.Since >= 0) != (want > 0) {

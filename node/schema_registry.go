@@ -23,11 +23,11 @@ type registryParts struct {
 	service  *registry.Service // on every broker, because any may lead _schemas
 }
 
-// start returns the validator for produced records, or nil if the registry is off.
-func (r *registryParts) start(n *Node) topicconfig.Validator {
+// startRegistry returns the validator for produced records, or nil if the registry is off.
+func (n *Node) startRegistry() topicconfig.Validator {
 	c := n.o.Config
-	r.service = registry.New(n.ending, registry.Options{
-		Enabled: r.listener != nil, NodeID: n.settings.nodeID, Partitions: n.manager, Controller: n.quorum, Lease: n.quorum.Lease,
+	n.http.registry.service = registry.New(n.ending, registry.Options{
+		Enabled: n.http.registry.listener != nil, NodeID: n.settings.nodeID, Partitions: n.manager, Controller: n.quorum, Lease: n.quorum.Lease,
 		Clock: n.o.Env.Clock, Logger: n.log, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
 			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, callTimeout)
@@ -38,7 +38,7 @@ func (r *registryParts) start(n *Node) topicconfig.Validator {
 			if c.Origin(key) != config.OriginDefault {
 				return int16(c.Int(key))
 			}
-			return int16(max(1, min(c.Int(key), len(adminDialer{n}.activeBrokers()))))
+			return int16(max(1, min(c.Int(key), len(n.activeBrokers()))))
 		},
 		Limits: registry.Limits{
 			TotalBytes:  int64(c.Int("schema.registry.max.total.bytes")),
@@ -47,12 +47,12 @@ func (r *registryParts) start(n *Node) topicconfig.Validator {
 			References:  c.Int("schema.registry.max.references"),
 		},
 	})
-	n.running.Go(r.service.Run)
-	return r.service.Validator()
+	n.running.Go(n.http.registry.service.Run)
+	return n.http.registry.service.Validator()
 }
 
-func (r *registryParts) restOptions(n *Node) *registry.HandlerOptions {
-	return r.service.HandlerOptions(registry.HandlerOptions{
+func (n *Node) registryHandlerOptions() *registry.HandlerOptions {
+	return n.http.registry.service.HandlerOptions(registry.HandlerOptions{
 		Audit: n.securityByListener.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
 		Rights: func(who security.Client) registry.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
 	})

@@ -87,7 +87,7 @@ func (n *Node) readSecret() (err error) {
 			return err
 		}
 	}
-	if c.policy, err = openClusterPolicy(n, scope); err != nil {
+	if c.policy, err = n.openClusterPolicy(scope); err != nil {
 		return err
 	}
 	n.secret = c
@@ -97,7 +97,7 @@ func (n *Node) readSecret() (err error) {
 	return nil
 }
 
-func openClusterPolicy(n *Node, scope clusterauth.SecretScope) (*clusterauth.Policy, error) {
+func (n *Node) openClusterPolicy(scope clusterauth.SecretScope) (*clusterauth.Policy, error) {
 	return clusterauth.Open(clusterauth.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Secret: scope, Controller: n.settings.controller,
 		Cluster: n.settings.cluster, Listeners: n.settings.listeners, InterBroker: n.settings.interBrokerListener(),
@@ -118,7 +118,7 @@ func openClusterPolicy(n *Node, scope clusterauth.SecretScope) (*clusterauth.Pol
 }
 
 // checkJoinedNodes stops a node that would lock out the nodes that have joined it, although its configuration names none.
-func checkJoinedNodes(n *Node) error {
+func (n *Node) checkJoinedNodes() error {
 	if members, voters := n.quorum.CountMembers(); members > 1 && !n.settings.hasOthers() {
 		return n.secret.policy.CheckCluster(voters > 1)
 	}
@@ -139,7 +139,7 @@ func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 	const property = "cluster.secret.file"
 	file := n.o.Config.String(property)
 	if file == "" {
-		if c.password, ofBrokers, err = findNodePassword(n); c.password != nil {
+		if c.password, ofBrokers, err = n.findNodePassword(); c.password != nil {
 			c.secret = c.password.Secret
 		}
 		return ofBrokers, err
@@ -152,7 +152,7 @@ func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 		return false, fmt.Errorf("%s: %s: %w", property, file, err)
 	}
 	if c.optional {
-		if password, _, _ := findNodePassword(n); password != nil { // nodes without the file use it
+		if password, _, _ := n.findNodePassword(); password != nil { // nodes without the file use it
 			c.secret = c.secret.With(password.Secret)
 		}
 	}
@@ -161,21 +161,21 @@ func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 
 // findNodePassword returns the password with which Kafka's nodes would authenticate to the controllers or, failing that, to other brokers.
 // It returns nil if there is none.
-func findNodePassword(n *Node) (password *clusterauth.Password, ofBrokers bool, err error) {
+func (n *Node) findNodePassword() (password *clusterauth.Password, ofBrokers bool, err error) {
 	controllers, err := config.ControllerListener(n.o.Config)
 	if err != nil {
 		return nil, false, err
 	}
-	logins, err := newLogins(n)
+	logins, err := n.newLogins()
 	if err != nil {
 		return nil, false, err
 	}
-	password, err = listenerPassword(n, logins, controllers, "sasl.mechanism.controller.protocol")
+	password, err = n.listenerPassword(logins, controllers, "sasl.mechanism.controller.protocol")
 	if err != nil || password != nil {
 		return password, false, err
 	}
 	brokers := n.settings.interBrokerListener()
-	password, err = listenerPassword(n, logins, brokers, "sasl.mechanism.inter.broker.protocol")
+	password, err = n.listenerPassword(logins, brokers, "sasl.mechanism.inter.broker.protocol")
 	switch {
 	case err != nil || password != nil || !n.settings.hasOthers():
 		return password, true, err
@@ -187,7 +187,7 @@ func findNodePassword(n *Node) (password *clusterauth.Password, ofBrokers bool, 
 }
 
 // listenerPassword returns the nodes' password for a listener, or nil.
-func listenerPassword(n *Node, logins *sasl.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
+func (n *Node) listenerPassword(logins *sasl.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
 	if !l.SASL() {
 		return nil, nil
 	}

@@ -20,7 +20,7 @@ type groupParts struct {
 }
 
 // newShareParts makes all but the coordinators of groups. It starts each share coordinator when the metadata makes this node its leader.
-func newShareParts(n *Node) (g groupParts) {
+func (n *Node) newShareParts() (g groupParts) {
 	c, image := n.o.Config, n.quorum.Image
 	g.state = &persister.Persister{Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: image, Peers: n.peers, Partitions: n.manager, Retrying: n.metrics.Retrying}
 	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Options: func(group string) shareleader.Options {

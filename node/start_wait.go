@@ -24,9 +24,6 @@ const (
 	waitReportInterval = 10 * time.Second
 )
 
-// startWaits limits and reports the waits of a start.
-type startWaits struct{ node *Node }
-
 // startTimeoutError is the cause of a context whose limit a property has set.
 type startTimeoutError struct {
 	property string
@@ -37,26 +34,26 @@ func (e startTimeoutError) Error() string {
 	return fmt.Sprintf("%s (%v) has expired", e.property, e.limit)
 }
 
-// begin returns the context of the whole start. It also ends with a fatal error of the node.
-func (l startWaits) begin(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := l.node.o.Config.Duration(maxStartupTime)
+// startContext returns the context of the whole start. It also ends with a fatal error of the node.
+func (n *Node) startContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := n.o.Config.Duration(maxStartupTime)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, startTimeoutError{maxStartupTime, limit})
-	stop := context.AfterFunc(l.node.ending, cancel)
+	stop := context.AfterFunc(n.ending, cancel)
 	return ctx, func() {
 		stop()
 		cancel()
 	}
 }
 
-// untilRegistered limits a wait that precedes the broker's registration. As in Kafka, the time counts from the first of them, and does
+// registrationContext limits a wait that precedes the broker's registration. As in Kafka, the time counts from the first of them, and does
 // not apply to a dedicated controller.
-func (l startWaits) untilRegistered(ctx context.Context) (context.Context, context.CancelFunc) {
-	c := l.node.o.Config
-	if !l.node.settings.broker || c.Int64(registrationTimeout) == math.MaxInt32 {
+func (n *Node) registrationContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	c := n.o.Config
+	if !n.settings.broker || c.Int64(registrationTimeout) == math.MaxInt32 {
 		return context.WithCancel(ctx)
 	}
 	limit := c.Duration(registrationTimeout)
-	deadline := &l.node.session.deadline
+	deadline := &n.session.deadline
 	if deadline.IsZero() {
 		*deadline = time.Now().Add(limit)
 	}
@@ -71,9 +68,8 @@ func withExpiredLimit(ctx context.Context, err error) error {
 	return err
 }
 
-// await runs a step that needs the quorum. While that takes long, it reports the reason in the log and on the admin port.
-func (l startWaits) await(ctx context.Context, phase string, step func(context.Context) error) error {
-	n := l.node
+// awaitQuorum runs a step that needs the quorum. While that takes long, it reports the reason in the log and on the admin port.
+func (n *Node) awaitQuorum(ctx context.Context, phase string, step func(context.Context) error) error {
 	c := n.o.Config
 	if n.o.QuorumTimeout > 0 && c.Origin(maxStartupTime) == config.OriginDefault && c.Origin(registrationTimeout) == config.OriginDefault {
 		var cancel context.CancelFunc

@@ -32,48 +32,40 @@ func (n *Node) Stop(ctx context.Context) error {
 	return n.stop.err
 }
 
-// close closes all parts that were started: first those that serve clients, last the data directories.
+// close closes all parts that were started: first those that serve clients, last the data directories. Each step skips the parts that
+// a failed start has not opened.
 func (n *Node) close(ctx context.Context) error {
 	timeout := stopStepTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(timeout, time.Until(deadline)+time.Second)
 	}
-	s := shutdown{n, ctx}
 	return n.disks.RunSteps(timeout, []stall.Step{
-		{Name: "transferring leadership", Run: s.transferLeadership},
-		{Name: "completing requests", Run: s.closeListeners},
-		{Name: "closing coordinators and partitions", Run: s.closePartitions},
-		{Name: "closing the logs", Run: s.closeEngines},
-		{Name: "closing the metadata quorum", Run: s.closeQuorum},
-		{Name: "closing the HTTP listeners", Run: s.closeHTTP},
-		{Name: "releasing the data directories", Run: s.closeDirectories},
+		{Name: "transferring leadership", Run: func() error { return n.transferLeadership(ctx) }},
+		{Name: "completing requests", Run: func() error { return n.closeListeners(ctx) }},
+		{Name: "closing coordinators and partitions", Run: n.closePartitions},
+		{Name: "closing the logs", Run: n.closeEngines},
+		{Name: "closing the metadata quorum", Run: n.closeQuorum},
+		{Name: "closing the HTTP listeners", Run: func() error { return n.closeHTTP(ctx) }},
+		{Name: "releasing the data directories", Run: n.closeDirectories},
 	})
 }
 
-// shutdown has the steps of a stop. Each skips the parts that a failed start has not opened.
-type shutdown struct {
-	node *Node
-	ctx  context.Context
-}
-
-func (s shutdown) transferLeadership() error {
-	n := s.node
+func (n *Node) transferLeadership(ctx context.Context) error {
 	if n.http.server != nil {
 		n.http.server.EndCalls() // while the brokers can still take what they commit
 	}
-	releaseTimeline(s.ctx, n)
+	n.releaseTimeline(ctx)
 	// A stalled node has withdrawn already, and could not apply the result.
-	if n.server != nil && !n.disks.Stalled() && n.session.handOver(s.ctx) {
-		n.server.Linger(s.ctx, lingerQuiet, lingerTime)
+	if n.server != nil && !n.disks.Stalled() && n.session.handOver(ctx) {
+		n.server.Linger(ctx, lingerQuiet, lingerTime)
 	}
 	return nil
 }
 
-func (s shutdown) closeListeners() error {
-	n := s.node
+func (n *Node) closeListeners(ctx context.Context) error {
 	var errs []error
 	if n.server != nil {
-		errs = append(errs, ignoreClosed(n.server.Drain(s.ctx)))
+		errs = append(errs, ignoreClosed(n.server.Drain(ctx)))
 		n.server.Close()
 	}
 	for _, l := range n.clients {
@@ -84,8 +76,7 @@ func (s shutdown) closeListeners() error {
 	return errors.Join(errs...)
 }
 
-func (s shutdown) closePartitions() error {
-	n := s.node
+func (n *Node) closePartitions() error {
 	if n.txns != nil {
 		n.txns.Close()
 	}
@@ -102,39 +93,38 @@ func (s shutdown) closePartitions() error {
 	return nil
 }
 
-func (s shutdown) closeEngines() error {
+func (n *Node) closeEngines() error {
 	var errs []error
-	for _, d := range s.node.dirs {
+	for _, d := range n.dirs {
 		if d.engine == nil {
 			continue
 		}
 		switch err := d.engine.Close(); {
 		case err == nil && d.engine.Failed() == nil:
-			s.node.session.storeEpoch(d, true)
-		case d.engine.Failed() == nil || s.node.alive() != nil:
+			n.session.storeEpoch(d, true)
+		case d.engine.Failed() == nil || n.alive() != nil:
 			errs = append(errs, err) // an engine that failed while others went on has already been logged
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (s shutdown) closeQuorum() error {
-	if s.node.quorum == nil {
+func (n *Node) closeQuorum() error {
+	if n.quorum == nil {
 		return nil
 	}
-	return ignoreClosed(s.node.quorum.Close())
+	return ignoreClosed(n.quorum.Close())
 }
 
-func (s shutdown) closeHTTP() error {
+func (n *Node) closeHTTP(ctx context.Context) error {
 	var err error
-	if server := s.node.http.server; server != nil {
-		err = ignoreClosed(server.Close(s.ctx))
+	if server := n.http.server; server != nil {
+		err = ignoreClosed(server.Close(ctx))
 	}
-	return errors.Join(err, ignoreClosed(s.node.http.close()))
+	return errors.Join(err, ignoreClosed(n.http.close()))
 }
 
-func (s shutdown) closeDirectories() error {
-	n := s.node
+func (n *Node) closeDirectories() error {
 	n.running.Wait()
 	var errs []error
 	for _, d := range n.dirs {

@@ -46,7 +46,7 @@ type objects struct {
 }
 
 // openStore opens the object store, if tiers or backups need one.
-func openStore(ctx context.Context, n *Node) error {
+func (n *Node) openStore(ctx context.Context) error {
 	c := n.o.Config
 	url, tiers := c.String("remote.log.storage.url"), c.Bool("remote.log.storage.system.enable")
 	switch backsUp := c.Bool("backup.enable"); {
@@ -59,26 +59,26 @@ func openStore(ctx context.Context, n *Node) error {
 		return nil
 	}
 	var err error
-	if n.objects.key, err = checkBackup(n); err != nil {
+	if n.objects.key, err = n.checkBackup(); err != nil {
 		return err
 	}
 	probe, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	store, err := openProbed(probe, n, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
+	store, err := n.openProbed(probe, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
 	if err != nil {
 		return err
 	}
-	if err := markDirectories(n); err != nil {
+	if err := n.markDirectories(); err != nil {
 		return err
 	}
-	guardStore(probe, n, store)
-	maintainStore(n)
+	n.guardStore(probe, store)
+	n.maintainStore()
 	return nil
 }
 
 // openProbed opens the store that a property names, and checks that it supports conditional writes. If it is unavailable, the check continues
 // in the background.
-func openProbed(ctx context.Context, n *Node, property string, o objstore.Options) (*objstore.Store, error) {
+func (n *Node) openProbed(ctx context.Context, property string, o objstore.Options) (*objstore.Store, error) {
 	store, err := objstore.Open(n.o.Config.String(property), o)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", property, err)
@@ -87,14 +87,14 @@ func openProbed(ctx context.Context, n *Node, property string, o objstore.Option
 		return nil, fmt.Errorf("%s: %w", property, err)
 	} else if err != nil {
 		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
-		n.running.Go(func() { probeAgain(n, property, store) })
+		n.running.Go(func() { n.probeAgain(property, store) })
 	}
 	return store, nil
 }
 
 // openCarrier connects tiered topics with the object store, if there is one.
-func openCarrier(ctx context.Context, n *Node) error {
-	if err := openStore(ctx, n); err != nil {
+func (n *Node) openCarrier(ctx context.Context) error {
+	if err := n.openStore(ctx); err != nil {
 		return err
 	}
 	c, store := n.o.Config, n.objects.store
@@ -119,7 +119,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 		Stale: n.objects.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
-		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
+		DeleteDelay: deleteDelay(c), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check,
 	})
 	return err
@@ -129,7 +129,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 func (n *Node) newStoreBinding() *ownership.Binding {
 	o := ownership.BindingOptions{Clock: n.o.Env.Clock, Logger: n.log, Store: n.objects.unguarded, Image: n.quorum.Image, Submit: n.quorum.Submit}
 	return ownership.NewStoreBinding(o, func(image *controller.Image) bool {
-		return slices.ContainsFunc(slices.Collect(image.Topics()), func(t *controller.Topic) bool { return isTiered(n, image, t) })
+		return slices.ContainsFunc(slices.Collect(image.Topics()), func(t *controller.Topic) bool { return isTiered(n.o.Config, image, t) })
 	})
 }
 
@@ -144,7 +144,7 @@ func (n *Node) bindEventually(ctx context.Context, b *ownership.Binding) {
 
 // probeAgain probes the store until it responds. If it lacks conditional writes, the node stops: nothing else would keep two
 // leaders from overwriting each other's work.
-func probeAgain(n *Node, property string, store *objstore.Store) {
+func (n *Node) probeAgain(property string, store *objstore.Store) {
 	for env.Sleep(n.ending, n.o.Env.Clock, storeProbePause) {
 		err := store.Probe(n.ending)
 		if errors.Is(err, objstore.ErrUnsupported) {

@@ -33,10 +33,10 @@ const (
 )
 
 // whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
-func whileActiveController(n *Node, name string, delay, interval time.Duration, task func() error) {
+func (n *Node) whileActiveController(name string, delay, interval time.Duration, task func() error) {
 	for env.Sleep(n.ending, n.o.Env.Clock, delay) {
 		delay = time.Second
-		if !isActiveController(n) {
+		if !n.isActiveController() {
 			continue
 		}
 		delay = interval
@@ -48,7 +48,7 @@ func whileActiveController(n *Node, name string, delay, interval time.Duration, 
 }
 
 // markDirectories records the timeline in the data directories.
-func markDirectories(n *Node) error {
+func (n *Node) markDirectories() error {
 	id := n.quorum.Image().Timeline().ID
 	for _, d := range n.partitionDirs() {
 		if id == timeline.Initial || d.Directory == nil || d.Err != nil {
@@ -62,10 +62,10 @@ func markDirectories(n *Node) error {
 }
 
 // startGuard starts the guard of the store for tiers and backups, or that of the Iceberg warehouse.
-func startGuard(ctx context.Context, n *Node, store *objstore.Store, warehouse bool) *ownership.Guard {
+func (n *Node) startGuard(ctx context.Context, store *objstore.Store, warehouse bool) *ownership.Guard {
 	guard := ownership.New(n.ending, ownership.Options{
 		Env: n.o.Env, Logger: n.log, Store: store, NodeID: n.settings.nodeID, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
-		ActiveController: func() bool { return isActiveController(n) }, Warehouse: warehouse,
+		ActiveController: func() bool { return n.isActiveController() }, Warehouse: warehouse,
 	})
 	n.objects.guards = append(n.objects.guards, guard)
 	guard.Refresh(ctx)
@@ -74,13 +74,13 @@ func startGuard(ctx context.Context, n *Node, store *objstore.Store, warehouse b
 }
 
 // guardStore gives the node a store that rejects writes and deletions unless the cluster owns its timeline.
-func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
-	guard := startGuard(ctx, n, store, false)
+func (n *Node) guardStore(ctx context.Context, store *objstore.Store) {
+	guard := n.startGuard(ctx, store, false)
 	n.objects.guard = guard
 	n.objects.unguarded = store
 	n.objects.store = store.Guarded(guard.Permit)
 	n.objects.describeFork = func(takeOver bool) error {
-		d := describeTimeline(n, n.quorum.LatestImage())
+		d := n.describeTimeline(n.quorum.LatestImage())
 		d.TakingOver = takeOver
 		ctx, cancel := context.WithTimeout(n.ending, describeTimeout)
 		defer cancel()
@@ -89,8 +89,8 @@ func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
 }
 
 // releaseTimeline releases the writer tokens when the last broker stops.
-func releaseTimeline(ctx context.Context, n *Node) {
-	if len(n.objects.guards) == 0 || ctx.Err() != nil || n.disks.Stalled() || !isActiveController(n) || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
+func (n *Node) releaseTimeline(ctx context.Context) {
+	if len(n.objects.guards) == 0 || ctx.Err() != nil || n.disks.Stalled() || !n.isActiveController() || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
@@ -129,14 +129,14 @@ func deletePause(c *config.Config) time.Duration {
 }
 
 // maintainStore starts the timeline's heartbeat and the sweep.
-func maintainStore(n *Node) {
+func (n *Node) maintainStore() {
 	n.running.Go(func() {
-		whileActiveController(n, "tiered_storage", time.Millisecond, timeline.HeartbeatInterval, func() error {
-			return timeline.Write(n.ending, n.objects.store, describeTimeline(n, n.quorum.Image()))
+		n.whileActiveController("tiered_storage", time.Millisecond, timeline.HeartbeatInterval, func() error {
+			return timeline.Write(n.ending, n.objects.store, n.describeTimeline(n.quorum.Image()))
 		})
 	})
 	n.running.Go(func() {
-		whileActiveController(n, "tiered_storage", max(firstSweepDelay, deletePause(n.o.Config)), sweepInterval, func() error { return sweepStore(n) })
+		n.whileActiveController("tiered_storage", max(firstSweepDelay, deletePause(n.o.Config)), sweepInterval, func() error { return n.sweepStore() })
 	})
 }
 
@@ -145,12 +145,12 @@ func storageID(image *controller.Image, t *controller.Topic) kafkaproto.TopicID 
 }
 
 // isTiered reports whether a topic may have tiered records.
-func isTiered(n *Node, image *controller.Image, t *controller.Topic) bool {
-	c, err := n.o.Config.Topic(image.Config(controller.TopicConfig, t.Name))
-	return err != nil || c.Tiering.Enable
+func isTiered(c *config.Config, image *controller.Image, t *controller.Topic) bool {
+	topic, err := c.Topic(image.Config(controller.TopicConfig, t.Name))
+	return err != nil || topic.Tiering.Enable
 }
 
-func describeTimeline(n *Node, image *controller.Image) timeline.Descriptor {
+func (n *Node) describeTimeline(image *controller.Image) timeline.Descriptor {
 	own := image.Timeline()
 	d := timeline.Descriptor{
 		Cluster: image.ClusterID(), ID: own.ID, Ancestors: own.Ancestors, InheritsManifests: own.InheritsManifests,
@@ -161,7 +161,7 @@ func describeTimeline(n *Node, image *controller.Image) timeline.Descriptor {
 	}
 	d.ForkedAt = time.UnixMilli(int64(own.ForkedAt)).UTC()
 	for t := range image.Topics() {
-		if isTiered(n, image, t) {
+		if isTiered(n.o.Config, image, t) {
 			id := storageID(image, t)
 			d.Tiered = append(d.Tiered, hex.EncodeToString(id[:]))
 		}
@@ -170,14 +170,14 @@ func describeTimeline(n *Node, image *controller.Image) timeline.Descriptor {
 }
 
 // sweepStore deletes the objects of deleted topics and of retired ancestors. Only a cluster with a backup of its own retires an ancestor.
-func sweepStore(n *Node) error {
+func (n *Node) sweepStore() error {
 	image := n.quorum.Image()
 	exists := map[kafkaproto.TopicID]bool{}
 	for t := range image.Topics() {
 		exists[storageID(image, t)] = true
 		exists[t.ID] = true // releases without generations tier under this id
 	}
-	own := describeTimeline(n, image)
+	own := n.describeTimeline(image)
 	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
 		return err
 	}
@@ -185,6 +185,6 @@ func sweepStore(n *Node) error {
 	for _, id := range retired {
 		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}
-	o := carrier.Options{Env: n.o.Env, Store: n.objects.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n)}
+	o := carrier.Options{Env: n.o.Env, Store: n.objects.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config)}
 	return errors.Join(err, carrier.Sweep(n.ending, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
 }

@@ -6,18 +6,18 @@ import (
 	"github.com/streambus/streambus/telemetry/tracing"
 )
 
-// trace begins to send spans, if requests are to be traced, and the metrics of clients, if OpenTelemetry's variable asks for that.
-func trace(n *Node) (err error) {
+// startTracing begins to send spans, if requests are to be traced, and the metrics of clients, if OpenTelemetry's variable asks for that.
+func (n *Node) startTracing() (err error) {
 	if n.o.Config.Float("trace.sample.ratio") > 0 {
-		err = export(n, tracing.Traces, n.metrics.Trace)
+		err = n.startExporter(tracing.Traces, n.metrics.Trace)
 	}
 	if err == nil && n.o.getenv("OTEL_METRICS_EXPORTER") == "otlp" {
-		err = export(n, tracing.Metrics, n.metrics.PassOn)
+		err = n.startExporter(tracing.Metrics, n.metrics.PassOn)
 	}
 	return err
 }
 
-func export(n *Node, signal tracing.Signal, use func(*tracing.Exporter)) error {
+func (n *Node) startExporter(signal tracing.Signal, use func(*tracing.Exporter)) error {
 	s, err := tracing.ReadSettings(signal, n.o.getenv, n.settings.nodeID)
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ var (
 		"link.Service":             160,
 		"link.source":              120,
 		"log.Log":                  143,
-		"node.Node":                125,
+		"node.Node":                130,
 		"partition.Partition":      126,
 	}
 	fieldExceptions = map[string]int{
