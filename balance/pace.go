@@ -1,27 +1,24 @@
 package balance
 
-import "time"
+import (
+	"time"
+
+	"github.com/streambus/streambus/internal/ratelimit"
+)
 
 // Pace decides when the next copy may begin, so that copies keep to a rate on average.
 type Pace struct {
-	paid time.Time // when the copies so far would have ended at that rate
+	limiter ratelimit.Limiter
 }
 
-// paceMemory is for how long an unused rate is saved up. Callers look only now and then: without it they would begin one copy at each look,
-// however small.
-const paceMemory = 500 * time.Millisecond
+// paceBurst is how long unused rate is saved up. Callers poll: without a burst they would begin only one copy per poll, however small.
+const paceBurst = 500 * time.Millisecond
 
-// Allows says whether a copy may begin now, and counts it if so. A rate of 0 is no limit.
+// Allows reports whether a copy may begin now, and counts it if so. A rate of 0 is unlimited.
 func (p *Pace) Allows(now time.Time, bytes, perSecond int64) bool {
-	if perSecond <= 0 {
-		return true
-	}
-	if now.Before(p.paid) {
+	if perSecond > 0 && p.limiter.Debt(now) > 0 {
 		return false
 	}
-	if earliest := now.Add(-paceMemory); p.paid.Before(earliest) {
-		p.paid = earliest
-	}
-	p.paid = p.paid.Add(time.Duration(float64(bytes) / float64(perSecond) * float64(time.Second)))
+	p.limiter.Take(now, bytes, perSecond, paceBurst)
 	return true
 }

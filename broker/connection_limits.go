@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/ratelimit"
 )
 
 // Limits on the number of connections, which may change while the broker runs:
@@ -57,23 +58,17 @@ func (s *Server) listenerLimit(listener string) int {
 
 // connectionRate limits how many connections are accepted in a second.
 type connectionRate struct {
-	// paid is the time at which the connections so far would have come if they had kept to the limit. It may lie before the present one: what
-	// was not used in the last rateMemory may come at once.
-	paid time.Time
+	limiter ratelimit.Limiter
 }
 
 const (
-	rateMemory = 10 * time.Second // Kafka counts over ten seconds and the present one
-	rateWait   = time.Second      // the longest wait for one connection, as in Kafka
+	rateBurst = 10 * time.Second // Kafka counts over ten seconds and the present one
+	rateWait  = time.Second      // the longest wait for one connection, as in Kafka
 )
 
-// next returns how long the next connection must wait.
+// next returns how long the next connection must wait. A rate of 0 counts as 1, not as unlimited.
 func (r *connectionRate) next(now time.Time, perSecond int) time.Duration {
-	if earliest := now.Add(-rateMemory); r.paid.Before(earliest) {
-		r.paid = earliest
-	}
-	r.paid = r.paid.Add(time.Second / time.Duration(max(perSecond, 1)))
-	return min(max(r.paid.Sub(now), 0), rateWait)
+	return min(r.limiter.Take(now, 1, int64(max(perSecond, 1)), rateBurst), rateWait)
 }
 
 // awaitRate waits until one more connection of a listener may be accepted. It returns false if the server ends.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -34,8 +35,8 @@ type copier struct {
 	mu         sync.Mutex
 	mirrors    map[kafkaproto.TopicPartition]*mirror
 	events     []string
-	nextFetch  time.Time // see pace
-	checkRound int       // incremented when a switch asks the fetchers to confirm their comparisons
+	limiter    ratelimit.Limiter // enforces Bandwidth
+	checkRound int               // incremented when a switch asks the fetchers to confirm their comparisons
 }
 
 // mirror is a partition in one leader epoch of this cluster.
@@ -319,9 +320,6 @@ func (c *copier) pace(bytes int, sentAt time.Time) time.Duration {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.nextFetch.Before(sentAt) {
-		c.nextFetch = sentAt
-	}
-	c.nextFetch = c.nextFetch.Add(time.Duration(bytes) * time.Second / time.Duration(c.Bandwidth))
-	return c.nextFetch.Sub(c.now())
+	c.limiter.Take(sentAt, int64(bytes), c.Bandwidth, 0) // charged from sentAt, so the duration of the fetch counts toward the wait
+	return c.limiter.Debt(c.now())
 }

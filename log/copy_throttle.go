@@ -4,7 +4,8 @@ import (
 	"time"
 )
 
-// Background jobs work in short bursts with a pause after each, to leave the disk and the processors to clients.
+// Background jobs work in short bursts with a pause after each, to leave the disk and the processors to clients. They do not use a
+// ratelimit.Limiter, whose debt is fixed once charged: a pause depends on the backlog, free space and CPU time, and is recomputed while it lasts.
 
 const (
 	burstBytes = 256 << 10

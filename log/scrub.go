@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/streambus/streambus/internal/ratelimit"
 )
 
 // ScrubOptions are the options of Engine.Scrub.
@@ -156,13 +158,16 @@ func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error
 	return err
 }
 
+// keepPace counts bytes that were read, and pauses after each scrubChunk. It returns false if the engine is closed or fails meanwhile.
+//
+// It pauses for the full cost of the bytes. A ratelimit.Limiter would deduct the duration of the read, and so leave a slow disk no idle time.
 func (s *scrubber) keepPace(read int64) bool {
 	s.bytes += read
 	s.e.counts.scrubbed.Add(read)
 	if s.unpaced += read; s.unpaced < scrubChunk {
 		return true
 	}
-	d := time.Duration(float64(s.unpaced) / float64(s.o.BytesPerSecond) * float64(time.Second))
+	d := ratelimit.Cost(s.unpaced, s.o.BytesPerSecond)
 	s.unpaced = 0
 	return s.wait(d)
 }

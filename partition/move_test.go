@@ -128,7 +128,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		for range 40 {
 			n.send(p, -1, batch(strings.Repeat("a", 40_000), "a")).waitOK()
 		}
-		n.manager.moving.set(1, n.clock.Now()) // room for one piece
+		n.manager.moving.set(1) // room for one piece
 		n.move(p, "other")
 		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 		p.role.RLock()
@@ -137,7 +137,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		n.must(p.truncate(truncation))
 		p.role.RUnlock()
 		n.send(p, 1, batch("b", "b")).waitOK()
-		n.manager.moving.set(math.MaxInt64, n.clock.Now())
+		n.manager.moving.set(math.MaxInt64)
 		n.advance(2 * time.Second)
 		testwait.Idle(t, "the copy is complete", func() bool { return p.moving() == nil })
 		n.inOne(p, "other")

@@ -9,62 +9,57 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // throttle limits the bytes that replicas transfer while they are not in sync, so that a new replica leaves bandwidth for producers. As in
 // Kafka, the topic's *.replication.throttled.replicas names the replicas, and the broker's *.replication.throttled.rate is the limit.
 //
-// It is a token bucket with room for the bytes of one second. A transfer may take more than the bucket has; the next one then waits longer.
+// The burst is the bytes of one second. A transfer may exceed it; the next one then waits longer. Unlike in package ratelimit, a rate of 0
+// stops all transfers.
 type throttle struct {
-	mu   sync.Mutex
-	rate float64 // bytes a second; +Inf: no limit
-	left float64
-	last time.Time
+	mu      sync.Mutex
+	rate    int64 // bytes per second; math.MaxInt64: unlimited
+	limiter ratelimit.Limiter
 }
 
-func (t *throttle) set(rate int64, now time.Time) {
+const (
+	throttleBurst   = time.Second
+	minThrottleWait = time.Millisecond
+	maxThrottleWait = time.Second // the caller then checks again, and so notices a new rate
+)
+
+// set changes the rate. A new rate cancels the debt, so that raising a rate that was too low takes effect at once.
+func (t *throttle) set(rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := float64(rate)
-	if rate == math.MaxInt64 {
-		r = math.Inf(1)
-	}
-	if r != t.rate {
-		t.rate, t.left, t.last = r, r, now
+	if rate != t.rate {
+		t.rate = rate
+		t.limiter = ratelimit.Limiter{}
 	}
 }
 
-// wait returns how long the next transfer has to wait; 0: it may start. At a rate of 0 it returns one second, and the caller asks again, so
-// that it notices a new rate.
+// wait returns how long the caller must wait before it checks again, or 0 if the next transfer may start.
 func (t *throttle) wait(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refill(now)
+	debt := t.limiter.Debt(now)
 	switch {
-	case t.left > 0 || math.IsInf(t.rate, 1):
+	case t.rate == 0 || debt >= maxThrottleWait:
+		return maxThrottleWait
+	case debt < 0:
 		return 0
-	case t.rate == 0:
-		return time.Second
 	}
-	return min(max(time.Duration((1-t.left)/t.rate*float64(time.Second)), time.Millisecond), time.Second)
+	untilNextByte := debt + ratelimit.Cost(1, t.rate)
+	return min(max(untilNextByte, minThrottleWait), maxThrottleWait)
 }
 
 // took counts bytes that were transferred.
 func (t *throttle) took(n int, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !math.IsInf(t.rate, 1) {
-		t.refill(now)
-		t.left -= float64(n)
-	}
-}
-
-func (t *throttle) refill(now time.Time) {
-	if d := now.Sub(t.last); d > 0 && !math.IsInf(t.rate, 1) {
-		t.left = min(t.left+t.rate*d.Seconds(), t.rate)
-	}
-	t.last = now
+	t.limiter.Take(now, int64(n), t.rate, throttleBurst)
 }
 
 // throttleRate reads one of the rates. They exist as dynamic configs only.
@@ -88,10 +83,9 @@ type replicationThrottles struct {
 
 // setThrottles applies the rates that are configured now.
 func (m *Manager) setThrottles() {
-	now := m.now()
-	m.throttles.incoming.set(throttleRate(m.config, "follower.replication.throttled.rate"), now)
-	m.throttles.outgoing.set(throttleRate(m.config, "leader.replication.throttled.rate"), now)
-	m.moving.set(throttleRate(m.config, "replica.alter.log.dirs.io.max.bytes.per.second"), now)
+	m.throttles.incoming.set(throttleRate(m.config, "follower.replication.throttled.rate"))
+	m.throttles.outgoing.set(throttleRate(m.config, "leader.replication.throttled.rate"))
+	m.moving.set(throttleRate(m.config, "replica.alter.log.dirs.io.max.bytes.per.second"))
 }
 
 // replicaNames is a set of replicas, from a list of partition:broker pairs or "*".

@@ -14,7 +14,7 @@ import (
 func TestAThrottleLetsPassWhatItsRateAllows(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var th throttle
-	th.set(1000, now)
+	th.set(1000)
 	if th.wait(now) != 0 {
 		t.Error("nothing passes at first")
 	}
@@ -29,13 +29,38 @@ func TestAThrottleLetsPassWhatItsRateAllows(t *testing.T) {
 		t.Errorf("then it waits %v", got)
 	}
 	th.took(1<<20, now.Add(3*time.Second))
-	th.set(math.MaxInt64, now.Add(3*time.Second))
+	th.set(math.MaxInt64)
 	if got := th.wait(now.Add(3 * time.Second)); got != 0 {
 		t.Errorf("without a limit it waits %v", got)
 	}
-	th.set(0, now.Add(4*time.Second))
+	th.set(0)
 	if got := th.wait(now.Add(time.Hour)); got == 0 {
 		t.Error("something passes at a rate of 0")
+	}
+}
+
+func TestOnlyANewThrottleRateCancelsTheDebt(t *testing.T) {
+	now := time.Unix(1000, 0)
+	var th throttle
+	for i, step := range []struct {
+		rate  int64
+		bytes int
+		wait  time.Duration
+	}{
+		{100, 99, 0},
+		{100, 1, 10 * time.Millisecond}, // the burst is used up exactly
+		{100, 50, 510 * time.Millisecond},
+		{1_000_000, 0, 0},
+		{1_000_000, 1_000_000, time.Millisecond},
+		{1, math.MaxInt, time.Second},
+		{0, 0, time.Second},
+		{math.MaxInt64, math.MaxInt, 0},
+	} {
+		th.set(step.rate)
+		th.took(step.bytes, now)
+		if got := th.wait(now); got != step.wait {
+			t.Errorf("step %d waits %v, want %v", i, got, step.wait)
+		}
 	}
 }
 

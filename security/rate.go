@@ -72,7 +72,8 @@ func (r *Rate) Delay(now time.Time, limit float64) time.Duration {
 }
 
 // TokenBucket limits changes of topics and partitions (KIP-599). A client may make a change of any size as long as the bucket is not below
-// zero, and then waits until it has filled up again.
+// zero, and then waits until it has filled up again. Unlike ratelimit.Limiter, it takes fractional rates and keeps its debt in tokens, as Kafka
+// does, so a new quota also applies to existing debt.
 type TokenBucket struct {
 	tokens float64
 	filled time.Time

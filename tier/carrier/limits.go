@@ -2,11 +2,11 @@ package carrier
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -29,14 +29,14 @@ func (c *Carrier) SetLimits(l Limits) {
 	c.readPace.set(l.ReadRate)
 }
 
-// pace spreads bytes over time.
+// pace is a rate limit in bytes that concurrent transfers share and wait for.
 type pace struct {
 	clock env.Clock
-	burst time.Duration // what may go at once, as time
+	burst time.Duration
 
-	mu   sync.Mutex
-	rate int64
-	free time.Time // when what was taken is paid
+	mu      sync.Mutex
+	rate    int64 // bytes per second; 0: unlimited
+	limiter ratelimit.Limiter
 }
 
 func (p *pace) set(rate int64) {
@@ -45,31 +45,15 @@ func (p *pace) set(rate int64) {
 	p.rate = rate
 }
 
-// take waits until so many bytes may go.
+// take waits until the bytes may be transferred. They stay charged if ctx ends first.
 func (p *pace) take(ctx context.Context, bytes int64) error {
 	p.mu.Lock()
-	if p.rate <= 0 || p.rate == math.MaxInt64 {
-		p.mu.Unlock()
-		return nil
-	}
-	now := p.clock.Now()
-	if earliest := now.Add(-p.burst); p.free.Before(earliest) {
-		p.free = earliest
-	}
-	p.free = p.free.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
-	wait := p.free.Sub(now)
+	wait := p.limiter.Take(p.clock.Now(), bytes, p.rate, p.burst)
 	p.mu.Unlock()
-	if wait <= 0 {
-		return nil
-	}
-	t := p.clock.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return nil
-	case <-ctx.Done():
+	if wait > 0 && !env.Sleep(ctx, p.clock, wait) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // evenBurst is how far uploads may get ahead of Options.EvenRate.

@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/replicacheck/compare"
 	"github.com/streambus/streambus/peer"
@@ -208,7 +209,7 @@ func (c *check) Query(broker int32, q compare.Query, buffer []byte) (compare.Pag
 	c.dirs[broker] = resp.Dir
 	c.bytes += resp.Page.Bytes
 	if c.bytesPerSecond > 0 {
-		env.Sleep(c.ctx, c.s.o.Env.Clock, time.Duration(resp.Page.Bytes)*time.Second/time.Duration(c.bytesPerSecond)/time.Duration(len(c.brokers)))
+		env.Sleep(c.ctx, c.s.o.Env.Clock, ratelimit.Cost(resp.Page.Bytes, c.bytesPerSecond)/time.Duration(len(c.brokers)))
 	}
 	return resp.Page, nil
 }
