@@ -79,7 +79,7 @@ func newStream(q *Quorum) *stream {
 
 func (s *stream) listen() {
 	slots := make(chan struct{}, maxPending)
-	limiter := newHandshakeLimiter(s.closing)
+	handshakes := newHandshakeSlots()
 	for {
 		select {
 		case slots <- struct{}{}:
@@ -106,7 +106,9 @@ func (s *stream) listen() {
 			defer s.running.Done()
 			defer func() { <-slots }()
 			host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-			if limiter.run(host, func() { s.handshake(c) }) {
+			if release, err := handshakes.Acquire(s.ctx, host); err == nil {
+				defer release()
+				s.handshake(c)
 				return
 			}
 			if !s.isClosing() {

@@ -1,6 +1,6 @@
 // Package resources divides a node's memory, file descriptors and processors among its components. docs/sizing.md describes the result
 // for operators. Package node derives the budget at startup and passes the shares on; each component enforces its own share. Start with
-// memory.go, then descriptors.go and cpu.go.
+// memory.go, then descriptors.go and cpu.go. semaphore.go divides a number of slots among principals or hosts.
 package resources
 
 import (

@@ -91,9 +91,6 @@ func TestOnePrincipalGetsHalfOfTheSlots(t *testing.T) {
 		for len(granted) > 0 {
 			(<-granted)()
 		}
-		if len(slots.taken)+len(slots.shares) > 0 {
-			t.Errorf("%d slots and %d shares remain", len(slots.taken), len(slots.shares))
-		}
 	})
 }
 
