@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -236,12 +238,10 @@ func previousOf(chunk []byte) kafkaproto.Timestamp {
 // tables reads the tables of chunks concurrently. It fails only if the store does.
 func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([]table, error) {
 	out := make([]table, len(chunks))
-	room := make(chan struct{}, readers)
-	var all sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(readers)
 	for i, id := range chunks {
-		room <- struct{}{}
-		all.Go(func() {
-			defer func() { <-room }()
+		group.Go(func() error {
 			chunk, pieces, err := c.head(ctx, id)
 			out[i] = table{pieces: pieces, err: err}
 			if err == nil {
@@ -252,9 +252,10 @@ func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([]table, error)
 			if c.Progress != nil {
 				c.Progress(int64(len(chunk)))
 			}
+			return nil
 		})
 	}
-	all.Wait()
+	_ = group.Wait() // errors are in out, so that the first in chunk order is returned
 	for _, t := range out {
 		if t.err != nil && !unreadable(t.err) {
 			return nil, t.err

@@ -100,7 +100,8 @@ func recordIn(gaps *[]string, accept bool) func(error) {
 	}
 }
 
-// eachPiece reads chunks in order, prefetching the next ones.
+// eachPiece reads chunks in order, prefetching the next ones. It is not an errgroup, because a chunk counts toward the limit, by its size,
+// until the reader takes it.
 func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

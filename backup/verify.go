@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/backup/internal/gc"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/kafkaproto"
@@ -129,22 +131,21 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 	} else if err != nil {
 		v.problem("%v", err)
 	}
-	room := make(chan struct{}, readers)
-	var running sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(readers)
 	for _, at := range c.times {
 		for _, chunks := range c.rounds[at].nodes {
 			for _, id := range chunks {
-				room <- struct{}{}
-				running.Go(func() {
-					defer func() { <-room }()
+				group.Go(func() error {
 					if err := v.chunk(id); err != nil {
 						v.problem("%s: %s", id.name, strings.TrimPrefix(err.Error(), id.name+": "))
 					}
+					return nil
 				})
 			}
 		}
 	}
-	running.Wait()
+	_ = group.Wait() // errors are collected as problems
 	v.found.Problems = append(v.found.Problems, c.foreignRounds(0, math.MaxInt64)...)
 	for _, at := range c.metadata {
 		if _, err := c.image(ctx, at); err != nil {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/kafkaproto"
@@ -228,14 +230,13 @@ func inParallel[T any](list []T, most int, do func(T)) {
 		do(list[0])
 		return
 	}
-	room := make(chan struct{}, most)
-	var all sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(most)
 	for _, element := range list {
-		room <- struct{}{}
-		all.Go(func() {
-			defer func() { <-room }()
+		group.Go(func() error {
 			do(element)
+			return nil
 		})
 	}
-	all.Wait()
+	_ = group.Wait() // the calls return no errors
 }

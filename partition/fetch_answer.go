@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/planted"
@@ -277,16 +277,15 @@ const maxTruncations = 16
 // finishCuts truncates the logs, and returns when all are done.
 func (r *round) finishCuts(cuts []truncating) {
 	now := r.m.now()
-	room := make(chan struct{}, maxTruncations)
-	var all sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(maxTruncations)
 	for _, c := range cuts {
-		room <- struct{}{}
-		all.Go(func() {
-			defer func() { <-room }()
+		group.Go(func() error {
 			r.cut(now, c)
+			return nil
 		})
 	}
-	all.Wait()
+	_ = group.Wait() // each follower handles its own error
 	for _, c := range cuts {
 		if c.f.retryAt().After(now) {
 			r.delay(c.f, now)

@@ -1,28 +1,25 @@
 package disk
 
 import (
-	"cmp"
-	"sync"
-	"sync/atomic"
+	"context"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // workers is how many logs are loaded at a time, and how many segments of each. They wait for small reads of a cold disk.
 const workers = 12
 
-// inParallel calls do for 0 to n-1. After an error it begins no further calls.
+// inParallel calls do for 0 to n-1. After an error it begins no further calls, waits for the running ones, and returns that error.
 func inParallel(n int, do func(i int) error) error {
-	var next atomic.Int64
-	var running sync.WaitGroup
-	errs := make([]error, min(n, workers))
-	for w := range errs {
-		running.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				if errs[w] = do(i); errs[w] != nil {
-					next.Store(int64(n))
-				}
+	group, failed := errgroup.WithContext(context.Background())
+	group.SetLimit(workers)
+	for i := 0; i < n && failed.Err() == nil; i++ {
+		group.Go(func() error {
+			if failed.Err() != nil { // while this call waited for a worker
+				return nil
 			}
+			return do(i)
 		})
 	}
-	running.Wait()
-	return cmp.Or(errs...)
+	return group.Wait()
 }

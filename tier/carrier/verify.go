@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -52,8 +54,8 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 	}
 	v.found.Problems = archived.problems()
 	timelines := map[string]timeline.Descriptor{}
-	room := make(chan struct{}, verifiers)
-	var running sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(verifiers)
 	for prefix, sizes := range logs {
 		root := prefix[:strings.LastIndex(prefix, "/"+tier.LogFolder)]
 		d, ok := timelines[root]
@@ -67,13 +69,12 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		if d.Retired {
 			continue // its descendants check the objects that they reference
 		}
-		room <- struct{}{}
-		running.Go(func() {
-			defer func() { <-room }()
+		group.Go(func() error {
 			v.log(d.Lineage(), prefix[len(root)+1:], sizes)
+			return nil
 		})
 	}
-	running.Wait()
+	_ = group.Wait() // errors are collected as problems
 	slices.Sort(v.found.Problems)
 	return v.found, ctx.Err()
 }
