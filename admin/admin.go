@@ -3,6 +3,13 @@
 //
 // Read this file first, then guard.go, which authenticates requests. rpc/ implements the API, rest/ maps it to URLs, and api/ defines its
 // messages. ui/ is the console, schemas/ decodes records, and proxy/ is the REST proxy. nodes.go serves requests from other nodes.
+//
+// Private subpackages:
+//   - internal/budget limits connections, requests, time and memory, and shares them fairly among principals.
+//   - internal/fetches charges the records that are fetched for HTTP clients before they are decoded.
+//   - internal/icebergrest is the read-only Iceberg REST catalog.
+//   - internal/profiles serves the runtime's profiles.
+//   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.
 package admin
 
 import (

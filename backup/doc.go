@@ -8,4 +8,6 @@
 // data directories. The cluster that starts from them gets a new timeline, so it never modifies the original's objects.
 //
 // Read chunk.go and kinds.go first, then round.go for writing, and plan.go and history.go for reading. docs/format describes the bytes.
+//
+// Package internal/gc deletes the objects of retired timelines.
 package backup

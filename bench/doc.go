@@ -9,4 +9,10 @@
 //
 // Read options.go and result.go first, then produce.go. wire.go has the connection. groups.go and pairs.go are the first files of their
 // families.
+//
+// Subpackages:
+//   - availability measures outages and lost records under faults, compared with Kafka.
+//   - ceiling does only the work that no broker can avoid, which gives an upper bound for the hardware.
+//   - internal/fleet simulates many small clients.
+//   - internal/kafkajars downloads the Kafka release for the comparisons.
 package bench

@@ -3,6 +3,16 @@
 //
 // Package node drives it (NewServer, Serve, Drain, Close). Read the API table in apis.go first, then conn.go for a connection's life cycle.
 // Each API key has a file NN_name.go.
+//
+// Subpackages:
+//   - gateway splits a gateway listener's requests among leaders and coordinators, and merges the responses.
+//   - internal/changes describes a request's changes for the audit log.
+//   - internal/clientmetrics keeps the subscriptions to client metrics (KIP-714).
+//   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
+//   - internal/gather reads neighbouring spans of a fetch response with one system call.
+//   - internal/standby decides whether a standby cluster serves, delays, proxies or rejects a request.
+//   - internal/taskpool runs small tasks inline or on workers.
+//   - internal/vectored sends a fetch response from memory with writev.
 package broker
 
 import (

@@ -14,5 +14,5 @@
 //     consume's --format. progress.go shows how far long work is.
 //   - text_input.go reads text files of any editor. security.go does TLS and SASL. profile.go stores addresses and credentials.
 //
-// Package cli/doctor finds out why a client can't connect, package cli/debug sends any request.
+// Package cli/kafkatools has the command lines of Kafka's tools, cli/doctor diagnoses connection problems, and cli/debug sends any request.
 package cli

@@ -9,4 +9,10 @@
 //
 // Read inputs.go for requests and responses, kind.go for the interface of a group type, then machine.go. members.go routes member requests,
 // offsets_* handle offsets, group_* admin requests, and records.go and replay.go the log.
+//
+// Shared subpackages:
+//   - assign has the server-side assignors.
+//   - epochs has the member epochs that consumer, share and streams groups have in common.
+//   - format encodes the records of those three group types.
+//   - topics is the coordinator's view of topic metadata, and cluster implements it on the metadata image.
 package groups

@@ -11,4 +11,9 @@
 // every partition: members keep their partitions, and transactions stay open.
 //
 // node drives it, and broker hands it requests. Read service.go first, then requests.go.
+//
+// Subpackages:
+//   - wire has the messages about links, which package cli shares.
+//   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and markers.
+//   - internal/offsetlog reads committed offsets from the log of __consumer_offsets, for the report of a promotion.
 package link

@@ -45,6 +45,8 @@
 //	Tiered storage  carry, tiered, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //
+// Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered files.
+//
 // # Tests of the whole engine
 //
 // metamorphic_test.go compares random operations with a model, crash_points_test.go cuts the power, and io_error_test.go fails each

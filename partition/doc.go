@@ -9,4 +9,6 @@
 //
 // Read partition.go first (the state and its locks), then append.go and acks.go for appends, read.go for reads, and apply.go for how
 // partitions are opened and deleted; insync.go for how a leader changes its ISR, following.go and fetch_lane.go for followers.
+//
+// Package internal/slowdisk decides whether a log directory is far slower than its peers.
 package partition

@@ -5,4 +5,11 @@
 // authenticates, never per request. The controller keeps its values in the metadata image, and the broker evaluates them.
 //
 // Read rules.go and authorizer.go for ACLs, login.go for SASL, and principal_mapping.go for certificate names.
+//
+// Subpackages, which may do I/O:
+//   - audit writes the audit log.
+//   - certs loads and reloads TLS keystores.
+//   - jwks validates OAUTHBEARER tokens against the issuer's keys.
+//   - kerberos verifies GSSAPI tickets with a keytab, and obtains tickets for the CLI and links.
+//   - nodes has the handshakes with which nodes authenticate each other.
 package security

@@ -7,4 +7,6 @@
 //
 // Read the event loop in sim.go, then plan.go, which expands a seed. node.go, disk.go, network.go and quorum.go model the environment;
 // producer.go and member*.go the clients; and faults.go the faults. outage.go and liveness.go are the liveness phase.
+//
+// Package internal/modeltest runs random operations on a real three-node cluster, and checks them against a model.
 package sim

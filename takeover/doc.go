@@ -3,4 +3,6 @@
 // them, and computes the difference between two images.
 //
 // It is pure and opens no file; takeover/disk drives it. No input causes a panic. Read metadata.go first.
+//
+// Package kafkatest generates Kafka's files for tests.
 package takeover

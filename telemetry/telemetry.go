@@ -5,6 +5,12 @@
 // topics.go, sizes.go, exporter.go and groups.go collect at scrape time; clients.go and otlp.go receive client metrics. page.go serves a
 // scrape, series.go writes high-cardinality metrics, selection.go selects topics, and mbeans.go adds Kafka's metric names. requests.go logs
 // slow requests, spans.go traces them, and record.go feeds the history. docs/metrics.md lists every metric.
+//
+// Subpackages:
+//   - catalog defines the metrics, from which the reference, the dashboard and the alerts are generated.
+//   - history keeps one day of metrics in memory, and recent the latest log lines.
+//   - lag samples the consumer lag of the groups that this node coordinates.
+//   - tracing exports request spans to a collector.
 package telemetry
 
 import (

@@ -5,4 +5,6 @@
 // and carries out its actions with package objstore. It writes objects with a Builder and reads them by their Footer.
 //
 // Read machine.go first, then manifest.go. docs/format shows the bytes.
+//
+// Package timeline gives each history of a cluster its own prefix in the store.
 package tier

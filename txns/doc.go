@@ -18,4 +18,6 @@
 // its Prepare state forever.
 //
 // Read inputs.go for requests and responses, then transaction.go for the states.
+//
+// Package courier delivers markers and verification requests between coordinators and partition leaders.
 package txns

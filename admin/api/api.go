@@ -1,5 +1,6 @@
 // Package api encodes the admin API's messages as JSON and exposes the documentation in their .proto files. It handles no requests: admin/rpc
-// implements the services, and admin/rest maps them to URLs. `make proto` generates the Go code in streambus/v1.
+// implements the services, and admin/rest maps them to URLs. `make proto` runs the command in generate/, which writes the Go code in
+// streambus/v1.
 //
 // Read write_json.go first, which lists the differences from protobuf's JSON mapping, then read_json.go.
 package api

@@ -6,6 +6,12 @@
 //
 // It has no logic of its own: every command parses its flags, calls one function and turns the error into an exit code (0 clean,
 // 1 failed, 2 usage). Read root.go first, then serve.go.
+//
+// Subpackages:
+//   - internal/container translates the variables, files and volumes of Kafka's container images into properties.
+//   - internal/kube makes the Kubernetes API requests of the Helm chart's hooks.
+//   - internal/running identifies the server processes that kafka-server-stop may signal.
+//   - internal/schemacli implements the schema commands.
 package main
 
 import (

@@ -1,5 +1,7 @@
 // Package table creates, commits to and maintains Iceberg tables in an object store, through the built-in catalog or an external one.
 // It knows nothing of Parquet or offsets, and does no background work. Start with table.go; iceberg/docs/format/README.md has the object layout.
+//
+// Package rest is the client of an external REST catalog.
 package table
 
 import (

@@ -1,5 +1,7 @@
 // Package translate converts Kafka records to the rows of an Iceberg table and of its dead-letter table, and evolves the table's
 // schema. It neither reads logs nor commits to tables. Read translator.go, then evolve.go; docs/iceberg-types.md has the mapping.
+//
+// Package decode decodes Avro, Protobuf and JSON values into columns.
 package translate
 
 import (

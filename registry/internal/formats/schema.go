@@ -1,6 +1,9 @@
 // Package formats parses, prints and compares the schemas of a registry (Avro, Protobuf and JSON Schema) and converts their values to
 // and from JSON. It does no I/O: a Resolver supplies referenced schemas. The registry, the console, the REST proxy and the command
-// line use it. Read schema.go first; each format has a subpackage.
+// line use it. Read schema.go first.
+//
+// The formats are in avro, protobuf and jsonschema. They share diff for the results of a comparison, jsontree for parsed JSON,
+// and limit for resource limits.
 package formats
 
 import (
