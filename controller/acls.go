@@ -10,27 +10,29 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// CreateACLs is Kafka's request of that name. Answered with []CreateACLAnswer, one for each of ACLs in order. One that is there
-// already is no error. IDs are random; quorum fills them in (Randomized). Error as a whole: POLICY_VIOLATION for more than 10,000.
+// CreateACLs is Kafka's CreateAcls request. The result is []CreateACLResult, in the order of ACLs. Creating an existing
+// ACL is not an error. IDs are random, and the quorum fills them in (Randomized). The whole command fails with
+// POLICY_VIOLATION if it would add more than 10,000 ACLs.
 type CreateACLs struct {
 	ACLs []security.ACL
-	IDs  [][16]byte // one for each
+	IDs  [][16]byte // one for each ACL
 }
 
-// CreateACLAnswer answers for one ACL.
+// CreateACLAnswer is the result for one ACL.
 type CreateACLAnswer struct{ Err error }
 
-// DeleteACLs deletes the ACLs that filters select. Answered with []DeleteACLsAnswer, one for each filter in order. An ACL that several
-// filters select is in the answer of each. Error as a whole: INVALID_REQUEST for more than 10,000.
+// DeleteACLs deletes the ACLs that match the filters. The result is []DeleteACLsResult, in the order of Filters. An ACL
+// that matches several filters is in the result of each. The whole command fails with INVALID_REQUEST if it would
+// delete more than 10,000 ACLs.
 type DeleteACLs struct{ Filters []security.Filter }
 
-// DeleteACLsAnswer answers for one filter.
+// DeleteACLsAnswer is the result for one filter.
 type DeleteACLsAnswer struct {
 	Deleted []security.ACL
 	Err     error
 }
 
-// ACLAdded adds an ACL. Its id is new.
+// ACLAdded adds an ACL with a new ID.
 type ACLAdded struct {
 	ID  [16]byte
 	ACL security.ACL
@@ -52,13 +54,13 @@ func (e *ACLAdded) code(c *coder) {
 
 func (e *ACLRemoved) code(c *coder) { c.uuid(&e.ID) }
 
-// rangesInACLs is the level of metadata.version from which on the host of an ACL may be a range of addresses (4.4-IV1).
-const rangesInACLs = 32
+// cidrACLLevel is the first level of metadata.version (4.4-IV1) at which the host of an ACL may be a CIDR range.
+const cidrACLLevel = 32
 
 // Rules returns the ACLs of the cluster. They are immutable.
 func (img *Image) Rules() *security.Rules { return img.rules }
 
-// Randomize fills in ids.
+// Randomize fills in the IDs.
 func (c CreateACLs) Randomize(read func([]byte)) Command {
 	if len(c.IDs) < len(c.ACLs) {
 		c.IDs = make([][16]byte, len(c.ACLs))
@@ -74,11 +76,11 @@ func (d *decision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
 	if len(c.IDs) < len(c.ACLs) {
 		return nil, fmt.Errorf("controller: %d ids for %d ACLs", len(c.IDs), len(c.ACLs))
 	}
-	answers := make([]CreateACLAnswer, len(c.ACLs))
+	results := make([]CreateACLAnswer, len(c.ACLs))
 	rules := d.img.rules
 	for i := range c.ACLs {
 		a := &c.ACLs[i]
-		if answers[i].Err = d.checkACL(a); answers[i].Err != nil || rules.Has(a) {
+		if results[i].Err = d.checkACL(a); results[i].Err != nil || rules.Has(a) {
 			continue
 		}
 		rules = rules.With(a)
@@ -87,11 +89,11 @@ func (d *decision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
 	}
-	return answers, nil
+	return results, nil
 }
 
 func (d *decision) checkACL(a *security.ACL) error {
-	if strings.Contains(a.Host, "/") && d.img.features[MetadataVersion] < rangesInACLs {
+	if strings.Contains(a.Host, "/") && d.img.features[MetadataVersion] < cidrACLLevel {
 		return kafkaproto.ErrUnsupportedVersion.With("CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 	}
 	if err := CheckGroupACL(a, d.img.features[StreambusVersion]); err != nil {
@@ -100,7 +102,7 @@ func (d *decision) checkACL(a *security.ACL) error {
 	return a.Validate()
 }
 
-// GroupACLLevel is the level of streambus.version from which all nodes apply the ACLs of groups.
+// GroupACLLevel is the first level of streambus.version at which all nodes enforce ACLs for group principals.
 const GroupACLLevel = 5
 
 // CheckGroupACL rejects a DENY for a group while a node may ignore it. An ignored ALLOW grants nothing, so it is accepted.
@@ -113,17 +115,17 @@ func CheckGroupACL(a *security.ACL, level int16) error {
 }
 
 func (d *decision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
-	answers, removed := make([]DeleteACLsAnswer, len(c.Filters)), map[[16]byte]bool{}
+	results, removed := make([]DeleteACLsAnswer, len(c.Filters)), map[[16]byte]bool{}
 	for i := range c.Filters {
 		f := &c.Filters[i]
-		if answers[i].Err = f.Validate(); answers[i].Err != nil {
+		if results[i].Err = f.Validate(); results[i].Err != nil {
 			continue
 		}
 		for key, a := range d.img.acls.Scan {
 			if !f.Matches(a) {
 				continue
 			}
-			answers[i].Deleted = append(answers[i].Deleted, *a)
+			results[i].Deleted = append(results[i].Deleted, *a)
 			if id := [16]byte([]byte(key)); !removed[id] {
 				removed[id] = true
 				d.emit(&ACLRemoved{ID: id})
@@ -133,7 +135,7 @@ func (d *decision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
 	if len(removed) > maxEventsPerRequest {
 		return nil, kafkaproto.ErrInvalidRequest.With("Cannot remove more than %d acls in a single delete operation.", maxEventsPerRequest)
 	}
-	return answers, nil
+	return results, nil
 }
 
 func (b *builder) addACL(e *ACLAdded) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// manyACLs are the events that make a cluster with a number of ACLs.
+// manyACLs returns the events that create a cluster with n ACLs.
 func manyACLs(n int) []Event {
 	events := []Event{&FeatureChanged{Name: StreambusVersion, Level: newestLevel, Epoch: 1}}
 	for i := range n {
@@ -22,7 +22,7 @@ func manyACLs(n int) []Event {
 	return events
 }
 
-func TestARequestDeletesAtMostTenThousandACLs(t *testing.T) {
+func TestDeleteACLsLimit(t *testing.T) {
 	all := security.Filter{Resource: kmsg.ACLResourceTypeAny, Pattern: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny, Permission: kmsg.ACLPermissionTypeAny}
 	for n, want := range map[int]error{maxEventsPerRequest: nil, maxEventsPerRequest + 1: kafkaproto.ErrInvalidRequest} {
 		img, _, err := NewImage().Replay(manyACLs(n))

@@ -1,24 +1,26 @@
 package controller
 
-// AlterQuorum changes who is in the metadata quorum. It is not decided by the machine and leaves no event: the members are part of
-// raft's log, so the quorum on the active controller carries the command out itself. Answered with nil.
+// AlterQuorum changes the membership of the metadata quorum. The membership is part of the Raft log, so the quorum on
+// the active controller executes the command itself: it does not reach the Machine and produces no event. The result is
+// nil.
 //
-// Errors: REQUEST_TIMED_OUT while another change goes on, and for a new voter that has not caught up; DUPLICATE_VOTER, VOTER_NOT_FOUND,
-// CONTROLLER_ID_NOT_REGISTERED, UNSUPPORTED_VERSION; INVALID_REQUEST if the cluster would lose its majority, or the node is still needed.
+// Errors: REQUEST_TIMED_OUT while another change is in progress, or if a new voter has not caught up; DUPLICATE_VOTER,
+// VOTER_NOT_FOUND, CONTROLLER_ID_NOT_REGISTERED, UNSUPPORTED_VERSION; INVALID_REQUEST if the cluster would lose its
+// majority, or still needs the node.
 type AlterQuorum struct {
 	Change    QuorumChange
 	ID        int32
-	Directory [16]byte // of the voter; not used by RemoveController
+	Directory [16]byte // the voter's directory ID; not used by RemoveController
 }
 
-// QuorumChange is what AlterQuorum does.
+// QuorumChange is the operation of an AlterQuorum command.
 type QuorumChange int8
 
-// Changes of the quorum. Their numbers are sent to other nodes.
+// The quorum changes. Their numbers are part of the wire format.
 const (
-	AddVoter         QuorumChange = 1 // a member that follows gets a vote
-	RemoveVoter      QuorumChange = 2 // a voter goes on without a vote
-	RemoveController QuorumChange = 3 // a member that has no vote and has ended is forgotten
+	AddVoter         QuorumChange = 1 // promotes an observer to a voter
+	RemoveVoter      QuorumChange = 2 // demotes a voter to an observer
+	RemoveController QuorumChange = 3 // removes an observer that has stopped
 )
 
 func (AlterQuorum) command() {}

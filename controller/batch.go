@@ -5,21 +5,22 @@ import "fmt"
 // batchFormat is the first byte of an encoded batch. docs/format/events.md has the layout.
 const batchFormat = 1
 
-// Batch is what one raft entry holds: the events of one round of decisions, and what they were decided on.
+// Batch is the content of one Raft entry: the events of one or more decisions, and the epoch and image that they are
+// based on.
 type Batch struct {
-	Epoch  uint64 // the controller's: the raft term in which it leads
-	Base   uint64 // LastIndex of the image that was decided on
+	Epoch  uint64 // the controller epoch, which is the Raft term in which the controller leads
+	Base   uint64 // the LastIndex of the image that the decisions are based on
 	Events []Event
-	level  int16 // of streambus.version before the first event
+	level  int16 // the level of streambus.version before the first event
 }
 
-// Batch holds events that were decided on this image, by the controller of an epoch.
+// Batch returns a batch of events that the controller of the given epoch has decided on the basis of this image.
 func (img *Image) Batch(epoch uint64, events []Event) Batch {
 	return Batch{Epoch: epoch, Base: img.lastIndex, Events: events, level: img.level()}
 }
 
-// Encode appends the batch's bytes to dst, each event in the newest version that all nodes know at its place. It panics for an
-// event that they don't know: Replay has refused that one before.
+// Encode appends the encoded batch to dst. Each event uses the newest version that the feature level at its position
+// allows. Encode panics if the level allows no version, which cannot happen for an event that Replay has accepted.
 func (b Batch) Encode(dst []byte) []byte {
 	c := &coder{buf: append(dst, batchFormat)}
 	count := uint64(len(b.Events))
@@ -44,7 +45,7 @@ func (b Batch) Encode(dst []byte) []byte {
 	return c.buf
 }
 
-// DecodeBatch reads an encoded batch. The events don't refer to data. Errors are ErrUnreadable.
+// DecodeBatch decodes a batch. The events do not alias data. Errors wrap ErrUnreadable.
 func DecodeBatch(data []byte) (Batch, error) {
 	if len(data) == 0 || data[0] != batchFormat {
 		return Batch{}, fmt.Errorf("%w: unknown metadata batch format, expected %d", ErrUnreadable, batchFormat)
@@ -66,7 +67,7 @@ func DecodeBatch(data []byte) (Batch, error) {
 	return b, c.err
 }
 
-// decodeEvent reads one event; body is kept between events for its memory.
+// decodeEvent decodes one event. The caller reuses body between events to save allocations.
 func decodeEvent(c, body *coder) Event {
 	var kind, version uint64
 	c.uvarint(&kind)

@@ -14,8 +14,8 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-// goldenEvents has every version of every kind of event, with the bytes that it has had since it was released, and the level of
-// streambus.version at which it is written so. A test that fails here says that old logs can't be read any more: add a version instead.
+// goldenEvents has every version of every kind of event, with its released encoding and the level of streambus.version
+// at which that version is written. A failure means that old logs can no longer be read: add a new version instead.
 var goldenEvents = []struct {
 	event Event
 	bytes string
@@ -56,7 +56,7 @@ var goldenEvents = []struct {
 
 var aliceScram = ScramUser{"alice", security.ScramSHA512}
 
-func TestEveryEventHasTheBytesItAlwaysHad(t *testing.T) {
+func TestEventEncodingIsStable(t *testing.T) {
 	type version struct {
 		kind    eventKind
 		version int
@@ -85,7 +85,7 @@ func TestEveryEventHasTheBytesItAlwaysHad(t *testing.T) {
 	}
 }
 
-func TestBatchesOfANewerProgramAreRefused(t *testing.T) {
+func TestBatchFromNewerReleaseIsRejected(t *testing.T) {
 	good := Batch{Events: []Event{&TopicDeleted{}}}.Encode(nil)
 	for name, change := range map[string]func([]byte){
 		"format":  func(b []byte) { b[0] = 2 },
@@ -100,7 +100,7 @@ func TestBatchesOfANewerProgramAreRefused(t *testing.T) {
 	}
 }
 
-func TestBatchCutAnywhereIsRefused(t *testing.T) {
+func TestTruncatedBatchIsRejected(t *testing.T) {
 	b := Batch{level: newestLevel}
 	for _, g := range goldenEvents {
 		b.Events = append(b.Events, g.event)
@@ -116,7 +116,7 @@ func TestBatchCutAnywhereIsRefused(t *testing.T) {
 	}
 }
 
-func TestOnlyABatchOfThisEpochOnThisImageApplies(t *testing.T) {
+func TestStaleBatchIsIgnored(t *testing.T) {
 	img := NewImage()
 	events := []Event{&ProducerIDsAllocated{Next: 1000}}
 	apply := func(epoch, base, index, term uint64) error {
@@ -143,7 +143,7 @@ func TestOnlyABatchOfThisEpochOnThisImageApplies(t *testing.T) {
 	}
 }
 
-func TestEventsThatDoNotFitTheImageAreRefused(t *testing.T) {
+func TestInconsistentEventsAreRejected(t *testing.T) {
 	id := kafkaproto.TopicID{1}
 	img, _, err := NewImage().Replay([]Event{
 		&ClusterCreated{"c"}, &TopicCreated{id, "t"}, &PartitionChanged{Topic: id},
@@ -170,7 +170,7 @@ func TestEventsThatDoNotFitTheImageAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzDecodeBatch: no bytes make it panic, and what it reads it writes back the same way.
+// FuzzDecodeBatch checks that no input causes a panic, and that decoded batches round-trip.
 func FuzzDecodeBatch(f *testing.F) {
 	for _, g := range goldenEvents {
 		f.Add(Batch{Epoch: 1, Base: 2, Events: []Event{g.event}, level: g.level}.Encode(nil))
@@ -188,7 +188,7 @@ func FuzzDecodeBatch(f *testing.F) {
 	})
 }
 
-// FuzzReadSnapshot: no bytes make it panic.
+// FuzzReadSnapshot checks that no input causes a panic.
 func FuzzReadSnapshot(f *testing.F) {
 	var events []Event
 	for _, g := range goldenEvents[:2] {

@@ -8,9 +8,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxBrokerAddresses bounds the listeners, and the directories, of one registration.
+// maxBrokerAddresses limits the length of each list in a registration, such as its listeners and directories.
 const maxBrokerAddresses = 256
 
+// registerBroker corresponds to Kafka's ClusterControlManager.registerBroker. A retry by the same incarnation gets the
+// same broker epoch. A new incarnation starts fenced and implies that the previous one has stopped, so the broker
+// leaves its ISRs in the same batch.
 func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error) {
 	if c.ID < 0 || c.Incarnation == [16]byte{} || max(len(c.Listeners), len(c.Directories), len(c.Features), len(c.Site.LogDirs), len(c.Site.Cordoned)) > maxBrokerAddresses {
 		return RegisterBrokerAnswer{}, kafkaproto.ErrInvalidRequest.With("A registration needs a broker id and an incarnation, and at most %d listeners and directories.", maxBrokerAddresses)
@@ -27,7 +30,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	if err := d.supportsFinalized(c); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
-	d.emit(d.election().settleWitnesses()...)
+	d.emit(d.election().flushWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
@@ -53,10 +56,10 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	return RegisterBrokerAnswer{Epoch: b.Epoch}, nil
 }
 
-// supportsFinalized refuses a broker that says that it can't work at a level of the cluster. Error: UNSUPPORTED_VERSION.
+// supportsFinalized returns UNSUPPORTED_VERSION if the broker does not support a finalized feature level.
 func (d *decision) supportsFinalized(c RegisterBroker) error {
 	if c.Features == nil {
-		return nil // a node of the first release fails at the first event that it does not know
+		return nil // a node of the first release lists no features, and stops at the first unknown event
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.img.features)) {
 		level, r := d.img.features[name], rangeOf(c.Features, name)
@@ -69,8 +72,9 @@ func (d *decision) supportsFinalized(c RegisterBroker) error {
 	return nil
 }
 
-// shareDirectory reports whether two incarnations of a broker have a data directory in common. The newer one then need not wait for the
-// session to expire: either it holds the directory's lock, or it has a copy, which the quorum rejects while the original responds.
+// shareDirectory reports whether two incarnations of a broker have a log directory in common. The newer one then need
+// not wait for the old session to expire. Either it holds the directory's lock, so the old process has exited, or it
+// runs on a copy, which the quorum rejects while the original responds.
 func shareDirectory(a, b [][16]byte) bool {
 	return slices.ContainsFunc(a, func(dir [16]byte) bool { return slices.Contains(b, dir) })
 }
@@ -84,6 +88,8 @@ func (d *decision) unfenceBroker(c UnfenceBroker) error {
 	return d.unfence(b)
 }
 
+// unfence makes a broker active and holds elections for its leaderless partitions, like Kafka's handleBrokerUnfenced.
+// The broker rejoins other ISRs only when their leaders propose that.
 func (d *decision) unfence(b *Broker) error {
 	if !b.Fenced {
 		return nil
@@ -98,12 +104,13 @@ func (d *decision) unfence(b *Broker) error {
 	return d.addInternalReplicas()
 }
 
+// fenceBroker fences a broker that refuses connections, without waiting for its session to expire.
 func (d *decision) fenceBroker(c FenceBroker) error {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
 		return err
 	}
-	d.emit(d.election().settleWitnesses()...)
+	d.emit(d.election().flushWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
@@ -113,7 +120,8 @@ func (d *decision) fenceBroker(c FenceBroker) error {
 	return nil
 }
 
-// fence takes a broker's leaderships away because it doesn't serve.
+// fence fences a broker, removes it from its ISRs and moves its leaderships, all in one batch. It corresponds to
+// Kafka's handleBrokerFenced.
 func (d *decision) fence(b *Broker) {
 	if b.Fenced {
 		return
@@ -127,6 +135,9 @@ func (d *decision) fence(b *Broker) {
 	}
 }
 
+// brokerHeartbeat renews the session and applies the state that the broker requests, like Kafka's
+// processBrokerHeartbeat. A shutdown is allowed in the first response, because that is sent only after the leader
+// changes are committed.
 func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, error) {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
@@ -137,7 +148,7 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, er
 	case c.WantShutdown && !b.ShuttingDown:
 		d.shutDown(b)
 	case c.WantFenced:
-		d.sessions.noteWantsFenced(c.ID)
+		d.sessions.setWantsFenced(c.ID)
 		d.fence(b)
 	case !b.ShuttingDown:
 		if err := d.unfence(b); err != nil {
@@ -150,7 +161,8 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, er
 	return BrokerHeartbeatAnswer{Fenced: !d.img.brokerServes(c.ID), ShutdownAllowed: c.WantShutdown}, nil
 }
 
-// shutDown moves leadership away from a broker that still serves; what nobody else can lead stays until it stops.
+// shutDown starts a controlled shutdown, like Kafka's handleBrokerInControlledShutdown. The broker leaves its ISRs and
+// its leaderships move, except that it keeps leading the partitions without another candidate until it stops.
 func (d *decision) shutDown(b *Broker) {
 	d.emit(&BrokerChanged{ID: b.ID, Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: true})
 	e := d.election()
@@ -169,13 +181,15 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	delete(d.sessions, c.ID)
 	d.emit(&BrokerUnregistered{ID: c.ID, Epoch: b.Epoch})
 	d.emit(slowReplicaField.replaceAll(d.img, brokerResource(c.ID), nil)...)
-	// Its directory ids go with the registration, so a successor with an empty disk could not be recognized later.
+	// The directory IDs are deleted with the registration, so a successor with an empty disk could not be detected
+	// later. The replicas are therefore treated as lost now.
 	e := d.election()
 	e.leaving = c.ID
 	d.electForDirectories(e, b, RegisterBroker{ID: c.ID, Clean: true})
 	return nil
 }
 
+// brokerServes reports whether a broker is registered and unfenced. It may be shutting down.
 func (img *Image) brokerServes(id int32) bool {
 	b, ok := img.Broker(id)
 	return ok && !b.Fenced

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 )
 
-// createCluster makes what every cluster has from its first moment.
+// createCluster emits a cluster's initial metadata, or that of a restored image. It returns the cluster ID.
 func (d *decision) createCluster(c CreateCluster) (string, error) {
 	if id := d.img.ClusterID(); id != "" {
 		return id, nil
@@ -40,7 +40,7 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 	return id, nil
 }
 
-// Randomize fills in the id.
+// Randomize fills in the ID.
 func (c CreateCluster) Randomize(read func([]byte)) Command {
 	if c.ID == [16]byte{} {
 		read(c.ID[:])

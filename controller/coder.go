@@ -7,12 +7,13 @@ import (
 	"slices"
 )
 
-// coder writes or reads the fields of an event: one function (Event.code) does both, so that the two can't disagree.
-// Integers are zigzag varints, strings and lists carry their length first. After the first error it does nothing.
+// coder encodes or decodes the fields of an event or command. One function, such as Event.code, serves both directions,
+// so that they cannot disagree. Integers are zigzag varints, and strings and lists have a length prefix. After the
+// first error, a coder does nothing.
 type coder struct {
 	buf     []byte // grows when writing, shrinks when reading
 	reading bool
-	version uint64 // of the event or command that is written or read
+	version uint64 // the version of the event or command
 	scratch []int32
 	err     error
 }
@@ -93,12 +94,12 @@ func (c *coder) str(v *string) {
 }
 
 func (c *coder) optional(v **string) {
-	there := *v != nil
-	c.bool(&there)
+	present := *v != nil
+	c.bool(&present)
 	if c.reading {
 		*v = nil
 	}
-	if !there {
+	if !present {
 		return
 	}
 	if c.reading {
@@ -119,7 +120,8 @@ func (c *coder) uuid(v *[16]byte) {
 	c.buf = c.buf[copy(v[:], c.buf):]
 }
 
-// ints writes or reads a list of numbers. A list that is read and equals like shares its memory, because most ISRs equal their replicas.
+// ints encodes or decodes a list of numbers. A decoded list that equals like shares its memory, because most ISRs equal
+// the replica list.
 func (c *coder) ints(v *[]int32, like []int32) {
 	n := c.length(len(*v))
 	if !c.reading {
@@ -144,7 +146,7 @@ func (c *coder) ints(v *[]int32, like []int32) {
 	}
 }
 
-// length writes or reads a length. It fails if a length that is read exceeds the number of bytes left.
+// length encodes or decodes a length. Decoding fails if the length exceeds the number of remaining bytes.
 func (c *coder) length(n int) int {
 	u := uint64(n)
 	c.uvarint(&u)
@@ -160,7 +162,7 @@ func (c *coder) length(n int) int {
 	return int(u)
 }
 
-// sliceOf writes or reads a list, each element with the function each.
+// sliceOf encodes or decodes a list, and calls each for every element.
 func sliceOf[T any](c *coder, v *[]T, each func(*coder, *T)) {
 	n := c.length(len(*v))
 	if !c.reading {
@@ -170,7 +172,7 @@ func sliceOf[T any](c *coder, v *[]T, each func(*coder, *T)) {
 		return
 	}
 	*v = nil
-	for i := 0; i < n && c.err == nil; i++ { // append: a wrong length must not allocate much memory
+	for i := 0; i < n && c.err == nil; i++ { // no preallocation: a corrupt length must not cause a large allocation
 		var element T
 		each(c, &element)
 		*v = append(*v, element)

@@ -7,76 +7,86 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Command is a request to the controller. The comment of each command says what the answer is. If the whole command fails, the error has a
-// Kafka code. If a part of it fails (one topic of several), the error of that part is in the answer.
+// Command is a request to the controller. The comment on each command specifies the type of its result. If the whole
+// command fails, the error has a Kafka error code. If only a part fails, such as one topic of several, that part's
+// error is in the result.
 type Command interface{ command() }
 
-// CreateCluster makes the cluster's id and finalizes the features that every cluster has. The first leader submits it. It
-// does nothing if the cluster has an id. Answered with the id (string).
+// CreateCluster sets the cluster ID and finalizes the initial features. The first active controller submits it. It does
+// nothing if the cluster already has an ID. The result is the cluster ID (string).
 type CreateCluster struct {
 	ID [16]byte // random
-	// Given is the id that an operator chose, as CLUSTER_ID or in meta.properties. Any text is accepted, and ID is
-	// not used then. It is not encoded, because the command never leaves the node that leads.
+	// Given is the cluster ID that an operator has configured, as CLUSTER_ID or in meta.properties. It may be any text,
+	// and takes precedence over ID. This field and the following ones are not encoded, because the command never leaves
+	// the active controller.
 	Given string
-	// Users are the first ones who can log in, for clusters that let nobody in without. They are not encoded either.
+	// Users are the initial SCRAM credentials, for a cluster that requires authentication from the start.
 	Users []ScramSet
-	// Restored is what the cluster had in its backup; nil: it is a new one. It stays on the node that creates the cluster, too.
+	// Restored is the metadata from a backup, or nil for a new cluster.
 	Restored *Image
-	// Imported is set if Restored comes from Apache Kafka. It is not encoded.
+	// Imported is set if Restored comes from Apache Kafka.
 	Imported bool
 }
 
-// TakeOver is the first command that a new leader gives to its machine. It restarts the sessions of all unfenced brokers.
-// Answered with nil.
+// TakeOver is the first command that a newly elected controller submits to its machine. It restarts the sessions of all
+// unfenced brokers. The result is nil.
 type TakeOver struct{}
 
-// RegisterBroker registers a broker, fenced, with a new broker epoch. In the same batch, every partition that it leads gets a new leader
-// epoch. If the same incarnation registers again, it gets the same broker epoch. Answered with RegisterBrokerAnswer.
+// RegisterBroker registers a broker as fenced, with a new broker epoch. In the same batch, every partition that it
+// leads gets a new leader epoch. If the same incarnation registers again, it gets the same broker epoch. The result is
+// RegisterBrokerResult.
 //
-// Errors: DUPLICATE_BROKER_REGISTRATION while another incarnation, with other directories, is alive; INVALID_REQUEST;
-// UNSUPPORTED_VERSION if the broker does not support a level that is finalized.
+// Errors: DUPLICATE_BROKER_REGISTRATION while another incarnation with different directories is alive; INVALID_REQUEST;
+// UNSUPPORTED_VERSION if the broker does not support a finalized feature level.
 type RegisterBroker struct {
 	ID          int32
 	Incarnation [16]byte // random for each start of the process
 	Rack        *string
 	Listeners   []Listener
 	Directories [][16]byte
-	// Clean is true if this broker certainly has all records that it acknowledged: it was stopped cleanly, or flushes before it
-	// acknowledges. If it is false, it leaves ISR and ELR wherever another replica is in them (KIP-966).
+	// Clean is set if the broker has every record that it acknowledged, because it shut down cleanly or flushes before
+	// it acknowledges. Otherwise it leaves the ELR as well as the ISR (KIP-966). Unlike Previous, Clean does not rule
+	// out a restored disk snapshot.
 	Clean bool
-	// Unflushed are the topics that are exempt from Clean: the broker has crashed, and their own configs acknowledge records before the
-	// flush. It needs Previous and a controller of release 0.5.0.
+	// Unflushed lists the topics to which Clean does not apply: the broker has crashed, and their configs allow records
+	// to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
 	Unflushed []kafkaproto.TopicID
-	// Features are what the program supports: Image.FeaturesToRegister. Nil counts as what the first release supports.
+	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). Nil means those of the first
+	// release.
 	Features []FeatureRange
 	// Site must be empty unless Image.KnowsSites.
 	Site Site
-	// Previous proves that the directories are current (unproven.go). It is nil if the broker or the controller runs an older release.
+	// Previous is the evidence of whether the log directories are current (unproven.go). It is nil if the broker or the
+	// controller runs an older release.
 	Previous *PreviousRun
 }
 
-// RegisterBrokerAnswer answers RegisterBroker.
+// RegisterBrokerAnswer is the result of RegisterBroker.
 type RegisterBrokerAnswer struct {
 	Epoch int64
 }
 
-// UnfenceBroker says that a broker is ready to serve. From then on it may lead partitions. Answered with nil.
+// UnfenceBroker reports that a broker is ready to serve, so that it may lead partitions. The result is nil.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type UnfenceBroker struct {
 	ID    int32
 	Epoch int64
 }
 
-// FenceBroker says that a broker's process is dead: the controller saw its connection close and a new one refused. Its
-// leaderships move at once, before its session ends. Answered with nil.
+// FenceBroker reports that a broker's process is dead: its connection to the controller closed, and a new connection
+// was refused. Its leaderships move immediately, before its session expires. The result is nil.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type FenceBroker struct {
 	ID    int32
 	Epoch int64
 }
 
-// ReplicasDamaged says that a broker's replicas of these partitions have lost records to damage. It leaves their ISR and ELR, and
-// their leadership, wherever another replica can lead; elsewhere nothing changes. Answered with nil.
+// ReplicasDamaged reports that a broker's replicas of these partitions have lost records to corruption. The broker
+// leaves the ISR and ELR, and gives up the leadership, of each partition that another replica can lead. The other
+// partitions do not change. The result is nil.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReplicasDamaged struct {
 	BrokerID    int32
@@ -84,53 +94,56 @@ type ReplicasDamaged struct {
 	Partitions  []kafkaproto.TopicPartition
 }
 
-// BrokerHeartbeat keeps a broker's session alive. Answered with BrokerHeartbeatAnswer.
+// BrokerHeartbeat renews a broker's session. The result is BrokerHeartbeatResult.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type BrokerHeartbeat struct {
 	ID           int32
 	Epoch        int64
-	WantFenced   bool // the broker does not serve (yet). If it is false, a broker that was fenced because its session ended is unfenced
-	WantShutdown bool // the broker wants to stop: its leaderships move to others
+	WantFenced   bool // the broker is not serving; if false, the heartbeat unfences a fenced broker
+	WantShutdown bool // the broker requests a controlled shutdown, which moves its leaderships
 }
 
-// BrokerHeartbeatAnswer answers BrokerHeartbeat.
+// BrokerHeartbeatAnswer is the result of BrokerHeartbeat.
 type BrokerHeartbeatAnswer struct {
 	Fenced bool
-	// ShutdownAllowed says that no more leaderships can be moved, so the broker may stop.
+	// ShutdownAllowed is set when no more leaderships can be moved, so the broker may stop.
 	ShutdownAllowed bool
 }
 
-// UnregisterBroker removes a fenced broker from the metadata. Answered with nil.
-// Errors: BROKER_ID_NOT_REGISTERED; INVALID_REQUEST if it is alive.
+// UnregisterBroker removes a fenced broker from the metadata. The result is nil.
+//
+// Errors: BROKER_ID_NOT_REGISTERED; INVALID_REQUEST if the broker is not fenced.
 type UnregisterBroker struct {
 	ID int32
 }
 
-// CreateTopics is Kafka's request of that name. Answered with []CreateTopicAnswer, one for each distinct name, in the order
-// of the request. IDs and Seed are random; quorum fills them in if they are missing (Randomized).
+// CreateTopics is Kafka's CreateTopics request. The result is []CreateTopicResult, with one element for each distinct
+// name, in request order. IDs and Seed are random, and the quorum fills them in if they are missing (Randomized).
 type CreateTopics struct {
 	Topics       []CreateTopic
 	ValidateOnly bool
 	IDs          []kafkaproto.TopicID // one for each of Topics
-	Seed         uint64               // for placement
+	Seed         uint64               // for replica placement
 }
 
 // CreateTopic is one topic of CreateTopics.
 type CreateTopic struct {
 	Name              string
-	NumPartitions     int32 // -1: the cluster's default, or as many as Assignments
-	ReplicationFactor int16 // -1: the cluster's default, or as Assignments say
+	NumPartitions     int32 // -1 for the cluster's default, or with Assignments
+	ReplicationFactor int16 // -1 for the cluster's default, or with Assignments
 	Assignments       []Assignment
-	Configs           map[string]*string // a nil value is refused
+	Configs           map[string]*string // a nil value is rejected
 }
 
-// Assignment says which brokers hold a partition.
+// Assignment lists the replicas of a partition.
 type Assignment struct {
 	Partition kafkaproto.PartitionID
 	Brokers   []int32
 }
 
-// CreateTopicAnswer answers for one topic of CreateTopics. Configs are those that were set.
+// CreateTopicAnswer is the result for one topic of CreateTopics. Configs contains only the configs that the request
+// set.
 type CreateTopicAnswer struct {
 	Name              string
 	ID                kafkaproto.TopicID
@@ -140,86 +153,91 @@ type CreateTopicAnswer struct {
 	Err               error
 }
 
-// DeleteTopics deletes topics by name or by id. Answered with []DeleteTopicAnswer, one for each row in order.
+// DeleteTopics deletes topics by name or by ID. The result is []DeleteTopicResult, in the order of Topics.
 type DeleteTopics struct {
 	Topics []DeleteTopic
 }
 
-// DeleteTopic names a topic, by Name if it is not empty, else by ID.
+// DeleteTopic identifies a topic by either Name or ID.
 type DeleteTopic struct {
 	Name string
 	ID   kafkaproto.TopicID
 }
 
-// DeleteTopicAnswer answers for one row of DeleteTopics, with both names if the topic was found.
+// DeleteTopicAnswer is the result for one topic of DeleteTopics. It has both the name and the ID if the topic was
+// deleted.
 type DeleteTopicAnswer struct {
 	Name string
 	ID   kafkaproto.TopicID
 	Err  error
 }
 
-// CreatePartitions is Kafka's request of that name. Answered with []CreatePartitionsAnswer, one for each distinct name, in
-// the order of the request.
+// CreatePartitions is Kafka's CreatePartitions request. The result is []CreatePartitionsResult, with one element for
+// each distinct name, in request order.
 type CreatePartitions struct {
 	Topics       []CreatePartitionsTopic
 	ValidateOnly bool
 	Seed         uint64
 }
 
-// CreatePartitionsTopic asks that a topic gets Count partitions in all.
+// CreatePartitionsTopic increases a topic's total number of partitions to Count.
 type CreatePartitionsTopic struct {
 	Name  string
 	Count int32
-	// Assignments of the new partitions, in order; nil to let the controller place them.
+	// Assignments are the replicas of the new partitions, in order. If it is nil, the controller places them.
 	Assignments [][]int32
 }
 
-// CreatePartitionsAnswer answers for one topic of CreatePartitions.
+// CreatePartitionsAnswer is the result for one topic of CreatePartitions.
 type CreatePartitionsAnswer struct {
 	Name string
 	Err  error
 }
 
-// AllocateProducerIDs reserves a block of producer ids for a broker. Answered with AllocateProducerIDsAnswer.
+// AllocateProducerIDs reserves a block of producer IDs for a broker. The result is AllocateProducerIDsResult.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type AllocateProducerIDs struct {
 	BrokerID    int32
 	BrokerEpoch int64
 }
 
-// AllocateProducerIDsAnswer answers AllocateProducerIDs.
+// AllocateProducerIDsAnswer is the result of AllocateProducerIDs.
 type AllocateProducerIDsAnswer struct {
 	First kafkaproto.ProducerID
 	Count int32
 }
 
-// ChangeConfigs changes dynamic configs. Answered with []ChangeConfigsAnswer, one for each of Resources in order. Where
-// that allows unclean elections, partitions without a leader get one. Error as a whole: POLICY_VIOLATION for more than
-// 10,000 changes.
+// ChangeConfigs changes dynamic configs. The result is []ChangeConfigsResult, in the order of Resources. If the change
+// enables unclean elections, they are held for the leaderless partitions. The whole command fails with POLICY_VIOLATION
+// if it would make more than 10,000 changes.
 type ChangeConfigs struct {
 	Resources    []ChangeConfig
 	ValidateOnly bool
 }
 
-// ChangeConfig changes what is set on one resource. A nil value removes a key. With Full, keys that are not named are
-// removed too (AlterConfigs); without, they stay (IncrementalAlterConfigs). A key stands in one of the maps only.
+// ChangeConfig changes the configs of one resource. A nil value in Set removes the key. With Full, all keys that are
+// not named are removed too (AlterConfigs). Without it, they are kept (IncrementalAlterConfigs). A key may occur in
+// only one of the maps.
 type ChangeConfig struct {
 	Kind     ConfigKind
 	Name     string
 	Set      map[string]*string
-	Append   map[string]string // elements that a list gets, divided by commas
-	Subtract map[string]string // elements that it loses
+	Append   map[string]string // comma-separated elements to add to a list
+	Subtract map[string]string // comma-separated elements to remove from a list
 	Full     bool
 }
 
-// ChangeConfigsAnswer answers for one resource of ChangeConfigs.
+// ChangeConfigsAnswer is the result for one resource of ChangeConfigs.
 type ChangeConfigsAnswer struct {
 	Resource ConfigResource
 	Err      error
 }
 
-// AlterPartition is a leader's proposal of new ISRs (KIP-497, KIP-903). Answered with []AlterPartitionAnswer, one for each
-// of Partitions in order. Errors as a whole: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
+// AlterPartition is a leader's proposal of new ISRs (KIP-497, KIP-903). The result is []AlterPartitionResult, in the
+// order of Partitions.
+//
+// Errors of the whole command: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type AlterPartition struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -234,16 +252,19 @@ type AlterPartitionRow struct {
 	ISR            []ISRMember
 }
 
-// ISRMember is a broker with the epoch of the registration whose fetches were counted; -1 if it is not known.
+// ISRMember is a member of a proposed ISR. Epoch is the broker epoch in its fetch requests, or -1 if the leader does
+// not know it.
 type ISRMember struct {
 	ID    int32
 	Epoch int64
 }
 
-// AlterPartitionAnswer is the partition as it is now, or why it did not change: UNKNOWN_TOPIC_ID,
-// UNKNOWN_TOPIC_OR_PARTITION, FENCED_LEADER_EPOCH, NOT_CONTROLLER (the leader has newer metadata than this controller),
-// INVALID_REQUEST, INVALID_UPDATE_VERSION, INELIGIBLE_REPLICA. NEW_LEADER_ELECTED: it did change, which ended a reassignment and
-// began a new leader epoch.
+// AlterPartitionAnswer is the result for one partition: its current state, or an error.
+//
+// These errors mean that the partition did not change: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION,
+// FENCED_LEADER_EPOCH, NOT_CONTROLLER (the leader has newer metadata than this controller), INVALID_REQUEST,
+// INVALID_UPDATE_VERSION, INELIGIBLE_REPLICA. NEW_LEADER_ELECTED means that the change was applied, completed a
+// reassignment, and started a new leader epoch.
 type AlterPartitionAnswer struct {
 	ID        kafkaproto.TopicPartition
 	Partition *Partition
@@ -265,14 +286,15 @@ func (AllocateProducerIDs) command() {}
 func (ChangeConfigs) command()       {}
 func (AlterPartition) command()      {}
 
-// Randomized is a Command that needs random numbers, which Randomize fills in if the caller has not set them. read fills a
-// slice with random bytes.
+// Randomized is a Command that needs random values. Randomize fills in those that the caller has not set, using read to
+// fill a slice with random bytes.
 type Randomized interface {
 	Command
 	Randomize(read func([]byte)) Command
 }
 
-// Changes says what differs between two images. A driver that fell behind may merge the changes of several batches.
+// Changes lists what differs between two images, like Kafka's MetadataDelta. A driver that has fallen behind may merge
+// the changes of several batches.
 type Changes struct {
 	All      bool // everything may differ: a watcher's first image, or a snapshot from another node
 	Topics   []kafkaproto.TopicID
@@ -281,7 +303,7 @@ type Changes struct {
 	Features bool
 }
 
-// ConfigsOf returns true if the dynamic configs of resources of a kind may differ.
+// ConfigsOf reports whether the dynamic configs of any resource of the given kind may differ.
 func (c Changes) ConfigsOf(kind ConfigKind) bool {
 	return c.All || slices.ContainsFunc(c.Configs, func(r ConfigResource) bool { return r.Kind == kind })
 }
@@ -293,16 +315,17 @@ type Defaults struct {
 	MinInSyncReplicas int           // min.insync.replicas
 	UncleanElection   bool          // unclean.leader.election.enable
 	SessionTimeout    time.Duration // broker.session.timeout.ms
-	// TrustCrashedReplicas is the property of that constant.
+	// TrustCrashedReplicas is leader.election.trust.crashed.replicas.
 	TrustCrashedReplicas bool
-	// RebalanceInterval is how often leadership goes back to preferred replicas (leader.imbalance.check.interval.seconds); 0:
-	// it does not (auto.leader.rebalance.enable).
+	// RebalanceInterval is the interval between preferred leader elections (leader.imbalance.check.interval.seconds).
+	// It is 0 if auto.leader.rebalance.enable is false.
 	RebalanceInterval time.Duration
-	// TokenCheckInterval is how often expired delegation tokens are removed (delegation.token.expiry.check.interval.ms); 0: never.
+	// TokenCheckInterval is the interval at which expired delegation tokens are removed
+	// (delegation.token.expiry.check.interval.ms). 0 disables the removal.
 	TokenCheckInterval time.Duration
-	// InternalReplicas is how many replicas the coordinators' topics, by name, are to have when there are enough brokers. A
-	// topic that is not in the map keeps its replicas, because the operator has set its replication factor.
+	// InternalReplicas is the target replication factor of each internal topic, by name, once there are enough brokers.
+	// A topic that is not in the map keeps its replicas, because the operator has configured its replication factor.
 	InternalReplicas map[string]int16
-	// InternalMinISR is the min.insync.replicas that the coordinators' topics, by name, get once they have that many replicas.
+	// InternalMinISR is the min.insync.replicas that each internal topic, by name, gets once it has that many replicas.
 	InternalMinISR map[string]int
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxConfigValue limits the bytes of one config value, and maxEventsPerRequest the changes of one request. Kafka has the same limits.
+// maxConfigValue limits the size of a config value in bytes, and maxEventsPerRequest the number of changes in one
+// request. Kafka has the same limits.
 const (
 	maxConfigValue      = 1 << 20
 	maxEventsPerRequest = 10_000
@@ -19,19 +20,19 @@ const (
 var errTooManyChanges = kafkaproto.ErrPolicyViolation.With("Unable to perform excessively large batch operation.")
 
 func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsAnswer, error) {
-	named := map[ConfigResource]int{}
+	occurrences := map[ConfigResource]int{}
 	for _, r := range c.Resources {
-		named[ConfigResource{r.Kind, r.Name}]++
+		occurrences[ConfigResource{r.Kind, r.Name}]++
 	}
-	answers := make([]ChangeConfigsAnswer, len(c.Resources))
+	results := make([]ChangeConfigsAnswer, len(c.Resources))
 	for i, r := range c.Resources {
 		id := ConfigResource{r.Kind, r.Name}
-		answers[i].Resource = id
-		if named[id] > 1 {
-			answers[i].Err = kafkaproto.ErrInvalidRequest.With("Each resource must appear at most once.")
+		results[i].Resource = id
+		if occurrences[id] > 1 {
+			results[i].Err = kafkaproto.ErrInvalidRequest.With("Each resource must appear at most once.")
 			continue
 		}
-		answers[i].Err = d.changeConfig(id, r)
+		results[i].Err = d.changeConfig(id, r)
 	}
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
@@ -39,23 +40,24 @@ func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsAnswer, error)
 	if c.ValidateOnly {
 		d.events = nil
 	}
-	if err := d.dropNeedlessELR(); err != nil {
+	if err := d.clearObsoleteELRs(); err != nil {
 		return nil, err
 	}
-	if err := d.electWhereAllowedNow(); err != nil {
+	if err := d.electAfterConfigChange(); err != nil {
 		return nil, err
 	}
-	return answers, d.leadersAfterDrains()
+	return results, d.electAfterDrainChange()
 }
 
-// changeConfig makes all changes to one resource, or none if one of them is invalid. Setting a key to its present value makes no event.
+// changeConfig makes all changes to one resource, or none if one of them is invalid. Setting a key to its current value
+// emits no event.
 func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
-	now := d.img.Config(id.Kind, id.Name)
-	next, err := c.Resulting(now)
+	current := d.img.Config(id.Kind, id.Name)
+	next, err := c.Resulting(current)
 	if err != nil {
 		return err
 	}
-	if err := d.checkConfigs(id, now, next); err != nil {
+	if err := d.checkConfigs(id, current, next); err != nil {
 		return err
 	}
 	if err := d.checkResource(id); err != nil {
@@ -64,7 +66,7 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	for _, e := range d.img.configEvents(id, next) {
 		d.emit(e)
 	}
-	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig && config.IcebergModeOf(now) != config.IcebergModeOf(next) {
+	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig && config.IcebergModeOf(current) != config.IcebergModeOf(next) {
 		BindIcebergTable{Topic: t.ID, Table: ""}.emit(d)
 	}
 	return nil
@@ -72,11 +74,11 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 
 // configEvents returns the events that replace the configs of a resource with next.
 func (img *Image) configEvents(id ConfigResource, next map[string]string) (events []Event) {
-	now := img.Config(id.Kind, id.Name)
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(next))
+	current := img.Config(id.Kind, id.Name)
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(current)), maps.Keys(next))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		old, had := now[key]
+		old, had := current[key]
 		value, has := next[key]
 		switch {
 		case !has:
@@ -88,27 +90,28 @@ func (img *Image) configEvents(id ConfigResource, next map[string]string) (event
 	return events
 }
 
-// electWhereAllowedNow elects leaders for partitions without one, if the change allows unclean elections there.
-func (d *decision) electWhereAllowedNow() error {
+// electAfterConfigChange holds elections for the leaderless partitions if this Step has changed
+// unclean.leader.election.enable.
+func (d *decision) electAfterConfigChange() error {
 	if !slices.ContainsFunc(d.events, func(e Event) bool {
 		c, ok := e.(*ConfigChanged)
-		return ok && c.Key == uncleanElection
+		return ok && c.Key == uncleanElectionKey
 	}) {
 		return nil
 	}
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
-	d.emit(d.election().leaderless()...)
+	d.emit(d.election().electLeaderless()...)
 	return nil
 }
 
-// Resulting returns the dynamic configs of the resource after the change; now are those before it. The error is INVALID_CONFIG for an
-// APPEND or SUBTRACT on a property that is not a list.
-func (c ChangeConfig) Resulting(now map[string]string) (map[string]string, error) {
+// Resulting returns the dynamic configs of the resource after the change, given the current ones. It returns
+// INVALID_CONFIG for an APPEND or SUBTRACT on a config that is not a list.
+func (c ChangeConfig) Resulting(current map[string]string) (map[string]string, error) {
 	next := map[string]string{}
 	if !c.Full {
-		maps.Copy(next, now)
+		maps.Copy(next, current)
 	}
 	for key, value := range c.Set {
 		if value == nil {
@@ -118,7 +121,7 @@ func (c ChangeConfig) Resulting(now map[string]string) (map[string]string, error
 		}
 	}
 	for key, value := range c.Append {
-		list, err := listNow(c.Kind, now, key, "APPEND")
+		list, err := currentList(c.Kind, current, key, "APPEND")
 		if err != nil {
 			return nil, err
 		}
@@ -130,7 +133,7 @@ func (c ChangeConfig) Resulting(now map[string]string) (map[string]string, error
 		next[key] = strings.Join(list, ",")
 	}
 	for key, value := range c.Subtract {
-		list, err := listNow(c.Kind, now, key, "SUBTRACT")
+		list, err := currentList(c.Kind, current, key, "SUBTRACT")
 		if err != nil {
 			return nil, err
 		}
@@ -144,9 +147,10 @@ func (c ChangeConfig) Resulting(now map[string]string) (map[string]string, error
 	return next, nil
 }
 
-// listNow returns the list that APPEND and SUBTRACT change: the dynamic config or, as in Kafka, the default of the property. The value in a
-// broker's own configuration does not matter. The controller computes the new list, so that of two requests at the same time none is lost.
-func listNow(kind ConfigKind, now map[string]string, key, op string) ([]string, error) {
+// currentList returns the list that APPEND and SUBTRACT modify: the dynamic config or, as in Kafka, the config's
+// default. A broker's static configuration is ignored. The controller computes the new list, so that concurrent
+// requests do not overwrite each other.
+func currentList(kind ConfigKind, current map[string]string, key, op string) ([]string, error) {
 	find := config.LookupTopic
 	if kind == BrokerConfig {
 		find = config.Lookup
@@ -155,22 +159,23 @@ func listNow(kind ConfigKind, now map[string]string, key, op string) ([]string, 
 	if !ok || k.Type != config.List || kind != TopicConfig && kind != BrokerConfig {
 		return nil, kafkaproto.ErrInvalidConfig.With("Can't %s to key %s because its type is not LIST.", op, key)
 	}
-	value, set := now[key]
+	value, set := current[key]
 	if !set {
 		value = k.Default
 	}
 	return slices.DeleteFunc(strings.Split(value, ","), func(s string) bool { return s == "" }), nil
 }
 
-// checkConfigs checks the values that a change sets. The broker that receives the request has already checked what depends on its own
-// configuration: the limits of groups, what a broker can change while it runs, and topic properties that exclude each other.
-func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) error {
+// checkConfigs validates the values that a change sets. The broker that received the request has already made the
+// checks that depend on its own configuration: the limits for groups, which broker configs are dynamic, and mutually
+// exclusive topic configs.
+func (d *decision) checkConfigs(id ConfigResource, current, next map[string]string) error {
 	if err := checkResourceName(id); err != nil {
 		return err
 	}
 	var changed []string
 	for _, key := range slices.Sorted(maps.Keys(next)) {
-		if old, had := now[key]; had && old == next[key] {
+		if old, had := current[key]; had && old == next[key] {
 			continue
 		}
 		if len(next[key]) > maxConfigValue {
@@ -183,7 +188,7 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 		if err := validateTopicConfigs(changed, next); err != nil {
 			return err
 		}
-		if t, ok := d.img.Topic(id.Name); ok && enablesRegistryRetention(t, now, next) {
+		if t, ok := d.img.Topic(id.Name); ok && enablesRegistryRetention(t, current, next) {
 			return errRegistryRetention
 		}
 		if err := checkGatedConfigs(d.img.level(), id, maps.Keys(next)); err != nil {
@@ -193,19 +198,21 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 	case GroupConfig:
 		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
 	case BrokerConfig:
-		trust, err := strconv.ParseBool(next[TrustCrashedReplicas]) // tools write back all described values, so the effective one is accepted
+		// Tools write back all values that they have described, so a single broker accepts the value that is already in
+		// effect.
+		trust, err := strconv.ParseBool(next[TrustCrashedReplicas])
 		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != d.defaults.trustsCrashedReplicas(d.img) {
 			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
 		}
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil
 		}
-		_, had := now[minISR]
-		_, has := next[minISR]
+		_, had := current[minISRKey]
+		_, has := next[minISRKey]
 		if id.Name == "" && had && !has {
 			return kafkaproto.ErrInvalidConfig.With("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
 		}
-		if id.Name != "" && slices.Contains(changed, minISR) {
+		if id.Name != "" && slices.Contains(changed, minISRKey) {
 			return kafkaproto.ErrInvalidConfig.With("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 		}
 	case ClientMetricsConfig:
@@ -234,7 +241,7 @@ func validateTopicConfigs(keys []string, values map[string]string) error {
 	return nil
 }
 
-// checkResourceName checks the form of a name, not whether the resource exists.
+// checkResourceName checks the syntax of a name, not whether the resource exists.
 func checkResourceName(id ConfigResource) error {
 	switch id.Kind {
 	case TopicConfig:
@@ -286,7 +293,7 @@ func (d *decision) checkResource(id ConfigResource) error {
 	return nil
 }
 
-// validateTopicConfig checks the value of one topic property with package config.
+// validateTopicConfig validates one topic config, and returns INVALID_CONFIG if its name or value is invalid.
 func validateTopicConfig(key, value string) error {
 	if err := config.ValidateTopic(key, value); err != nil {
 		return kafkaproto.ErrInvalidConfig.With("%w", err)

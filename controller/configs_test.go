@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestOneRequestChangesTenThousandConfigsAtMost(t *testing.T) {
+func TestChangeConfigsLimit(t *testing.T) {
 	value := "x"
 	for _, count := range []int{maxEventsPerRequest, maxEventsPerRequest + 1} {
 		change := ChangeConfig{Kind: BrokerConfig, Set: map[string]*string{}}
@@ -16,8 +16,8 @@ func TestOneRequestChangesTenThousandConfigsAtMost(t *testing.T) {
 			change.Set[fmt.Sprint("of.a.plugin.", i)] = &value
 		}
 		r := NewMachine(NewImage(), Defaults{}).Step(time.Time{}, Input{Command: ChangeConfigs{Resources: []ChangeConfig{change}}})
-		refused := kafkaproto.Code(r.Replies[0].Err) == kafkaproto.ErrPolicyViolation.Num
-		if refused != (count > maxEventsPerRequest) || refused == (len(r.Records) > 0) {
+		rejected := kafkaproto.Code(r.Replies[0].Err) == kafkaproto.ErrPolicyViolation.Num
+		if rejected != (count > maxEventsPerRequest) || rejected == (len(r.Records) > 0) {
 			t.Errorf("%d: %v, %d events", count, r.Replies[0].Err, len(r.Records))
 		}
 	}

@@ -7,11 +7,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A broker that was down finds logs of which the metadata has no replica. Their absence proves nothing: after a restore or a quorum
-// recovery, the metadata can be older than the logs. So the broker deletes a log only on the evidence in this file, and quarantines the rest.
+// A broker that was down may find logs for which the metadata has no replica. That alone does not prove that they were
+// deleted: after a restore or a quorum recovery, the metadata can be older than the logs. So the broker deletes a log
+// only on the evidence in this file, and quarantines the others.
 
-// maxDeletedTopics is the size of the ring of the latest deleted topic ids. Each slot is a resource of deletedTopicsConfig, so that a
-// deletion does not copy the others. The resource without a name has the next slot.
+// maxDeletedTopics is the size of the ring buffer of recently deleted topic IDs. Each slot is a separate resource of
+// deletedTopicsConfig, so that a deletion does not copy the other slots. The resource with the empty name stores the
+// number of the next slot.
 const maxDeletedTopics = 4096
 
 // emitTopicDeleted deletes a topic, and applies the deletion rules of the private metadata.
@@ -22,7 +24,7 @@ func emitTopicDeleted(d *decision, t *Topic) {
 	}
 }
 
-// recordDeletion adds the topic to the ring.
+// recordDeletion adds the topic to the ring buffer.
 func recordDeletion(d deletionInput) []Event {
 	slot := nextDeletionSlot(d)
 	return []Event{
@@ -41,7 +43,7 @@ func nextDeletionSlot(d deletionInput) uint64 {
 	return nextSlotField.get(d.img, "")
 }
 
-// DeletedTopics returns the ids of recently deleted topics. An id that a new mirror uses again is left out.
+// DeletedTopics returns the IDs of recently deleted topics. It omits an ID that a new mirror topic has reused.
 func DeletedTopics(img *Image) map[kafkaproto.TopicID]bool {
 	deleted := map[kafkaproto.TopicID]bool{}
 	for slot := range img.ConfigNames(deletedTopicsConfig) {
@@ -53,9 +55,12 @@ func DeletedTopics(img *Image) map[kafkaproto.TopicID]bool {
 	return deleted
 }
 
-// Supersedes reports whether the partition's current replicas have replaced a former one, whose last record has the given leader epoch.
-// That needs a leader in a later epoch of the same history: a restore or a quorum recovery raises the epoch by restoredEpochs, and may
-// have forgotten that the replica was added.
+// Supersedes reports whether the partition's current replicas have replaced a former replica whose last record has the
+// given leader epoch, so that its broker may delete the log. It is unrelated to the log comparison of elections.
+//
+// The partition must have a leader, in an epoch that is not older than the record and belongs to the same history. A
+// restore or a quorum recovery raises the epoch by restoredEpochs, and its metadata may predate the reassignment that
+// added the replica.
 func (p *Partition) Supersedes(epoch kafkaproto.LeaderEpoch) bool {
 	return p.Leader != NoLeader && p.LeaderEpoch >= epoch && p.LeaderEpoch-epoch < restoredEpochs/2
 }

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// An operator drains a broker before it is removed or restarted. Which ones are drained is a property of the cluster, so it is there after a
-// restart of any node, and nodes of older releases can read it.
+// An operator drains a broker before removing or restarting it. The drained brokers are listed in cluster-wide dynamic
+// configs, so the lists survive restarts, and nodes of older releases can read them.
 const (
-	drainKey        = "broker.drain"         // no replicas
-	drainLeadersKey = "broker.drain.leaders" // no leaderships
+	drainKey        = "broker.drain"         // brokers that should have no replicas
+	drainLeadersKey = "broker.drain.leaders" // brokers that should have no leaderships
 )
 
 // DrainedBrokers returns the brokers that get no new replicas.
@@ -19,17 +19,17 @@ func (img *Image) DrainedBrokers() map[int32]bool {
 	return parseBrokerIDs(img.Config(BrokerConfig, "")[drainKey])
 }
 
-// TakesNoLeaders returns true if a broker is elected only where no other can lead.
-func (img *Image) TakesNoLeaders(id int32) bool { return img.takesNoLeaders()[id] }
+// TakesNoLeaders reports whether a broker is drained, so that it is elected only if no other replica can lead.
+func (img *Image) TakesNoLeaders(id int32) bool { return img.avoidedLeaders()[id] }
 
-// takesNoLeaders returns the brokers that are elected only where no other can lead.
-func (img *Image) takesNoLeaders() map[int32]bool {
+// avoidedLeaders returns the brokers in either drain list. They are elected only if no other replica can lead.
+func (img *Image) avoidedLeaders() map[int32]bool {
 	all := parseBrokerIDs(img.Config(BrokerConfig, "")[drainLeadersKey])
 	maps.Copy(all, parseBrokerIDs(img.Config(BrokerConfig, "")[drainKey]))
 	return all
 }
 
-// parseBrokerIDs reads a comma-separated list.
+// parseBrokerIDs parses a comma-separated list, and skips invalid elements.
 func parseBrokerIDs(list string) map[int32]bool {
 	ids := map[int32]bool{}
 	for text := range strings.SplitSeq(list, ",") {
@@ -40,27 +40,29 @@ func parseBrokerIDs(list string) map[int32]bool {
 	return ids
 }
 
-// leadersAfterDrains moves leaderships away from brokers that this Step has told to give them up, and back to those that are not drained any
-// more. A broker that is to lose its replicas keeps each leadership until the replica goes: clients pause at every change of a leader, and
-// this way there is one for each partition, and not all in the same moment.
-func (d *decision) leadersAfterDrains() error {
+// electAfterDrainChange runs if this Step has changed a drain list. It moves leaderships away from the brokers in
+// drainLeadersKey, and back to the brokers that are no longer drained.
+//
+// A broker that is only in drainKey keeps each leadership until that replica is reassigned. Clients pause at every
+// leader change, and this way each partition has only one, and not all at the same time.
+func (d *decision) electAfterDrainChange() error {
 	if !slices.ContainsFunc(d.events, func(e Event) bool {
 		c, ok := e.(*ConfigChanged)
 		return ok && (c.Key == drainKey || c.Key == drainLeadersKey)
 	}) {
 		return nil
 	}
-	was := d.Machine.img.takesNoLeaders()
+	wasAvoided := d.Machine.img.avoidedLeaders()
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
 	e := d.election()
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			if first := p.Replicas[0]; !e.resigning[p.Leader] && (!was[first] || e.drained[first]) {
+			if first := p.Replicas[0]; !e.resigning[p.Leader] && (!wasAvoided[first] || e.drained[first]) {
 				continue
 			}
-			if next := e.preferred(t.ID, p); next != nil {
+			if next := e.electPreferred(t.ID, p); next != nil {
 				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
 		}

@@ -9,56 +9,81 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// election computes what becomes of partitions when what is known about one broker changes: it leaves, comes back under a
-// new registration, or starts to serve. KIP-966 is the source of the rules on ELR and last known leader, whose lists are
-// kept only where the feature is finalized; without it the last member never leaves an ISR.
+// election computes the new leader, ISR and ELR of partitions when a broker is fenced, shuts down, registers or is
+// unfenced. It corresponds to Kafka's PartitionChangeBuilder, but one value serves all partitions of a decision. Start
+// with election.changed.
+//
+// The election code uses these terms:
+//
+//   - The ELR (eligible leader replicas, KIP-966) holds replicas that left the ISR when that made it smaller than
+//     min.insync.replicas. The high watermark cannot advance in that state, so they still have all committed records. A
+//     cluster without the ELR feature keeps the last member in the ISR instead.
+//   - A candidate is a replica that a clean election may choose: a member of the ISR or ELR or, if both are empty, the
+//     last known leader.
+//   - A broker is active if it is registered, unfenced and not in controlled shutdown.
+//   - A candidate is unproven if its broker has restarted without proof of a clean shutdown (unproven.go).
+//   - A broker is silent if it has sent no recent message, although its session may not have expired yet
+//     (silent_brokers.go).
+//   - A partition is suspended if the controller has left it without a leader, rather than shrink its ISR to silent
+//     brokers.
+//   - A witness is a replica that has left such an ISR. It is not a candidate, but its log can corroborate a
+//     candidate's (witnesses.go).
+//
+// The first three are Kafka's rules. The others protect committed records from power failures and from restored disk
+// snapshots.
 type election struct {
-	img       *Image
-	defaults  Defaults
-	actives   map[int32]bool // of img, looked up once for all partitions
-	drained   map[int32]bool // brokers that should not be elected
-	resigning map[int32]bool // those of them that should also give up what they lead
-	forced    bool           // an operator has requested an unclean election, which waits for no broker that is down
+	img           *Image
+	defaults      Defaults
+	activeBrokers map[int32]bool // Broker.Active in img, looked up once for all partitions
+	drained       map[int32]bool // brokers that are elected only as a last resort (drain.go)
+	resigning     map[int32]bool // drained brokers that must also give up their current leaderships
+	// forced is set if an operator has requested an unclean election, which does not wait for the comparison of
+	// unproven candidates.
+	forced bool
 
-	// The controller's soft state.
+	// The controller's in-memory state, which is not replicated.
 	now        time.Time
 	sessions   sessionTable
-	alive      map[int32]bool // heard from within the session
-	attendance map[int32]attendance
+	alive      map[int32]bool // brokers with an unexpired session (decision.alive)
+	liveness   map[int32]liveness
 	reports    logReports
 	departures *[]departure
 
-	// One broker may be in several of these roles; NoLeader stands for none.
-	leaving     int32 // may no longer lead, and leaves each ISR that has other members
-	registering int32 // is still fenced, and leads only where nobody else can
-	unfenced    int32 // counts as active, although the image does not say so yet
+	// The broker whose change causes the election. It may have several of these roles. NoLeader means that no broker
+	// has the role.
+	leaving     int32 // may no longer lead, and leaves the ISR (see withoutLeaving)
+	registering int32 // is still fenced, and leads only where no other candidate can
+	unfenced    int32 // counts as active, although img does not show that yet
 
-	// What is known of the leaving broker.
-	leavingServes bool // it still serves, so it keeps leading what nobody else can lead
-	lostData      bool // it may lack acknowledged records, so it leaves each ELR as well
-	emptyDisk     bool // its data directories are new: only an unclean election can make it the leader (lost_replicas.go)
+	// The state of the leaving broker.
+	leavingServes  bool // it is still running, so it keeps the leaderships that cannot move
+	mayLackRecords bool // it may have lost acknowledged records, so it leaves the ELR too
+	emptyDisk      bool // its log directories are new, so only an unclean election can choose it (lost_replicas.go)
 
-	mark replicaMark // of the registering broker's replica (unproven.go)
+	mark replicaMark // of the registering broker's replica of the current partition (unproven.go)
 }
 
+// election returns an election on d.img in which no broker has a role yet.
 func (d *decision) election() election {
-	actives := map[int32]bool{}
+	activeBrokers := map[int32]bool{}
 	alive := map[int32]bool{}
-	attendances := map[int32]attendance{}
+	livenessByBroker := map[int32]liveness{}
 	for b := range d.img.Brokers() {
-		actives[b.ID] = b.Active()
+		activeBrokers[b.ID] = b.Active()
 		alive[b.ID] = d.alive(b)
-		attendances[b.ID] = d.sessions.attendance(b.ID, d.now, d.sessionTimeout())
+		livenessByBroker[b.ID] = d.sessions.liveness(b.ID, d.now, d.sessionTimeout())
 	}
 	return election{
-		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(),
+		img: d.img, defaults: d.defaults, activeBrokers: activeBrokers, drained: d.img.avoidedLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
-		now:       d.now, sessions: d.sessions, alive: alive, attendance: attendances, reports: d.reports, departures: &d.departures,
+		now:       d.now, sessions: d.sessions, alive: alive, liveness: livenessByBroker, reports: d.reports, departures: &d.departures,
 		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
 
-// electForBroker emits the changes of all partitions that have a replica on a broker.
+// electForBroker emits the changes to all partitions that have a replica on the broker, like Kafka's
+// generateLeaderAndIsrUpdates. Where the broker leaves an ISR of silent brokers, it also records a departure, which may
+// become a witness (witnesses.go).
 func (d *decision) electForBroker(broker int32, e election) {
 	for t := range d.img.Topics() {
 		var rules topicRules
@@ -74,15 +99,15 @@ func (d *decision) electForBroker(broker int32, e election) {
 				continue
 			}
 			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
-			if e.leftToSilent(p, next) && next.needs(markWitness, broker) {
+			if e.leavesSilentISR(p, next) && next.markApplies(markWitness, broker) {
 				d.departures = append(d.departures, departure{kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, broker, next.PartitionEpoch})
 			}
 		}
 	}
 }
 
-// leaderless returns the elections that are possible now among the partitions without a leader.
-func (e election) leaderless() (events []Event) {
+// electLeaderless returns the events that elect a leader for each leaderless partition that can have one now.
+func (e election) electLeaderless() (events []Event) {
 	for t := range e.img.Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader != NoLeader || !slices.ContainsFunc(p.Replicas, e.active) {
@@ -96,7 +121,8 @@ func (e election) leaderless() (events []Event) {
 	return events
 }
 
-// affects says whether the change of the broker can matter to a partition. It is a quick check, because most are not affected.
+// affects reports whether the broker's change can matter to a partition. It is a cheap filter that saves most calls of
+// election.changed.
 func (e election) affects(p *Partition) bool {
 	if e.unfenced != NoLeader {
 		return p.Leader == NoLeader
@@ -105,40 +131,58 @@ func (e election) affects(p *Partition) bool {
 		slices.Contains(p.LastKnownELR, e.leaving)
 }
 
-// uncleanElection is the property that lets replicas lead that lack records.
-const uncleanElection = "unclean.leader.election.enable"
+// uncleanElectionKey is the config that allows an out-of-sync replica to become the leader.
+const uncleanElectionKey = "unclean.leader.election.enable"
 
-// topicRules are what a topic's configuration says about elections.
+// topicRules are the configs of a topic that affect elections.
 type topicRules struct {
 	topic   kafkaproto.TopicID
 	minISR  int
 	unclean bool
 }
 
+// rulesOf resolves the configs in this order: the topic's, the cluster-wide dynamic default, the static default.
 func rulesOf(img *Image, d Defaults, t *Topic) topicRules {
 	r := topicRules{topic: t.ID, minISR: max(1, d.MinInSyncReplicas), unclean: d.UncleanElection}
-	if n, err := strconv.Atoi(dynamic(img, t.Name, minISR)); err == nil {
+	if n, err := strconv.Atoi(dynamicConfig(img, t.Name, minISRKey)); err == nil {
 		r.minISR = max(1, n)
 	}
-	if b, err := strconv.ParseBool(dynamic(img, t.Name, uncleanElection)); err == nil {
+	if b, err := strconv.ParseBool(dynamicConfig(img, t.Name, uncleanElectionKey)); err == nil {
 		r.unclean = b
 	}
 	return r
 }
 
-// dynamic is a topic's config as set on the topic or for the whole cluster, else empty.
-func dynamic(img *Image, topic, key string) string {
+// dynamicConfig returns the value that is set on the topic, or else the cluster-wide dynamic default, or else "".
+func dynamicConfig(img *Image, topic, key string) string {
 	if v, ok := img.Config(TopicConfig, topic)[key]; ok {
 		return v
 	}
 	return img.Config(BrokerConfig, "")[key]
 }
 
-// changed returns the partition with the leader, ISR and ELR that it must have now, or nil if nothing changes.
+// changed returns the partition with its new leader, ISR and ELR, or nil if nothing changes. It corresponds to
+// Kafka's PartitionChangeBuilder.build, and has these steps:
+//
+//  1. Remove the leaving broker from the ISR (withoutLeaving).
+//  2. Choose the leader (chooseLeader). A leader from outside the ISR becomes its only member.
+//  3. If the result depends on silent brokers alone, suspend the partition instead (mustSuspend).
+//  4. Bump the epochs, and complete a reassignment that has become ready.
+//
+// For example, with replicas [1 2 3] and min.insync.replicas=2, and brokers that fail one at a time:
+//
+//	event           leader  ISR      ELR    last known leader
+//	(start)         1       [1 2 3]  []
+//	1 is fenced     2       [2 3]    []                        2 and 3 commit records without 1
+//	2 is fenced     3       [3]      [2]                       under min ISR, so nothing is committed
+//	3 is fenced     none    []       [2 3]  3
+//	1 is unfenced   none    []       [2 3]  3                  1 is not a candidate
+//	2 is unfenced   2       [2]      [3]
 func (e election) changed(p *Partition, rules topicRules) *Partition {
 	n := *p
-	n.ISR, n.ELR, n.LastKnownELR = e.remaining(p, rules)
+	n.ISR, n.ELR, n.LastKnownELR = e.withoutLeaving(p, rules)
 	n.Leader = e.chooseLeader(&n, rules)
+	// A leader that is still running is better than none.
 	if n.Leader == NoLeader && e.leavingServes && p.Leader == e.leaving {
 		return nil
 	}
@@ -146,17 +190,21 @@ func (e election) changed(p *Partition, rules topicRules) *Partition {
 		clean := slices.Contains(n.ELR, n.Leader)
 		n.ISR, n.ELR, n.LastKnownELR = []int32{n.Leader}, without(n.ELR, n.Leader), nil
 		if !clean || len(n.ISR) >= min(rules.minISR, len(n.Replicas)) {
-			// After an unclean election the others have records that the leader lacks. With an ISR that is large enough, the leader
-			// acknowledges records that the others lack. Neither may be elected any more.
+			// After an unclean election, the new leader's log is authoritative, and the logs of the ELR may diverge
+			// from it. If the new ISR satisfies min.insync.replicas, the leader commits records without the ELR. In
+			// both cases its members are no longer eligible.
 			n.ELR = nil
 		}
 	}
 	if n.Leader != NoLeader && e.img.Features()[EligibleReplicas] == 0 {
-		n.ELR, n.LastKnownELR = nil, nil // left from when the feature was on
+		n.ELR, n.LastKnownELR = nil, nil // left from a suspension, or from when the feature was enabled
 	}
 	if e.mustSuspend(rules.topic, p, &n) {
 		n = e.suspended(p)
 	}
+	// A leader that has restarted needs a new leader epoch even if it stays the leader. It may have lost the end of its
+	// log, and would otherwise write different records at the same offsets in the same epoch, which followers could not
+	// detect.
 	restarted := e.registering != NoLeader && n.Leader == e.registering && !planted.Is(planted.EpochReused)
 	if n.Leader != p.Leader || restarted {
 		n.LeaderEpoch++
@@ -164,11 +212,14 @@ func (e election) changed(p *Partition, rules topicRules) *Partition {
 		return nil
 	}
 	n.PartitionEpoch++
-	return n.settled(e.active, rules.minISR)
+	return n.maybeCompleteReassignment(e.active, rules.minISR)
 }
 
-// remaining returns ISR, ELR and last known leader without the leaving broker.
-func (e election) remaining(p *Partition, rules topicRules) (isr, elr, lastKnown []int32) {
+// withoutLeaving returns the ISR, ELR and last known leader after the leaving broker has been removed.
+//
+// Without the ELR feature, the last member stays in the ISR, as in Kafka before KIP-966, unless its disk is empty. A
+// suspended partition keeps its candidates in the ELR even without the feature, so the ELR rules apply to it.
+func (e election) withoutLeaving(p *Partition, rules topicRules) (isr, elr, lastKnown []int32) {
 	isr, elr, lastKnown = p.ISR, p.ELR, p.LastKnownELR
 	if e.leaving == NoLeader {
 		return isr, elr, lastKnown
@@ -183,22 +234,28 @@ func (e election) remaining(p *Partition, rules topicRules) (isr, elr, lastKnown
 		}
 		return isr, elr, lastKnown
 	}
-	isr, elr, lastKnown = updateELR(p, isr, e.leaving, e.lostData, rules.minISR)
+	isr, elr, lastKnown = updateELR(p, isr, e.leaving, e.mayLackRecords, rules.minISR)
 	if e.emptyDisk {
 		lastKnown = without(lastKnown, e.leaving)
 	}
 	return isr, elr, lastKnown
 }
 
-// updateELR returns ELR and last known leader of a partition whose ISR becomes isr, in a cluster that has the feature. With
-// min.insync.replicas members in the ISR, records are acknowledged without the others, so the ELR is empty.
-func updateELR(p *Partition, isr []int32, leaving int32, lostData bool, minISR int) (_, elr, lastKnown []int32) {
+// updateELR returns the ISR, ELR and last known leader of a partition whose ISR becomes isr. It corresponds to Kafka's
+// maybePopulateTargetElr.
+//
+//   - If the ISR satisfies min.insync.replicas (capped at the number of replicas), the leader commits records without
+//     the other replicas, so the ELR is empty.
+//   - Otherwise the high watermark cannot advance, so all previous members of the ISR and ELR stay eligible. The
+//     exception is a leaving broker that may have lost records.
+//   - If the ISR is empty, the last leader is remembered. It becomes the only candidate if the ELR is empty too.
+func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, minISR int) (_, elr, lastKnown []int32) {
 	if len(isr) >= min(minISR, len(p.Replicas)) {
 		return isr, nil, nil
 	}
 	for _, r := range p.Replicas {
-		was := slices.Contains(p.ISR, r) || slices.Contains(p.ELR, r)
-		if was && !slices.Contains(isr, r) && (r != leaving || !lostData) {
+		wasEligible := slices.Contains(p.ISR, r) || slices.Contains(p.ELR, r)
+		if wasEligible && !slices.Contains(isr, r) && (r != leaving || !mayLackRecords) {
 			elr = append(elr, r)
 		}
 	}
@@ -209,17 +266,28 @@ func updateELR(p *Partition, isr []int32, leaving int32, lostData bool, minISR i
 		return isr, elr, []int32{p.Leader}
 	}
 	if len(p.LastKnownELR) == 0 && slices.Contains(p.ISR, leaving) {
-		return isr, elr, []int32{leaving} // a restored or recovered partition has an ISR, but has had no leader yet
+		return isr, elr, []int32{leaving} // a restored or recovered partition has an ISR, but no leader yet
 	}
 	return isr, elr, p.LastKnownELR
 }
 
-// chooseLeader returns the leader for a partition whose ISR and ELR are up to date.
+// chooseLeader returns the leader for a partition whose ISR and ELR are already updated, while p.Leader is still the
+// previous leader. It corresponds to Kafka's electAnyLeader, and returns the first of:
+//
+//  1. The current leader, if it is active and in the ISR.
+//  2. An available member of the ISR, or else of the ELR, in assignment order. Within each list, drained brokers and
+//     replicas on slow disks come last.
+//  3. A candidate that step 2 cannot find: the last known leader, or the registering broker, which is still fenced.
+//  4. The result of an unclean election, if the topic allows one.
+//  5. NoLeader.
+//
+// Steps 2 and 3 skip unproven candidates.
 func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	if slices.Contains(p.ISR, p.Leader) && e.active(p.Leader) {
 		return p.Leader
 	}
-	// Electing a silent broker would end a suspension (silent_brokers.go).
+	// A leaderless partition does not elect a silent broker, because that would undo a suspension (silent_brokers.go).
+	// A failover may choose one, and mustSuspend then checks the result.
 	available := func(r int32) bool { return e.active(r) && (p.Leader != NoLeader || !e.silent(r)) }
 	for _, eligible := range [][]int32{p.ISR, p.ELR} {
 		for _, avoided := range []bool{false, true} {
@@ -242,11 +310,12 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	return NoLeader
 }
 
+// active reports whether a broker is active once the change that causes the election has been applied.
 func (e election) active(id int32) bool {
-	return id == e.unfenced || id != e.leaving && e.actives[id]
+	return id == e.unfenced || id != e.leaving && e.activeBrokers[id]
 }
 
-// without is a copy of list that lacks id, or the list itself if it does.
+// without returns a copy of list without id, or list itself if it does not contain id.
 func without(list []int32, id int32) []int32 {
 	if !slices.Contains(list, id) {
 		return list

@@ -6,13 +6,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ElectLeaders is Kafka's request of that name (KIP-183, KIP-460). Answered with []ElectLeadersAnswer, in the order of the
-// request. Error as a whole: POLICY_VIOLATION if that would be more than 10,000 elections.
+// ElectLeaders is Kafka's ElectLeaders request (KIP-183, KIP-460). The result is []ElectLeadersResult, in request
+// order. The whole command fails with POLICY_VIOLATION if it would hold more than 10,000 elections.
 type ElectLeaders struct {
-	// Unclean lets the most complete running replica lead a partition that has no leader, even if it lacks records. Without it the
-	// first replica becomes the leader, if it is in the ISR and lives.
+	// Unclean selects an unclean election: the most complete running replica becomes the leader of a leaderless
+	// partition, even if it lacks records. Otherwise the election is a preferred one: the first replica becomes the
+	// leader if it is active and in the ISR.
 	Unclean bool
-	// Topics to hold elections for. Nil: for all, and only what changed or failed is told.
+	// Topics are the partitions to hold elections for. Nil means all partitions, and the result then lists only those
+	// that changed or failed.
 	Topics []ElectLeadersTopic
 }
 
@@ -22,14 +24,16 @@ type ElectLeadersTopic struct {
 	Partitions []kafkaproto.PartitionID
 }
 
-// ElectLeadersAnswer answers for one topic.
+// ElectLeadersAnswer is the result for one topic.
 type ElectLeadersAnswer struct {
 	Name       string
 	Partitions []ElectedLeader
 }
 
-// ElectedLeader is how the election of a partition's leader went. Errors: UNKNOWN_TOPIC_OR_PARTITION, ELECTION_NOT_NEEDED,
-// PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE, LEADER_NOT_AVAILABLE (ErrElectionPending).
+// ElectedLeader is the result for one partition.
+//
+// Errors: UNKNOWN_TOPIC_OR_PARTITION, ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE,
+// ELIGIBLE_LEADERS_NOT_AVAILABLE, LEADER_NOT_AVAILABLE (ErrElectionPending).
 type ElectedLeader struct {
 	Partition kafkaproto.PartitionID
 	Err       error
@@ -37,7 +41,7 @@ type ElectedLeader struct {
 
 func (ElectLeaders) command() {}
 
-// In Kafka's words.
+// These errors have Kafka's messages.
 var (
 	errNotNeeded    = kafkaproto.ErrElectionNotNeeded.With("Leader election not needed for topic partition.")
 	errNotPreferred = kafkaproto.ErrPreferredLeaderNotAvailable.With("The preferred leader was not available.")
@@ -45,15 +49,15 @@ var (
 )
 
 func (d *decision) electLeaders(c ElectLeaders) ([]ElectLeadersAnswer, error) {
-	answers := d.electAll(d.election(), c)
+	results := d.electAll(d.election(), c)
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
 	}
-	return answers, nil
+	return results, nil
 }
 
 func (d *decision) electAll(e election, c ElectLeaders) []ElectLeadersAnswer {
-	var answers []ElectLeadersAnswer
+	var results []ElectLeadersAnswer
 	if c.Topics == nil {
 		for t := range d.img.Topics() {
 			a := ElectLeadersAnswer{Name: t.Name}
@@ -62,22 +66,22 @@ func (d *decision) electAll(e election, c ElectLeaders) []ElectLeadersAnswer {
 					a.Partitions = append(a.Partitions, ElectedLeader{p.ID, err})
 				}
 			}
-			answers = append(answers, a)
+			results = append(results, a)
 		}
-		return answers
+		return results
 	}
-	held := map[kafkaproto.TopicPartition]bool{}
-	for _, asked := range c.Topics {
-		a := ElectLeadersAnswer{Name: asked.Name}
-		for _, n := range asked.Partitions {
-			a.Partitions = append(a.Partitions, ElectedLeader{n, d.electNamed(e, asked.Name, n, c.Unclean, held)})
+	elected := map[kafkaproto.TopicPartition]bool{}
+	for _, requested := range c.Topics {
+		a := ElectLeadersAnswer{Name: requested.Name}
+		for _, n := range requested.Partitions {
+			a.Partitions = append(a.Partitions, ElectedLeader{n, d.electNamed(e, requested.Name, n, c.Unclean, elected)})
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
-	return answers
+	return results
 }
 
-func (d *decision) electNamed(e election, topic string, n kafkaproto.PartitionID, unclean bool, held map[kafkaproto.TopicPartition]bool) error {
+func (d *decision) electNamed(e election, topic string, n kafkaproto.PartitionID, unclean bool, elected map[kafkaproto.TopicPartition]bool) error {
 	t, ok := d.img.Topic(topic)
 	if !ok {
 		return kafkaproto.ErrUnknownTopicOrPartition.With("No such topic as %s", topic)
@@ -86,28 +90,28 @@ func (d *decision) electNamed(e election, topic string, n kafkaproto.PartitionID
 		return kafkaproto.ErrUnknownTopicOrPartition.With("No such partition as %s-%d", topic, n)
 	}
 	id := kafkaproto.TopicPartition{Topic: t.ID, Partition: n}
-	if held[id] {
+	if elected[id] {
 		return errNotNeeded // the request names it twice
 	}
-	held[id] = true
+	elected[id] = true
 	return d.electLeader(e, t, t.Partitions[n], unclean)
 }
 
 func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool) error {
-	next, err := e.requested(t, p, unclean)
+	next, err := e.electOnRequest(t, p, unclean)
 	if err == nil {
 		d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 	}
 	return err
 }
 
-// requested returns the partition after an election that an operator has requested.
-func (e election) requested(t *Topic, p *Partition, unclean bool) (*Partition, error) {
+// electOnRequest returns the partition after an election that an operator has requested.
+func (e election) electOnRequest(t *Topic, p *Partition, unclean bool) (*Partition, error) {
 	if unclean && p.Leader != NoLeader || !unclean && p.Leader == p.Replicas[0] {
 		return nil, errNotNeeded
 	}
 	e.forced = unclean
-	next := e.preferred(t.ID, p)
+	next := e.electPreferred(t.ID, p)
 	if next == nil {
 		rules := rulesOf(e.img, e.defaults, t)
 		rules.unclean = unclean
@@ -125,19 +129,22 @@ func (e election) requested(t *Topic, p *Partition, unclean bool) (*Partition, e
 	return nil, errNotEligible
 }
 
-// preferred is the partition led by its first replica, or nil where that may not lead. If a resigning broker leads, any other replica in the
-// ISR is better than that. A partition without a leader is left to chooseLeader, because its ISR may be unproven.
-// A replica on a slow disk leads only in place of a resigning broker, if no other can.
-func (e election) preferred(topic kafkaproto.TopicID, p *Partition) *Partition {
+// electPreferred returns the partition with its preferred (first) replica as the leader, or nil if the leader does not
+// change. The new leader must be active, in the ISR, not drained and not on a slow disk.
+//
+// If the current leader is resigning (drain.go), the first replica that meets these conditions takes over, preferred or
+// not. If there is none, a replica on a slow disk may. A leaderless partition is left to chooseLeader, because its
+// candidates may be unproven.
+func (e election) electPreferred(topic kafkaproto.TopicID, p *Partition) *Partition {
 	first := p.Replicas[0]
-	may := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.avoids(topic, p, r) }
-	if e.resigning[p.Leader] && !slices.ContainsFunc(p.Replicas, may) {
-		may = func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
+	mayLead := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.avoids(topic, p, r) }
+	if e.resigning[p.Leader] && !slices.ContainsFunc(p.Replicas, mayLead) {
+		mayLead = func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
 	}
-	if i := slices.IndexFunc(p.Replicas, may); i > 0 && e.resigning[p.Leader] {
+	if i := slices.IndexFunc(p.Replicas, mayLead); i > 0 && e.resigning[p.Leader] {
 		first = p.Replicas[i]
 	}
-	if p.Leader == first || p.Leader == NoLeader || !may(first) {
+	if p.Leader == first || p.Leader == NoLeader || !mayLead(first) {
 		return nil
 	}
 	n := *p

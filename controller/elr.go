@@ -5,30 +5,31 @@ import (
 	"strconv"
 )
 
-// minISR is the property that says how many replicas an acknowledged record is on.
-const minISR = "min.insync.replicas"
+// minISRKey is the config for the minimum number of replicas that have each committed record.
+const minISRKey = "min.insync.replicas"
 
-// prepareEligibleReplicas makes it safe to keep ELRs, as Kafka does: who is eligible depends on min.insync.replicas, which
-// must therefore be the same on all brokers. So the cluster gets a value of its own, and brokers lose theirs.
+// prepareEligibleReplicas prepares the configs for the ELR feature, as Kafka does. The ELR is correct only if the
+// controller and all leaders use the same min.insync.replicas. So it sets a cluster-wide default, and removes the
+// values of individual brokers.
 func (d *decision) prepareEligibleReplicas() {
 	cluster := ConfigResource{Kind: BrokerConfig}
-	if _, set := d.img.Config(BrokerConfig, "")[minISR]; !set {
+	if _, set := d.img.Config(BrokerConfig, "")[minISRKey]; !set {
 		value := strconv.Itoa(max(1, d.defaults.MinInSyncReplicas))
-		d.emit(&ConfigChanged{Resource: cluster, Key: minISR, Value: &value})
+		d.emit(&ConfigChanged{Resource: cluster, Key: minISRKey, Value: &value})
 	}
 	for name := range d.img.ConfigNames(BrokerConfig) {
-		if _, set := d.img.Config(BrokerConfig, name)[minISR]; set && name != "" {
-			d.emit(&ConfigChanged{Resource: ConfigResource{BrokerConfig, name}, Key: minISR})
+		if _, set := d.img.Config(BrokerConfig, name)[minISRKey]; set && name != "" {
+			d.emit(&ConfigChanged{Resource: ConfigResource{BrokerConfig, name}, Key: minISRKey})
 		}
 	}
 }
 
-// dropNeedlessELR empties the ELR of each partition whose ISR is large enough after a change of min.insync.replicas. Its leader now
-// acknowledges records without the replicas in the ELR.
-func (d *decision) dropNeedlessELR() error {
+// clearObsoleteELRs runs after a change of min.insync.replicas. It clears the ELR of each partition whose ISR now
+// satisfies the minimum, because its leader commits records without the replicas in the ELR.
+func (d *decision) clearObsoleteELRs() error {
 	if d.img.Features()[EligibleReplicas] == 0 || !slices.ContainsFunc(d.events, func(e Event) bool {
 		c, ok := e.(*ConfigChanged)
-		return ok && c.Key == minISR
+		return ok && c.Key == minISRKey
 	}) {
 		return nil
 	}

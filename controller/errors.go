@@ -2,14 +2,15 @@ package controller
 
 import "errors"
 
-// Errors of this package that no Kafka client ever sees.
+// These errors are internal, and are never returned to Kafka clients.
 var (
-	// ErrUnreadable marks bytes that are no batch of events, or one of a newer version. Skipping it would make this image
-	// differ from the others', so whoever meets it must stop.
+	// ErrUnreadable marks data that is corrupt, or was encoded by a newer release. A node that cannot decode a batch
+	// must stop, because skipping it would make its image diverge from those of the other nodes.
 	ErrUnreadable = errors.New("controller: unreadable events")
-	// ErrMisfit marks events that don't fit the image on which they are replayed. That is a bug, and the node must stop.
+	// ErrMisfit marks events that are inconsistent with the image on which they are replayed. That is a bug, and the
+	// node must stop.
 	ErrMisfit = errors.New("controller: events are inconsistent with the metadata image")
-	// ErrStale marks a batch that every node ignores: a deposed controller decided it, or it was not decided on the last image. None of
-	// its events were applied.
+	// ErrStale marks a batch that every node ignores, because it comes from a deposed controller or is not based on the
+	// latest image. None of its events were applied.
 	ErrStale = errors.New("controller: stale batch")
 )

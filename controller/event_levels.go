@@ -2,17 +2,19 @@ package controller
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// Nodes of two consecutive releases work in one cluster, and all of them replay the same events. A node stops at an event that it does not
-// know, so an event may be written only when every node knows it. The feature streambus.version gates this: each kind of event, and each
-// later version of one, begins at a level of it, and an operator raises the level once all nodes have the new release (features_update.go).
+// Nodes of two consecutive releases can run in one cluster, and all of them replay the same events. A node stops at an
+// unknown event, so an event may be written only when every node supports it. The feature streambus.version gates this,
+// as metadata.version does in Kafka. Each version of each kind of event has a minimum level, and an operator raises the
+// level once all nodes run the new release (features_update.go).
 //
 // A new event or version needs only an entry in eventTypes:
-//   - A decision that emits an event above the cluster's level is refused as a whole (decision.emit).
+//
+//   - A command that emits an event above the cluster's level is rejected as a whole (decision.emit).
 //   - Events are encoded in the newest version that the level allows (Batch.Encode).
-//   - Replay refuses an event above the level, so that none can be committed.
+//   - Replay rejects an event above the level, so that none can be committed.
 
-// eventType says how to make an empty event of a kind, and at which level of streambus.version each of its versions begins. The
-// index in levels is the version. What a release has written never changes.
+// eventType describes one kind of event. empty allocates an event, and levels[v] is the minimum level of
+// streambus.version for version v. Released entries must never change.
 type eventType struct {
 	empty  func() Event
 	levels []int16
@@ -40,7 +42,7 @@ var eventTypes = [...]eventType{
 	kindOriginChanged:        {func() Event { return &OriginChanged{} }, []int16{3}},
 }
 
-// typeOf is the row of a kind; one without versions if the kind is unknown.
+// typeOf returns the entry for a kind. For an unknown kind, the entry has no versions.
 func typeOf(k eventKind) eventType {
 	if k >= eventKind(len(eventTypes)) {
 		return eventType{}
@@ -48,7 +50,7 @@ func typeOf(k eventKind) eventType {
 	return eventTypes[k]
 }
 
-// versionAt is the newest version that may be written at a level of streambus.version, or -1 if none may.
+// versionAt returns the newest version that may be written at a level of streambus.version, or -1 if there is none.
 func (t eventType) versionAt(level int16) int {
 	version := -1
 	for v, began := range t.levels {
@@ -59,7 +61,7 @@ func (t eventType) versionAt(level int16) int {
 	return version
 }
 
-// checkLevel refuses an event that nodes may not know at a level of streambus.version. Error: UNSUPPORTED_VERSION.
+// checkLevel returns UNSUPPORTED_VERSION if the event may not be written at the given level of streambus.version.
 func checkLevel(e Event, level int16) error {
 	t := typeOf(e.kind())
 	if t.versionAt(level) >= 0 {
@@ -73,7 +75,7 @@ func checkLevel(e Event, level int16) error {
 		StreambusVersion, t.levels[0], level, StreambusVersion, t.levels[0])
 }
 
-// levelAfter is the level of streambus.version behind an event that is written at a level.
+// levelAfter returns the level of streambus.version after an event, given the level before it.
 func levelAfter(e Event, level int16) int16 {
 	if f, ok := e.(*FeatureChanged); ok && f.Name == StreambusVersion {
 		return f.Level

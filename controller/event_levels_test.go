@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Every type with a method kind() is an event, and must have a row in eventTypes that makes it.
+// Every type with a kind method is an event, and must have an entry in eventTypes that allocates it.
 func TestEveryEventHasALevel(t *testing.T) {
 	rows := map[string]bool{}
 	for k, row := range eventTypes {
@@ -75,12 +75,12 @@ func eventsOfThePackage(t *testing.T) (names []string) {
 	return names
 }
 
-// laterEvent stands for an event of a release to come: its kind has no version at the levels that there are.
+// laterEvent simulates an event of a future release: its kind has no version at any existing level.
 type laterEvent struct{ TopicDeleted }
 
 func (*laterEvent) kind() eventKind { return eventKind(len(eventTypes)) }
 
-func TestAnEventAboveTheLevelRefusesTheWholeCommand(t *testing.T) {
+func TestEventAboveFeatureLevelFailsCommand(t *testing.T) {
 	img, _, err := NewImage().Replay(firstReleaseCluster())
 	if err != nil {
 		t.Fatal(err)
@@ -102,27 +102,27 @@ func TestAnEventAboveTheLevelRefusesTheWholeCommand(t *testing.T) {
 }
 
 // A node of the first release must be able to read each batch, and each snapshot, that is written below level 1.
-func TestBelowLevelOneOnlyTheFirstReleasesVersionsAreWritten(t *testing.T) {
+func TestLevelZeroWritesFirstReleaseVersions(t *testing.T) {
 	events := append(firstReleaseCluster(), &BrokerRegistered{Broker{ID: 1, Features: SupportedFeatures()}})
 	before := NewImage().Batch(1, events).Encode(nil)
 	raise := append(events, &FeatureChanged{Name: StreambusVersion, Level: 1, Epoch: 4}, events[len(events)-1])
 	after := NewImage().Batch(1, raise).Encode(nil)
 	for name, data := range map[string]struct {
-		bytes []byte
-		told  int
+		bytes        []byte
+		withFeatures int
 	}{"before": {before, 0}, "in the batch that raises the level": {after, 1}} {
 		b, err := DecodeBatch(data.bytes)
 		if err != nil {
 			t.Fatal(err)
 		}
-		told := 0
+		withFeatures := 0
 		for _, e := range b.Events {
 			if r, ok := e.(*BrokerRegistered); ok && r.Broker.Features != nil {
-				told++
+				withFeatures++
 			}
 		}
-		if told != data.told {
-			t.Errorf("%s: %d registrations with features, want %d", name, told, data.told)
+		if withFeatures != data.withFeatures {
+			t.Errorf("%s: %d registrations with features, want %d", name, withFeatures, data.withFeatures)
 		}
 	}
 }

@@ -2,14 +2,16 @@ package controller
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// Event is a change of the metadata. Events are replicated, replayed by every node, and kept in snapshots. An event holds the new
-// state, not the reason for it, so that nodes of different releases replay it in the same way.
+// Event is a change to the metadata, like a metadata record in Kafka. Events are replicated, replayed by every node,
+// and stored in snapshots. An event holds the new state, not the reason for it, so that nodes of different releases
+// replay it identically.
 //
-// The number of a kind and the meaning of its fields never change. New fields are added at the end, in a new version
-// (event_levels.go). A node that meets an unknown kind or version stops: if it skipped the event, its image would differ from
-// the images of the others.
+// The number of a kind and the meaning of its fields never change. New fields are appended in a new version
+// (event_levels.go). A node stops at an unknown kind or version, because skipping the event would make its image
+// diverge from those of the other nodes.
 //
-// Events about ACLs, SCRAM credentials, delegation tokens and quotas stand in the files of these names.
+// The events for ACLs, SCRAM credentials, delegation tokens, quotas and links are declared in the files for those
+// features.
 type Event interface {
 	kind() eventKind
 	code(c *coder)
@@ -39,23 +41,23 @@ const (
 	kindOriginChanged        eventKind = 19
 )
 
-// ClusterCreated gives the cluster its id, once.
+// ClusterCreated sets the cluster ID. It occurs only once.
 type ClusterCreated struct{ ClusterID string }
 
-// FeatureChanged finalizes a feature at a level; 0 takes it back. Epoch is the new FeaturesEpoch.
+// FeatureChanged finalizes a feature at a level. Level 0 disables the feature. Epoch determines the new FeaturesEpoch.
 type FeatureChanged struct {
 	Name  string
 	Level int16
 	Epoch int64
 }
 
-// TopicCreated makes a topic without partitions; PartitionChanged events for 0, 1, 2... follow.
+// TopicCreated creates a topic without partitions. A PartitionChanged event for each partition follows, in order.
 type TopicCreated struct {
 	ID   kafkaproto.TopicID
 	Name string
 }
 
-// PartitionChanged is the whole new state of a partition. The first for a partition makes it.
+// PartitionChanged holds the complete new state of a partition. The first such event creates the partition.
 type PartitionChanged struct {
 	Topic     kafkaproto.TopicID
 	Partition Partition
@@ -64,10 +66,10 @@ type PartitionChanged struct {
 // TopicDeleted removes a topic with its partitions and configs.
 type TopicDeleted struct{ ID kafkaproto.TopicID }
 
-// BrokerRegistered is a whole registration; it replaces the one before.
+// BrokerRegistered holds a complete registration, which replaces the broker's previous one.
 type BrokerRegistered struct{ Broker Broker }
 
-// BrokerChanged changes what a registered broker may do.
+// BrokerChanged sets whether a registered broker is fenced or in controlled shutdown.
 type BrokerChanged struct {
 	ID           int32
 	Epoch        int64
@@ -75,7 +77,7 @@ type BrokerChanged struct {
 	ShuttingDown bool
 }
 
-// BrokerUnregistered forgets a broker.
+// BrokerUnregistered removes a broker's registration.
 type BrokerUnregistered struct {
 	ID    int32
 	Epoch int64
@@ -88,7 +90,8 @@ type ConfigChanged struct {
 	Value    *string
 }
 
-// ProducerIDsAllocated moves the next free producer id; a broker got those below.
+// ProducerIDsAllocated records that a broker has reserved a block of producer IDs. Next is the first ID that is still
+// free.
 type ProducerIDsAllocated struct {
 	BrokerID    int32
 	BrokerEpoch int64

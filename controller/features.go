@@ -7,35 +7,37 @@ import (
 	"strings"
 )
 
-// FeatureRange says at which levels something can serve a feature (KIP-584). A level is what the cluster agrees on, 0 is off.
+// FeatureRange is the range of levels of a feature that a node supports (KIP-584). The cluster finalizes one level, and
+// 0 means disabled.
 type FeatureRange struct {
 	Name     string
 	Min, Max int16
 }
 
-// Names of features. All but the last are Kafka's.
+// Feature names. All but the last are Kafka's.
 const (
 	MetadataVersion  = "metadata.version"
 	KRaftVersion     = "kraft.version"
 	EligibleReplicas = "eligible.leader.replicas.version"
-	// GroupVersion is 1 where groups may speak the consumer protocol (KIP-848).
+	// GroupVersion enables the consumer group protocol at level 1 (KIP-848).
 	GroupVersion = "group.version"
-	// ShareVersion is 1 where there are share groups (KIP-932), and 2 where they may have dead letters (KIP-1191).
+	// ShareVersion enables share groups at level 1 (KIP-932), and their dead-letter queues at level 2 (KIP-1191).
 	ShareVersion = "share.version"
-	// StreamsVersion is 1 where brokers assign the tasks of Kafka Streams applications (KIP-1071).
+	// StreamsVersion enables the broker-side assignment of Kafka Streams tasks at level 1 (KIP-1071).
 	StreamsVersion = "streams.version"
-	// TransactionVersion is 2 where clients may raise their epoch with each transaction (KIP-890).
+	// TransactionVersion enables a producer epoch bump with each transaction at level 2 (KIP-890).
 	TransactionVersion = "transaction.version"
-	// StreambusVersion says which events all nodes can replay (event_levels.go). A cluster without it is at level 0, that of the
-	// first release.
+	// StreambusVersion determines which events may be written (event_levels.go). A cluster without it is at level 0,
+	// that of the first release.
 	StreambusVersion = "streambus.version"
 )
 
-// newestLevel is the level of streambus.version that this version of the program begins new clusters at.
+// newestLevel is the highest level of streambus.version that this release supports. New clusters start at it.
 const newestLevel = 5
 
-// supportedFeatures are the features of this version of the program, by name, and the levels that a new cluster begins at. A
-// feature of Kafka has a row only if its APIs are served: clients use what ApiVersions tells of.
+// supportedFeatures lists the features of this release, sorted by name, with the initial level for a new cluster. A
+// Kafka feature is listed only if its APIs are implemented, because clients use the features that ApiVersions
+// advertises.
 var supportedFeatures = []struct {
 	FeatureRange
 	initial int16
@@ -50,10 +52,10 @@ var supportedFeatures = []struct {
 	{FeatureRange{TransactionVersion, 0, 2}, 2},
 }
 
-// firstFeatures are those of the first release. Its nodes don't say what they support.
-var firstFeatures = []FeatureRange{{EligibleReplicas, 0, 1}, {KRaftVersion, 0, 1}, {MetadataVersion, oldestMetadataVersion, 30}}
+// firstReleaseFeatures are the features of the first release, whose nodes do not report them.
+var firstReleaseFeatures = []FeatureRange{{EligibleReplicas, 0, 1}, {KRaftVersion, 0, 1}, {MetadataVersion, oldestMetadataVersion, 30}}
 
-// SupportedFeatures lists what this version of the program supports, by name.
+// SupportedFeatures returns the features that this release supports, sorted by name.
 func SupportedFeatures() []FeatureRange {
 	list := make([]FeatureRange, len(supportedFeatures))
 	for i, f := range supportedFeatures {
@@ -62,8 +64,8 @@ func SupportedFeatures() []FeatureRange {
 	return list
 }
 
-// FeaturesToRegister is what a broker says in its registration. Before the cluster is at level 1 of streambus.version the active
-// controller may be of the first release, which can't read it.
+// FeaturesToRegister returns the value for RegisterBroker.Features. It is nil below level 1 of streambus.version,
+// because the active controller may run the first release, which cannot decode the field.
 func (img *Image) FeaturesToRegister() []FeatureRange {
 	if img.level() == 0 {
 		return nil
@@ -71,7 +73,7 @@ func (img *Image) FeaturesToRegister() []FeatureRange {
 	return SupportedFeatures()
 }
 
-// rangeOf finds a feature in a list. One that is missing is supported at level 0, which is off.
+// rangeOf returns the range of a feature in a list. A missing feature is supported only at level 0 (disabled).
 func rangeOf(list []FeatureRange, name string) FeatureRange {
 	for _, f := range list {
 		if f.Name == name {
@@ -81,7 +83,7 @@ func rangeOf(list []FeatureRange, name string) FeatureRange {
 	return FeatureRange{Name: name}
 }
 
-// FormatFeatures writes features as "name=min-max", divided by commas.
+// FormatFeatures formats features as a comma-separated list of "name=min-max".
 func FormatFeatures(list []FeatureRange) string {
 	parts := make([]string, len(list))
 	for i, f := range list {
@@ -90,10 +92,11 @@ func FormatFeatures(list []FeatureRange) string {
 	return strings.Join(parts, ",")
 }
 
-// ParseFeatures reads what FormatFeatures wrote. An empty text is that of a node of the first release. What is no feature is left out.
+// ParseFeatures parses the output of FormatFeatures, and skips malformed elements. An empty text comes from a node of
+// the first release, and yields that release's features.
 func ParseFeatures(text string) []FeatureRange {
 	if text == "" {
-		return slices.Clone(firstFeatures)
+		return slices.Clone(firstReleaseFeatures)
 	}
 	list := []FeatureRange{}
 	for part := range strings.SplitSeq(text, ",") {

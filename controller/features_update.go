@@ -8,25 +8,27 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// UpdateFeatures is Kafka's request of that name (KIP-584): it changes finalized features, all or none. Answered with nil.
-// Error: INVALID_UPDATE_VERSION.
+// UpdateFeatures is Kafka's UpdateFeatures request (KIP-584). It changes the finalized features atomically. The result
+// is nil.
+//
+// Errors: INVALID_UPDATE_VERSION.
 type UpdateFeatures struct {
-	Updates      []FeatureUpdate // of two with the same name the later one counts
+	Updates      []FeatureUpdate // the last update of each feature takes effect
 	ValidateOnly bool
-	// Controller is the id of the active controller, and Nodes are the members of the quorum, itself among them. The quorum fills
-	// in both where the command is decided.
+	// Controller is the ID of the active controller, and Nodes are all members of the quorum, including that one. The
+	// quorum on the active controller fills in both fields.
 	Controller int32
 	Nodes      []NodeFeatures
 }
 
-// FeatureUpdate sets one feature; level 0 is off.
+// FeatureUpdate sets the level of one feature. Level 0 disables it.
 type FeatureUpdate struct {
 	Name  string
 	Level int16
 	Type  UpgradeType
 }
 
-// UpgradeType says whether a lower level is meant, with Kafka's numbers.
+// UpgradeType specifies whether an update is an upgrade or a downgrade. The values are Kafka's.
 type UpgradeType int8
 
 // Upgrade types.
@@ -36,10 +38,10 @@ const (
 	UnsafeDowngrade UpgradeType = 3 // even if that loses metadata
 )
 
-// NodeFeatures is what a member of the quorum supports.
+// NodeFeatures holds the features that a member of the quorum supports.
 type NodeFeatures struct {
 	ID       int32
-	Answered bool // else Features is not known
+	Answered bool // the node has responded; otherwise Features is unknown
 	Features []FeatureRange
 }
 
@@ -57,8 +59,8 @@ func (d *decision) updateFeatures(c UpdateFeatures) error {
 		}
 	}
 	for _, u := range updates {
-		if why := d.refusal(c, u); why != "" {
-			return kafkaproto.ErrInvalidUpdateVersion.With("The update failed for all features since the following feature had an error: %s", why)
+		if reason := d.rejectionReason(c, u); reason != "" {
+			return kafkaproto.ErrInvalidUpdateVersion.With("The update failed for all features since the following feature had an error: %s", reason)
 		}
 	}
 	epoch := d.img.featuresEpoch
@@ -72,7 +74,7 @@ func (d *decision) updateFeatures(c UpdateFeatures) error {
 		epoch++
 		d.emit(&FeatureChanged{Name: u.Name, Level: u.Level, Epoch: epoch})
 		if u.Name == StreambusVersion && d.img.level() == 0 {
-			d.noteFeatures(c.Nodes)
+			d.recordBrokerFeatures(c.Nodes)
 		}
 	}
 	if c.ValidateOnly {
@@ -81,45 +83,46 @@ func (d *decision) updateFeatures(c UpdateFeatures) error {
 	return nil
 }
 
-// refusal is the reason to refuse an update, in Kafka's words, or empty.
-func (d *decision) refusal(c UpdateFeatures, u FeatureUpdate) string {
-	invalid := func(why string) string {
-		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.Level, u.Name, why)
+// rejectionReason returns Kafka's message for rejecting an update, or "" if the update is valid.
+func (d *decision) rejectionReason(c UpdateFeatures, u FeatureUpdate) string {
+	invalid := func(reason string) string {
+		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.Level, u.Name, reason)
 	}
-	now := d.img.features[u.Name]
+	current := d.img.features[u.Name]
 	switch {
 	case u.Type < Upgrade || u.Type > UnsafeDowngrade:
 		return invalid("The controller does not support the given upgrade type.")
 	case u.Level < 0:
 		return invalid("A feature version cannot be less than 0.")
 	}
-	if why := d.notSupported(c, u); why != "" {
-		return invalid(why)
+	if reason := d.unsupportedReason(c, u); reason != "" {
+		return invalid(reason)
 	}
 	switch {
-	case u.Level < now && u.Type == Upgrade:
+	case u.Level < current && u.Type == Upgrade:
 		return invalid("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
-	case u.Level > now && u.Type != Upgrade:
+	case u.Level > current && u.Type != Upgrade:
 		return invalid("Can't downgrade to a newer version.")
-	case u.Level < now && u.Name == KRaftVersion:
+	case u.Level < current && u.Name == KRaftVersion:
 		return invalid("Can't downgrade the version of this feature.")
-	case u.Level < now && u.Name == StreambusVersion:
+	case u.Level < current && u.Name == StreambusVersion:
 		return invalid("Can't downgrade the version of this feature: nodes of an older release could not read the metadata that has been written since.")
-	case u.Level < now && u.Name == MetadataVersion && metadataChanged(u.Level, now):
-		why := "Refusing to perform the requested downgrade because it might delete metadata information."
+	case u.Level < current && u.Name == MetadataVersion && metadataChanged(u.Level, current):
+		reason := "Refusing to perform the requested downgrade because it might delete metadata information."
 		if u.Type == UnsafeDowngrade {
-			why = "Unsafe metadata downgrade is not supported in this version."
+			reason = "Unsafe metadata downgrade is not supported in this version."
 		}
-		return fmt.Sprintf("Unsupported metadata.version downgrade from %d to %d. %s", now, u.Level, why)
+		return fmt.Sprintf("Unsupported metadata.version downgrade from %d to %d. %s", current, u.Level, reason)
 	}
 	return ""
 }
 
-// notSupported names the first node that can't work at the level of an update: this one, a registered broker, whether it runs or
-// not, or another controller.
-func (d *decision) notSupported(c UpdateFeatures, u FeatureUpdate) string {
-	if why := outOfRange(fmt.Sprintf("Local controller %d", c.Controller), SupportedFeatures(), u); why != "" {
-		return why
+// unsupportedReason returns a message about the first node that does not support the level of an update, or "" if all
+// do. It checks this node, then the registered brokers, whether or not they are running, and then the other
+// controllers.
+func (d *decision) unsupportedReason(c UpdateFeatures, u FeatureUpdate) string {
+	if reason := outOfRange(fmt.Sprintf("Local controller %d", c.Controller), SupportedFeatures(), u); reason != "" {
+		return reason
 	}
 	controllers := slices.SortedFunc(slices.Values(c.Nodes), func(a, b NodeFeatures) int { return cmp.Compare(a.ID, b.ID) })
 	for b := range d.img.Brokers() {
@@ -131,43 +134,44 @@ func (d *decision) notSupported(c UpdateFeatures, u FeatureUpdate) string {
 		if !node.Answered && b.Features != nil {
 			node.Answered, node.Features = true, b.Features
 		}
-		if why := node.notSupported("Broker", u); why != "" {
-			return why
+		if reason := node.unsupportedReason("Broker", u); reason != "" {
+			return reason
 		}
 	}
 	for _, node := range controllers {
-		if why := node.notSupported("Controller", u); why != "" {
-			return why
+		if reason := node.unsupportedReason("Controller", u); reason != "" {
+			return reason
 		}
 	}
 	return ""
 }
 
-func (n NodeFeatures) notSupported(role string, u FeatureUpdate) string {
-	who := fmt.Sprintf("%s %d", role, n.ID)
+func (n NodeFeatures) unsupportedReason(role string, u FeatureUpdate) string {
+	nodeName := fmt.Sprintf("%s %d", role, n.ID)
 	if n.Answered {
-		return outOfRange(who, n.Features, u)
+		return outOfRange(nodeName, n.Features, u)
 	}
-	if outOfRange(who, firstFeatures, u) != "" {
-		return who + " is unreachable and may not support this feature."
+	if outOfRange(nodeName, firstReleaseFeatures, u) != "" {
+		return nodeName + " is unreachable and may not support this feature."
 	}
 	return ""
 }
 
-// outOfRange says that somebody does not support the level of an update, in Kafka's words, or nothing.
-func outOfRange(who string, supported []FeatureRange, u FeatureUpdate) string {
+// outOfRange returns Kafka's message if a node does not support the level of an update, and "" otherwise.
+func outOfRange(nodeName string, supported []FeatureRange, u FeatureUpdate) string {
 	switch r := rangeOf(supported, u.Name); {
 	case u.Level >= r.Min && u.Level <= r.Max:
 		return ""
 	case r.Max == 0:
-		return who + " does not support this feature."
+		return nodeName + " does not support this feature."
 	default:
-		return fmt.Sprintf("%s only supports versions %d-%d", who, r.Min, r.Max)
+		return fmt.Sprintf("%s only supports versions %d-%d", nodeName, r.Min, r.Max)
 	}
 }
 
-// noteFeatures writes down what the registered brokers support, from level 1 of streambus.version on. Before, no event could hold it.
-func (d *decision) noteFeatures(nodes []NodeFeatures) {
+// recordBrokerFeatures adds the supported features to the existing broker registrations when streambus.version leaves
+// level 0, at which no event could hold them.
+func (d *decision) recordBrokerFeatures(nodes []NodeFeatures) {
 	for _, n := range nodes {
 		if b, ok := d.img.Broker(n.ID); ok && n.Answered {
 			registered := *b

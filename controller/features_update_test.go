@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMetadataVersionGoesDownOnlyWhereNoRecordChanged(t *testing.T) {
+func TestMetadataVersionDowngradeNeedsUnchangedRecords(t *testing.T) {
 	for _, c := range []struct {
 		lower, higher int16
 		changed       bool
@@ -16,11 +16,11 @@ func TestMetadataVersionGoesDownOnlyWhereNoRecordChanged(t *testing.T) {
 	}
 }
 
-func TestFeaturesOfANodeAreReadAsTheyWereWritten(t *testing.T) {
+func TestNodeFeaturesRoundTrip(t *testing.T) {
 	if got := ParseFeatures(FormatFeatures(SupportedFeatures())); !slices.Equal(got, SupportedFeatures()) {
 		t.Errorf("%v", got)
 	}
-	if got := ParseFeatures(""); !slices.Equal(got, firstFeatures) {
+	if got := ParseFeatures(""); !slices.Equal(got, firstReleaseFeatures) {
 		t.Errorf("a node that says nothing: %v", got)
 	}
 	if got := ParseFeatures("a=1-2,b,c=,d=1-99999,e=-1,=3-4"); !slices.Equal(got, []FeatureRange{{"a", 1, 2}, {"", 3, 4}}) {

@@ -5,12 +5,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// BindIcebergTable records that a topic's table exists. A warehouse without it is then the wrong one, rather than an empty one. The binding
-// ends when iceberg.mode changes. Answered with nil.
+// BindIcebergTable records that a topic's Iceberg table exists. A warehouse without the table is then known to be the
+// wrong one, rather than an empty one. The binding is removed when iceberg.mode changes. The result is nil.
 type BindIcebergTable struct {
 	Topic kafkaproto.TopicID
 	Mode  config.IcebergMode // the command has no effect unless the topic still has this mode
-	Table string             // its id; "" removes the binding
+	Table string             // the table's ID; "" removes the binding
 }
 
 func (BindIcebergTable) command() {}
@@ -47,9 +47,9 @@ func (c BindIcebergTable) emit(d *decision) {
 // warehousesResource is the timelineConfig resource whose keys are the markers of BindWarehouse.
 const warehousesResource = "warehouses"
 
-// BindWarehouse is BindStore for an Iceberg warehouse. Answered with nil.
+// BindWarehouse is BindStore for an Iceberg warehouse. The result is nil.
 type BindWarehouse struct {
-	Marker string // the URL of the object
+	Marker string // the URL of the marker object
 }
 
 func (BindWarehouse) command() {}

@@ -12,15 +12,16 @@ import (
 // NoLeader is the value of Partition.Leader while the partition has no leader.
 const NoLeader int32 = -1
 
-// Image is the metadata at one moment. It is immutable, and so is everything reachable from it. A change makes a new image, which shares
-// everything that has not changed with the old one. All methods may be called from any goroutine.
+// Image is the cluster metadata at one point in the metadata log, like Kafka's MetadataImage. It is immutable, and so
+// is everything reachable from it. A change creates a new image, which shares all unchanged data with the old one. All
+// methods are safe for concurrent use.
 type Image struct {
 	clusterID string
 	lastIndex uint64
 
 	topicsByName table[*Topic]
 	topicsByID   topicTable
-	unifiedNames table[string] // names that hold '.' or '_' (names.go, unifiedKey)
+	unifiedNames table[string] // the topic names that contain '.' or '_', by unifiedKey
 	brokers      table[*Broker]
 	configs      table[map[string]string]
 	partitions   int
@@ -31,22 +32,22 @@ type Image struct {
 	lastBrokerEpoch int64
 	nextProducerID  int64
 
-	acls   table[*security.ACL] // by id
-	rules  *security.Rules      // the same ACLs, for decisions
+	acls   table[*security.ACL] // by ID
+	rules  *security.Rules      // the same ACLs, indexed for authorization
 	scram  table[*security.ScramCredential]
 	tokens table[*DelegationToken]
 	quotas *security.Quotas
 
-	links []*Link // by name
+	links []*Link // sorted by name
 }
 
-// Topic is a topic with all its partitions, in order of their ids.
+// Topic is a topic with all its partitions, indexed by partition ID.
 type Topic struct {
 	Name       string
 	ID         kafkaproto.TopicID
 	Partitions []*Partition
 	Internal   bool
-	Origin     *Origin // nil unless a link has to do with it
+	Origin     *Origin // nil unless a cluster link has created or converted the topic
 }
 
 // ReplicationFactor returns the lowest number of replicas of any partition, without those that a reassignment is still adding.
@@ -58,19 +59,20 @@ func (t *Topic) ReplicationFactor() int {
 	return factor
 }
 
-// Partition is the state of one partition (KIP-455, KIP-497, KIP-966). Lists of brokers are in the order in which they
-// were assigned; only the order of Replicas has a meaning: the first is the preferred leader.
+// Partition is the state of one partition, like Kafka's PartitionRegistration (KIP-455, KIP-497, KIP-966). The lists
+// hold broker IDs. Only the order of Replicas is significant: the first is the preferred leader. Adding and Removing
+// describe a reassignment in progress.
 type Partition struct {
 	ID             kafkaproto.PartitionID
 	Replicas       []int32
 	ISR            []int32
-	ELR            []int32 // out of the ISR, but with all committed data
-	LastKnownELR   []int32 // the last leader, while the ISR is empty
+	ELR            []int32 // eligible leader replicas: outside the ISR, but with all committed records
+	LastKnownELR   []int32 // the last known leader, while the ISR is empty; at most one element
 	Adding         []int32
 	Removing       []int32
 	Leader         int32 // NoLeader if there is none
 	LeaderEpoch    kafkaproto.LeaderEpoch
-	PartitionEpoch int32 // rises with every change of the partition
+	PartitionEpoch int32 // increases with every change to the partition
 }
 
 // Listener is an address at which a broker serves clients or other brokers.
@@ -84,24 +86,25 @@ type Listener struct {
 // Broker is a broker as it last registered.
 type Broker struct {
 	ID           int32
-	Epoch        int64 // of its registration
+	Epoch        int64 // the broker epoch, which identifies this registration
 	Incarnation  [16]byte
 	Rack         *string
 	Listeners    []Listener
 	Directories  [][16]byte
 	Fenced       bool
 	ShuttingDown bool
-	Features     []FeatureRange // what it supports; nil if it registered before the cluster was at level 1 of streambus.version
+	Features     []FeatureRange // the supported features; nil if it registered below level 1 of streambus.version
 	Site         Site
 }
 
-// Active returns true if the broker may lead partitions.
+// Active reports whether the broker is unfenced and not in controlled shutdown, so that it may be elected and join
+// ISRs.
 func (b *Broker) Active() bool { return !b.Fenced && !b.ShuttingDown }
 
 // ConfigKind is the type of a config resource, with Kafka's numbers (ConfigResource.Type).
 type ConfigKind int8
 
-// Kinds of config resources. A broker config with an empty name holds for the whole cluster.
+// Kinds of config resources. The broker resource with the empty name holds the cluster-wide defaults.
 const (
 	TopicConfig         ConfigKind = 2
 	BrokerConfig        ConfigKind = 4
@@ -109,36 +112,37 @@ const (
 	GroupConfig         ConfigKind = 32
 )
 
-// ConfigResource is something that has dynamic configs: a topic, a broker, a group or a subscription to client metrics.
+// ConfigResource identifies an entity with dynamic configs: a topic, a broker, a group or a client metrics
+// subscription.
 type ConfigResource struct {
 	Kind ConfigKind
 	Name string
 }
 
-// NewImage is the empty image that every cluster starts from.
+// NewImage returns the empty image from which every cluster starts.
 func NewImage() *Image {
 	return &Image{topicsByID: newTopicTable(), rules: &security.Rules{}, quotas: &security.Quotas{}}
 }
 
-// ClusterID returns the cluster's id, or "" before the first leader has created the cluster. It is 22 characters of base64url, unless an
-// operator chose it.
+// ClusterID returns the cluster ID, or "" before the first active controller has created the cluster. It is 22
+// characters of base64url, unless an operator has configured it.
 func (img *Image) ClusterID() string { return img.clusterID }
 
-// LastIndex is the index of the last batch that was applied; it rises with every change.
+// LastIndex returns the Raft index of the last applied batch. It increases with every change.
 func (img *Image) LastIndex() uint64 { return img.lastIndex }
 
-// NextProducerID is the first producer id that was not given to a broker.
+// NextProducerID returns the first producer ID that has not been allocated to a broker.
 func (img *Image) NextProducerID() int64 { return img.nextProducerID }
 
 // Topic finds a topic by name.
 func (img *Image) Topic(name string) (*Topic, bool) { return img.topicsByName.Get(name) }
 
-// TopicByID finds a topic by id.
+// TopicByID finds a topic by ID.
 func (img *Image) TopicByID(id kafkaproto.TopicID) (*Topic, bool) {
 	return img.topicsByID.get(id)
 }
 
-// Partition finds a partition by its topic's id and its own.
+// Partition finds a partition by topic ID and partition ID.
 func (img *Image) Partition(id kafkaproto.TopicPartition) (*Partition, bool) {
 	t, ok := img.TopicByID(id.Topic)
 	if !ok || id.Partition < 0 || int(id.Partition) >= len(t.Partitions) {
@@ -150,8 +154,8 @@ func (img *Image) Partition(id kafkaproto.TopicPartition) (*Partition, bool) {
 // Topics iterates over all topics, sorted by name.
 func (img *Image) Topics() iter.Seq[*Topic] { return img.topicsByName.values() }
 
-// TopicNames returns a function that returns the next topic's name, in order, until there is none. Unlike Topics it can be gone through in
-// parts.
+// TopicNames returns a pull iterator over the sorted topic names. Unlike with Topics, the caller can pause the
+// iteration and resume it later.
 func (img *Image) TopicNames() func() (string, bool) { return img.topicsByName.keys() }
 
 // NumTopics counts the topics.
@@ -163,10 +167,10 @@ func (img *Image) NumPartitions() int { return img.partitions }
 // Broker finds a registered broker.
 func (img *Image) Broker(id int32) (*Broker, bool) { return img.brokers.Get(brokerKey(id)) }
 
-// Brokers iterates over the registered brokers, including fenced ones, sorted by id.
+// Brokers iterates over the registered brokers, including fenced ones, sorted by ID.
 func (img *Image) Brokers() iter.Seq[*Broker] { return img.brokers.values() }
 
-// Active returns true if the broker is registered and may lead partitions.
+// Active reports whether the broker is registered and active (Broker.Active).
 func (img *Image) Active(id int32) bool {
 	b, ok := img.Broker(id)
 	return ok && b.Active()
@@ -195,7 +199,8 @@ func (img *Image) Features() map[string]int16 { return img.features }
 // level returns the finalized level of streambus.version.
 func (img *Image) level() int16 { return img.features[StreambusVersion] }
 
-// FeaturesEpoch rises whenever a finalized feature changes. It is -1 before any is finalized.
+// FeaturesEpoch returns a number that increases whenever a finalized feature changes. It is -1 before any feature is
+// finalized.
 func (img *Image) FeaturesEpoch() int64 { return img.featuresEpoch - 1 }
 
 func brokerKey(id int32) string {

@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// bigImage has topics of some partitions each, on brokers 0 to n-1, three replicas of each.
+// bigImage returns an image with the given numbers of brokers, topics and partitions per topic, at replication factor
+// 3.
 func bigImage(t testing.TB, brokers, topics, partitions int) *Image {
 	t.Helper()
 	racks := make([]string, brokers)
@@ -35,7 +36,7 @@ func bigImage(t testing.TB, brokers, topics, partitions int) *Image {
 	return img
 }
 
-func TestAnImageNeverChanges(t *testing.T) {
+func TestImageIsImmutable(t *testing.T) {
 	old := bigImage(t, 3, 2, 4)
 	a, _ := old.Topic("topic-000000")
 	before := fmt.Sprint(*a.Partitions[1], old.NumTopics(), old.NumPartitions())
@@ -76,7 +77,7 @@ func topicOf(img *Image, name string) *Topic {
 	return t
 }
 
-// BenchmarkOneChange: the cost of a change is what changed, whatever the size of the image.
+// BenchmarkOneChange shows that the cost of a change does not depend on the size of the image.
 func BenchmarkOneChange(b *testing.B) {
 	for _, topics := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("topics=%d", topics), func(b *testing.B) {
@@ -96,7 +97,7 @@ func BenchmarkOneChange(b *testing.B) {
 	}
 }
 
-// BenchmarkFencing: one broker of a cluster dies; leads is how many partitions have a replica on it.
+// BenchmarkFencing measures the failure of one broker; leads is the number of partitions with a replica on it.
 func BenchmarkFencing(b *testing.B) {
 	for _, c := range []struct{ brokers, topics, partitions int }{{3, 1000, 10}, {1000, 10_000, 100}} {
 		b.Run(fmt.Sprintf("brokers=%d/partitions=%d", c.brokers, c.topics*c.partitions), func(b *testing.B) {

@@ -1,7 +1,7 @@
 package controller
 
-// BackStep returns the step that `streambus import back` has asked of all nodes, "" if there is none. During any step no partition takes
-// writes. It has no effect in a cluster that was not imported.
+// BackStep returns the current step of a rollback to Apache Kafka (`streambus import back`), or "" if none is in
+// progress. No partition accepts writes during any step. It always returns "" in a cluster that was not imported.
 func (img *Image) BackStep() string {
 	if img.Config(OriginConfig, "") == nil {
 		return ""

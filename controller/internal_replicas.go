@@ -9,9 +9,10 @@ import (
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
-// addInternalReplicas gives the coordinators' topics more replicas when brokers are added. A topic that was created on the only broker would
-// otherwise be lost with it. It changes only topics whose replication factor is not configured (Defaults.InternalReplicas), and
-// never removes a replica. New replicas join the ISR when they have caught up.
+// addInternalReplicas adds replicas to the internal topics when brokers join. A topic that was created in a
+// single-broker cluster would otherwise be lost with that broker. It changes only topics whose replication factor is
+// not configured (Defaults.InternalReplicas), and never removes a replica. New replicas join the ISR when they have
+// caught up.
 func (d *decision) addInternalReplicas() error {
 	if len(d.defaults.InternalReplicas) == 0 {
 		return nil
@@ -30,8 +31,9 @@ func (d *decision) addInternalReplicas() error {
 	return nil
 }
 
-// raiseInternalMinISR gives a coordinator's topic its configured minimum ISR if this Step has given it enough replicas. A topic that is
-// created with fewer starts with min.insync.replicas=1. A value that an operator sets afterwards stays.
+// raiseInternalMinISR sets an internal topic's configured min.insync.replicas if this Step has given it enough
+// replicas. A topic that is created with fewer starts with min.insync.replicas=1. Any other value was set by an
+// operator, and is kept.
 func (d *decision) raiseInternalMinISR() error {
 	if len(d.events) == 0 {
 		return nil
@@ -48,9 +50,9 @@ func (d *decision) raiseInternalMinISR() error {
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
-		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && d.img.Config(TopicConfig, name)[minISR] == "1" {
+		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && d.img.Config(TopicConfig, name)[minISRKey] == "1" {
 			value := strconv.Itoa(want)
-			d.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, name}, Key: minISR, Value: &value})
+			d.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, name}, Key: minISRKey, Value: &value})
 		}
 	}
 	return nil
@@ -60,7 +62,7 @@ func (d *decision) addReplicas(t *Topic, target int) {
 	ring := newRing(d.img, binary.BigEndian.Uint64(t.ID[:]))
 	for i, p := range t.Partitions {
 		if p.Moving() {
-			continue // the operator says which replicas it gets
+			continue // the operator's reassignment determines its replicas
 		}
 		replicas := ring.extend(p.Replicas, min(target, ring.active), i)
 		if len(replicas) == len(p.Replicas) {
@@ -73,14 +75,14 @@ func (d *decision) addReplicas(t *Topic, target int) {
 	}
 }
 
-// extend adds active brokers to the replicas of a partition until there are factor of them, on racks that it does not use yet
-// where there are any. The i-th partition prefers the i-th broker of the circle, or the next one of its replicas, so that
-// leaders are spread.
+// extend adds active brokers to a partition's replicas until there are factor of them, preferring racks that the
+// partition does not use yet. To spread the leaders, it orders the replicas of the i-th partition along the ring,
+// starting at the i-th broker.
 func (r *ring) extend(replicas []int32, factor, i int) []int32 {
 	if len(replicas) >= factor {
 		return replicas
 	}
-	turn := append(slices.Clone(r.brokers[i%r.active:r.active]), r.brokers[:i%r.active]...)
+	rotated := append(slices.Clone(r.brokers[i%r.active:r.active]), r.brokers[:i%r.active]...)
 	racks := map[string]bool{}
 	for _, s := range r.brokers {
 		if slices.Contains(replicas, s.id) {
@@ -88,23 +90,23 @@ func (r *ring) extend(replicas []int32, factor, i int) []int32 {
 		}
 	}
 	all := slices.Clone(replicas)
-	for _, anywhere := range []bool{false, true} {
-		for _, s := range turn {
-			if len(all) < factor && !slices.Contains(all, s.id) && (anywhere || !racks[s.rack]) {
+	for _, anyRack := range []bool{false, true} {
+		for _, s := range rotated {
+			if len(all) < factor && !slices.Contains(all, s.id) && (anyRack || !racks[s.rack]) {
 				all = append(all, s.id)
 				racks[s.rack] = true
 			}
 		}
 	}
 	ordered := make([]int32, 0, len(all))
-	for _, s := range turn {
+	for _, s := range rotated {
 		if slices.Contains(all, s.id) {
 			ordered = append(ordered, s.id)
 		}
 	}
 	for _, id := range all {
 		if !slices.Contains(ordered, id) {
-			ordered = append(ordered, id) // fenced now
+			ordered = append(ordered, id) // not an active broker of the ring
 		}
 	}
 	return ordered

@@ -6,34 +6,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// alterPartition applies the ISR changes that a leader proposes, like Kafka's ReplicationControlManager.alterPartition.
+// Leaders shrink and expand the ISR as followers lag and catch up. The controller itself removes members only when a
+// broker changes state (elect.go), reports corruption, or is reassigned away.
 func (d *decision) alterPartition(c AlterPartition) ([]AlterPartitionAnswer, error) {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return nil, err
 	}
 	seen := map[kafkaproto.TopicPartition]bool{}
-	answers := make([]AlterPartitionAnswer, len(c.Partitions))
+	results := make([]AlterPartitionAnswer, len(c.Partitions))
 	for i, row := range c.Partitions {
-		answers[i].ID = row.ID
-		t, p, err := d.checkAlter(c.BrokerID, row)
+		results[i].ID = row.ID
+		t, p, err := d.validateAlterPartition(c.BrokerID, row)
 		if err == nil && seen[row.ID] {
 			err = kafkaproto.ErrInvalidRequest.With("The partition is named more than once.")
 		}
 		if err != nil {
-			answers[i].Err = err
+			results[i].Err = err
 			continue
 		}
 		seen[row.ID] = true
 		if next := d.alterISR(t, p, row); next.Leader == p.Leader && next.LeaderEpoch == p.LeaderEpoch {
-			answers[i].Partition = next
+			results[i].Partition = next
 		} else {
-			answers[i].Err = kafkaproto.ErrNewLeaderElected // a move has ended; the leader hears the rest from the metadata
+			results[i].Err = kafkaproto.ErrNewLeaderElected // a reassignment has completed; the leader learns the new state from the metadata
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
-// checkAlter is what makes a leader's proposal valid (KIP-497, KIP-841, KIP-903).
-func (d *decision) checkAlter(leader int32, row AlterPartitionRow) (*Topic, *Partition, error) {
+// validateAlterPartition checks that a proposal comes from the current leader and is based on the current partition
+// state (KIP-497, KIP-841, KIP-903). It corresponds to Kafka's validateAlterPartitionData. The partition epoch makes
+// the change a compare-and-swap, so that a delayed proposal cannot undo a later change, such as the removal of a fenced
+// broker.
+func (d *decision) validateAlterPartition(leader int32, row AlterPartitionRow) (*Topic, *Partition, error) {
 	t, ok := d.img.TopicByID(row.ID.Topic)
 	if !ok {
 		return nil, nil, kafkaproto.ErrUnknownTopicID
@@ -44,7 +50,7 @@ func (d *decision) checkAlter(leader int32, row AlterPartitionRow) (*Topic, *Par
 	p := t.Partitions[row.ID.Partition]
 	switch {
 	case row.LeaderEpoch > p.LeaderEpoch || row.PartitionEpoch > p.PartitionEpoch:
-		return nil, nil, kafkaproto.ErrNotController // it has seen what this controller has not: a newer one exists
+		return nil, nil, kafkaproto.ErrNotController // the leader has newer metadata, so a newer controller exists
 	case row.LeaderEpoch < p.LeaderEpoch:
 		return nil, nil, kafkaproto.ErrFencedLeaderEpoch
 	case leader != p.Leader:
@@ -55,12 +61,19 @@ func (d *decision) checkAlter(leader int32, row AlterPartitionRow) (*Topic, *Par
 	return t, p, d.checkISR(p, row.ISR)
 }
 
+// checkISR checks a proposed ISR. It must consist of distinct replicas and include the leader. Each member must also be
+// eligible:
+//
+//   - Its broker is registered and active (KIP-841). The leader is exempt, because it keeps leading during a controlled
+//     shutdown if no other replica can.
+//   - Its broker epoch, if the leader knows it, is the current one (KIP-903). Otherwise the broker has restarted since
+//     the fetch that showed it as caught up, and may have lost those records.
 func (d *decision) checkISR(p *Partition, isr []ISRMember) error {
 	hasLeader := false
 	for i, m := range isr {
-		known := slices.Contains(p.Replicas, m.ID)
-		twice := slices.ContainsFunc(isr[:i], func(o ISRMember) bool { return o.ID == m.ID })
-		if !known || twice {
+		isReplica := slices.Contains(p.Replicas, m.ID)
+		duplicate := slices.ContainsFunc(isr[:i], func(o ISRMember) bool { return o.ID == m.ID })
+		if !isReplica || duplicate {
 			return kafkaproto.ErrInvalidRequest
 		}
 		hasLeader = hasLeader || m.ID == p.Leader
@@ -77,6 +90,8 @@ func (d *decision) checkISR(p *Partition, isr []ISRMember) error {
 	return nil
 }
 
+// alterISR emits the partition with a validated ISR and the ELR that follows from it, and returns the new state. The
+// change may complete a reassignment, and so move the leadership.
 func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Partition {
 	isr := make([]int32, len(row.ISR))
 	for i, m := range row.ISR {
@@ -91,26 +106,28 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 		n.ISR, n.ELR, n.LastKnownELR = updateELR(p, isr, NoLeader, false, rulesOf(d.img, d.defaults, t).minISR)
 	}
 	n.PartitionEpoch++
-	next := d.settled(t, &n)
+	next := d.maybeCompleteReassignment(t, &n)
 	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 	return next
 }
 
-// replicasDamaged takes what a broker has lost records of from it, where another replica can lead. Each of these partitions
-// gets a new leader epoch, also where the leader stays: what the leader has heard of that replica's log is not true any more, and
-// a fetch of before that is still on its way must not count.
-func (d *decision) replicasDamaged(c ReplicasDamaged) error {
+// replicasCorrupted removes a broker from the leadership, ISR and ELR of the partitions in which it has lost records,
+// provided that another active replica is in the ISR or ELR.
+//
+// Each of these partitions gets a new leader epoch, even if its leader stays. The leader's record of that follower's
+// position is no longer true, and a fetch request that was sent before the loss and is still in flight must not count.
+func (d *decision) replicasCorrupted(c ReplicasDamaged) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
 	}
 	e := d.election()
-	e.leaving, e.lostData, e.leavingServes = c.BrokerID, true, true
+	e.leaving, e.mayLackRecords, e.leavingServes = c.BrokerID, true, true
 	seen := map[kafkaproto.TopicPartition]bool{}
 	for _, id := range c.Partitions {
-		t, ok := d.img.TopicByID(id.Topic)
-		p, also := d.img.Partition(id)
-		other := func(r int32) bool { return r != c.BrokerID && e.active(r) }
-		if !ok || !also || seen[id] || !slices.Contains(p.Replicas, c.BrokerID) || !slices.ContainsFunc(p.ISR, other) && !slices.ContainsFunc(p.ELR, other) {
+		t, topicFound := d.img.TopicByID(id.Topic)
+		p, partitionFound := d.img.Partition(id)
+		otherActive := func(r int32) bool { return r != c.BrokerID && e.active(r) }
+		if !topicFound || !partitionFound || seen[id] || !slices.Contains(p.Replicas, c.BrokerID) || !slices.ContainsFunc(p.ISR, otherActive) && !slices.ContainsFunc(p.ELR, otherActive) {
 			continue
 		}
 		seen[id] = true

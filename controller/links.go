@@ -8,47 +8,51 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// LinkState says which of the two clusters of a link takes the writes.
+// LinkState specifies which of a link's two clusters accepts writes.
 type LinkState string
 
-// The states of a link. Their texts are stored.
+// The states of a link. Their values are stored.
 const (
-	// LinkFollowing: this cluster copies the other one.
+	// LinkFollowing means that this cluster mirrors the other one.
 	LinkFollowing LinkState = "following"
-	// LinkPromoting: the mirrors have become topics, and clients wait until no group is ahead of a log.
+	// LinkPromoting means that the mirrors have become ordinary topics. Clients wait until no group's offset is beyond
+	// the end of a log.
 	LinkPromoting LinkState = "promoting"
-	// LinkLeading: this cluster takes the writes.
+	// LinkLeading means that this cluster accepts the writes.
 	LinkLeading LinkState = "leading"
-	// LinkHolding: clients wait while the other cluster copies the last records. It ends at Link.Deadline.
+	// LinkHolding means that clients wait while the other cluster copies the last records. The state ends at
+	// Link.Deadline.
 	LinkHolding LinkState = "holding"
 )
 
-// Link is the connection to another cluster. Package link acts on it.
+// Link is a cluster link, which mirrors topics from or to another cluster. The controller stores it, and package link
+// runs it.
 type Link struct {
 	Name     string
-	Version  int64 // rises with each change
+	Version  int64 // increases with each change
 	State    LinkState
-	Epoch    int32  // rises whenever the writes move to the other side; the side with the higher one is right
-	Peer     string // the id of the other cluster
-	Standby  bool   // while it follows, this cluster sends its clients to the other one
-	Paired   bool   // the other cluster has the same link, and the topics of coordinators are copied too
-	Deadline int64  // in ms since 1970: of LinkHolding; or until when LinkFollowing passes requests on, after a switch
-	Settings string // what is copied, and from where; the controller does not read it
+	Epoch    int32  // increases whenever writes move to the other cluster; the higher epoch wins
+	Peer     string // the ID of the other cluster
+	Standby  bool   // while following, this cluster redirects its clients to the other one
+	Paired   bool   // the other cluster has the same link, and internal topics are mirrored too
+	Deadline int64  // Unix ms: the end of LinkHolding or, in LinkFollowing, of request proxying after a switch
+	Settings string // the source and what to mirror; opaque to the controller
 	Secret   config.Secret
-	Seen     []int64 // sorted hashes of the ACLs and quotas that the source had last, so that their removal can be followed
+	Seen     []int64 // sorted hashes of the ACLs and quotas last seen at the source, to detect their removal
 }
 
-// Origin is what a link has to do with a topic.
+// Origin describes a topic's relationship to a cluster link.
 type Origin struct {
-	Link     string             // not empty: the topic is a mirror, which only this link writes to
-	SourceID kafkaproto.TopicID // of the topic that it copies
-	Via      []string           // the ids of the clusters that its records came through
-	// PromotedAt is the first leader epoch after a promotion. No coordinator will end the transactions that began before it.
+	Link     string             // if set, the topic is a mirror, which only this link writes to
+	SourceID kafkaproto.TopicID // the ID of the source topic
+	Via      []string           // the IDs of the clusters that its records have passed through
+	// PromotedAt is the first leader epoch after a promotion. No coordinator will end the transactions that began in
+	// earlier epochs.
 	PromotedAt kafkaproto.LeaderEpoch
-	Lost       bool // the topic keeps what was cut from a mirror; no link copies it
+	Lost       bool // the topic holds records that were truncated from a mirror; no link mirrors it
 }
 
-// MirroredBy returns the name of the link of a mirror, and "" for any other topic.
+// MirroredBy returns the name of the link that writes to a mirror topic, and "" for any other topic.
 func (t *Topic) MirroredBy() string {
 	if t.Origin == nil {
 		return ""
@@ -56,13 +60,13 @@ func (t *Topic) MirroredBy() string {
 	return t.Origin.Link
 }
 
-// KeepsLost tells whether the topic keeps what was cut from a mirror.
+// KeepsLost reports whether the topic holds records that were truncated from a mirror.
 func (t *Topic) KeepsLost() bool { return t.Origin != nil && t.Origin.Lost }
 
 // Links returns all links, sorted by name. The slice must not be changed.
 func (img *Image) Links() []*Link { return img.links }
 
-// Link finds a link by name; nil if there is none.
+// Link returns the link with the given name, or nil.
 func (img *Image) Link(name string) *Link {
 	if i := slices.IndexFunc(img.links, func(l *Link) bool { return l.Name == name }); i >= 0 {
 		return img.links[i]
@@ -70,7 +74,8 @@ func (img *Image) Link(name string) *Link {
 	return nil
 }
 
-// Standby returns the link because of which this cluster serves no clients now, or nil. Such a link is the only one.
+// Standby returns the link that currently keeps this cluster from serving clients, or nil. Such a link is the cluster's
+// only one.
 func (img *Image) Standby() *Link {
 	if len(img.links) == 0 || !img.links[0].Standby || img.links[0].State == LinkLeading {
 		return nil
@@ -78,7 +83,7 @@ func (img *Image) Standby() *Link {
 	return img.links[0]
 }
 
-// HighestLeaderEpoch is that of all partitions.
+// HighestLeaderEpoch returns the highest leader epoch of any partition.
 func (img *Image) HighestLeaderEpoch() (epoch kafkaproto.LeaderEpoch) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
@@ -88,7 +93,7 @@ func (img *Image) HighestLeaderEpoch() (epoch kafkaproto.LeaderEpoch) {
 	return epoch
 }
 
-// LinkChanged is the whole new state of a link. One without a State is removed.
+// LinkChanged holds the complete new state of a link. An empty State deletes the link.
 type LinkChanged struct{ Link Link }
 
 // OriginChanged replaces the Origin of a topic.
@@ -146,7 +151,7 @@ func (b *builder) changeOrigin(e *OriginChanged) error {
 	return err
 }
 
-// addLinkEvents adds those about links to a snapshot.
+// addLinkEvents adds the links to a snapshot.
 func (img *Image) addLinkEvents(s *snapshotWriter) {
 	for _, l := range img.links {
 		e := &LinkChanged{*l}

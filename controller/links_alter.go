@@ -6,8 +6,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// AlterLink creates, changes or deletes a link. What a new state means for the topics is decided in the same batch. Answered with nil.
-// Errors: INVALID_UPDATE_VERSION if the link has changed since it was read; INVALID_REQUEST.
+// AlterLink creates, changes or deletes a link. A state transition changes the link's topics in the same batch:
+//
+//	from       to         effect on the topics
+//	following  leading    mirrors become ordinary topics; the copy is complete
+//	following  promoting  the same, but the copy may lack records, so open transactions must be aborted
+//	promoting  leading    none
+//	leading    holding    topics become mirrors in the same leader epochs, so that pending appends are still acknowledged
+//	holding    leading    mirrors become ordinary topics again
+//	any other  following  topics become mirrors, with leader epochs above those of the other cluster
+//	following  none       mirrors are deleted
+//
+// The result is nil. Errors: INVALID_UPDATE_VERSION if the link has changed since it was read; INVALID_REQUEST.
 //
 //	from       to         the topics
 //	following  leading    mirrors become topics: the copy is complete
@@ -18,11 +28,13 @@ import (
 //	any other  following  become mirrors, with leader epochs above those of the other cluster
 //	following  none       mirrors are deleted
 type AlterLink struct {
-	// Link is what it is to be, with the Version that it has now: 0 for a new one. Without a State it is deleted.
+	// Link is the new state, but with the link's current Version, which is 0 for a new link. An empty State deletes the
+	// link.
 	Link Link
-	// PeerEpoch is the highest leader epoch of the other cluster, when this one begins to follow.
+	// PeerEpoch is the highest leader epoch of the other cluster. It is used when this cluster starts to follow.
 	PeerEpoch kafkaproto.LeaderEpoch
-	// Copied is of how many partitions the other cluster has all records, when this one hands over. -1: the other one was promoted.
+	// Copied is the number of partitions that the other cluster has copied completely, when this cluster hands over the
+	// writes. It is -1 if the other cluster was promoted instead.
 	Copied       int32
 	ValidateOnly bool
 	Seed         uint64
@@ -30,7 +42,7 @@ type AlterLink struct {
 
 func (AlterLink) command() {}
 
-// Randomize fills in the seed of producer ids.
+// Randomize fills in the seed for the producer ID range.
 func (c AlterLink) Randomize(read func([]byte)) Command {
 	if c.Seed == 0 {
 		c.Seed = randomSeed(read)
@@ -48,8 +60,9 @@ func codeAlterLink(c *coder, v *AlterLink) {
 
 const maxLinks = 64
 
-// ProducerIDStride divides the producer ids of clusters. With its first link a cluster goes on at a random multiple of it: copied logs know
-// the ids of the source, and would drop the first records of a new producer with such an id as repeated ones.
+// ProducerIDStride separates the producer ID ranges of linked clusters. When a cluster gets its first link, its
+// producer IDs jump to a random multiple of the stride. Mirrored logs contain the source's producer IDs, and would drop
+// the first records of a new producer with one of those IDs as duplicates.
 const ProducerIDStride = 1 << 40
 
 func (d *decision) alterLink(c AlterLink) error {
@@ -68,7 +81,7 @@ func (d *decision) alterLink(c AlterLink) error {
 	if old.State == "" && next.State == LinkFollowing && d.img.nextProducerID < ProducerIDStride {
 		d.emit(&ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: int64(2+c.Seed%(1<<20)) * ProducerIDStride})
 	}
-	err := d.turnTopics(old.State, &c)
+	err := d.transitionTopics(old.State, &c)
 	if c.ValidateOnly {
 		d.events = nil
 	}
@@ -103,7 +116,8 @@ func (d *decision) checkLink(old, next *Link) error {
 	return nil
 }
 
-func (d *decision) turnTopics(from LinkState, c *AlterLink) error {
+// transitionTopics applies a link's state transition to the topics. AlterLink has the table.
+func (d *decision) transitionTopics(from LinkState, c *AlterLink) error {
 	l := &c.Link
 	switch to := l.State; {
 	case from == to, from == "" && (to == LinkFollowing || to == LinkLeading), from == LinkPromoting && to == LinkLeading, from == LinkLeading && to == "":
@@ -112,7 +126,7 @@ func (d *decision) turnTopics(from LinkState, c *AlterLink) error {
 	case from == LinkFollowing && to == LinkPromoting:
 		return d.promoteLink(l)
 	case to == LinkLeading:
-		d.eachMirror(l, func(t *Topic) { d.turnTopic(t, Origin{}, 0) })
+		d.eachMirror(l, func(t *Topic) { d.setOrigin(t, Origin{}, 0) })
 	case l.Paired && from == LinkLeading && to == LinkHolding:
 		for t := range d.img.Topics() {
 			if !t.KeepsLost() {
@@ -135,27 +149,29 @@ func (d *decision) eachMirror(l *Link, do func(*Topic)) {
 	}
 }
 
-// promoteLink drops the copy of the transaction coordinators' topic. It may be ahead of other logs or behind them, so a producer that went on with
-// it could commit half a transaction.
+// promoteLink turns a link's mirrors into ordinary topics, but deletes the mirror of __transaction_state. That may be
+// ahead of or behind the other logs, so a producer that continued from it could commit half a transaction.
 func (d *decision) promoteLink(l *Link) error {
 	epoch, err := epochAbove(d.img.HighestLeaderEpoch(), MirrorEpochGap)
 	d.eachMirror(l, func(t *Topic) {
 		if t.Name == kafkaproto.TransactionsTopic {
 			emitTopicDeleted(d, t)
 		} else {
-			d.turnTopic(t, Origin{PromotedAt: epoch}, epoch)
+			d.setOrigin(t, Origin{PromotedAt: epoch}, epoch)
 		}
 	})
 	return err
 }
 
+// followLink turns the topics into mirrors of the other cluster. For a planned switch, it checks that every partition
+// was held and copied.
 func (d *decision) followLink(c *AlterLink) error {
 	epoch, err := epochAbove(c.PeerEpoch, MirrorEpochGap)
 	partitions, held := 0, true
 	for t := range d.img.Topics() {
 		if !t.KeepsLost() {
 			partitions, held = partitions+len(t.Partitions), held && t.MirroredBy() != ""
-			d.turnTopic(t, Origin{Link: c.Link.Name, SourceID: t.ID, Via: []string{c.Link.Peer}}, epoch)
+			d.setOrigin(t, Origin{Link: c.Link.Name, SourceID: t.ID, Via: []string{c.Link.Peer}}, epoch)
 		}
 	}
 	if c.Copied >= 0 && (!held || partitions != int(c.Copied)) {
@@ -164,11 +180,11 @@ func (d *decision) followLink(c *AlterLink) error {
 	return err
 }
 
-// turnTopic gives a topic another origin, and each partition a new leader epoch that is not below least.
-func (d *decision) turnTopic(t *Topic, o Origin, least kafkaproto.LeaderEpoch) {
+// setOrigin sets a topic's origin, and gives each partition a new leader epoch of at least minEpoch.
+func (d *decision) setOrigin(t *Topic, o Origin, minEpoch kafkaproto.LeaderEpoch) {
 	d.emit(&OriginChanged{t.ID, o})
 	for _, p := range t.Partitions {
-		d.beginEpoch(t.ID, *p, max(p.LeaderEpoch+1, least))
+		d.beginEpoch(t.ID, *p, max(p.LeaderEpoch+1, minEpoch))
 	}
 }
 
@@ -177,7 +193,7 @@ func (d *decision) beginEpoch(topic kafkaproto.TopicID, p Partition, epoch kafka
 	d.emit(&PartitionChanged{Topic: topic, Partition: p})
 }
 
-// epochAbove adds a gap to an epoch, if that leaves room for elections.
+// epochAbove adds a gap to a leader epoch. It fails if too few epochs would remain for later elections.
 func epochAbove(epoch, gap kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, error) {
 	if epoch > math.MaxInt32-gap-firstMirrorEpochGap {
 		return 0, kafkaproto.ErrInvalidRequest.With("no leader epochs are available above %d", epoch)

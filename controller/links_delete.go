@@ -2,13 +2,15 @@ package controller
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// checkMirrorDeletion rejects deleting a mirror while one of its brokers is fenced. The link creates the topic again with the same id, offsets
-// and leader epochs. So that broker would take its old log for a prefix of the new one, and keep the fault that the deletion should remove.
+// checkMirrorDeletion rejects the deletion of a mirror while one of its brokers is fenced. The link recreates the topic
+// with the same ID, offsets and leader epochs. That broker would therefore treat its old log as a prefix of the new
+// one, and keep the bad data that the deletion is meant to remove.
 func (d *decision) checkMirrorDeletion(t *Topic, row DeleteTopic) error {
 	if t.MirroredBy() == "" {
 		return nil
 	}
-	if t.Name == kafkaproto.TransactionsTopic && row.ID == t.ID { // the link drops it after a promotion, and its successor has another id
+	// The link deletes this topic by ID after a promotion, and its successor gets another ID.
+	if t.Name == kafkaproto.TransactionsTopic && row.ID == t.ID {
 		return nil
 	}
 	for _, p := range t.Partitions {

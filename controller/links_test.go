@@ -42,7 +42,7 @@ func (s *script) linkCommand(t *testing.T, d *datadriven.TestData) Command {
 
 var aLink = Link{Name: "l", Version: 1, State: LinkHolding, Epoch: 2, Peer: "p", Standby: true, Deadline: 3, Settings: "{}", Secret: config.NewSecret("pw"), Seen: []int64{4}}
 
-func TestASnapshotWithoutSecretsLacksThoseOfLinks(t *testing.T) {
+func TestSnapshotWithoutSecretsOmitsLinkSecrets(t *testing.T) {
 	img, _, err := NewImage().Replay([]Event{&FeatureChanged{Name: StreambusVersion, Level: 3}, &LinkChanged{aLink}})
 	if err != nil {
 		t.Fatal(err)

@@ -4,39 +4,42 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The leader epochs of a mirror stay above those of its source: followers take no batches of later epochs than their own, and clients that come
-// from the source ignore metadata with lower ones. They begin firstMirrorEpochGap above, and are put MirrorEpochGap above when the source has
-// come within half of that. The later gap is smaller because each switch uses one up.
+// A mirror's leader epochs must stay above those of its source. Followers reject batches from epochs later than their
+// own, and clients that move over from the source ignore metadata with lower epochs.
+//
+// A new mirror starts firstMirrorEpochGap above its source. When the source comes within half of MirrorEpochGap, the
+// mirror's epoch is raised to MirrorEpochGap above the source's. This gap is smaller because every switch consumes one.
 const (
 	firstMirrorEpochGap = 1 << 20
 	MirrorEpochGap      = 1 << 16
 )
 
-// MirrorTopics creates the topics of a link that follows, and gives those that exist the partitions and leader epochs that they lack. Answered
-// with []MirrorTopicAnswer, one for each topic. Error as a whole: INVALID_UPDATE_VERSION if the link does not follow.
+// MirrorTopics creates the mirror topics of a following link, and adds partitions and raises leader epochs in existing
+// ones. The result is []MirrorTopicResult, in the order of Topics. The whole command fails with INVALID_UPDATE_VERSION
+// if the link is not following.
 type MirrorTopics struct {
 	Link   string
 	Topics []MirrorTopic
 	Seed   uint64
 }
 
-// MirrorTopic is a topic as its source has it.
+// MirrorTopic describes a topic of the source cluster.
 type MirrorTopic struct {
 	Name     string
 	ID       kafkaproto.TopicID
 	Origin   Origin
 	Epochs   []int32 // the source's leader epochs, by partition
-	Renew    []int32 // partitions that need a new leader epoch, because their logs were cut
+	Renew    []int32 // partitions that need a new leader epoch, because their logs were truncated
 	Replicas int16
-	Configs  map[string]*string // of a new topic
+	Configs  map[string]*string // used only for a new topic
 }
 
-// MirrorTopicAnswer answers for one topic.
+// MirrorTopicAnswer is the result for one topic.
 type MirrorTopicAnswer struct{ Err error }
 
 func (MirrorTopics) command() {}
 
-// Randomize fills in the seed of placement.
+// Randomize fills in the seed for replica placement.
 func (c MirrorTopics) Randomize(read func([]byte)) Command {
 	if c.Seed == 0 {
 		c.Seed = randomSeed(read)
@@ -58,7 +61,7 @@ func codeMirrorTopics(c *coder, v *MirrorTopics) {
 	c.uvarint(&v.Seed)
 }
 
-func codeMirrorTopicsAnswer(c *coder, v *[]MirrorTopicAnswer) {
+func codeMirrorTopicsResult(c *coder, v *[]MirrorTopicAnswer) {
 	sliceOf(c, v, func(c *coder, a *MirrorTopicAnswer) { codeError(c, &a.Err) })
 }
 
@@ -67,17 +70,17 @@ func (d *decision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) {
 	if l == nil || l.State != LinkFollowing {
 		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s is not following its source", c.Link)
 	}
-	ring, answers := newRing(d.img, c.Seed), make([]MirrorTopicAnswer, len(c.Topics))
+	ring, results := newRing(d.img, c.Seed), make([]MirrorTopicAnswer, len(c.Topics))
 	for i := range c.Topics {
 		before, img := len(d.events), d.img
-		if answers[i].Err = d.mirrorTopic(l, &c.Topics[i], ring, c.Seed); answers[i].Err == nil {
-			answers[i].Err = d.applyEmitted()
+		if results[i].Err = d.mirrorTopic(l, &c.Topics[i], ring, c.Seed); results[i].Err == nil {
+			results[i].Err = d.applyEmitted()
 		}
-		if answers[i].Err != nil {
+		if results[i].Err != nil {
 			d.events, d.applied, d.img = d.events[:before], before, img
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
 func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation uint64) error {
@@ -87,13 +90,13 @@ func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation u
 		return d.followPartitions(t, m, ring)
 	case len(m.Epochs) == 0:
 		return kafkaproto.ErrUnknownTopicOrPartition
-	case exists && t.Internal && l.Paired: // the coordinators of a standby have nothing of their own
+	case exists && t.Internal && l.Paired: // a standby's internal topics have no data of their own
 		emitTopicDeleted(d, t)
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
 	}
-	batch := newTopics{decision: d, ring: ring, named: map[string]int{}}
+	batch := newTopics{decision: d, ring: ring, occurrences: map[string]int{}}
 	first := len(d.events)
 	if err := batch.create(CreateTopic{Name: m.Name, NumPartitions: int32(len(m.Epochs)), ReplicationFactor: m.Replicas, Configs: m.Configs}, m.ID).Err; err != nil {
 		return err
@@ -103,7 +106,7 @@ func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation u
 	return setFirstEpochs(d.events[first:], m.Epochs)
 }
 
-// setFirstEpochs puts the leader epochs of partitions that are being created above the source's.
+// setFirstEpochs raises the leader epochs of the partitions that the events create above those of the source.
 func setFirstEpochs(events []Event, source []int32) (err error) {
 	for _, e := range events {
 		if e, ok := e.(*PartitionChanged); ok && err == nil {
@@ -139,7 +142,8 @@ func (d *decision) followPartitions(t *Topic, m *MirrorTopic, ring *ring) error 
 	return setFirstEpochs(d.events[first:], m.Epochs)
 }
 
-// NearSource tells whether the leader epoch of a mirror's partition is to be raised, as its source has this one.
+// NearSource reports whether the source's leader epoch has come so close to this mirror partition's that the latter
+// must be raised.
 func (p *Partition) NearSource(epoch int32) bool {
 	return int32(p.LeaderEpoch)-MirrorEpochGap/2 < epoch
 }

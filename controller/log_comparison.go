@@ -9,30 +9,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A partition whose running candidates are all unproven (unproven.go) has no leader, so its logs do not change. Every replica reports its
-// log, and the controller removes the mark of the most complete one. The ordinary election follows.
+// Log comparison chooses the leader of a partition whose running candidates are all unproven (unproven.go). Kafka has
+// no counterpart, although the unclean recovery that KIP-966 proposes is similar.
 //
-// Each candidate and each witness has all committed records unless its disk was rolled back. Two of them therefore tolerate one rollback,
-// and the comparison needs no more than two. A sole candidate has to be trusted, unless it is known to be stale: then all replicas are needed.
-// A suspension (silent_brokers.go) only adds candidates, so the one that would have been alone without it is still trusted. With
-// TrustCrashedReplicas the operator rules out rollbacks, and any candidate that is not known to be stale suffices.
+//  1. The partition has no leader, so its logs do not change.
+//  2. Each running replica reports its log's offsets and leader epochs (ReportLogs).
+//  3. When it has enough reports (hasEnoughReports, shouldWait), the controller finds the most complete log
+//     (bestReplicas).
+//  4. The controller removes that replica's mark, or adds it to the ELR if it is not a candidate (proveBest). An
+//     ordinary election follows.
 //
-// Other replicas cannot be ranked by leader epoch and log end: a former leader may have uncommitted records of a high epoch in place of older
-// records that were committed later. Such a replica wins only if its log contains the best candidate's, which is safe after any history,
-// or if it shows that the rest of the candidate's log was never committed (supersedes).
+// Every candidate and every witness has all committed records, unless its disk was rolled back to a snapshot. Two of
+// them therefore tolerate one rollback, and the comparison waits for no more than two. A sole candidate has to be
+// trusted, unless it is known to be stale.
+//
+// Candidates can be ranked by last leader epoch and log end offset (compareLogs). Other replicas cannot: a former
+// leader may have uncommitted records of a high epoch in place of older records that were committed later. Such a
+// replica wins only if its log contains the best candidate's, which is safe after any history (contains), or if it
+// proves that the rest of the candidate's log was never committed (supersedes).
 
-// TrustCrashedReplicas is the property that lets one crashed candidate lead without a second log to compare.
+// TrustCrashedReplicas is the name of the config that lets a crashed candidate lead without a second log to compare
+// with.
 const TrustCrashedReplicas = "leader.election.trust.crashed.replicas"
 
 // MaxReportedEpochs limits LogReport.Epochs.
 const MaxReportedEpochs = 16
 
-// coldStartWait is how long a new controller lets stopped brokers register before it trusts a single log.
+// coldStartWait is how long a new controller waits for stopped brokers to register before it trusts a single log.
 const coldStartWait = 3 * time.Second
 
-// ReportLogs describes a broker's replicas of the partitions without a leader. The controller keeps the reports only in memory, so the
-// broker repeats them. It also shows that the broker runs, so an empty one follows the failure of another broker.
-// Answered with nil. Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
+// ReportLogs describes a broker's replicas of leaderless partitions. The controller keeps the reports only in memory,
+// so the broker repeats them. A report also confirms that the broker is running, so brokers send an empty one when
+// another broker is fenced (silent_brokers.go). The result is nil.
+//
+// Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReportLogs struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -41,18 +51,18 @@ type ReportLogs struct {
 
 func (ReportLogs) command() {}
 
-// LogReport describes one replica.
+// LogReport describes the log of one replica. Start and End are its log start offset and log end offset.
 type LogReport struct {
 	ID          kafkaproto.TopicPartition
-	LeaderEpoch kafkaproto.LeaderEpoch // in which the partition has no leader
+	LeaderEpoch kafkaproto.LeaderEpoch // the partition's current epoch, in which it has no leader
 	Unusable    bool                   // the log is offline or corrupt; the remaining fields are not set
 	Start, End  kafkaproto.Offset
-	Epochs      []EpochEnd // from the epoch of the last record backwards
+	Epochs      []EpochEnd // newest first, starting with the epoch of the last record
 
 	HighWatermark kafkaproto.Offset // may be far too low after a crash
 }
 
-// EpochEnd is the offset at which a leader epoch ends in a log.
+// EpochEnd is the end offset (exclusive) of a leader epoch in a log.
 type EpochEnd struct {
 	Epoch kafkaproto.LeaderEpoch
 	End   kafkaproto.Offset
@@ -81,17 +91,20 @@ type reportedLog struct {
 	broker      int32
 	brokerEpoch int64
 	since       time.Time // of the first report in this leader epoch and broker epoch
-	awaited     bool      // there is no report yet, and since is when an unclean election began to wait for it
+	awaited     bool      // a placeholder without a report; since is when an unclean election began to wait
 }
 
-// current reports whether l describes the log as it is now.
+// current reports whether l still describes the log: there has been no leader since the report, and the broker has not
+// restarted.
 func (l reportedLog) current(p *Partition, b *Broker) bool {
 	return l.LeaderEpoch == p.LeaderEpoch && l.brokerEpoch == b.Epoch
 }
 
-// logReports has the latest report of each replica.
+// logReports holds the latest report of each replica, by partition and broker ID.
 type logReports map[kafkaproto.TopicPartition]map[int32]reportedLog
 
+// compareLogs orders logs from the least to the most complete: by the leader epoch of the last record, then by log end
+// offset, then by log start offset. The start offset only moves forward, so the higher one belongs to the later state.
 func compareLogs(a, b reportedLog) int {
 	byEpoch := 0
 	if len(a.Epochs) > 0 && len(b.Epochs) > 0 {
@@ -100,7 +113,16 @@ func compareLogs(a, b reportedLog) int {
 	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(a.Start, b.Start))
 }
 
-// contains reports whether l is a later state of the other log: it has only appended records, and deleted records from the start.
+// contains reports whether l is a later state of the other log, which differs from it only by appends and by deletions
+// from the start.
+//
+//   - Both offsets of a log only move forward, so neither may be lower in l.
+//   - If other is empty, or l has deleted all of other's offsets, no records can conflict.
+//   - Otherwise l must have other's last leader epoch up to at least the same offset. Each epoch has one leader, so the
+//     logs are then identical up to that offset. Followers use the same test to detect divergence (KIP-101, KIP-279).
+//
+// For example, if other ends with epoch 0 at offset 100, a log in which epoch 0 ends at 100 and epoch 1 at 200 contains
+// it. A log in which epoch 0 ends at 99 does not, although it is longer: it has a different record at offset 99.
 func (l reportedLog) contains(other reportedLog) bool {
 	if l.Start < other.Start || l.End < other.End {
 		return false
@@ -114,15 +136,47 @@ func (l reportedLog) contains(other reportedLog) bool {
 			return e.Epoch == last.Epoch && e.End >= last.End
 		}
 	}
-	return len(l.Epochs) >= MaxReportedEpochs // no replica stays in sync while it misses that many epochs
+	// All epochs in l's report are later than other's last one. If the report is complete, the logs have diverged. If
+	// it was capped, l is at least MaxReportedEpochs epochs ahead. No replica stays in sync while it misses that many,
+	// so other is an old copy.
+	return len(l.Epochs) >= MaxReportedEpochs
 }
 
-// supersedes reports whether l has records of a later epoch that have certainly replaced the end of the other log. A snapshot may end
-// with uncommitted records that the replica truncated afterwards, so that no intact log contains it.
+// supersedes reports whether l has records of a later leader epoch that have certainly replaced the end of the other
+// log, which is the best candidate's. witness is set if l is a witness that counts as a second candidate.
+//
+// contains is not enough, because a disk snapshot may end with uncommitted records that the replica truncated
+// afterwards. No intact log contains such a snapshot, so it would win and truncate the others. But a later epoch alone
+// proves nothing either. Consider these logs:
+//
+//	offsets        0-98     99       100-199
+//	other          epoch 0  epoch 0
+//	l              epoch 0  epoch 1  epoch 1     laterEpochsStart = 99
+//
+// Two histories produce them. In both, broker 1 leads in epoch 0 and appends offset 99, which broker 2 does not fetch.
+// Broker 2 then leads in epoch 1 and appends offsets 99 to 199.
+//
+//   - History A: broker 1 truncates offset 99 and follows, and offsets 99 to 199 are committed. Later its disk is
+//     restored from a snapshot that was taken in epoch 0. l must win.
+//   - History B: broker 2 fails before any follower has fetched from it. Broker 1 leads again in epoch 2, and commits
+//     its own offset 99 without appending a record. other must win.
+//
+// So l must have a later last epoch, must not have a lower log start offset (as in contains), and needs one of three
+// proofs against history B:
+//
+//   - witness: l was in the ISR until the outage, so it has all committed records, like a candidate. In history B,
+//     broker 2 had left the ISR before offset 99 was committed, and a witness expires when that becomes possible.
+//   - fromLastLeader: l's last record is from the epoch just before the current, leaderless one. That leader had all
+//     committed records, so the records in which other differs from it were uncommitted, and no later leader can have
+//     committed them. In history B, the last leader's epoch is 2, not 1.
+//   - l.HighWatermark > laterEpochsStart: a record of the later epochs is committed, so other's records from that
+//     offset on cannot be. In history B, the high watermark of broker 2 is at most 99. This proof would suffice if high
+//     watermarks were exact, but after a crash they may be far too low.
 func (l reportedLog) supersedes(other reportedLog, witness bool) bool {
 	if l.Start < other.Start || len(l.Epochs) == 0 || len(other.Epochs) == 0 || l.Epochs[0].Epoch <= other.Epochs[0].Epoch {
 		return false
 	}
+	// laterEpochsStart is the offset at which l's records of epochs after other's last one begin.
 	laterEpochsStart := l.Start
 	if i := slices.IndexFunc(l.Epochs, func(e EpochEnd) bool { return e.Epoch <= other.Epochs[0].Epoch }); i >= 0 {
 		laterEpochsStart = l.Epochs[i].End
@@ -131,6 +185,9 @@ func (l reportedLog) supersedes(other reportedLog, witness bool) bool {
 	return witness || fromLastLeader || l.HighWatermark > laterEpochsStart
 }
 
+// decide stores the reports, and proves the best replica of each partition that now has enough of them. It then runs an
+// election for each reported partition. That also ends a suspension, or an unclean election, that was waiting for this
+// broker.
 func (c ReportLogs) decide(d *decision) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
@@ -155,7 +212,7 @@ func (c ReportLogs) decide(d *decision) error {
 			continue
 		}
 		t, _ := d.img.TopicByID(l.ID.Topic)
-		if logs := e.comparison(t.ID, p); logs.sufficient(e, rulesOf(d.img, d.defaults, t)) && !logs.expectsMore(d, e) {
+		if logs := e.gatherReports(t.ID, p); logs.hasEnoughReports(e, rulesOf(d.img, d.defaults, t)) && !logs.shouldWait(d, e) {
 			logs.proveBest(d)
 		}
 	}
@@ -172,6 +229,8 @@ func (c ReportLogs) decide(d *decision) error {
 	return nil
 }
 
+// add stores a report. A repeated report keeps the time of the first, so that repetitions do not extend the wait in
+// shouldWait.
 func (r logReports) add(l reportedLog) {
 	if r[l.ID] == nil {
 		r[l.ID] = map[int32]reportedLog{}
@@ -182,7 +241,7 @@ func (r logReports) add(l reportedLog) {
 	r[l.ID][l.broker] = l
 }
 
-// forget drops the reports of the partitions that events delete or give a leader.
+// forget drops the reports of the partitions that the events delete or elect a leader for.
 func (r logReports) forget(before *Image, events []Event) {
 	for _, e := range events {
 		switch e := e.(type) {
@@ -200,22 +259,24 @@ func (r logReports) forget(before *Image, events []Event) {
 	}
 }
 
-// comparison has the valid reports for one partition.
-type comparison struct {
+// logComparison holds the current reports for one partition, classified by the role of each replica.
+type logComparison struct {
 	topic      kafkaproto.TopicID
 	partition  *Partition
 	usable     []reportedLog
 	trusted    []reportedLog // the usable candidates that are not stale
 	witnesses  []int32
-	stale      bool      // a usable candidate is stale
+	stale      bool      // a usable candidate is marked as stale
 	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
-	unusable   []int32   // candidates
-	missing    []int32   // registered replicas without a report
-	lastJoined time.Time // when the most recent of the replicas began to report
+	unusable   []int32   // candidates whose logs are offline or corrupt
+	missing    []int32   // replicas on registered brokers that have no current report or are not running
+	lastJoined time.Time // when the latest of the replicas sent its first report
 }
 
-func (e election) comparison(topic kafkaproto.TopicID, p *Partition) comparison {
-	c := comparison{topic: topic, partition: p}
+// gatherReports classifies the replicas of a partition by their reports. It ignores the replicas of unregistered
+// brokers.
+func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logComparison {
+	c := logComparison{topic: topic, partition: p}
 	reports := e.reports[kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}]
 	for _, r := range p.Replicas {
 		b, registered := e.img.Broker(r)
@@ -235,7 +296,7 @@ func (e election) comparison(topic kafkaproto.TopicID, p *Partition) comparison 
 	return c
 }
 
-func (c *comparison) add(l reportedLog, mark replicaMark) {
+func (c *logComparison) add(l reportedLog, mark replicaMark) {
 	candidate := c.isCandidate(l.broker)
 	c.proven = c.proven || candidate && !mark.unproven()
 	if l.Unusable {
@@ -255,17 +316,28 @@ func (c *comparison) add(l reportedLog, mark replicaMark) {
 	}
 }
 
-func (c *comparison) isCandidate(broker int32) bool {
+func (c *logComparison) isCandidate(broker int32) bool {
 	return slices.Contains(c.partition.candidates(), broker)
 }
 
-// corroborated reports whether the best log is complete even if one disk was rolled back.
-func (c *comparison) corroborated() bool {
+// corroborated reports whether the best log is complete even if one disk was rolled back. That takes two logs that
+// should each have all committed records. At least one must be a candidate's, because a witness may lack the last of
+// them (silent_brokers.go).
+func (c *logComparison) corroborated() bool {
 	return len(c.trusted) > 0 && len(c.trusted)+len(c.witnesses) >= 2
 }
 
-// sufficient reports whether the partition can do without the missing reports.
-func (c *comparison) sufficient(e election, rules topicRules) bool {
+// hasEnoughReports reports whether the comparison may decide without the missing reports. The first matching rule
+// applies:
+//
+//  1. A proven candidate has reported: no. It will lead without a comparison as soon as it is unfenced.
+//  2. The best log is corroborated: yes.
+//  3. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
+//  4. All usable candidates are stale: only when every replica has reported, because any of them may have the most
+//     records.
+//  5. A candidate may lead on its own (trustedAlone): yes.
+//  6. Otherwise only when every candidate has reported. In particular, a sole candidate does not have to wait.
+func (c *logComparison) hasEnoughReports(e election, rules topicRules) bool {
 	switch {
 	case c.proven:
 		return false
@@ -279,6 +351,7 @@ func (c *comparison) sufficient(e election, rules topicRules) bool {
 	return !slices.ContainsFunc(c.missing, c.isCandidate)
 }
 
+// trustsCrashedReplicas returns the cluster-wide dynamic value of TrustCrashedReplicas, or else the static one.
 func (d Defaults) trustsCrashedReplicas(img *Image) bool {
 	if trust, err := strconv.ParseBool(img.Config(BrokerConfig, "")[TrustCrashedReplicas]); err == nil {
 		return trust
@@ -286,30 +359,50 @@ func (d Defaults) trustsCrashedReplicas(img *Image) bool {
 	return d.TrustCrashedReplicas
 }
 
-// trustedAlone reports whether a candidate that has crashed may lead although other candidates are down.
+// trustedAlone reports whether a crashed candidate that is not stale may lead while other candidates are down. There
+// are two cases:
+//
+//   - With TrustCrashedReplicas, the operator has ruled out disk rollbacks.
+//   - With min.insync.replicas=1 or without the ELR feature, an ISR shrinks to a sole candidate, which would be
+//     trusted. A suspension (silent_brokers.go) keeps more candidates, but must not make the partition less available.
+//     So the member that would have been left, which it records as the last known leader, is still trusted.
 func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) bool {
 	shrinksToOne := rules.minISR == 1 || e.img.Features()[EligibleReplicas] == 0
 	return e.defaults.trustsCrashedReplicas(e.img) || shrinksToOne && slices.Contains(p.LastKnownELR, broker)
 }
 
-// expectsMore reports whether another report is worth a short wait. Brokers of older releases send none.
-func (c *comparison) expectsMore(d *decision, e election) bool {
+// shouldWait reports whether a comparison that has enough reports should still wait briefly for more. There are two
+// reasons:
+//
+//   - The best log is not corroborated, and the controller has just become active. The whole cluster may be starting,
+//     so the missing brokers get coldStartWait to register.
+//   - A missing replica's broker is running, so its report should arrive soon. The wait ends after a session timeout,
+//     because brokers of older releases send no reports.
+func (c *logComparison) shouldWait(d *decision, e election) bool {
 	if len(c.missing) > 0 && !c.corroborated() && d.now.Sub(d.activeSince) < coldStartWait {
 		return true
 	}
 	return d.now.Sub(c.lastJoined) < d.sessionTimeout() && slices.ContainsFunc(c.missing, e.running)
 }
 
-// best returns the replicas with the most complete log: several candidates if their logs are equal, or one other replica.
-func (c *comparison) best() (brokers []int32) {
+// bestReplicas returns the replicas with the most complete log: one or more candidates with equal logs, or else one
+// other replica.
+//
+// The reference is the best log among the trusted candidates. Another replica competes only if its log contains or
+// supersedes the reference. If all usable candidates are stale there is no reference, and all usable logs compete.
+func (c *logComparison) bestReplicas() (brokers []int32) {
 	if len(c.trusted) == 0 && !c.stale {
-		return c.unusable // the disk may only be unmounted, so replacing it takes an unclean election
+		// No candidate has a usable log. Its disk may only be unmounted, so the candidate keeps its claim, and only an
+		// unclean election can replace it.
+		return c.unusable
 	}
 	contenders := c.usable
 	if len(c.trusted) > 0 {
 		reference := slices.MaxFunc(c.trusted, compareLogs)
 		contenders = slices.DeleteFunc(slices.Clone(c.usable), func(l reportedLog) bool {
-			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker) // two candidates need no witness
+			// Two trusted candidates corroborate each other, so a witness then needs the same proof as any other
+			// replica.
+			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker)
 			return l.broker != reference.broker && !l.contains(reference) && !l.supersedes(reference, witness)
 		})
 	}
@@ -325,9 +418,10 @@ func (c *comparison) best() (brokers []int32) {
 	return brokers
 }
 
-// proveBest makes the best replicas candidates without a mark.
-func (c *comparison) proveBest(d *decision) {
-	for _, r := range c.best() {
+// proveBest makes the best replicas electable. It removes the mark of a candidate, and adds any other replica to the
+// ELR.
+func (c *logComparison) proveBest(d *decision) {
+	for _, r := range c.bestReplicas() {
 		if c.isCandidate(r) {
 			d.emit(removeMark(c.topic, c.partition, r))
 			continue
@@ -339,7 +433,8 @@ func (c *comparison) proveBest(d *decision) {
 	}
 }
 
-// running reports whether the controller has heard from a broker that is starting or serving.
+// running reports whether a broker has an unexpired session and is starting or serving. Unlike an active broker, it may
+// still be fenced.
 func (e election) running(id int32) bool {
 	b, ok := e.img.Broker(id)
 	return ok && !b.ShuttingDown && e.alive[id] && !e.sessions[id].wantsFenced

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// outage drives a controller with one partition, whose replicas are brokers 1, 2 and 3 unless a test says otherwise.
+// outage drives a controller with one partition, whose replicas are brokers 1, 2 and 3 by default.
 type outage struct {
 	t *testing.T
 	*script
@@ -150,7 +150,7 @@ func TestUnprovenReplicaWaitsForAnotherCandidate(t *testing.T) {
 			o := newOutage(t, minISR2)
 			o.fence(3, 2, 1)
 			o.startUnclean(1, 3)
-			o.startClean(1) // does not remove the doubt
+			o.startClean(1) // the replica stays unproven
 			o.newController()
 			for range 2 {
 				o.wait(time.Hour)

@@ -9,22 +9,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A broker that registers with new data directories has lost its replicas, so it leaves every ISR and ELR, even as the last member. A
-// partition without another eligible replica then stays offline: an empty leader would restart at offset 0 and truncate its followers.
+// A broker that registers with new log directories has lost its replicas, so it leaves every ISR and ELR, even as the
+// last member. A partition without another candidate then stays offline, because an empty leader would restart at
+// offset 0 and truncate its followers.
 //
-// The disk may only be unmounted. For each such partition the controller therefore records which directories hold the replica and
-// what standing it had. When the broker registers with those directories again, the replica gets that standing back. An unclean election
-// accepts the loss instead: it raises the leader epoch, which invalidates the record. Out-of-sync replicas of an offline partition are
-// recorded too, so that this election prefers a replica that still has records.
+// The disk may only be unmounted. For each offline partition, the controller therefore records which directories hold
+// the replica, and whether it was a candidate. When the broker registers with those directories again, the replica is
+// reinstated. An unclean election accepts the loss instead: it bumps the leader epoch, which invalidates the record.
+// Out-of-sync replicas of an offline partition are recorded too, so that the unclean election prefers a replica that
+// still has records.
 //
-// The records are private metadata (lostReplicaField), so the protection does not wait for a new level of streambus.version.
+// For example, broker 1 is the only candidate of a partition that is offline in leader epoch 7. It last registered with
+// directory A, and now registers with directory B. It leaves the ELR, and the controller records {leader epoch 7,
+// eligible, last leader, directory A}. If it registers with A while the epoch is still 7, it is a candidate again.
+// After an unclean election the epoch is 8, and A returns as an ordinary out-of-sync replica.
+//
+// The records are private metadata (lostReplicaField), so this protection needs no new level of streambus.version.
 
-// lostReplica records a replica of an offline partition whose data directories are missing.
+// lostReplica records a replica of an offline partition whose log directories are missing.
 type lostReplica struct {
 	leaderEpoch kafkaproto.LeaderEpoch // the record is valid while the partition has no leader in this epoch
-	eligible    bool                   // it was in the ISR or ELR
+	eligible    bool                   // the replica was in the ISR or ELR
 	lastLeader  bool
-	directories []string // their ids
+	directories []string // the IDs of the missing directories
 	invalid     bool     // the stored record does not parse, so the other fields are unknown
 }
 
@@ -44,8 +51,8 @@ var lostReplicaCodec = fieldCodec[lostReplica]{
 	},
 }
 
-// restoreLostReplicas drops the records if the logs are restored. Otherwise the replicas stay lost, so their records follow the
-// partitions into the new leader epochs.
+// restoreLostReplicas is the restore rule of the lost-replica records. It drops them if the logs are restored too.
+// Otherwise the replicas stay lost, so it moves the records to the partitions' new leader epochs.
 func restoreLostReplicas(r restoreInput) (events []Event) {
 	if r.full() {
 		return dropOnRestore(r)
@@ -77,6 +84,7 @@ func (l lostReplica) foundIn(directories [][16]byte) bool {
 	return !slices.ContainsFunc(l.directories, func(id string) bool { return !slices.Contains(present, id) })
 }
 
+// lostReplica returns the record of the broker's replica, and reports whether there is one that is still valid.
 func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int32) (lostReplica, bool) {
 	if p.Leader != NoLeader {
 		return lostReplica{}, false
@@ -85,30 +93,37 @@ func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int
 	return l, ok && !l.invalid && l.leaderEpoch == p.LeaderEpoch
 }
 
-// ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing data directory.
+// ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing log
+// directory.
 func (img *Image) ReplicaLost(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
 	l, lost := img.lostReplica(topic, p, broker)
 	return lost && l.couldLead()
 }
 
-// replicaEmpty is like ReplicaLost, but includes replicas that were out of sync. An invalid record counts too, unless the replica is a
-// candidate for election, which a lost one never is.
+// replicaEmpty is like ReplicaLost, but includes replicas that were out of sync. A record that does not parse counts
+// too, unless the replica is a candidate, which a lost replica never is.
 func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
 	l, lost := img.lostReplica(topic, p, broker)
 	return lost || l.invalid && !slices.Contains(p.candidates(), broker)
 }
 
-// electForDirectories emits the partition changes for a broker whose registration c replaces latest, which may be nil. It also updates the
-// broker's lost replicas and marks.
+// electForDirectories is electForBroker for a registration c, which replaces the registration latest (nil for a new
+// broker). It also rewrites the broker's lost-replica records and replica marks. For each replica, one of these cases
+// applies:
+//
+//   - It was lost, could lead, and its directories are back: it is reinstated.
+//   - It was lost and its directories are still missing: its record is kept, and the partition does not change.
+//   - Otherwise the broker leaves the ISR, and an ordinary election follows. If the broker's directories are all new
+//     and the partition ends up offline, the replica is recorded as lost.
 func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBroker) {
 	broker := c.ID
-	now := c.Directories
+	current := c.Directories
 	var before [][16]byte
 	if latest != nil {
 		before = latest.Directories
 	}
 	marks := map[string]replicaMark{}
-	replaced := len(before) > 0 && !shareDirectory(before, now)
+	replaced := len(before) > 0 && !shareDirectory(before, current)
 	records := map[string]lostReplica{}
 	unflushed := make(map[kafkaproto.TopicID]bool, len(c.Unflushed))
 	for _, id := range c.Unflushed {
@@ -121,9 +136,9 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 				continue
 			}
 			record, lost := d.img.lostReplica(t.ID, p, broker)
-			found := lost && record.foundIn(now)
+			found := lost && record.foundIn(current)
 			e.emptyDisk = replaced && !found
-			e.lostData = e.emptyDisk || !c.Clean || unflushed[t.ID]
+			e.mayLackRecords = e.emptyDisk || !c.Clean || unflushed[t.ID]
 			e.mark = e.markAtRegistration(t.ID, p, c, latest)
 			var next *Partition
 			switch {
@@ -157,7 +172,8 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 	d.emit(replicaMarkField.replaceAll(d.img, brokerResource(broker), marks)...)
 }
 
-// reinstated returns the partition after the registering broker has brought its lost replica back.
+// reinstated returns the partition after the registering broker has brought back its lost replica. The replica returns
+// to the lists that it was removed from, and an election follows.
 func (e election) reinstated(p *Partition, l lostReplica, rules topicRules) *Partition {
 	n := *p
 	if e.img.Features()[EligibleReplicas] == 0 {

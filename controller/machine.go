@@ -8,35 +8,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Input is what Step decides on: a command that waits for its answer under Ticket, or the key of a timer that fired.
+// Input is the input of one Step: either a command, with the request ID (Ticket) for its reply, or the key of a timer
+// that has fired.
 type Input struct {
 	Ticket  machine.Ticket
 	Command Command
 	Timer   string
 }
 
-// Machine holds the state of the active controller: the image that it decides on, which may be ahead of what is committed, and the
-// time of each broker's last heartbeat. When the node loses the leadership, the machine is dropped.
+// Machine holds the state of the active controller. That is the image on which it decides, which may be ahead of the
+// committed one, and unreplicated state such as broker sessions and log reports. A node discards its machine when it
+// loses the quorum leadership.
 type Machine struct {
 	img             *Image
 	defaults        Defaults
 	sessions        sessionTable
-	sessionTimerSet bool // a session timer is set
+	sessionTimerSet bool // the timer with sessionKey is pending
 	activeSince     time.Time
 	reports         logReports
 	departures      []departure
 }
 
-// NewMachine starts from an image.
+// NewMachine returns a machine that starts from an image.
 func NewMachine(img *Image, d Defaults) *Machine {
 	return &Machine{img: img, defaults: d, sessions: sessionTable{}, reports: logReports{}}
 }
 
-// Image is what the next Step decides on.
+// Image returns the image on which the next Step decides.
 func (m *Machine) Image() *Image { return m.img }
 
-// Step decides. Records are what happens, Replies the answer to the input's ticket, valid once the records are committed.
-// It changes no hard state: give the records to Replay before the next Step, or drop the machine.
+// Step handles one input. It returns the events to replicate, the timers to set, and the reply to the command, which is
+// valid once the events are committed. A command that fails produces no events.
+//
+// Step does not change the image. The caller must pass the events to Replay before the next Step, or discard the
+// machine.
 func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	d := &decision{Machine: m, img: m.img, now: now, level: m.img.level()}
 	if in.Command == nil {
@@ -44,7 +49,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		case rebalanceKey:
 			d.rebalanceTimer()
 		case witnessKey:
-			d.emit(d.election().settleWitnesses()...)
+			d.emit(d.election().flushWitnesses()...)
 		case tokensKey:
 			d.tokensTimer()
 		default:
@@ -73,7 +78,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers}
 }
 
-// Replay makes events of the last Step part of what the next one decides on.
+// Replay applies the events of the last Step to the machine's image, before they are committed.
 func (m *Machine) Replay(events []Event) error {
 	if len(events) == 0 {
 		return nil
@@ -87,22 +92,23 @@ func (m *Machine) Replay(events []Event) error {
 	return nil
 }
 
-// Committed tells the machine the image that its last batch led to, with the index of that batch.
+// Committed replaces the machine's image with the committed result of its last batch, which carries that batch's index.
 func (m *Machine) Committed(img *Image) { m.img = img }
 
-// decision is one Step.
+// decision is the state of one Step. It collects the events and timers, like Kafka's ControllerResult.
 type decision struct {
 	*Machine
-	img         *Image // the machine's, and the events that applyEmitted has added
+	img         *Image // the machine's image, plus the events that applyEmitted has applied
 	now         time.Time
 	events      []Event
-	applied     int // how many of events are in img
+	applied     int // the number of events that are applied to img
 	timers      []machine.Timer
-	level       int16 // of streambus.version behind the events
-	unsupported error // an event was above the level, so nothing of this Step may happen
+	level       int16 // the level of streambus.version after the events
+	unsupported error // set if an event is above the level, which cancels the whole Step
 }
 
-// emit adds events. One that nodes of the release before may not know refuses the whole command (event_levels.go).
+// emit adds events to the decision. An event that the cluster's feature level does not allow fails the whole command
+// (event_levels.go).
 func (d *decision) emit(events ...Event) {
 	for _, e := range events {
 		if err := checkLevel(e, d.level); err != nil && d.unsupported == nil {
@@ -144,7 +150,7 @@ func (d *decision) decide(c Command) (any, error) {
 	case FenceBroker:
 		return nil, d.fenceBroker(c)
 	case ReplicasDamaged:
-		return nil, d.replicasDamaged(c)
+		return nil, d.replicasCorrupted(c)
 	case ReportLogs:
 		return nil, c.decide(d)
 	case ReportSlowReplicas:
@@ -219,7 +225,7 @@ func (d *decision) decideSecurity(c Command) (any, error) {
 	return nil, fmt.Errorf("controller: unknown command %T", c)
 }
 
-// knownBroker finds the registration that a broker's request claims to come from.
+// knownBroker returns the registration of the broker that sent a request, after checking the request's broker epoch.
 func (d *decision) knownBroker(id int32, epoch int64) (*Broker, error) {
 	b, ok := d.img.Broker(id)
 	if !ok {

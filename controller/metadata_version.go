@@ -1,16 +1,16 @@
 package controller
 
-// Levels of metadata.version that Kafka 4.4 knows. StreamBus's own events don't depend on them (streambus.version is for those), but
-// tools and clients read them.
+// The levels of metadata.version that Kafka 4.4 supports. StreamBus gates its own events by streambus.version instead,
+// but tools and clients read these.
 const (
 	oldestMetadataVersion = 7  // 3.3-IV3
 	newestMetadataVersion = 33 // 4.4-IV2
 )
 
-// metadataChangedAt has the levels that brought new kinds or versions of Kafka's metadata records.
+// metadataChangedAt lists the levels that introduced new kinds or versions of Kafka's metadata records.
 var metadataChangedAt = []int16{7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
 
-// metadataChanged says whether Kafka's metadata records differ between two levels, of which the first is the lower one.
+// metadataChanged reports whether Kafka's metadata records differ between two levels.
 func metadataChanged(lower, higher int16) bool {
 	for _, level := range metadataChangedAt {
 		if lower < level && level <= higher {

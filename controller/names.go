@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxNameLength leaves room for "-00000.index" within the 255 characters that file systems allow: Kafka's limit.
+// maxNameLength is Kafka's limit. It leaves space for a partition suffix within the 255 characters of a file name.
 const maxNameLength = 249
 
 // ValidateTopicName checks a name as Kafka does. Errors: INVALID_TOPIC_EXCEPTION.
@@ -29,16 +29,18 @@ func legalInName(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
 }
 
-// Metric names turn '.' into '_', so a topic is not created beside one that differs in nothing else. As in Kafka two of the same
-// request don't see each other, so that both may exist.
+// hasCollisionChars reports whether a name contains '.' or '_'. Metric names replace '.' with '_', so a new topic must
+// differ from the existing ones in more than these characters. As in Kafka, the topics of one request are not checked
+// against each other, so colliding names can exist.
 func hasCollisionChars(name string) bool { return strings.ContainsAny(name, "._") }
 
-// unifiedPrefix begins the keys of all topics whose metrics would have the same name. It ends in a byte that no name has.
+// unifiedPrefix returns the key prefix that all topics with the same metric name share. It ends in a byte that no name
+// contains.
 func unifiedPrefix(name string) string { return strings.ReplaceAll(name, ".", "_") + "\x00" }
 
 func unifiedKey(name string) string { return unifiedPrefix(name) + name }
 
-// collidesWith finds a topic whose name differs from this one in '.' and '_' alone.
+// collidesWith finds a topic whose name differs from the given one only in '.' and '_'.
 func (img *Image) collidesWith(name string) (other string, ok bool) {
 	if !hasCollisionChars(name) {
 		return "", false

@@ -9,16 +9,19 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ring places replicas. Active brokers stand in a circle in which racks take turns; leaders go round it one by one, and each
-// partition's followers stand further on, at a distance that grows by one with every round, on racks that the partition
-// does not use yet. So leaders are spread evenly, and a broker's followers are not all on the same neighbour. Brokers that
-// are fenced now take replicas only when there are too few others. The seed decides where the circle starts.
+// ring places replicas, like Kafka's StripedReplicaPlacer. The active brokers form a ring in which the racks alternate,
+// and the seed determines the starting point.
+//
+// Leaders are assigned round robin. A partition's followers come later in the ring, on racks that the partition does
+// not use yet, at a distance that grows by one with each pass around the ring. So leaders are spread evenly, and the
+// followers of one broker's partitions are not all on the same neighbor. Fenced brokers get replicas only if there are
+// too few active ones.
 type ring struct {
 	brokers []rackedBroker
 	active  int // brokers[:active] are active, the others are fenced
 	racks   int
 	next    int
-	drained int // brokers that are left out, because they get nothing new
+	drained int // the number of brokers that are excluded because they are drained
 }
 
 type rackedBroker struct {
@@ -29,10 +32,10 @@ type rackedBroker struct {
 func newRing(img *Image, seed uint64) *ring {
 	r := &random{seed}
 	var active, fenced []rackedBroker
-	drained, left := img.DrainedBrokers(), 0
+	drained, numDrained := img.DrainedBrokers(), 0
 	for b := range img.Brokers() {
 		if drained[b.ID] {
-			left++
+			numDrained++
 			continue
 		}
 		if img.Cordoned(b.ID) {
@@ -49,15 +52,16 @@ func newRing(img *Image, seed uint64) *ring {
 		}
 	}
 	order, racks := interleave(active, r)
-	rest, _ := interleave(fenced, r)
-	ring := &ring{brokers: append(order, rest...), active: len(active), racks: racks, drained: left}
+	fencedOrder, _ := interleave(fenced, r)
+	ring := &ring{brokers: append(order, fencedOrder...), active: len(active), racks: racks, drained: numDrained}
 	if ring.active > 0 {
 		ring.next = r.below(ring.active)
 	}
 	return ring
 }
 
-// interleave shuffles the brokers of each rack and lets the racks take turns, larger ones first.
+// interleave shuffles the brokers of each rack, and then alternates between the racks, larger ones first. It also
+// returns the number of racks.
 func interleave(brokers []rackedBroker, r *random) ([]rackedBroker, int) {
 	byRack := map[string][]rackedBroker{}
 	for _, b := range brokers {
@@ -74,17 +78,17 @@ func interleave(brokers []rackedBroker, r *random) ([]rackedBroker, int) {
 		r.shuffle(members)
 	}
 	order := make([]rackedBroker, 0, len(brokers))
-	for round := 0; len(order) < len(brokers); round++ {
+	for pass := 0; len(order) < len(brokers); pass++ {
 		for _, members := range racks {
-			if round < len(members) {
-				order = append(order, members[round])
+			if pass < len(members) {
+				order = append(order, members[pass])
 			}
 		}
 	}
 	return order, len(racks)
 }
 
-// place finds factor brokers for each of n partitions. Errors: INVALID_REPLICATION_FACTOR.
+// place chooses factor brokers for each of n partitions. Errors: INVALID_REPLICATION_FACTOR.
 func (r *ring) place(n, factor int) ([][]int32, error) {
 	bad, drained := kafkaproto.ErrInvalidReplicationFactor, ""
 	if r.drained > 0 {
@@ -127,8 +131,8 @@ func (r *ring) partition(factor int) []int32 {
 	return replicas
 }
 
-// follower returns the first broker after the leader that does not hold the partition yet and is on an unused rack, or else the first
-// that does not hold it.
+// follower returns the next broker on an unused rack that is not yet a replica, searching from the given distance after
+// the leader. If there is none, it ignores the racks.
 func (r *ring) follower(leader, distance int, taken []int32, racks map[string]bool) rackedBroker {
 	var free *rackedBroker
 	for i := range r.active - 1 {
@@ -146,7 +150,7 @@ func (r *ring) follower(leader, distance int, taken []int32, racks map[string]bo
 	return *free
 }
 
-// random is splitmix64: the same seed places alike on every machine and in every version.
+// random is a splitmix64 generator, so that a seed gives the same placement on every platform and in every release.
 type random struct{ state uint64 }
 
 func (r *random) below(n int) int {
@@ -164,7 +168,7 @@ func (r *random) shuffle(s []rackedBroker) {
 	}
 }
 
-// randomSeed is never 0, which stands for a seed that is missing.
+// randomSeed returns a random seed. It never returns 0, which means that a seed is unset.
 func randomSeed(read func([]byte)) uint64 {
 	var b [8]byte
 	read(b[:])

@@ -111,7 +111,7 @@ func TestFencedBrokersTakeReplicasOnlyWhenThereAreTooFewOthers(t *testing.T) {
 	}
 }
 
-func TestSameSeedPlacesAlike(t *testing.T) {
+func TestPlacementIsDeterministic(t *testing.T) {
 	img := brokersIn(t, "a", "b", "c", "a", "b")
 	a, _ := newRing(img, 42).place(50, 3)
 	b, _ := newRing(img, 42).place(50, 3)

@@ -148,7 +148,7 @@ func (s *site) cutPower(order ...int32) {
 	clear(s.running)
 }
 
-// kill stops brokers one after another, and the others carry on in between.
+// kill stops brokers one at a time, while the others keep running in between.
 func (s *site) kill(ids ...int32) {
 	for _, id := range ids {
 		s.running[id] = false
@@ -199,11 +199,11 @@ func TestSurvivorsOfAPowerFailureElectACompleteReplica(t *testing.T) {
 		if r.IntN(2) == 0 {
 			s.newController()
 		}
-		refusing := r.IntN(factor) // these hosts are up before their brokers
+		numProbedDead := r.IntN(factor) // these hosts are up before their brokers
 		if factor == 2 {
-			refusing = 0 // that is taken for the failure of one process
+			numProbedDead = 0 // it would look like the failure of a single process
 		}
-		for _, id := range shuffled(factor)[:refusing] {
+		for _, id := range shuffled(factor)[:numProbedDead] {
 			s.pass(time.Millisecond)
 			s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
 		}
@@ -230,7 +230,7 @@ func TestSurvivorsOfAPowerFailureElectACompleteReplica(t *testing.T) {
 	}
 }
 
-func TestSuspensionEndsWhenASilentBrokerSpeaks(t *testing.T) {
+func TestMessageFromSilentBrokerEndsSuspension(t *testing.T) {
 	for name, speak := range map[string]func(*site){
 		"log report": func(s *site) { s.report(3) },
 		"heartbeats of an older release": func(s *site) {
@@ -352,7 +352,7 @@ func TestUncleanElectionWaitsForTheLogsOfRunningReplicas(t *testing.T) {
 
 func TestUncleanElectionByConfigComparesLogs(t *testing.T) {
 	s := outOfSyncSurvivors(t)
-	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{uncleanElection: new("true")}}}})
+	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{uncleanElectionKey: new("true")}}}})
 	s.report(1)
 	s.wantLeader(NoLeader)
 	s.report(2)
@@ -361,7 +361,7 @@ func TestUncleanElectionByConfigComparesLogs(t *testing.T) {
 
 func TestUncleanElectionDoesNotWaitForeverForOlderBrokers(t *testing.T) {
 	s := outOfSyncSurvivors(t)
-	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{uncleanElection: new("true")}}}})
+	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{uncleanElectionKey: new("true")}}}})
 	for range 2 * defaultSessionTimeout / siteTick {
 		s.heartbeat(1)
 		s.heartbeat(2)
@@ -370,7 +370,7 @@ func TestUncleanElectionDoesNotWaitForeverForOlderBrokers(t *testing.T) {
 	s.wantLeader(1)
 }
 
-func TestAnUnflushedTopicKeepsOnlyItselfFromRecovering(t *testing.T) {
+func TestUnflushedTopicBlocksOnlyItsOwnRecovery(t *testing.T) {
 	for topic, want := range map[kafkaproto.TopicID][]int32{{0xff}: {1, 2}, outagePartition.Topic: {NoLeader}} {
 		s := newSite(t, Defaults{MinInSyncReplicas: 2}, true, 1, 2, 3)
 		s.exempt = []kafkaproto.TopicID{topic}
@@ -385,8 +385,8 @@ func TestAnUnflushedTopicKeepsOnlyItselfFromRecovering(t *testing.T) {
 
 func TestTrustInCrashedReplicasCannotBeSetForOneBroker(t *testing.T) {
 	s := newSite(t, Defaults{}, true, 1, 2)
-	answers := s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: BrokerConfig, Name: "1", Set: map[string]*string{TrustCrashedReplicas: new("true")}}}})
-	if err := answers.([]ChangeConfigsAnswer)[0].Err; !errors.Is(err, kafkaproto.ErrInvalidConfig) {
+	results := s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: BrokerConfig, Name: "1", Set: map[string]*string{TrustCrashedReplicas: new("true")}}}})
+	if err := results.([]ChangeConfigsAnswer)[0].Err; !errors.Is(err, kafkaproto.ErrInvalidConfig) {
 		t.Errorf("no election would read it, but the result is %v", err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 // privateField gives typed access to one key of a private kind (private_metadata.go), or to a family of keys with a common prefix.
 type privateField[T any] struct {
 	kind    ConfigKind
-	key     string // or the prefix, which withKey completes
+	key     string // the key, or the prefix that withKey completes
 	codec   fieldCodec[T]
-	invalid T // what a value that does not parse reads as
+	invalid T // the value to use if the stored text does not parse
 }
 
 // anyField is a privateField of any type.
@@ -50,7 +50,7 @@ func (f privateField[T]) lookup(records map[string]string) (value T, present boo
 	return value, false
 }
 
-// in is lookup for callers to which an absent value means zero.
+// in is like lookup, but returns only the value, which is zero if it is absent.
 func (f privateField[T]) in(records map[string]string) T {
 	value, _ := f.lookup(records)
 	return value

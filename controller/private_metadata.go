@@ -7,12 +7,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Private metadata is controller state that is stored as the configs of resource kinds that requests cannot reach. Every release replays
-// such configs and keeps them in its snapshots, so a new kind needs no new level of streambus.version.
+// Private metadata is controller state that is stored as configs of resource kinds that client requests cannot access.
+// Every release replays such configs and keeps them in its snapshots, so a new kind needs no new level of
+// streambus.version.
 //
-// This file declares all of it: the kinds, their typed fields, and what a restore and a topic deletion do to each kind. The rules only
-// produce ordinary ConfigChanged events. Replay knows nothing of them, so nodes of different releases compute the same image.
-// docs/format/events.md lists the stored text.
+// This file declares all of it: the kinds, their typed fields, and the rules for each kind on a restore and on a topic
+// deletion. The rules only produce ordinary ConfigChanged events. Replay does not run them, so nodes of different
+// releases compute the same image. docs/format/events.md lists the stored text.
 
 // The private kinds. Their numbers are stored.
 const (
@@ -21,7 +22,7 @@ const (
 	OriginConfig       ConfigKind = 110
 	lostReplicasConfig ConfigKind = 111
 	recoveryConfig     ConfigKind = 112
-	// PendingRolesConfig is the kind of the records of SetPendingRole. The resource has no name, and its keys are node ids.
+	// PendingRolesConfig is the kind of the records of SetPendingRole. The resource has no name, and its keys are node IDs.
 	PendingRolesConfig  ConfigKind = 113
 	deletedTopicsConfig ConfigKind = 114
 	replicaMarksConfig  ConfigKind = 115
@@ -31,13 +32,13 @@ const (
 	slowReplicasConfig  ConfigKind = 123
 )
 
-// privateKind is a row of privateKinds. No part of it has a default.
+// privateKind is an entry of privateKinds. All fields are required.
 type privateKind struct {
 	kind   ConfigKind
 	fields []anyField
 	// onRestore returns the changes for Image.Restored: a full restore, a metadata-only restore or a forced quorum recovery.
 	onRestore func(restoreInput) []Event
-	// onTopicDeletion returns the events that follow a TopicDeleted. A mirror may later reuse the topic's id.
+	// onTopicDeletion returns the events that follow a TopicDeleted. A mirror may later reuse the topic's ID.
 	onTopicDeletion func(deletionInput) []Event
 }
 
@@ -58,7 +59,7 @@ var privateKinds = []privateKind{
 	{
 		kind:            recoveryConfig,
 		fields:          []anyField{recoveryIDField, fencedVoterField},
-		onRestore:       keepOnRestore, // removed voters must stay fenced, and the next recovery counts on from the id
+		onRestore:       keepOnRestore, // removed voters must stay fenced, and the next recovery ID derives from this one
 		onTopicDeletion: keepOnDeletion,
 	},
 	{
@@ -91,7 +92,7 @@ var privateKinds = []privateKind{
 	{
 		kind:            restoreConfig,
 		fields:          []anyField{restoreIDField},
-		onRestore:       keepOnRestore, // after a full restore, createCluster replaces it with a random id
+		onRestore:       keepOnRestore, // after a full restore, createCluster replaces it with a random ID
 		onTopicDeletion: keepOnDeletion,
 	},
 	{
@@ -106,14 +107,14 @@ var privateKinds = []privateKind{
 	{
 		kind:            deletedTopicsConfig,
 		fields:          []anyField{deletedTopicField, nextSlotField},
-		onRestore:       dropOnRestore, // a later mirror, which the image lacks, may have reused an id
+		onRestore:       dropOnRestore, // a later mirror, which the image lacks, may have reused an ID
 		onTopicDeletion: recordDeletion,
 	},
 }
 
-// The fields. The last argument of newField is what a stored value reads as if it does not parse, which only a bug or a later release can
-// cause. Replay must not reject such a value, because older nodes accept it, so each field names the reading that risks no records.
-// A textField accepts any value.
+// The private fields. The last argument of newField is the value to use if the stored text does not parse, which only a
+// bug or a later release can cause. Replay must not reject such text, because older nodes accept it, so each field
+// specifies a fallback that cannot lose records. A textField accepts any text.
 var (
 	// Package takeover encodes and checks this snapshot.
 	originField = textField(OriginConfig, "metadata")
@@ -122,16 +123,19 @@ var (
 	//
 	// An invalid record makes no replica eligible again, but elections still prefer the other replicas (Image.replicaEmpty).
 	lostReplicaField = newField(lostReplicasConfig, "", lostReplicaCodec, lostReplica{invalid: true})
-	// To ignore an unknown mark would elect a replica that is in doubt. As unclean, it leads only after a comparison of the logs.
+	// Ignoring an unknown mark could elect an unproven replica. It is read as markUnclean, so the replica leads only
+	// after a log comparison.
 	replicaMarkField = newField(replicaMarksConfig, "", enumCodec(markUnclean, markStale, markWitness), markUnclean)
 	// A slow mark is only a preference, so an invalid one is ignored. The broker's next report replaces it.
 	slowReplicaField = newField(slowReplicasConfig, "", slowReplicaCodec, slowReplica{})
 
 	recoveryIDField = textField(recoveryConfig, "id")
-	// The resource is fencedVoters, the key a raft server id, and the value the id of the recovery that has removed that voter.
+	// The resource is fencedVoters, the key is a Raft server ID, and the value is the ID of the recovery that removed
+	// that voter.
 	fencedVoterField = textField(recoveryConfig, "")
 
-	// The key is a node id. An unknown role is passed on: the quorum promotes no node for it, and deletes the record.
+	// The key is a node ID. An unknown role is returned unchanged: the quorum promotes no node for it, and deletes the
+	// record.
 	pendingRoleField = newField(PendingRolesConfig, "", textCodec[QuorumRole](), NoRole)
 
 	// The resource is storeToken or warehouseToken.
@@ -140,7 +144,7 @@ var (
 	tokenSequenceField = newField(writerTokenConfig, "sequence", uintCodec(10), 0)
 	tokenIDField       = textField(writerTokenConfig, "id")
 	tokenReplacesField = textField(writerTokenConfig, "replaces")
-	// The time decides no ownership. It becomes the forkedAtField of a fork.
+	// The time does not affect ownership. It becomes the forkedAtField of a fork.
 	tokenIssuedField = newField(writerTokenConfig, "issued", timestampCodec, 0)
 	// Only true permits the cluster to replace a token that it has no record of.
 	tokenRecoveredField = newField(writerTokenConfig, "recovered", boolCodec, false)
@@ -156,20 +160,20 @@ var (
 	ancestorsField  = newField(timelineConfig, "ancestors", wordsCodec, nil)
 	// With time 0, the parent seems to have continued after the fork, so a restore does not assume that this timeline has replaced it.
 	forkedAtField = newField(timelineConfig, "forked", timestampCodec, 0)
-	inheritsField = textField(timelineConfig, "inherits") // the id of the timeline that inherits its parent's manifests
+	inheritsField = textField(timelineConfig, "inherits") // the ID of the timeline that inherits its parent's manifests
 	// An unbound cluster would accept an empty store in place of its own, so any value binds.
 	storeBoundField     = newField(timelineConfig, "store", boundCodec, true)
 	warehouseBoundField = newField(timelineConfig, "", boundCodec, true) // the resource is warehousesResource, the key a marker's URL
 
-	// The resource of these two is a topic id.
+	// The resource of these two is a topic ID.
 	//
-	// Generation 0 would share the objects of the topic that had this id before the first mirror.
+	// Generation 0 would share the objects of the topic that had this ID before the first mirror.
 	generationField   = newField(timelineConfig, "generation", uintCodec(16), math.MaxUint64)
 	icebergTableField = textField(timelineConfig, "iceberg")
 
-	// The resource is a slot of the ring. An invalid id proves no deletion, so brokers quarantine the logs instead of deleting them.
+	// The resource is a slot of the ring. An invalid ID proves no deletion, so brokers quarantine the logs instead of deleting them.
 	deletedTopicField = newField(deletedTopicsConfig, "id", topicIDCodec, kafkaproto.TopicID{})
-	// To restart at slot 0 only forgets some deletions early, with the same result.
+	// Restarting at slot 0 only forgets some deletions early, which also leads to quarantine.
 	nextSlotField = newField(deletedTopicsConfig, "next", uintCodec(10), 0)
 )
 
@@ -218,7 +222,7 @@ type deletionInput struct {
 
 func keepOnDeletion(deletionInput) []Event { return nil }
 
-// dropTopicResource removes the resource that is named after the topic's id.
+// dropTopicResource removes the resource that is named after the topic's ID.
 func dropTopicResource(d deletionInput) []Event {
 	return d.img.configEvents(ConfigResource{d.kind, d.topic.ID.String()}, nil)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// producerIDBlock is how many producer ids a broker gets at once (KIP-730).
+// producerIDBlock is the number of producer IDs in the block that a broker reserves (KIP-730).
 const producerIDBlock = 1000
 
 func (d *decision) allocateProducerIDs(c AllocateProducerIDs) (AllocateProducerIDsAnswer, error) {

@@ -2,7 +2,7 @@ package controller
 
 import "time"
 
-// QuorumState is the metadata quorum at one moment, as its leader sees it.
+// QuorumState is the current state of the metadata quorum as its leader sees it, for DescribeQuorum.
 type QuorumState struct {
 	LeaderID      int32
 	LeaderEpoch   int32
@@ -11,7 +11,7 @@ type QuorumState struct {
 	Observers     []QuorumMember
 }
 
-// QuorumMember is a node of the quorum. What its leader does not know is -1, or the zero time.
+// QuorumMember is a node of the quorum. Values that the leader does not know are -1, or the zero time.
 type QuorumMember struct {
 	ID           int32
 	DirectoryID  [16]byte

@@ -10,8 +10,9 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// AlterQuotas is Kafka's request AlterClientQuotas. Answered with []AlterQuotasAnswer, one for each distinct entity, in the order of the
-// request. Error as a whole: POLICY_VIOLATION for more than 10,000 changes.
+// AlterQuotas is Kafka's AlterClientQuotas request. The result is []AlterQuotasResult, with one element for each
+// distinct entity, in request order. The whole command fails with POLICY_VIOLATION if it would make more than 10,000
+// changes.
 type AlterQuotas struct {
 	Entities     []AlterQuota
 	ValidateOnly bool
@@ -23,14 +24,14 @@ type AlterQuota struct {
 	Changes []QuotaValue
 }
 
-// QuotaValue sets a quota by its name or, if Remove is true, takes it away.
+// QuotaValue sets the named quota, or removes it if Remove is set.
 type QuotaValue struct {
 	Name   string
 	Value  float64 // not NaN
 	Remove bool
 }
 
-// AlterQuotasAnswer answers for one entity.
+// AlterQuotasAnswer is the result for one entity.
 type AlterQuotasAnswer struct {
 	Entity security.QuotaEntity
 	Err    error
@@ -60,7 +61,8 @@ func codeQuotaEntity(c *coder, e *security.QuotaEntity) {
 	}
 }
 
-// float64 writes a number as IEEE 754 has it, its bytes reversed: those of round numbers end in zeros, which a uvarint leaves out.
+// float64 encodes or decodes an IEEE 754 number. The bytes are reversed, because those of round numbers end in zeros,
+// which a uvarint then omits.
 func (c *coder) float64(v *float64) {
 	u := bits.ReverseBytes64(math.Float64bits(*v))
 	c.uvarint(&u)
@@ -76,15 +78,15 @@ func (c *coder) float64(v *float64) {
 func (img *Image) Quotas() *security.Quotas { return img.quotas }
 
 func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
-	var answers []AlterQuotasAnswer
+	var results []AlterQuotasAnswer
 	index := map[security.QuotaEntity]int{}
 	for _, a := range c.Entities {
-		if i, ok := index[a.Entity]; ok { // the first one counts all the same, as in Kafka
-			answers[i].Err = kafkaproto.ErrInvalidRequest.With("Ignoring duplicate entity %v", a.Entity)
+		if i, ok := index[a.Entity]; ok { // the first entry is still applied, as in Kafka
+			results[i].Err = kafkaproto.ErrInvalidRequest.With("Ignoring duplicate entity %v", a.Entity)
 			continue
 		}
-		index[a.Entity] = len(answers)
-		answers = append(answers, AlterQuotasAnswer{a.Entity, d.alterQuota(a)})
+		index[a.Entity] = len(results)
+		results = append(results, AlterQuotasAnswer{a.Entity, d.alterQuota(a)})
 	}
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
@@ -92,10 +94,11 @@ func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
 	if c.ValidateOnly {
 		d.events = nil
 	}
-	return answers, nil
+	return results, nil
 }
 
-// alterQuota makes all changes to an entity, or none if one of them is invalid. What is so already makes no event.
+// alterQuota makes all changes to an entity, or none if one of them is invalid. Setting a quota to its current value
+// emits no event.
 func (d *decision) alterQuota(a AlterQuota) error {
 	if err := a.Entity.Validate(); err != nil {
 		return err
@@ -130,7 +133,7 @@ func (d *decision) alterQuota(a AlterQuota) error {
 	return nil
 }
 
-// changeQuota notes a change. They are applied together, as each application copies the quotas.
+// changeQuota queues a change. finish applies all of them together, because each update copies the quotas.
 func (b *builder) changeQuota(e *QuotaChanged) error {
 	kind, ok := security.QuotaKindNamed(e.Name)
 	if !ok {

@@ -6,71 +6,74 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// AlterReassignments moves partitions to other brokers (KIP-455): Kafka's AlterPartitionReassignments. Answered with
-// []ReassignmentAnswer, one for each of Partitions in order. Error as a whole: POLICY_VIOLATION if that would be more than 10,000 changes.
+// AlterReassignments is Kafka's AlterPartitionReassignments request (KIP-455). The result is []ReassignmentResult, in
+// the order of Partitions. The whole command fails with POLICY_VIOLATION if it would make more than 10,000 changes.
 //
-// A move is two events. The first sets Replicas to the brokers that were asked for, followed by those that go. The second comes when
-// the new replicas are in sync (Partition.settled): it takes those that go out of Replicas and ISR. A move that needs no new copy is
-// one event.
+// A reassignment takes two events. The first sets Replicas to the target replicas, followed by those to be removed. The
+// second follows when the new replicas are in sync (Partition.maybeCompleteReassignment), and drops the removed ones
+// from Replicas and the ISR. A reassignment that can complete immediately takes one event.
 type AlterReassignments struct {
 	Partitions []Reassignment
-	// KeepFactor refuses to change the number of replicas (KIP-860).
+	// KeepFactor rejects a change of the replication factor (KIP-860).
 	KeepFactor bool
 }
 
-// Reassignment asks for the replicas of one partition, the preferred leader first. Nil Replicas cancel the move that goes on. Errors:
-// UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, NO_REASSIGNMENT_IN_PROGRESS.
+// Reassignment specifies the target replicas of one partition, with the preferred leader first. If Replicas is nil, it
+// cancels the reassignment in progress.
+//
+// Errors: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR,
+// NO_REASSIGNMENT_IN_PROGRESS.
 type Reassignment struct {
 	Topic     string
 	Partition kafkaproto.PartitionID
 	Replicas  []int32
 }
 
-// ReassignmentAnswer says why a partition does not move, if it does not.
+// ReassignmentAnswer is the result for one partition.
 type ReassignmentAnswer struct{ Err error }
 
 func (AlterReassignments) command() {}
 
 func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentAnswer, error) {
-	answers := make([]ReassignmentAnswer, len(c.Partitions))
+	results := make([]ReassignmentAnswer, len(c.Partitions))
 	seen := map[kafkaproto.TopicPartition]bool{}
 	for i, r := range c.Partitions {
 		t, ok := d.img.Topic(r.Topic)
 		switch {
 		case !ok:
-			answers[i].Err = kafkaproto.ErrUnknownTopicOrPartition.With("Unable to find a topic named %s.", r.Topic)
+			results[i].Err = kafkaproto.ErrUnknownTopicOrPartition.With("Unable to find a topic named %s.", r.Topic)
 			continue
 		case r.Partition < 0 || int(r.Partition) >= len(t.Partitions):
-			answers[i].Err = kafkaproto.ErrUnknownTopicOrPartition.With("Unable to find partition %s:%d.", r.Topic, r.Partition)
+			results[i].Err = kafkaproto.ErrUnknownTopicOrPartition.With("Unable to find partition %s:%d.", r.Topic, r.Partition)
 			continue
 		}
 		id := kafkaproto.TopicPartition{Topic: t.ID, Partition: r.Partition}
 		if seen[id] {
-			answers[i].Err = kafkaproto.ErrInvalidRequest.With("The partition is named more than once.")
+			results[i].Err = kafkaproto.ErrInvalidRequest.With("The partition is named more than once.")
 			continue
 		}
 		seen[id] = true
 		if r.Replicas == nil {
-			answers[i].Err = d.cancelReassignment(t, t.Partitions[r.Partition])
+			results[i].Err = d.cancelReassignment(t, t.Partitions[r.Partition])
 		} else {
-			answers[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
+			results[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
 		}
 	}
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
 	}
-	return answers, nil
+	return results, nil
 }
 
-// Moving returns true while replicas of the partition are being moved.
+// Moving reports whether a reassignment is in progress.
 func (p *Partition) Moving() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// Targets are the replicas that the partition is to have: all but those that go.
+// Targets returns the replicas that the partition will have after its reassignment: all except those in Removing.
 func (p *Partition) Targets() []int32 { return minus(p.Replicas, p.Removing) }
 
 func (d *decision) reassign(t *Topic, p *Partition, to []int32, keepFactor bool) error {
-	now := p.Targets()
-	if slices.Equal(now, to) {
+	current := p.Targets()
+	if slices.Equal(current, to) {
 		return nil
 	}
 	for i, id := range to {
@@ -87,25 +90,27 @@ func (d *decision) reassign(t *Topic, p *Partition, to []int32, keepFactor bool)
 	if len(to) == 0 {
 		return kafkaproto.ErrInvalidReplicaAssignment.With("The manual partition assignment includes an empty replica list.")
 	}
-	if keepFactor && len(to) != len(now) {
-		return kafkaproto.ErrInvalidReplicationFactor.With("The replication factor is changed from %d to %d", len(now), len(to))
+	if keepFactor && len(to) != len(current) {
+		return kafkaproto.ErrInvalidReplicationFactor.With("The replication factor is changed from %d to %d", len(current), len(to))
 	}
 	n := *p
 	n.Removing = minus(p.Replicas, to)
 	n.Replicas = append(slices.Clone(to), n.Removing...)
-	// Adding keeps what an earlier move has added, so that to cancel this one leaves the replicas from before the first.
+	// Adding keeps the replicas that an earlier, unfinished reassignment has added, so that a cancellation restores the
+	// original replicas.
 	n.Adding = minus(n.Replicas, minus(p.Replicas, p.Adding))
 	n.PartitionEpoch++
-	d.emit(&PartitionChanged{Topic: t.ID, Partition: *d.settled(t, &n)})
+	d.emit(&PartitionChanged{Topic: t.ID, Partition: *d.maybeCompleteReassignment(t, &n)})
 	return nil
 }
 
-// cancelReassignment takes out the replicas that the move has added.
+// cancelReassignment removes the replicas that the reassignment has added. It fails if that would take the partition
+// offline or leave it without a candidate, unless an unclean election will follow.
 func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	if !p.Moving() {
 		return kafkaproto.ErrNoReassignmentInProgress
 	}
-	n := p.reduced(minus(p.Replicas, p.Adding), d.img.Active)
+	n := p.withReplicas(minus(p.Replicas, p.Adding), d.img.Active)
 	if n.Leader == NoLeader {
 		e := d.election()
 		rules := rulesOf(d.img, d.defaults, t)
@@ -113,8 +118,8 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 			n = next
 		}
 		electionFollows := rules.unclean && slices.ContainsFunc(n.Replicas, e.active) // once the replicas have reported their logs
-		nobody := len(n.ISR)+len(n.ELR)+len(n.LastKnownELR) == 0
-		if n.Leader == NoLeader && !electionFollows && (nobody || p.Leader != NoLeader) {
+		noCandidate := len(n.ISR)+len(n.ELR)+len(n.LastKnownELR) == 0
+		if n.Leader == NoLeader && !electionFollows && (noCandidate || p.Leader != NoLeader) {
 			return kafkaproto.ErrInvalidReplicaAssignment.With("The reassignment can't be cancelled: only replicas that it has added are in sync.")
 		}
 	}
@@ -123,19 +128,25 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	return nil
 }
 
-func (d *decision) settled(t *Topic, p *Partition) *Partition {
+func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition {
 	if !p.Moving() {
 		return p
 	}
-	return p.settled(d.img.Active, rulesOf(d.img, d.defaults, t).minISR)
+	return p.maybeCompleteReassignment(d.img.Active, rulesOf(d.img, d.defaults, t).minISR)
 }
 
-// settled returns the partition as it is when its move has ended, or the partition itself if it is not time for that, or nothing moves.
-// All replicas that are added must be in the ISR. If the partition is to have fewer replicas than before, all that stay must be:
-// otherwise the move could remove the copies that are in sync and leave those that lag. Other than in Kafka, a move also waits while its
-// end would leave fewer than min.insync.replicas in sync: acknowledged records would be on fewer brokers than promised, and producers
-// would be refused.
-func (p *Partition) settled(active func(int32) bool, minISR int) *Partition {
+// maybeCompleteReassignment returns the partition with its reassignment completed, or p itself if there is none or it
+// must continue. It corresponds to the method of that name in Kafka's PartitionReassignmentReplicas. A reassignment
+// completes when:
+//
+//   - All added replicas are in the ISR.
+//   - If it lowers the replication factor, all target replicas are in the ISR. Otherwise it could remove the replicas
+//     that are in sync and keep those that lag.
+//   - The partition has a leader afterwards.
+//   - Completing it does not shrink the ISR below min.insync.replicas (capped at the number of target replicas).
+//     Acknowledged records would be on fewer brokers than promised, and produce requests would be rejected. Kafka does
+//     not have this condition.
+func (p *Partition) maybeCompleteReassignment(active func(int32) bool, minISR int) *Partition {
 	if !p.Moving() {
 		return p
 	}
@@ -145,23 +156,24 @@ func (p *Partition) settled(active func(int32) bool, minISR int) *Partition {
 			return p
 		}
 	}
-	if n := p.reduced(targets, active); n.Leader != NoLeader && len(n.ISR) >= min(len(p.ISR), len(targets), minISR) {
+	if n := p.withReplicas(targets, active); n.Leader != NoLeader && len(n.ISR) >= min(len(p.ISR), len(targets), minISR) {
 		return n
 	}
 	return p
 }
 
-// reduced returns the partition with only some of its replicas, and no move. If the leader goes, another member of the ISR leads. The
-// leader epoch rises with each replica that goes, as in Kafka: what that replica still fetches must not count.
-func (p *Partition) reduced(to []int32, active func(int32) bool) *Partition {
+// withReplicas returns the partition with only the given subset of its replicas, and no reassignment. If the leader is
+// removed, another active member of the ISR leads, if there is one. As in Kafka, removing a replica bumps the leader
+// epoch, so that its remaining fetch requests do not count.
+func (p *Partition) withReplicas(to []int32, active func(int32) bool) *Partition {
 	n := *p
 	n.Replicas, n.Adding, n.Removing = to, nil, nil
-	goes := func(r int32) bool { return !slices.Contains(to, r) }
-	n.ISR, n.ELR, n.LastKnownELR = removeIf(p.ISR, goes), removeIf(p.ELR, goes), removeIf(p.LastKnownELR, goes)
+	removed := func(r int32) bool { return !slices.Contains(to, r) }
+	n.ISR, n.ELR, n.LastKnownELR = removeIf(p.ISR, removed), removeIf(p.ELR, removed), removeIf(p.LastKnownELR, removed)
 	if len(to) < len(p.Replicas) {
 		n.LeaderEpoch++
 	}
-	if n.Leader != NoLeader && goes(n.Leader) {
+	if n.Leader != NoLeader && removed(n.Leader) {
 		n.Leader = NoLeader
 		if i := slices.IndexFunc(to, func(r int32) bool { return slices.Contains(n.ISR, r) && active(r) }); i >= 0 {
 			n.Leader = to[i]
@@ -170,16 +182,16 @@ func (p *Partition) reduced(to []int32, active func(int32) bool) *Partition {
 	return &n
 }
 
-// minus is list without the members of others.
+// minus returns a copy of list without the elements of others.
 func minus(list, others []int32) []int32 {
 	return removeIf(list, func(r int32) bool { return slices.Contains(others, r) })
 }
 
-// removeIf is a copy of list without what goes, nil if nothing is left.
-func removeIf(list []int32, goes func(int32) bool) []int32 {
+// removeIf returns a copy of list without the elements for which remove is true, or nil if none is left.
+func removeIf(list []int32, remove func(int32) bool) []int32 {
 	var out []int32
 	for _, r := range list {
-		if !goes(r) {
+		if !remove(r) {
 			out = append(out, r)
 		}
 	}

@@ -4,26 +4,26 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// rebalanceKey is the timer at which leadership goes back to the preferred replicas.
+// rebalanceKey is the key of the timer for preferred leader elections.
 const rebalanceKey = "leaders"
 
-// maxRebalanced bounds the elections of one batch, as Kafka does; the rest follows in the next.
+// maxRebalanced limits the elections in one batch, as in Kafka. The remaining ones follow in the next batch.
 const maxRebalanced = 1000
 
-// rebalanceLater sets the timer, if there is anything to look after.
-func (d *decision) rebalanceLater() {
+// scheduleRebalance sets the timer, unless automatic leader rebalancing is disabled.
+func (d *decision) scheduleRebalance() {
 	if every := d.defaults.RebalanceInterval; every > 0 {
 		d.timers = append(d.timers, machine.Timer{Key: rebalanceKey, At: d.now.Add(every)})
 	}
 }
 
-// rebalanceTimer gives leadership back to preferred replicas that are in sync (auto.leader.rebalance.enable). As in Kafka
-// since KRaft every such partition counts, however few they are.
+// rebalanceTimer moves leaderships back to preferred replicas that are in sync (auto.leader.rebalance.enable), like
+// Kafka's maybeBalancePartitionLeaders. As in KRaft, there is no imbalance threshold.
 func (d *decision) rebalanceTimer() {
 	e, moved := d.election(), 0
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			next := e.preferred(t.ID, p)
+			next := e.electPreferred(t.ID, p)
 			if next == nil {
 				continue
 			}
@@ -35,5 +35,5 @@ func (d *decision) rebalanceTimer() {
 			moved++
 		}
 	}
-	d.rebalanceLater()
+	d.scheduleRebalance()
 }

@@ -10,10 +10,10 @@ import (
 // fencedVoters is the resource of fencedVoterField.
 const fencedVoters = "fenced"
 
-// RecoveryID returns the id of the latest forced quorum recovery, or "" if there was none.
+// RecoveryID returns the ID of the latest forced quorum recovery, or "" if there was none.
 func (img *Image) RecoveryID() string { return recoveryIDField.get(img, "") }
 
-// VoterFenced reports whether a forced quorum recovery has removed the voter with this raft server id.
+// VoterFenced reports whether a forced quorum recovery has removed the voter with this Raft server ID.
 func (img *Image) VoterFenced(server string) bool {
 	_, fenced := fencedVoterField.withKey(server).lookup(img.Config(recoveryConfig, fencedVoters))
 	return fenced
@@ -24,8 +24,8 @@ type RecoverOptions struct {
 	ID          string           // unique for each recovery
 	Index       uint64           // LastIndex of the result
 	Survivor    int32            // the node whose metadata is recovered
-	LostVoters  map[int32]string // raft server ids by node id
-	KeptServers []string         // raft server ids of the remaining members
+	LostVoters  map[int32]string // Raft server IDs by node ID
+	KeptServers []string         // Raft server IDs of the remaining members
 }
 
 // PartitionLoss is a partition that has no in-sync replica after a recovery.
@@ -37,7 +37,7 @@ type PartitionLoss struct {
 }
 
 // Recovered returns the image with which a cluster continues after it has lost the majority of its voters, and the partitions that may
-// lose records. img may be stale, so all epochs and producer ids jump past those that the lost quorum can have issued.
+// lose records. img may be stale, so all epochs and producer IDs jump past those that the lost quorum can have issued.
 func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 	base, err := img.Restored(RestoreOptions{})
 	if err != nil {

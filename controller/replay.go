@@ -10,9 +10,10 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// ApplyBatch applies a committed raft entry; index and term are those of the entry. raft may commit an entry after the controller that
-// proposed it has lost the leadership. So a batch counts only if it was decided in the entry's term, and on the last batch that was
-// applied. Otherwise every node ignores it with ErrStale. On any other error the node must stop.
+// ApplyBatch applies a committed Raft entry with the given index and term. Raft may commit an entry after the
+// controller that proposed it has lost the leadership. So a batch is valid only if it was decided in the entry's term,
+// and is based on the last applied batch. Otherwise every node ignores it with ErrStale. On any other error the node
+// must stop.
 func (img *Image) ApplyBatch(index, term uint64, data []byte) (*Image, Changes, error) {
 	b, err := DecodeBatch(data)
 	if err != nil {
@@ -29,8 +30,8 @@ func (img *Image) ApplyBatch(index, term uint64, data []byte) (*Image, Changes, 
 	return next, changes, nil
 }
 
-// Replay applies events and returns the new image. Metadata changes in no other way. The cost depends on what the events change, not on the
-// size of the image. Errors are ErrMisfit.
+// Replay applies events and returns the new image. It is the only way to change the metadata. Its cost depends on what
+// the events change, not on the size of the image. Errors wrap ErrMisfit.
 func (img *Image) Replay(events []Event) (*Image, Changes, error) {
 	b := newBuilder(img)
 	for _, e := range events {
@@ -41,7 +42,8 @@ func (img *Image) Replay(events []Event) (*Image, Changes, error) {
 	return b.finish()
 }
 
-// builder makes the next image. It copies each topic and each map of configs once, before the first change to it.
+// builder builds the next image by copy-on-write. It copies each topic and each config map once, before the first
+// change to it.
 type builder struct {
 	img            Image
 	changedTopics  map[kafkaproto.TopicID]*Topic
@@ -187,7 +189,7 @@ func (b *builder) changePartition(e *PartitionChanged) error {
 	if err != nil {
 		return err
 	}
-	p := &e.Partition // events don't change once they are made, so the image may point into them
+	p := &e.Partition // events are immutable, so the image may point into them
 	switch n := int(p.ID); {
 	case n >= 0 && n < len(t.Partitions):
 		t.Partitions[n] = p

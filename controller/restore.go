@@ -7,35 +7,39 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// restoredEpochs is how much the leader epochs of a restored cluster are above those in its backup. What the lost cluster did after the backup had
-// lower ones, so clients that have seen it go on, and an object store tells its leaders from the new ones.
+// restoredEpochs is added to each leader epoch in a restored image. The new epochs then exceed any that the lost
+// cluster used after the backup. So clients that have seen those accept the new metadata, and the object store can
+// distinguish the old leaders from the new ones.
 const restoredEpochs = 1 << 16
 
-// restoredProducerIDs is more than the lost cluster can have given out after its backup. It counts where a link or an earlier restore has raised
-// the ids above RestoreOptions.ProducerID.
+// restoredProducerIDs exceeds the number of producer IDs that the lost cluster can have allocated after its backup. It
+// matters if a link or an earlier restore has raised the IDs above RestoreOptions.ProducerID.
 const restoredProducerIDs = 1 << 32
 
-// RestoreOptions are what a restored cluster has of its own.
+// RestoreOptions specify how a restored cluster differs from its backup.
 type RestoreOptions struct {
-	// Directory returns the id that the first data directory of a restored node has. A node with another one has none of the data.
-	// nil: only the metadata is restored. The nodes have their directories, and only those replicas have all records that were in sync.
+	// Directory returns the ID of a restored node's first log directory. A node that registers without that directory
+	// has none of the data.
+	//
+	// If Directory is nil, only the metadata is restored. The nodes keep their directories, so only the replicas that
+	// were in sync have all records.
 	Directory func(node int32) [16]byte
-	// ProducerID is the first that is given out. It is above all that were ever given out: logs would take the first records of a producer whose id
-	// they know for repeated ones.
+	// ProducerID is the lowest producer ID to allocate. It must exceed all IDs that were ever allocated, because a log
+	// would drop the first records of a new producer with a known ID as duplicates.
 	ProducerID int64
 	// ForkedAt is the restore point at which a new timeline begins. 0 continues the current timeline.
 	ForkedAt kafkaproto.Timestamp
 }
 
-// Restored returns the image with which a cluster begins whose nodes were all restored from a backup of img. Each replica has all records, and nobody
-// leads until brokers register.
+// Restored returns the initial image of a cluster that is restored from a backup of img. All brokers are fenced, and no
+// partition has a leader until they register. If the logs are restored too, every replica is in the ISR.
 func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 	events := img.Events()
 	for i, e := range events {
 		switch e := e.(type) {
 		case *BrokerRegistered:
 			b := e.Broker
-			b.Site = Site{} // it has an address in the lost cluster
+			b.Site = Site{} // its address belongs to the lost cluster
 			if b.Fenced, b.ShuttingDown = true, false; o.Directory != nil {
 				b.Directories = [][16]byte{o.Directory(b.ID)}
 				b.Listeners = slices.Clone(b.Listeners)
@@ -62,10 +66,10 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 	return out, err
 }
 
-// Pending reports whether this is the timeline of a restored image, from which no cluster has begun yet.
+// Pending reports whether this is the timeline of a restored image from which no cluster has started yet.
 func (t Timeline) Pending() bool { return t.ID == pendingTimeline }
 
-// Fork names the restore point at which the timeline begins. It is "" without a parent.
+// Fork returns the name of the restore point at which the timeline begins, or "" if it has no parent.
 func (t Timeline) Fork() string {
 	if len(t.Ancestors) == 0 {
 		return ""

@@ -2,8 +2,8 @@ package controller
 
 import "strconv"
 
-// The Raft configuration says which members vote, but some membership changes take several configuration entries. The quorum stores
-// the role that such a change is to end with, so that any later leader can finish it (quorum/roles.go).
+// The Raft configuration specifies which members vote, but some membership changes take several configuration entries.
+// The quorum stores the final role of such a change, so that any later leader can complete it (quorum/roles.go).
 
 // QuorumRole is the role of a member of the metadata quorum.
 type QuorumRole string
@@ -15,8 +15,8 @@ const (
 	ObserverRole QuorumRole = "observer"
 )
 
-// SetPendingRole stores the role that a node has once its membership change is complete. NoRole deletes the record. Only the quorum of the
-// active controller submits it. Answered with nil.
+// SetPendingRole stores the role that a node will have once its membership change is complete. NoRole deletes the
+// record. Only the quorum on the active controller submits it. The result is nil.
 type SetPendingRole struct {
 	ID   int32
 	Role QuorumRole

@@ -39,12 +39,14 @@ func checkNewRegistryConfigs(level int16, t CreateTopic) error {
 	return checkRegistryConfigs(level, t.Name, configs)
 }
 
-// enablesRegistryRetention detects a change that drops compaction along with the owner, as AlterConfigs does with the configs that it omits.
-func enablesRegistryRetention(t *Topic, now, next map[string]string) bool {
-	return t.MirroredBy() == "" && topicconfig.Owned(now) && !topicconfig.Compacted(next)
+// enablesRegistryRetention reports whether a change would disable compaction on the registry's topic. It also catches a
+// change that removes the owner config at the same time, as AlterConfigs does with all configs that it omits.
+func enablesRegistryRetention(t *Topic, current, next map[string]string) bool {
+	return t.MirroredBy() == "" && topicconfig.Owned(current) && !topicconfig.Compacted(next)
 }
 
-// checkRegistryDeletion protects the built-in registry's topic: a new one would assign the ids in existing records to other schemas.
+// checkRegistryDeletion rejects the deletion of the built-in registry's topic. A new registry would assign the schema
+// IDs in existing records to other schemas.
 func checkRegistryDeletion(t *Topic, configs map[string]string) error {
 	if t.MirroredBy() == "" && topicconfig.Owned(configs) {
 		return kafkaproto.ErrPolicyViolation.With("%s holds the schema registry. To delete all schemas, run `streambus schema release` first.", t.Name)

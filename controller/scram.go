@@ -9,26 +9,26 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// ScramUser names a credential: a user has one for each mechanism.
+// ScramUser identifies a credential. A user has at most one for each mechanism.
 type ScramUser struct {
 	Name      string
 	Mechanism security.ScramMechanism
 }
 
-// AlterScramCredentials is Kafka's request AlterUserScramCredentials. Answered with []AlterScramAnswer, one for each user, in the order in
-// which they are named first.
+// AlterScramCredentials is Kafka's AlterUserScramCredentials request. The result is []AlterScramResult, with one
+// element for each user, in the order of first occurrence.
 type AlterScramCredentials struct {
 	Remove []ScramUser
 	Set    []ScramSet
 }
 
-// AlterScramAnswer answers for one user.
+// AlterScramAnswer is the result for one user.
 type AlterScramAnswer struct {
 	Name string
 	Err  error
 }
 
-// ScramSet makes or replaces a credential.
+// ScramSet creates or replaces a credential.
 type ScramSet struct {
 	User       ScramUser
 	Credential security.ScramCredential
@@ -81,7 +81,7 @@ func (img *Image) ScramCredential(name string, m security.ScramMechanism) *secur
 	return credential
 }
 
-// ScramCredentials iterates over all credentials, by user.
+// ScramCredentials iterates over all credentials, sorted by user.
 func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredential] {
 	return func(yield func(ScramUser, *security.ScramCredential) bool) {
 		for key, credential := range img.scram.Scan {
@@ -93,22 +93,22 @@ func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredent
 	}
 }
 
-// scramKey has a zero byte behind the name, so that the credentials of a user stand side by side.
+// scramKey returns the table key of a credential. The zero byte after the name keeps a user's credentials adjacent.
 func scramKey(u ScramUser) string { return u.Name + string([]byte{0, byte(u.Mechanism)}) }
 
-// alterScram makes all changes that are valid. As in Kafka, a user who is named twice keeps all his credentials.
+// alterScram makes all valid changes. As in Kafka, no credential changes for a user who is named twice.
 func (d *decision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
-	var answers []AlterScramAnswer
+	var results []AlterScramAnswer
 	events, index := []Event{}, map[string]int{}
 	add := func(name string, e Event, err error) {
 		if i, ok := index[name]; ok {
-			if answers[i].Err == nil {
-				answers[i].Err = kafkaproto.ErrDuplicateResource.With("A user credential cannot be altered twice in the same request")
+			if results[i].Err == nil {
+				results[i].Err = kafkaproto.ErrDuplicateResource.With("A user credential cannot be altered twice in the same request")
 			}
 			return
 		}
-		index[name] = len(answers)
-		answers, events = append(answers, AlterScramAnswer{name, err}), append(events, e)
+		index[name] = len(results)
+		results, events = append(results, AlterScramAnswer{name, err}), append(events, e)
 	}
 	for _, u := range c.Remove {
 		err := checkScramUser(u)
@@ -129,11 +129,11 @@ func (d *decision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
 		add(s.User.Name, &s, err)
 	}
 	for i, e := range events {
-		if answers[i].Err == nil {
+		if results[i].Err == nil {
 			d.emit(e)
 		}
 	}
-	return answers
+	return results
 }
 
 func checkScramUser(u ScramUser) error {

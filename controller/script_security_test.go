@@ -148,7 +148,7 @@ func scriptQuotas(t *testing.T, d *datadriven.TestData) Command {
 	return c
 }
 
-func securityAnswer(v any) string {
+func securityResult(v any) string {
 	var out strings.Builder
 	switch v := v.(type) {
 	case []CreateACLAnswer:

@@ -34,7 +34,7 @@ type script struct {
 	index   uint64
 	now     time.Time
 	timers  map[string]time.Time
-	ids     byte // of topics, counted
+	ids     byte // the number of topic IDs generated
 }
 
 func newScript() *script {
@@ -56,7 +56,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.machine, s.timers = NewMachine(s.image, s.machine.defaults), map[string]time.Time{}
 		return s.step(t, TakeOver{})
 	case "first-release-cluster":
-		return s.take(t, machine.Result[Event]{Records: firstReleaseCluster()})
+		return s.apply(t, machine.Result[Event]{Records: firstReleaseCluster()})
 	case "features":
 		return fmt.Sprintln(s.image.Features(), "epoch", s.image.FeaturesEpoch())
 	case "topics":
@@ -82,11 +82,11 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 }
 
 func (s *script) step(t *testing.T, c Command) string {
-	return s.take(t, s.machine.Step(s.now, Input{Ticket: 7, Command: c}))
+	return s.apply(t, s.machine.Step(s.now, Input{Ticket: 7, Command: c}))
 }
 
-// take prints a result and does with it what the quorum does.
-func (s *script) take(t *testing.T, r machine.Result[Event]) string {
+// apply prints a Step's result and applies it as the quorum does.
+func (s *script) apply(t *testing.T, r machine.Result[Event]) string {
 	var out strings.Builder
 	for _, timer := range r.Timers {
 		s.timers[timer.Key] = timer.At
@@ -104,7 +104,7 @@ func (s *script) take(t *testing.T, r machine.Result[Event]) string {
 		if reply.Ticket != 7 {
 			t.Fatalf("ticket %d", reply.Ticket)
 		}
-		out.WriteString(answer(reply))
+		out.WriteString(result(reply))
 	}
 	return out.String()
 }
@@ -148,7 +148,7 @@ func (s *script) advance(t *testing.T, by string) string {
 			s.now = at
 		}
 		delete(s.timers, key)
-		out.WriteString(s.take(t, s.machine.Step(s.now, Input{Timer: key})))
+		out.WriteString(s.apply(t, s.machine.Step(s.now, Input{Timer: key})))
 	}
 	s.now = end
 	return out.String()
@@ -222,7 +222,7 @@ func (s *script) createTopics(t *testing.T, d *datadriven.TestData) Command {
 				topic.Assignments = append(topic.Assignments, Assignment{kafkaproto.PartitionID(i), ints(t, list)})
 			}
 		}
-		topic.Configs = w.rest("partitions", "factor", "assign", "id")
+		topic.Configs = w.configs("partitions", "factor", "assign", "id")
 		c.Topics = append(c.Topics, topic)
 		s.ids++
 		c.IDs = append(c.IDs, kafkaproto.TopicID{s.ids})
@@ -307,13 +307,13 @@ func scriptConfigs(t *testing.T, d *datadriven.TestData) Command {
 			r.Name = ""
 		}
 		r.Append, r.Subtract = oneOf(w.args["append"]), oneOf(w.args["subtract"])
-		r.Set = w.rest("kind", "full", "append", "subtract")
+		r.Set = w.configs("kind", "full", "append", "subtract")
 		c.Resources = append(c.Resources, r)
 	}
 	return c
 }
 
-// oneOf is the map of one "key:value".
+// oneOf parses one "key:value" into a map.
 func oneOf(text string) map[string]string {
 	key, value, ok := strings.Cut(text, ":")
 	if !ok {
@@ -336,7 +336,7 @@ func scriptElections(t *testing.T, d *datadriven.TestData) Command {
 	return c
 }
 
-// scriptReassignments reads "topic partition=0 to=1,2,3"; without to, the move is cancelled.
+// scriptReassignments reads "topic partition=0 to=1,2,3"; without "to", the reassignment is cancelled.
 func scriptReassignments(t *testing.T, d *datadriven.TestData) Command {
 	c := AlterReassignments{KeepFactor: d.HasArg("keep-factor")}
 	for _, line := range lines(d.Input) {
@@ -350,8 +350,8 @@ func scriptReassignments(t *testing.T, d *datadriven.TestData) Command {
 	return c
 }
 
-// updateFeatures has all brokers, and the controllers that are named, answer with what this version supports, but not those that
-// are named as silent or of the first release.
+// updateFeatures builds a command in which all brokers and the named controllers report this release's features, except
+// for the nodes that are listed as silent or as running the first release.
 func (s *script) updateFeatures(t *testing.T, d *datadriven.TestData) Command {
 	c := UpdateFeatures{ValidateOnly: d.HasArg("validate-only"), Controller: 1}
 	ids := ints(t, strArg(d, "controllers"))
@@ -361,7 +361,7 @@ func (s *script) updateFeatures(t *testing.T, d *datadriven.TestData) Command {
 	for _, id := range ids {
 		n := NodeFeatures{ID: id, Answered: true, Features: SupportedFeatures()}
 		if slices.Contains(ints(t, strArg(d, "first-release")), id) {
-			n.Features = firstFeatures
+			n.Features = firstReleaseFeatures
 		}
 		if slices.Contains(ints(t, strArg(d, "silent")), id) {
 			n = NodeFeatures{ID: id}
@@ -375,7 +375,7 @@ func (s *script) updateFeatures(t *testing.T, d *datadriven.TestData) Command {
 	return c
 }
 
-// firstReleaseCluster is what the first release wrote when it made a cluster.
+// firstReleaseCluster returns the events with which the first release created a cluster.
 func firstReleaseCluster() []Event {
 	return []Event{
 		&ClusterCreated{ClusterID: "AQIDAAAAAAAAAAAAAAAAAA"},
@@ -398,7 +398,7 @@ func scriptDefaults(t *testing.T, d *datadriven.TestData) Defaults {
 	return defaults
 }
 
-func answer(r machine.Reply) string {
+func result(r machine.Reply) string {
 	if r.Err != nil {
 		return fmt.Sprintln("=>", r.Err)
 	}
@@ -443,7 +443,7 @@ func answer(r machine.Reply) string {
 			fmt.Fprintf(&out, "=> %d-%d: %s\n", a.ID.Topic[0], a.ID.Partition, orElse(a.Err, text))
 		}
 	case []CreateACLAnswer, []DeleteACLsAnswer, []AlterScramAnswer, []AlterQuotasAnswer:
-		return securityAnswer(v)
+		return securityResult(v)
 	default:
 		fmt.Fprintf(&out, "=> %+v\n", v)
 	}
@@ -517,7 +517,7 @@ func (s *script) brokers() string {
 	return out.String()
 }
 
-// line is "name key=value key=value"; a key with nothing behind the '=' stands for null.
+// line is "name key=value key=value". An empty value means null.
 type line struct {
 	name string
 	args map[string]string
@@ -556,8 +556,8 @@ func (l line) number(t *testing.T, key string, otherwise int) int {
 	return n
 }
 
-// rest is the keys that are not named: configs.
-func (l line) rest(known ...string) map[string]*string {
+// configs returns the keys that are not in known.
+func (l line) configs(known ...string) map[string]*string {
 	var m map[string]*string
 	for _, key := range slices.Sorted(maps.Keys(l.args)) {
 		if slices.Contains(known, key) {

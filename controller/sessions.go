@@ -7,27 +7,30 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// sessionKey is the one timer of all sessions: it fires when the first of them would run out.
+// sessionKey is the key of the timer that all sessions share. It fires when the earliest session would expire.
 const sessionKey = "sessions"
 
-// defaultSessionTimeout holds where Defaults has none.
+// defaultSessionTimeout applies if Defaults.SessionTimeout is not set.
 const defaultSessionTimeout = 3 * time.Second
 
-// session is when the active controller last heard from a broker. It is not replicated: a new leader starts all sessions anew.
+// session records a broker's last heartbeat, as Kafka's BrokerHeartbeatManager does. It is not replicated: a new active
+// controller starts a new session for each unfenced broker.
 type session struct {
 	epoch int64
 	last  time.Time
-	seen  bool // this leader has heard from the broker itself
-	// wantsFenced is set if the last heartbeat said that the broker does not serve, so no election waits for it.
+	seen  bool // the broker has contacted this controller; false for a session that takeOver started
+	// wantsFenced is set if the last heartbeat requested fencing. The broker is not serving, so no election waits for
+	// it.
 	wantsFenced bool
-	// confirmed is the time of the last message of any kind, or zero if it no longer shows that the broker runs (silent_brokers.go).
+	// confirmed is the time of the last heartbeat or log report. It is zero if that no longer shows that the broker is
+	// running (silent_brokers.go).
 	confirmed time.Time
 }
 
-// sessionTable has the sessions by broker id.
+// sessionTable holds the sessions by broker ID.
 type sessionTable map[int32]session
 
-func (t sessionTable) noteWantsFenced(id int32) {
+func (t sessionTable) setWantsFenced(id int32) {
 	s := t[id]
 	s.wantsFenced = true
 	t[id] = s
@@ -35,7 +38,7 @@ func (t sessionTable) noteWantsFenced(id int32) {
 
 func (m *Machine) sessionTimeout() time.Duration { return m.defaults.Session() }
 
-// Session is how long a broker may be silent.
+// Session returns the broker session timeout.
 func (d Defaults) Session() time.Duration {
 	if d.SessionTimeout > 0 {
 		return d.SessionTimeout
@@ -43,13 +46,14 @@ func (d Defaults) Session() time.Duration {
 	return defaultSessionTimeout
 }
 
-// renewSession notes that a broker was heard from.
+// renewSession records a heartbeat, or a command that counts as one.
 func (d *decision) renewSession(id int32, epoch int64) {
 	d.sessions[id] = session{epoch: epoch, last: d.now, seen: true, confirmed: d.now}
 	d.setSessionTimer(d.now.Add(d.sessionTimeout()))
 }
 
-// setSessionTimer sets the timer if none is set; one that fires too early is set again then.
+// setSessionTimer sets the timer unless it is already set. If it fires before any session has expired, sessionTimer
+// sets it again.
 func (d *decision) setSessionTimer(at time.Time) {
 	if !d.sessionTimerSet {
 		d.sessionTimerSet = true
@@ -57,12 +61,14 @@ func (d *decision) setSessionTimer(at time.Time) {
 	}
 }
 
-// alive says whether this leader has heard of this registration within its session.
+// alive reports whether this incarnation of the broker has contacted this controller within the session timeout.
 func (d *decision) alive(b *Broker) bool {
 	s, ok := d.sessions[b.ID]
 	return ok && s.seen && s.epoch == b.Epoch && d.now.Sub(s.last) < d.sessionTimeout()
 }
 
+// takeOver gives each unfenced broker a full session in which to find the new controller, and starts the periodic
+// timers.
 func (d *decision) takeOver() error {
 	d.activeSince = d.now
 	for b := range d.img.Brokers() {
@@ -71,16 +77,20 @@ func (d *decision) takeOver() error {
 			d.setSessionTimer(d.now.Add(d.sessionTimeout()))
 		}
 	}
-	d.rebalanceLater()
-	d.removeTokensLater(d.defaults.TokenCheckInterval)
+	d.scheduleRebalance()
+	d.scheduleTokenRemoval(d.defaults.TokenCheckInterval)
 	return nil
 }
 
-// sessionTimer fences the brokers that have been silent for too long. If the timer itself fires late, this process was paused
-// or its machine suspended, and heartbeats may lie unread in its sockets. Then brokers get a new session instead of being fenced.
+// sessionTimer fences the brokers whose sessions have expired, like Kafka's maybeFenceOneStaleBroker, but all in one
+// batch.
+//
+// If a session expired more than half a timeout ago, the timer itself is late: this process was paused or its host
+// suspended, and heartbeats may be waiting unread in its sockets. The broker then gets a new session instead of being
+// fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
-	d.emit(d.election().settleWitnesses()...)
+	d.emit(d.election().flushWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
@@ -95,18 +105,18 @@ func (d *decision) sessionTimer() error {
 		s := d.sessions[id]
 		b, ok := d.img.Broker(id)
 		if ok && b.Fenced && d.alive(b) {
-			continue // it is starting, and a comparison of logs may wait for it
+			continue // the broker is starting, and a log comparison may be waiting for it
 		}
 		if !ok || b.Epoch != s.epoch || b.Fenced {
 			delete(d.sessions, id)
 			continue
 		}
-		silent := d.now.Sub(s.last)
-		if silent >= timeout+timeout/2 {
-			s.last, silent = d.now, 0
+		silence := d.now.Sub(s.last)
+		if silence >= timeout+timeout/2 {
+			s.last, silence = d.now, 0
 			d.sessions[id] = s
 		}
-		if silent >= timeout {
+		if silence >= timeout {
 			delete(d.sessions, id)
 			d.fence(b)
 			if err := d.applyEmitted(); err != nil {
@@ -121,6 +131,8 @@ func (d *decision) sessionTimer() error {
 	if !next.IsZero() {
 		d.setSessionTimer(next)
 	}
-	d.emit(d.election().leaderless()...) // these have waited for time to pass, or for a heartbeat, which must not produce events
+	// Retry the elections that were waiting for a timeout or for a heartbeat. A routine heartbeat must not produce
+	// events itself.
+	d.emit(d.election().electLeaderless()...)
 	return nil
 }

@@ -8,22 +8,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// siteLevel is the level of streambus.version from which on registrations have a Site.
+// siteLevel is the first level of streambus.version at which registrations have a Site.
 const siteLevel = 3
 
-// Site says where a broker is: how other nodes reach it, and where it keeps replicas. It is empty if the broker registered before the cluster
-// knew sites.
+// Site holds a broker's address for other nodes, and its log directories. It is empty if the broker registered below
+// siteLevel.
 type Site struct {
 	Address   string   // host:port of its cluster listener
-	Directory [16]byte // with its id, the name of the node on that listener
+	Directory [16]byte // with the node ID, it identifies the node on that listener
 	LogDirs   []string // log.dirs
-	Cordoned  []string // cordoned.log.dirs as the process was started with it
+	Cordoned  []string // the static value of cordoned.log.dirs
 }
 
-// KnowsSites returns true if brokers may register a Site. All nodes can then pass events on to brokers that are no members of the quorum.
+// KnowsSites reports whether brokers may register a Site. At that level, all nodes can also relay events to brokers
+// that are not members of the quorum.
 func (img *Image) KnowsSites() bool { return img.level() >= siteLevel }
 
-// Cordoned returns true if cordoned.log.dirs names all directories of a broker (KIP-1066). It keeps its replicas, and gets no new ones.
+// Cordoned reports whether cordoned.log.dirs covers all log directories of a broker (KIP-1066). Such a broker keeps its
+// replicas, but gets no new ones.
 func (img *Image) Cordoned(id int32) bool {
 	b, ok := img.Broker(id)
 	if !ok {

@@ -8,23 +8,26 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A broker reports the replicas on a disk that syncs far more slowly than its peers' (partition/slow_disks.go). The controller marks them
-// and moves their leaderships. It does not change an ISR: each leader reads the marks, and removes a slow follower where it can spare it
-// (replication.View.Slow). A mark never makes a replica ineligible, it only makes elections prefer others. So a wrong or outdated mark
-// can cost neither records nor availability.
+// slowMark is the state of a replica on a slow disk.
 //
-// The marks are private configs, which every release replays; an older controller or leader ignores them. Each names the broker epoch
-// in which it was set, and is void in any other, because the next process may run a release that would never remove it.
-
+// A broker reports the replicas on a disk that syncs far more slowly than its peers' disks (partition/slow_disks.go).
+// The controller marks them and moves their leaderships. It does not change any ISR: each leader reads the marks, and
+// removes a slow follower if enough other members remain (replication.View.Slow). A mark never makes a replica
+// ineligible; elections only prefer others. So a wrong or outdated mark cannot cost records or availability.
+//
+// The marks are private metadata, which every release replays. An older controller or leader ignores them. Each mark is
+// valid only in the broker epoch in which it was set, because the next process may run a release that would never
+// remove it.
 type slowMark string
 
 const (
 	notSlow slowMark = ""
-	// markSlow: the replica is on a slow disk.
+	// markSlow means that the replica is on a slow disk.
 	markSlow slowMark = "slow"
-	// markResigned: it is, and has given up the leadership for which it is the preferred replica.
+	// markResigned is markSlow for a preferred replica that has given up its leadership.
 	markResigned slowMark = "resigned"
-	// markReturning: its disk has recovered, and it gets that leadership back once it is in the ISR.
+	// markReturning means that the disk of a resigned replica has recovered. The replica leads again once it is in the
+	// ISR.
 	markReturning slowMark = "returning"
 )
 
@@ -44,8 +47,9 @@ var slowReplicaCodec = fieldCodec[slowReplica]{
 	},
 }
 
-// ReportSlowReplicas lists all replicas of a broker that are on slow disks, and so replaces its previous report. The broker repeats it
-// while SlowReplicas.Outdated. Answered with nil.
+// ReportSlowReplicas lists all replicas of a broker that are on slow disks, and replaces its previous report. The
+// broker repeats it while SlowReplicas.Outdated is true. The result is nil.
+//
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReportSlowReplicas struct {
 	BrokerID    int32
@@ -71,7 +75,7 @@ func (c ReportSlowReplicas) decide(d *decision) error {
 	return nil
 }
 
-// SlowReplicas tells which replicas of an image are on slow disks.
+// SlowReplicas is a view of the slow-disk marks in an image.
 type SlowReplicas struct{ Image *Image }
 
 // Exist reports cheaply whether any replica may be slow.
@@ -93,8 +97,8 @@ func (s SlowReplicas) Marked(broker int32) bool {
 // Outdated reports whether the controller would act on a report.
 func (s SlowReplicas) Outdated(c ReportSlowReplicas) bool { return len(s.changes(c)) > 0 }
 
-// Of returns the slow replicas of a partition. One that a reassignment is adding does not count, because the reassignment can only end
-// after it has joined the ISR.
+// Of returns the slow replicas of a partition. It omits those that a reassignment is adding, because the reassignment
+// can complete only after they have joined the ISR.
 func (s SlowReplicas) Of(topic kafkaproto.TopicID, p *Partition) []int32 {
 	if !s.Exist() {
 		return nil
@@ -124,7 +128,7 @@ func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
 	for _, id := range c.Partitions {
 		listed[id] = true
 	}
-	drained := s.Image.takesNoLeaders()
+	drained := s.Image.avoidedLeaders()
 	marks := map[string]slowReplica{}
 	for t := range s.Image.Topics() {
 		for _, p := range t.Partitions {
@@ -157,15 +161,17 @@ func (s SlowReplicas) next(topic kafkaproto.TopicID, p *Partition, broker int32,
 		}
 	}
 	old := s.mark(topic, p, broker)
-	owed := p.Replicas[0] == broker && leader != broker && (p.Leader == broker || old == markResigned || old == markReturning)
+	// The leadership must return to this broker if it is the preferred replica, and has given it up now or earlier
+	// because of its disk.
+	leadershipOwed := p.Replicas[0] == broker && leader != broker && (p.Leader == broker || old == markResigned || old == markReturning)
 	switch {
-	case slow && owed:
+	case slow && leadershipOwed:
 		return markResigned, leader
 	case slow:
 		return markSlow, leader
-	case owed && mayLead(broker):
+	case leadershipOwed && mayLead(broker):
 		return notSlow, broker
-	case owed && !drained[broker]:
+	case leadershipOwed && !drained[broker]:
 		return markReturning, leader
 	}
 	return notSlow, leader

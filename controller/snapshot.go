@@ -11,13 +11,13 @@ import (
 	"github.com/streambus/streambus/config"
 )
 
-// A snapshot is a list of events that build the image from an empty one, so it needs no format of its own. The events are in batches,
-// whose base is the image's LastIndex. Each batch follows its length. A length of 0 marks the end, so that a truncated snapshot is
-// recognized.
+// A snapshot is a list of events that rebuild the image from an empty one, so it needs no format of its own. The events
+// are grouped into batches whose base is the image's LastIndex. Each batch has a length prefix. A length of 0 marks the
+// end, so that a truncated snapshot is detected.
 
 const (
-	snapshotChunk    = 1000    // events in a batch, about
-	maxSnapshotBatch = 1 << 30 // bytes; a topic is never split
+	snapshotChunk    = 1000    // the approximate number of events in a batch
+	maxSnapshotBatch = 1 << 30 // in bytes; a topic is never split across batches
 )
 
 // WriteSnapshot writes the image.
@@ -38,7 +38,7 @@ func (img *Image) write(w io.Writer, secrets bool) error {
 }
 
 type snapshotWriter struct {
-	w       *bufio.Writer // nil: the events are only collected
+	w       *bufio.Writer // if nil, the events are only collected
 	base    uint64
 	secrets bool
 	level   int16 // of streambus.version, after the events written so far
@@ -109,7 +109,7 @@ func (img *Image) addEvents(s *snapshotWriter) {
 	img.addLinkEvents(s)
 }
 
-// addSecurityEvents adds those about ACLs, credentials, tokens and quotas.
+// addSecurityEvents adds the ACLs, SCRAM credentials, delegation tokens and quotas.
 func (img *Image) addSecurityEvents(s *snapshotWriter) {
 	for id, a := range img.acls.Scan {
 		s.add(&ACLAdded{ID: [16]byte([]byte(id)), ACL: *a})
@@ -133,7 +133,8 @@ func (img *Image) addSecurityEvents(s *snapshotWriter) {
 	}
 }
 
-// ReadSnapshot reads an image that WriteSnapshot wrote. Errors are r's, ErrUnreadable or ErrMisfit.
+// ReadSnapshot reads an image that WriteSnapshot wrote. Errors wrap ErrUnreadable, which includes read errors, or
+// ErrMisfit.
 func ReadSnapshot(r io.Reader) (*Image, error) {
 	in := bufio.NewReader(r)
 	img := NewImage()

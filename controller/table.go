@@ -102,8 +102,8 @@ func (m *sortedMap) keys() func() (string, bool) {
 	}
 }
 
-// topicTable finds topics by their ids, and is copied like a table. The ids are in the tree's nodes. As strings they would be scattered over the
-// heap, and a search among 100,000 topics would wait for memory at each comparison.
+// topicTable maps IDs to topics, and is copied like a table. It stores the IDs inline in the tree's nodes. As strings
+// they would be scattered over the heap, and a search among 100,000 topics would have a cache miss at each comparison.
 type topicTable struct {
 	tree any // *topicTree
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Images are read by everybody while the next ones are made of them, several of the same one too.
-func TestACopyOfATableLeavesTheOriginalAlone(t *testing.T) {
+// Images are read concurrently while later ones are derived from them, sometimes several from the same image.
+func TestTableCopyIsIndependent(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	tables, models := []table[int]{{}}, []map[string]int{{}}
 	for round := range 200 {

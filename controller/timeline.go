@@ -7,11 +7,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Cluster id, topic id and leader epoch do not identify a history: all three repeat after a restore, a second import, or a bootstrap with a
-// configured cluster id. Each of these starts a new timeline, which has its own prefix in the object store. A mirror repeats the id of a single
-// topic, so it gets a random generation for the same purpose.
+// Cluster ID, topic ID and leader epoch do not identify a history: all three repeat after a restore, a second import,
+// or a bootstrap with a configured cluster ID. Each of these therefore starts a new timeline, which has its own prefix
+// in the object store. A mirror repeats the ID of a single topic, so it gets a random generation for the same purpose.
 
-// InitialTimeline is the timeline of a cluster that has a random id, or was created before timelines existed.
+// InitialTimeline is the timeline of a cluster that has a random ID, or was created before timelines existed.
 const InitialTimeline = "initial"
 
 // Timeline identifies one history of a cluster.
@@ -22,11 +22,11 @@ type Timeline struct {
 	Token     WriterToken
 	// WarehouseToken is Token for the Iceberg warehouse, which may be another store.
 	WarehouseToken WriterToken
-	// TokenHistory and WarehouseTokenHistory have the predecessors of those tokens.
+	// TokenHistory and WarehouseTokenHistory record the predecessors of those tokens.
 	TokenHistory, WarehouseTokenHistory TokenHistory
 	// InheritsManifests is set if the timeline was forked without a restore, so that its first manifests derive from its parent's.
 	InheritsManifests bool
-	// RestoreID identifies the restore from which the logs come, or is empty. Two restores of the same point have different ids.
+	// RestoreID identifies the restore from which the logs come, or is empty. Two restores of the same point have different IDs.
 	RestoreID string
 }
 
@@ -52,10 +52,11 @@ func (img *Image) Generation(id kafkaproto.TopicID) uint64 {
 	return generationField.get(img, id.String())
 }
 
-// pendingTimeline is the id in a restored image. The nodes are restored separately and need identical images, so the first leader mints the id.
+// pendingTimeline is the timeline ID in a restored image. The nodes are restored separately and need identical images,
+// so the first active controller generates the real ID.
 const pendingTimeline = "pending"
 
-// forkEvents turn an image into that of a child timeline.
+// forkEvents returns the events that move an image to a child timeline.
 func forkEvents(parent Timeline, at kafkaproto.Timestamp) []Event {
 	return []Event{
 		timelineIDField.set("", pendingTimeline),
@@ -64,8 +65,8 @@ func forkEvents(parent Timeline, at kafkaproto.Timestamp) []Event {
 	}
 }
 
-// restoreTimeline forks the timeline if the restore asks for that. The bindings and generations stay, because the restored cluster uses
-// the same stores.
+// restoreTimeline forks the timeline if the restore options request that. The bindings and generations are kept,
+// because the restored cluster uses the same stores.
 func restoreTimeline(r restoreInput) []Event {
 	if r.options.ForkedAt == 0 {
 		return nil
@@ -73,7 +74,7 @@ func restoreTimeline(r restoreInput) []Event {
 	return forkEvents(r.img.Timeline(), r.options.ForkedAt)
 }
 
-// mintTimeline starts a timeline if the new cluster's id may have been used before. A metadata-only restore continues its timeline.
+// mintTimeline starts a timeline if the new cluster's ID may have been used before. A metadata-only restore continues its timeline.
 func mintTimeline(d *decision, c CreateCluster) {
 	forks := c.Given != ""
 	if c.Restored != nil {
@@ -84,8 +85,8 @@ func mintTimeline(d *decision, c CreateCluster) {
 	}
 }
 
-// BindStore records that the cluster has written its marker to an object store. A store without the marker is then the wrong one.
-// Answered with nil.
+// BindStore records that the cluster has written its marker to an object store. A store without the marker is then
+// known to be the wrong one. The result is nil.
 type BindStore struct{}
 
 func (BindStore) command() {}

@@ -13,51 +13,53 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// DelegationToken is a token with which a client can log in as its owner (KIP-48). Its secret is not here: every broker computes it
-// from the id and delegation.token.secret.key. Times are milliseconds since 1970.
+// DelegationToken lets a client authenticate as the token's owner (KIP-48). Its secret is not stored: each broker
+// derives it from the ID and delegation.token.secret.key. Times are Unix milliseconds.
 type DelegationToken struct {
 	ID        string
 	Owner     security.Principal
 	Requester security.Principal
-	Renewers  []security.Principal // may renew and expire it, as the owner may
+	Renewers  []security.Principal // may renew and expire the token, like the owner
 	Issued    int64
-	Max       int64 // it can't be renewed beyond
+	Max       int64 // the latest possible Expiry
 	Expiry    int64
 }
 
-// OwnedBy tells whether a principal may renew and expire the token.
+// OwnedBy reports whether a principal may renew and expire the token.
 func (t *DelegationToken) OwnedBy(p security.Principal) bool {
 	return t.Owner == p || slices.Contains(t.Renewers, p)
 }
 
 func (t *DelegationToken) expired(now int64) bool { return t.Max < now || t.Expiry < now }
 
-// CreateToken makes a delegation token. Answered with DelegationToken.
+// CreateToken creates a delegation token. The result is the DelegationToken.
 type CreateToken struct {
-	ID        [16]byte // random; quorum fills it in (Randomized)
+	ID        [16]byte // random; the quorum fills it in (Randomized)
 	Owner     security.Principal
 	Requester security.Principal
 	Renewers  []security.Principal
-	Lifetime  int64 // milliseconds until it can't be renewed any more
-	Renewal   int64 // milliseconds that it is good for at first
+	Lifetime  int64 // the maximum lifetime, in milliseconds
+	Renewal   int64 // the time until the initial expiry, in milliseconds
 }
 
-// RenewToken makes a token good for longer. Answered with the new end (int64, milliseconds since 1970).
+// RenewToken extends the validity of a token. The result is the new expiry time (int64, Unix milliseconds).
+//
 // Errors: DELEGATION_TOKEN_NOT_FOUND, DELEGATION_TOKEN_EXPIRED, DELEGATION_TOKEN_OWNER_MISMATCH.
 type RenewToken struct {
 	ID      string
 	By      security.Principal
-	Renewal int64 // milliseconds from now on
+	Renewal int64 // milliseconds from now
 }
 
-// ExpireToken moves the end of a token or, if After is negative, removes it. Answered with the new end, as RenewToken. Same errors.
+// ExpireToken changes the expiry time of a token, or removes the token if After is negative. The result and errors are
+// those of RenewToken.
 type ExpireToken struct {
 	ID    string
 	By    security.Principal
-	After int64 // milliseconds from now on
+	After int64 // milliseconds from now
 }
 
-// TokenChanged is the whole new state of a token. The first one makes it.
+// TokenChanged holds the complete new state of a token. The first such event creates the token.
 type TokenChanged struct{ Token DelegationToken }
 
 // TokenRemoved removes a token.
@@ -94,10 +96,10 @@ func (img *Image) Token(id string) *DelegationToken {
 	return t
 }
 
-// Tokens iterates over the delegation tokens, by id.
+// Tokens iterates over the delegation tokens, sorted by ID.
 func (img *Image) Tokens() iter.Seq[*DelegationToken] { return img.tokens.values() }
 
-// Randomize fills in the id.
+// Randomize fills in the ID.
 func (c CreateToken) Randomize(read func([]byte)) Command {
 	if c.ID == [16]byte{} {
 		read(c.ID[:])
@@ -106,8 +108,8 @@ func (c CreateToken) Randomize(read func([]byte)) Command {
 	return c
 }
 
-// later adds a duration to a time, both in milliseconds, without an overflow.
-func later(now, by int64) int64 {
+// addMillis adds a duration to a time, both in milliseconds. It saturates instead of overflowing.
+func addMillis(now, by int64) int64 {
 	if by > math.MaxInt64-now {
 		return math.MaxInt64
 	}
@@ -118,9 +120,9 @@ func (d *decision) createToken(c CreateToken) DelegationToken {
 	now := d.now.UnixMilli()
 	t := DelegationToken{
 		ID: base64.RawURLEncoding.EncodeToString(c.ID[:]), Owner: c.Owner, Requester: c.Requester, Renewers: c.Renewers,
-		Issued: now, Max: later(now, c.Lifetime),
+		Issued: now, Max: addMillis(now, c.Lifetime),
 	}
-	t.Expiry = min(t.Max, later(now, c.Renewal))
+	t.Expiry = min(t.Max, addMillis(now, c.Renewal))
 	d.emit(&TokenChanged{t})
 	return t
 }
@@ -135,7 +137,7 @@ func (d *decision) renewToken(c RenewToken) (int64, error) {
 	case !t.OwnedBy(c.By):
 		return 0, kafkaproto.ErrDelegationTokenOwnerMismatch
 	}
-	return d.moveExpiry(t, later(now, c.Renewal)), nil
+	return d.moveExpiry(t, addMillis(now, c.Renewal)), nil
 }
 
 func (d *decision) expireToken(c ExpireToken) (int64, error) {
@@ -151,7 +153,7 @@ func (d *decision) expireToken(c ExpireToken) (int64, error) {
 	case t.expired(now):
 		return 0, kafkaproto.ErrDelegationTokenExpired
 	}
-	return d.moveExpiry(t, later(now, c.After)), nil
+	return d.moveExpiry(t, addMillis(now, c.After)), nil
 }
 
 func (d *decision) moveExpiry(t *DelegationToken, to int64) int64 {
@@ -161,13 +163,13 @@ func (d *decision) moveExpiry(t *DelegationToken, to int64) int64 {
 	return changed.Expiry
 }
 
-// tokensKey is the timer at which expired tokens are removed.
+// tokensKey is the key of the timer that removes expired tokens.
 const tokensKey = "tokens"
 
-// maxTokensRemoved bounds one batch, as Kafka does.
+// maxTokensRemoved limits the removals in one batch, as in Kafka.
 const maxTokensRemoved = 1000
 
-func (d *decision) removeTokensLater(after time.Duration) {
+func (d *decision) scheduleTokenRemoval(after time.Duration) {
 	if d.defaults.TokenCheckInterval > 0 {
 		d.timers = append(d.timers, machine.Timer{Key: tokensKey, At: d.now.Add(after)})
 	}
@@ -180,13 +182,13 @@ func (d *decision) tokensTimer() {
 			continue
 		}
 		if removed == maxTokensRemoved {
-			d.removeTokensLater(0)
+			d.scheduleTokenRemoval(0)
 			return
 		}
 		d.emit(&TokenRemoved{t.ID})
 		removed++
 	}
-	d.removeTokensLater(d.defaults.TokenCheckInterval)
+	d.scheduleTokenRemoval(d.defaults.TokenCheckInterval)
 }
 
 func (b *builder) changeToken(e *TokenChanged) {

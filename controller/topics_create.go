@@ -8,10 +8,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxPartitionsPerRequest bounds what one CreateTopics or CreatePartitions may ask for, as Kafka does.
+// maxPartitionsPerRequest limits the partitions that one CreateTopics or CreatePartitions may create, as in Kafka.
 const maxPartitionsPerRequest = 10_000
 
-// Randomize fills in topic ids and the seed of placement.
+// Randomize fills in the topic IDs and the seed for replica placement.
 func (c CreateTopics) Randomize(read func([]byte)) Command {
 	if len(c.IDs) < len(c.Topics) {
 		c.IDs = make([]kafkaproto.TopicID, len(c.Topics))
@@ -26,7 +26,8 @@ func (c CreateTopics) Randomize(read func([]byte)) Command {
 	return c
 }
 
-// toUUID turns random bytes into a version 4 UUID. Its text does not begin with '-', because command lines would take that for an option.
+// toUUID turns random bytes into a version 4 UUID. Its base64 form never starts with '-', which command lines would
+// parse as an option.
 func toUUID(id [16]byte) [16]byte {
 	id[0] &= 0x7f
 	id[6] = id[6]&0x0f | 0x40
@@ -41,21 +42,21 @@ func (d *decision) createTopics(c CreateTopics) ([]CreateTopicAnswer, error) {
 	if len(c.IDs) < len(c.Topics) {
 		return nil, kafkaproto.ErrUnknownServerError.With("no topic ids given")
 	}
-	batch := newTopics{decision: d, ring: newRing(d.img, c.Seed), named: map[string]int{}}
+	batch := newTopics{decision: d, ring: newRing(d.img, c.Seed), occurrences: map[string]int{}}
 	for _, t := range c.Topics {
-		batch.named[t.Name]++
+		batch.occurrences[t.Name]++
 	}
-	var answers []CreateTopicAnswer
+	var results []CreateTopicAnswer
 	for i, t := range c.Topics {
-		if batch.named[t.Name] == 0 {
-			continue // a duplicate that is answered already
+		if batch.occurrences[t.Name] == 0 {
+			continue // a duplicate, which already has a result
 		}
-		answers = append(answers, batch.create(t, c.IDs[i]))
+		results = append(results, batch.create(t, c.IDs[i]))
 	}
 	if c.ValidateOnly {
 		d.events = nil
 	}
-	return answers, nil
+	return results, nil
 }
 
 func totalPartitions(topics []CreateTopic, d Defaults) int64 {
@@ -76,16 +77,16 @@ func totalPartitions(topics []CreateTopic, d Defaults) int64 {
 // newTopics is the state of one CreateTopics request.
 type newTopics struct {
 	*decision
-	ring  *ring
-	named map[string]int // how often the request names a topic; 0 once it is answered
+	ring        *ring
+	occurrences map[string]int // how often the request names each topic; 0 once it has a result
 }
 
 func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnswer {
 	fail := func(err error) CreateTopicAnswer {
 		return CreateTopicAnswer{Name: t.Name, NumPartitions: -1, ReplicationFactor: -1, Err: err}
 	}
-	times := b.named[t.Name]
-	b.named[t.Name] = 0
+	times := b.occurrences[t.Name]
+	b.occurrences[t.Name] = 0
 	if times > 1 {
 		return fail(kafkaproto.ErrInvalidRequest.With("Duplicate topic name."))
 	}
@@ -126,7 +127,8 @@ func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][
 	}
 }
 
-// newPartition is a partition that has just been assigned: all that are active are in its ISR, the first of them leads.
+// newPartition returns the initial state of a partition. The ISR consists of the active replicas, and the first of them
+// leads.
 func newPartition(img *Image, id kafkaproto.PartitionID, replicas []int32) Partition {
 	isr := replicas
 	if slices.ContainsFunc(replicas, func(r int32) bool { return !img.Active(r) }) {
@@ -151,7 +153,7 @@ func (b *newTopics) checkName(name string) error {
 	return nil
 }
 
-// assign finds the replicas of a new topic's partitions, from the request or by placement.
+// assign returns the replicas of a new topic's partitions, from the request's manual assignment or by placement.
 func (b *newTopics) assign(t CreateTopic) ([][]int32, error) {
 	switch {
 	case len(t.Assignments) > 0:

@@ -9,9 +9,9 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 		ids[t.ID]++
 	}
 	deleted := map[kafkaproto.TopicID]bool{}
-	answers := make([]DeleteTopicAnswer, len(c.Topics))
+	results := make([]DeleteTopicAnswer, len(c.Topics))
 	for i, row := range c.Topics {
-		answers[i] = DeleteTopicAnswer{Name: row.Name, ID: row.ID}
+		results[i] = DeleteTopicAnswer{Name: row.Name, ID: row.ID}
 		t, err := d.findForDelete(row, names, ids)
 		if err == nil {
 			err = d.checkMirrorDeletion(t, row)
@@ -23,14 +23,14 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 			err = kafkaproto.ErrInvalidRequest.With("The provided topic name maps to an ID that was already supplied.")
 		}
 		if err != nil {
-			answers[i].Err = err
+			results[i].Err = err
 			continue
 		}
 		deleted[t.ID] = true
-		answers[i].Name, answers[i].ID = t.Name, t.ID
+		results[i].Name, results[i].ID = t.Name, t.ID
 		emitTopicDeleted(d, t)
 	}
-	return answers
+	return results
 }
 
 func (d *decision) findForDelete(row DeleteTopic, names map[string]int, ids map[kafkaproto.TopicID]int) (*Topic, error) {

@@ -7,18 +7,26 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// An unclean election gives up the records that no running replica has, and no others. Every replica of a partition without a leader
-// reports its log (log_comparison.go), and the election waits for the reports of all that run. It waits at most a session timeout for each,
-// because brokers of older releases may send none.
+// An unclean election loses the records that no running replica has, and no others. Kafka elects the first live replica
+// in assignment order, whereas this controller elects the most complete one. Every replica of a leaderless partition
+// reports its log (log_comparison.go), and the election waits for the reports of all running replicas. It waits at most
+// a session timeout for each, because brokers of older releases may send none.
 
-// ErrElectionPending is the result of an unclean election that waits for a running replica. Repeat the request.
+// ErrElectionPending is the result of an unclean election that is waiting for a running replica. The caller should
+// retry the request.
 var ErrElectionPending = kafkaproto.ErrLeaderNotAvailable.With("The election waits for the running replicas to report their logs.")
 
-// uncleanLeader chooses the leader of a partition that has no proven, active candidate. pending is set if it will choose one shortly.
+// uncleanLeader chooses the leader of a partition that has no proven, active candidate. If it returns NoLeader, pending
+// reports whether a later call will choose one shortly. That is the case while:
+//
+//   - an unproven candidate is up, so that the log comparison can still elect cleanly. An election that an operator has
+//     forced skips this wait.
+//   - several replicas are up, and one of them has not reported its log.
+//   - the best replica is fenced or silent. Electing the second best instead would lose records needlessly.
 func (e election) uncleanLeader(p *Partition, topic kafkaproto.TopicID) (leader int32, pending bool) {
 	unproven := removeIf(p.candidates(), func(r int32) bool { return !e.unproven(topic, p, r) })
 	if !e.forced && slices.ContainsFunc(unproven, e.up) {
-		return NoLeader, true // the comparison is about to choose
+		return NoLeader, true // the log comparison will choose
 	}
 	contenders := e.contenders(topic, p)
 	if planted.Is(planted.UncleanElectionByOrder) {
@@ -33,22 +41,23 @@ func (e election) uncleanLeader(p *Partition, topic kafkaproto.TopicID) (leader 
 		if e.reports != nil && e.awaitReports(topic, p, contenders) {
 			return NoLeader, true
 		}
-		logs := e.comparison(topic, p)
+		logs := e.gatherReports(topic, p)
 		order := logs.ranking(unproven)
 		leader = order[slices.IndexFunc(order, func(r int32) bool { return slices.Contains(contenders, r) })]
 	}
 	if !e.active(leader) || p.Leader == NoLeader && e.silent(leader) {
-		return NoLeader, true // it is about to be unfenced, heard from or fenced
+		return NoLeader, true // the broker will soon be unfenced, confirmed or fenced
 	}
 	return leader, false
 }
 
-// up reports whether a broker serves or is starting, as far as the controller knows.
+// up reports whether a broker is serving or starting, as far as the controller knows.
 func (e election) up(id int32) bool {
 	return id == e.registering || e.active(id) || id != e.leaving && e.running(id)
 }
 
-// contenders returns the replicas of an unclean election. Those on a new disk take part only if there are no others.
+// contenders returns the replicas that take part in an unclean election. Those on a new disk take part only if there
+// are no others.
 func (e election) contenders(topic kafkaproto.TopicID, p *Partition) []int32 {
 	up := removeIf(p.Replicas, func(r int32) bool { return !e.up(r) })
 	withRecords := removeIf(up, func(r int32) bool { return e.img.replicaEmpty(topic, p, r) || r == e.leaving && e.emptyDisk })
@@ -58,10 +67,12 @@ func (e election) contenders(topic kafkaproto.TopicID, p *Partition) []int32 {
 	return up
 }
 
-// awaitReports reports whether a contender's log is still unknown and worth waiting for. It notes when each wait began.
+// awaitReports reports whether the election must wait for a contender's log report. It stores a placeholder for each
+// missing report, which records when the wait began. It also waits for a contender that is unfenced but not known to be
+// running, until that broker sends a heartbeat or is fenced.
 func (e election) awaitReports(topic kafkaproto.TopicID, p *Partition, contenders []int32) (waiting bool) {
 	if p.Leader != NoLeader || slices.Contains(contenders, e.registering) {
-		return true // the reports are for the state that this decision creates
+		return true // reports need the leader epoch or broker epoch that this decision creates
 	}
 	id := kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}
 	for _, r := range contenders {
@@ -76,10 +87,16 @@ func (e election) awaitReports(topic kafkaproto.TopicID, p *Partition, contender
 	return waiting
 }
 
-// ranking returns all replicas, from the best choice to the worst. Some occur more than once.
-func (c *comparison) ranking(unproven []int32) (order []int32) {
+// ranking returns all replicas, from the best choice for an unclean election to the worst. Some occur more than once.
+// The order is:
+//
+//  1. Unproven candidates without a report, which should have all committed records.
+//  2. The winners of the log comparison, if there is a trusted candidate.
+//  3. The usable logs, from the most to the least complete.
+//  4. The other replicas without a report, and then the remaining ones.
+func (c *logComparison) ranking(unproven []int32) (order []int32) {
 	if len(c.trusted) > 0 {
-		order = c.best()
+		order = c.bestReplicas()
 	}
 	for _, l := range slices.SortedStableFunc(slices.Values(c.usable), func(a, b reportedLog) int { return compareLogs(b, a) }) {
 		order = append(order, l.broker)
@@ -88,8 +105,8 @@ func (c *comparison) ranking(unproven []int32) (order []int32) {
 	return slices.Concat(unreportedCandidates, order, c.missing, c.partition.Replicas)
 }
 
-// PreviewUncleanElections predicts ElectLeaders with Unclean set, and changes nothing. Answered with []ElectionPreview, in the order of
-// the request.
+// PreviewUncleanElections is a dry run of ElectLeaders with Unclean set. The result is []ElectionPreview, in request
+// order.
 type PreviewUncleanElections struct {
 	Partitions []kafkaproto.TopicPartition
 }
@@ -97,7 +114,7 @@ type PreviewUncleanElections struct {
 // ElectionPreview is the leader that a partition has or would get.
 type ElectionPreview struct {
 	Leader  int32
-	Pending bool // as with ErrElectionPending
+	Pending bool // the election would return ErrElectionPending
 }
 
 func (PreviewUncleanElections) command() {}
@@ -119,7 +136,7 @@ func (c PreviewUncleanElections) decide(d *decision) []ElectionPreview {
 			continue
 		}
 		t, _ := d.img.TopicByID(id.Topic)
-		next, err := e.requested(t, p, true)
+		next, err := e.electOnRequest(t, p, true)
 		if err != nil {
 			next = p
 		}

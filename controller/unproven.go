@@ -6,24 +6,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A directory id does not prove that the directory's contents are current, because a disk snapshot has the same id. Only a clean shutdown
-// in the broker's latest epoch does (KIP-966). After any other start, the broker's replicas are unproven.
+// replicaMark records what the controller knows about the log of a replica that is not in sync with a leader.
 //
-// Usually that changes nothing: the replica leaves the ISR, and rejoins it by fetching. If it remains a candidate for election, the
-// controller marks it, and no election chooses it until it has rejoined the ISR or won a comparison of the logs (log_comparison.go).
+// A directory ID does not prove that the directory's contents are current, because a disk snapshot has the same ID.
+// Only a clean shutdown in the broker's latest epoch proves that (KIP-966). After any other start, the broker's
+// replicas are unproven. Electing one could truncate committed records from the intact replicas.
 //
-// The marks are private configs, which every release replays. A controller of an older release ignores them.
-
+// Usually this has no effect: the replica leaves the ISR, and rejoins it by fetching from the leader. But if it remains
+// a candidate, the controller marks it, and no clean election chooses it until it has rejoined the ISR or won a log
+// comparison (log_comparison.go). When no in-sync replica is running, a returning candidate is therefore treated as
+// follows:
+//
+//	previous run                      mark         the partition gets a leader
+//	clean shutdown                    unmarked     immediately
+//	crash, all records flushed        markUnclean  when a second candidate or a witness has reported its log
+//	crash, unflushed records at risk  (leaves ELR) when another candidate returns, or none is left
+//	older than its last registration  markStale    when the other candidates, or else all replicas, have reported
+//
+// The third row is Kafka's rule for every unclean shutdown (see RegisterBroker.Clean). logComparison.hasEnoughReports
+// has the exceptions to the second.
+//
+// The marks are private metadata (private_metadata.go), which every release replays. A controller of an older release
+// ignores them.
 type replicaMark string
 
 const (
 	unmarked replicaMark = ""
-	// markUnclean: the broker crashed, or its disk is a snapshot of the running broker. The two look the same.
+	// markUnclean means that the broker crashed, or that its disk is a snapshot of the running broker. The controller
+	// cannot distinguish these cases.
 	markUnclean replicaMark = "unclean"
-	// markStale: a directory has missed a broker epoch, so it is known to be an older copy.
+	// markStale means that a log directory has missed a broker epoch, so it is known to be an older copy.
 	markStale replicaMark = "stale"
-	// markWitness: the replica is no candidate, but it left the ISR while no other member was known to run, as after a power failure
-	// (silent_brokers.go). Its log is as good a reference as theirs, until a leader can commit records without it (expiredWitnesses).
+	// markWitness means that the replica is not a candidate, but left the ISR while no other member was known to be
+	// running, as after a power failure (silent_brokers.go). Its log is as good a reference as theirs, until a leader
+	// can commit records without it (expiredWitnesses).
 	markWitness replicaMark = "witness"
 )
 
@@ -35,16 +51,19 @@ type PreviousRun struct {
 	CleanShutdown bool  // every directory was closed cleanly in that epoch
 }
 
-// Stale reports whether a directory is older than the broker's latest registration.
+// Stale reports whether a log directory is older than the broker's latest registration.
 func (r PreviousRun) Stale(latest *Broker) bool { return r.Epoch > 0 && r.Epoch < latest.Epoch }
 
 // mark returns the mark that a registration gives to the broker's candidate replicas. latest is nil for a new broker.
 func (c RegisterBroker) mark(latest *Broker) replicaMark {
 	switch {
+	// The broker or the controller runs an older release, which supplies no evidence.
 	case c.Previous == nil:
 		return unmarked
 	case latest == nil || !shareDirectory(latest.Directories, c.Directories):
-		return markUnclean // a disk that was unmounted for a while has missed epochs, but no records (lost_replicas.go)
+		// The directories are not those of the latest registration. A disk that was unmounted for a while has missed
+		// broker epochs but no records, so it is not stale (lost_replicas.go).
+		return markUnclean
 	case c.Previous.Stale(latest):
 		return markStale
 	case c.Previous.Epoch == latest.Epoch && c.Previous.CleanShutdown:
@@ -53,7 +72,8 @@ func (c RegisterBroker) mark(latest *Broker) replicaMark {
 	return markUnclean
 }
 
-// candidates returns the replicas that a clean election chooses from.
+// candidates returns the replicas that a clean election chooses from: the ISR and ELR or, if both are empty, the last
+// known leader.
 func (p *Partition) candidates() []int32 {
 	if len(p.ISR)+len(p.ELR) == 0 {
 		return p.LastKnownELR[:min(1, len(p.LastKnownELR))]
@@ -61,23 +81,26 @@ func (p *Partition) candidates() []int32 {
 	return slices.Concat(p.ISR, p.ELR)
 }
 
-// inSync reports whether a replica is the leader or in sync with it.
+// inSync reports whether the partition has a leader and the broker is in its ISR.
 func (p *Partition) inSync(broker int32) bool {
 	return p.Leader != NoLeader && slices.Contains(p.ISR, broker)
 }
 
-// needs reports whether a mark has a meaning in this state of the partition.
-func (p *Partition) needs(m replicaMark, broker int32) bool {
+// markApplies reports whether a mark on the broker's replica is meaningful in this state of the partition. No mark
+// applies to a replica that is in sync, because fetching from the leader has verified its log. An unproven mark matters
+// only while the replica is a candidate, or can become one as the last known leader.
+func (p *Partition) markApplies(m replicaMark, broker int32) bool {
 	if m == unmarked || p.inSync(broker) || !slices.Contains(p.Replicas, broker) {
 		return false
 	}
 	return m == markWitness || slices.Contains(p.candidates(), broker) || slices.Contains(p.LastKnownELR, broker)
 }
 
-// UnprovenReplicas tells which replicas of an image must be compared with others before they can lead.
+// UnprovenReplicas is a view of the replica marks in an image. It finds the replicas whose logs must be compared before
+// they can lead.
 type UnprovenReplicas struct{ Image *Image }
 
-// Exist reports cheaply whether any partition may have one.
+// Exist reports whether any replica has a mark. It is cheap, so callers use it to skip a scan of all partitions.
 func (u UnprovenReplicas) Exist() bool {
 	for range u.Image.ConfigNames(replicaMarksConfig) {
 		return true
@@ -93,12 +116,12 @@ func (u UnprovenReplicas) Of(topic kafkaproto.TopicID, p *Partition) []int32 {
 	return removeIf(p.candidates(), func(r int32) bool { return !u.mark(topic, p, r).unproven() })
 }
 
-// Stale returns those of them that are known to be older copies.
+// Stale returns the unproven candidates that are known to be older copies.
 func (u UnprovenReplicas) Stale(topic kafkaproto.TopicID, p *Partition) []int32 {
 	return removeIf(u.Of(topic, p), func(r int32) bool { return u.mark(topic, p, r) != markStale })
 }
 
-// Awaited returns the candidates of a partition without a leader whose brokers do not serve.
+// Awaited returns the candidates of a leaderless partition whose brokers are not active.
 func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
 	if p.Leader != NoLeader {
 		return nil
@@ -106,17 +129,18 @@ func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
 	return removeIf(p.candidates(), u.Image.Active)
 }
 
-func (u UnprovenReplicas) stored(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
+func (u UnprovenReplicas) storedMark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
 	mark, _ := replicaMarkField.ofReplica(u.Image, topic, p, broker) // unmarked if absent
 	return mark
 }
 
-// mark ignores a mark that a controller of an older release has left behind.
+// mark returns the stored mark if it still applies. A controller of an older release does not remove marks, so a stored
+// one may be obsolete.
 func (u UnprovenReplicas) mark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
 	if p.inSync(broker) {
 		return unmarked
 	}
-	if m := u.stored(topic, p, broker); p.needs(m, broker) {
+	if m := u.storedMark(topic, p, broker); p.markApplies(m, broker) {
 		return m
 	}
 	return unmarked
@@ -126,8 +150,9 @@ func removeMark(topic kafkaproto.TopicID, p *Partition, broker int32) *ConfigCha
 	return replicaMarkField.withKey(replicaKey(topic, p)).remove(brokerResource(broker))
 }
 
-// obsoleteMarks returns the events that remove the marks which other events have made meaningless. It skips a broker that these events
-// register, because a registration rewrites all of its marks.
+// obsoleteMarks returns the events that remove the marks which no longer apply after the given events. u is the image
+// before those events. It skips a broker that they register, because a registration rewrites all of that broker's
+// marks.
 func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 	if len(events) == 0 || !u.Exist() {
 		return nil
@@ -136,7 +161,7 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 	removed := map[ConfigChanged]bool{}
 	check := func(topic kafkaproto.TopicID, before, after *Partition) {
 		for _, r := range before.Replicas {
-			if r == registered || u.stored(topic, before, r) == unmarked || after.needs(u.mark(topic, before, r), r) {
+			if r == registered || u.storedMark(topic, before, r) == unmarked || after.markApplies(u.mark(topic, before, r), r) {
 				continue
 			}
 			if removal := removeMark(topic, before, r); !removed[*removal] {
@@ -160,24 +185,32 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 	return removals
 }
 
-// markAtRegistration returns the mark of one replica of the registering broker. A clean restart does not remove an earlier doubt.
+// markAtRegistration returns the mark of one replica of the registering broker. A replica that is already unproven
+// keeps its mark unless the new one is markStale: a clean restart does not prove that the log was complete before.
 func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c RegisterBroker, latest *Broker) replicaMark {
 	if c.Previous == nil || len(p.Replicas) == 1 {
-		return unmarked // nothing can be compared
+		return unmarked // an older release, or there is no other log to compare with
 	}
-	now := c.mark(latest)
-	if earlier := (UnprovenReplicas{e.img}).mark(topic, p, c.ID); earlier.unproven() && now != markStale {
+	current := c.mark(latest)
+	if earlier := (UnprovenReplicas{e.img}).mark(topic, p, c.ID); earlier.unproven() && current != markStale {
 		return earlier
 	}
-	return now
+	return current
 }
 
-// markToStore returns the mark that the registering broker's replica keeps after a partition change.
+// markToStore returns the mark to store for the registering broker's replica, given the partition before and after the
+// election.
+//
+//   - A replica that is still a candidate and not in sync keeps the mark of the registration.
+//   - A replica cannot be a witness if its broker sends no log reports (an older release), if it is stale or may have
+//     lost records, or if it is a proven candidate.
+//   - Any other replica is a witness if it has just left an ISR whose remaining members are silent, or if it was one
+//     before this restart.
 func (e election) markToStore(topic kafkaproto.TopicID, before, after *Partition, c RegisterBroker) replicaMark {
 	switch {
-	case after.needs(e.mark, c.ID):
+	case after.markApplies(e.mark, c.ID):
 		return e.mark
-	case c.Previous == nil || e.mark == markStale || e.lostData || slices.Contains(after.candidates(), c.ID):
+	case c.Previous == nil || e.mark == markStale || e.mayLackRecords || slices.Contains(after.candidates(), c.ID):
 		return unmarked
 	case slices.Contains(before.ISR, c.ID) && e.allSilent(after.ISR),
 		UnprovenReplicas{e.img}.mark(topic, before, c.ID) == markWitness:

@@ -9,12 +9,12 @@ import (
 // Wire encoding of the commands forwarded to the active controller, and of their responses (docs/format/commands.md). They are never
 // persisted, so a controller can safely reject an unknown command or version.
 
-// commandCodec encodes and decodes one kind of command and its answer. Each function does both: when writing it encodes its argument,
-// when reading it returns what it has read.
+// commandCodec encodes and decodes one kind of command and its result. Each function serves both directions: it encodes
+// its argument when writing, and returns the decoded value when reading.
 type commandCodec struct {
 	command func(*coder, Command) Command
-	answer  func(*coder, any) any
-	oldest  uint64 // version that is still read
+	result  func(*coder, any) any
+	oldest  uint64 // the oldest version that can still be decoded
 	newest  uint64
 }
 
@@ -23,8 +23,8 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 	return c
 }
 
-// versionOf returns the version in which a command is sent: the oldest version that has all fields that are set, because the active
-// controller may run the release before.
+// versionOf returns the version in which a command is sent. For a registration, that is the oldest version with all the
+// fields that are set, because the active controller may run the previous release.
 func versionOf(c Command) uint64 {
 	if r, ok := c.(RegisterBroker); ok && len(r.Unflushed) == 0 {
 		switch {
@@ -40,57 +40,57 @@ func versionOf(c Command) uint64 {
 	return commandCodecs[commandKind(c)].newest
 }
 
-func codecOf[C Command, A any](command func(*coder, *C), answer func(*coder, *A)) commandCodec {
+func codecOf[C Command, A any](command func(*coder, *C), result func(*coder, *A)) commandCodec {
 	return commandCodec{
 		command: func(c *coder, v Command) Command {
 			typed, _ := v.(C)
 			command(c, &typed)
 			return typed
 		},
-		answer: func(c *coder, v any) any {
-			if answer == nil {
+		result: func(c *coder, v any) any {
+			if result == nil {
 				return nil
 			}
 			typed, _ := v.(A)
-			answer(c, &typed)
+			result(c, &typed)
 			return typed
 		},
 	}
 }
 
-// none stands for the answer of commands that are answered with nil.
+// none is the result type of commands whose result is nil.
 type none struct{}
 
-// commandCodecs has the codec of each kind of command. The index is the kind, which never changes; 0 is not used.
+// commandCodecs holds the codec of each kind of command. The index is the kind, which never changes. Kind 0 is unused.
 var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
 	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 4),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
-	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatAnswer),
+	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),
-	codecOf(codeCreateTopics, codeCreateTopicsAnswer),
-	codecOf(codeDeleteTopics, codeDeleteTopicsAnswer),
-	codecOf(codeCreatePartitions, codeCreatePartitionsAnswer),
-	codecOf(codeAllocateProducerIDs, codeAllocateProducerIDsAnswer),
-	codecOf(codeChangeConfigs, codeChangeConfigsAnswer),
-	codecOf(codeAlterPartition, codeAlterPartitionAnswer),
+	codecOf(codeCreateTopics, codeCreateTopicsResult),
+	codecOf(codeDeleteTopics, codeDeleteTopicsResult),
+	codecOf(codeCreatePartitions, codeCreatePartitionsResult),
+	codecOf(codeAllocateProducerIDs, codeAllocateProducerIDsResult),
+	codecOf(codeChangeConfigs, codeChangeConfigsResult),
+	codecOf(codeAlterPartition, codeAlterPartitionResult),
 	codecOf[UpdateFeatures, none](codeUpdateFeatures, nil).versions(1, 1),
-	codecOf(codeElectLeaders, codeElectLeadersAnswer),
+	codecOf(codeElectLeaders, codeElectLeadersResult),
 	codecOf[FenceBroker, none](codeFenceBroker, nil),
-	codecOf[ReplicasDamaged, none](codeReplicasDamaged, nil),
-	codecOf(codeCreateACLs, codeCreateACLsAnswer),
-	codecOf(codeDeleteACLs, codeDeleteACLsAnswer),
-	codecOf(codeAlterScram, codeAlterScramAnswer),
+	codecOf[ReplicasDamaged, none](codeReplicasCorrupted, nil),
+	codecOf(codeCreateACLs, codeCreateACLsResult),
+	codecOf(codeDeleteACLs, codeDeleteACLsResult),
+	codecOf(codeAlterScram, codeAlterScramResult),
 	codecOf(codeCreateToken, codeToken),
 	codecOf(codeRenewToken, (*coder).int64),
 	codecOf(codeExpireToken, (*coder).int64),
-	codecOf(codeAlterQuotas, codeAlterQuotasAnswer),
-	codecOf(codeAlterReassignments, codeReassignmentAnswers),
+	codecOf(codeAlterQuotas, codeAlterQuotasResult),
+	codecOf(codeAlterReassignments, codeReassignmentResults),
 	codecOf[AlterQuorum, none](codeAlterQuorum, nil),
 	codecOf[AlterLink, none](codeAlterLink, nil),
-	codecOf(codeMirrorTopics, codeMirrorTopicsAnswer),
+	codecOf(codeMirrorTopics, codeMirrorTopicsResult),
 	codecOf[BindStore, none](func(*coder, *BindStore) {}, nil),
 	codecOf[SetPendingRole, none](func(c *coder, v *SetPendingRole) {
 		c.int32(&v.ID)
@@ -186,8 +186,8 @@ func commandKind(c Command) uint64 {
 	return 0
 }
 
-// Repeatable says whether a command has the same effect, and an equivalent answer, when it is decided twice. Only such a command may be
-// sent again when it is not known whether the first attempt was committed.
+// Repeatable reports whether a command is idempotent: executing it twice has the same effect and an equivalent result.
+// Only such a command may be retried when it is unknown whether the first attempt was committed.
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
@@ -197,7 +197,7 @@ func Repeatable(c Command) bool {
 	return false
 }
 
-// EncodeCommand appends a command's bytes to dst.
+// EncodeCommand appends the encoded command to dst.
 func EncodeCommand(dst []byte, v Command) ([]byte, error) {
 	kind := commandKind(v)
 	if kind == 0 {
@@ -211,8 +211,10 @@ func EncodeCommand(dst []byte, v Command) ([]byte, error) {
 	return c.buf, nil
 }
 
-// DecodeCommand reads a command; it doesn't refer to data. Errors: UNSUPPORTED_VERSION for one that this version does not
-// know, INVALID_REQUEST.
+// DecodeCommand decodes a command, which does not alias data.
+//
+// Errors: UNSUPPORTED_VERSION for a kind or version that this release does not support; INVALID_REQUEST for malformed
+// data.
 func DecodeCommand(data []byte) (Command, error) {
 	var kind, version uint64
 	c := &coder{buf: data, reading: true}
@@ -232,35 +234,35 @@ func DecodeCommand(data []byte) (Command, error) {
 	return v, nil
 }
 
-// EncodeAnswer appends to dst the bytes of what a command was answered with.
+// EncodeAnswer appends the encoded result of a command to dst.
 func EncodeAnswer(dst []byte, to Command, value any) []byte {
 	c := &coder{buf: dst}
-	commandCodecs[commandKind(to)].answer(c, value)
+	commandCodecs[commandKind(to)].result(c, value)
 	return c.buf
 }
 
-// DecodeAnswer reads the answer to a command that was encoded before. Errors are ErrUnreadable.
+// DecodeAnswer decodes the result of a command that EncodeCommand has accepted. Errors wrap ErrUnreadable.
 func DecodeAnswer(to Command, data []byte) (any, error) {
 	c := &coder{buf: data, reading: true}
-	v := commandCodecs[commandKind(to)].answer(c, nil)
+	v := commandCodecs[commandKind(to)].result(c, nil)
 	return v, c.end()
 }
 
-// EncodeError appends an error's bytes: its Kafka code and the message that clients see.
+// EncodeError appends an encoded error to dst: its Kafka error code and the message for clients.
 func EncodeError(dst []byte, err error) []byte {
 	c := &coder{buf: dst}
 	codeError(c, &err)
 	return c.buf
 }
 
-// DecodeError reads an error. The second result says what is wrong with the bytes.
-func DecodeError(data []byte) (result, bad error) {
+// DecodeError decodes an error. The second return value is non-nil if the data is malformed.
+func DecodeError(data []byte) (result, decodeErr error) {
 	c := &coder{buf: data, reading: true}
 	codeError(c, &result)
 	return result, c.end()
 }
 
-// end is the error of a reading that must have used all bytes.
+// end returns the decoding error. It fails if any bytes are left over.
 func (c *coder) end() error {
 	if c.err == nil && len(c.buf) > 0 {
 		c.fail("end")
@@ -268,7 +270,8 @@ func (c *coder) end() error {
 	return c.err
 }
 
-// codeError carries what a client is told: code and message. An error without a code becomes UNKNOWN_SERVER_ERROR.
+// codeError encodes or decodes the parts of an error that a client sees: its code and message. An error without a code
+// becomes UNKNOWN_SERVER_ERROR.
 func codeError(c *coder, err *error) {
 	num, message := kafkaproto.Code(*err), kafkaproto.Message(*err)
 	c.int16(&num)

@@ -52,7 +52,7 @@ func codeFenceBroker(c *coder, v *FenceBroker) {
 	c.int64(&v.Epoch)
 }
 
-func codeReplicasDamaged(c *coder, v *ReplicasDamaged) {
+func codeReplicasCorrupted(c *coder, v *ReplicasDamaged) {
 	c.int32(&v.BrokerID)
 	c.int64(&v.BrokerEpoch)
 	sliceOf(c, &v.Partitions, codeTopicPartition)
@@ -65,7 +65,7 @@ func codeBrokerHeartbeat(c *coder, v *BrokerHeartbeat) {
 	c.bool(&v.WantShutdown)
 }
 
-func codeBrokerHeartbeatAnswer(c *coder, a *BrokerHeartbeatAnswer) {
+func codeBrokerHeartbeatResult(c *coder, a *BrokerHeartbeatAnswer) {
 	c.bool(&a.Fenced)
 	c.bool(&a.ShutdownAllowed)
 }
@@ -75,7 +75,7 @@ func codeAllocateProducerIDs(c *coder, v *AllocateProducerIDs) {
 	c.int64(&v.BrokerEpoch)
 }
 
-func codeAllocateProducerIDsAnswer(c *coder, a *AllocateProducerIDsAnswer) {
+func codeAllocateProducerIDsResult(c *coder, a *AllocateProducerIDsAnswer) {
 	c.int64((*int64)(&a.First))
 	c.int32(&a.Count)
 }
@@ -91,14 +91,14 @@ func codeUpdateFeatures(c *coder, v *UpdateFeatures) {
 	c.bool(&v.ValidateOnly)
 }
 
-// EncodeQuorumState appends the bytes of a state to dst.
+// EncodeQuorumState appends the encoded state to dst.
 func EncodeQuorumState(dst []byte, s QuorumState) []byte {
 	c := &coder{buf: dst}
 	codeQuorumState(c, &s)
 	return c.buf
 }
 
-// DecodeQuorumState reads them. Errors are ErrUnreadable.
+// DecodeQuorumState decodes the output of EncodeQuorumState. Errors wrap ErrUnreadable.
 func DecodeQuorumState(data []byte) (s QuorumState, err error) {
 	c := &coder{buf: data, reading: true}
 	codeQuorumState(c, &s)
@@ -122,7 +122,7 @@ func codeQuorumMember(c *coder, m *QuorumMember) {
 	codeTime(c, &m.LastCaughtUp)
 }
 
-// codeTime keeps milliseconds; the zero time stays what it is.
+// codeTime encodes or decodes a time in Unix milliseconds. The zero time is encoded as 0.
 func codeTime(c *coder, t *time.Time) {
 	var ms int64
 	if !t.IsZero() {

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// codeInt8 writes or reads a number of Kafka's enumerations.
+// codeInt8 encodes or decodes a value of one of Kafka's enumerations.
 func codeInt8[T ~int8](c *coder, v *T) {
 	n := int16(*v)
 	c.int16(&n)
@@ -34,7 +34,7 @@ func codeCreateACLs(c *coder, v *CreateACLs) {
 	sliceOf(c, &v.IDs, (*coder).uuid)
 }
 
-func codeCreateACLsAnswer(c *coder, v *[]CreateACLAnswer) {
+func codeCreateACLsResult(c *coder, v *[]CreateACLAnswer) {
 	sliceOf(c, v, func(c *coder, a *CreateACLAnswer) { codeError(c, &a.Err) })
 }
 
@@ -50,7 +50,7 @@ func codeDeleteACLs(c *coder, v *DeleteACLs) {
 	})
 }
 
-func codeDeleteACLsAnswer(c *coder, v *[]DeleteACLsAnswer) {
+func codeDeleteACLsResult(c *coder, v *[]DeleteACLsAnswer) {
 	sliceOf(c, v, func(c *coder, a *DeleteACLsAnswer) {
 		sliceOf(c, &a.Deleted, codeACL)
 		codeError(c, &a.Err)
@@ -62,7 +62,7 @@ func codeAlterScram(c *coder, v *AlterScramCredentials) {
 	sliceOf(c, &v.Set, codeScramSet)
 }
 
-func codeAlterScramAnswer(c *coder, v *[]AlterScramAnswer) {
+func codeAlterScramResult(c *coder, v *[]AlterScramAnswer) {
 	sliceOf(c, v, func(c *coder, a *AlterScramAnswer) {
 		c.str(&a.Name)
 		codeError(c, &a.Err)
@@ -102,7 +102,7 @@ func codeAlterQuotas(c *coder, v *AlterQuotas) {
 	c.bool(&v.ValidateOnly)
 }
 
-func codeAlterQuotasAnswer(c *coder, v *[]AlterQuotasAnswer) {
+func codeAlterQuotasResult(c *coder, v *[]AlterQuotasAnswer) {
 	sliceOf(c, v, func(c *coder, a *AlterQuotasAnswer) {
 		codeQuotaEntity(c, &a.Entity)
 		codeError(c, &a.Err)

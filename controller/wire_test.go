@@ -16,10 +16,10 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// exchanges has every kind of command with an answer to it, no field at its zero value where that is possible.
+// exchanges has every kind of command with a result, and avoids zero values where possible.
 var exchanges = []struct {
 	command Command
-	answer  any
+	result  any
 }{
 	{CreateCluster{ID: [16]byte{1}}, "AQIDAAAAAAAAAAAAAAAAAA"},
 	{TakeOver{}, nil},
@@ -86,7 +86,7 @@ var exchanges = []struct {
 
 var anACL = security.ACL{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:alice", Host: "*", Operation: 4, Permission: 3}
 
-func TestCommandsAndAnswersCrossTheWire(t *testing.T) {
+func TestCommandsAndResultsRoundTrip(t *testing.T) {
 	for _, x := range exchanges {
 		data, err := EncodeCommand([]byte("x"), x.command)
 		if err != nil {
@@ -101,14 +101,14 @@ func TestCommandsAndAnswersCrossTheWire(t *testing.T) {
 				t.Fatalf("%T cut to %d of %d bytes: %v", x.command, cut, len(data), err)
 			}
 		}
-		answer, err := DecodeAnswer(x.command, EncodeAnswer(nil, x.command, x.answer))
-		if err != nil || !sameText(answer, x.answer) {
-			t.Errorf("%#v came back as %#v, %v", x.answer, answer, err)
+		result, err := DecodeAnswer(x.command, EncodeAnswer(nil, x.command, x.result))
+		if err != nil || !sameText(result, x.result) {
+			t.Errorf("%#v came back as %#v, %v", x.result, result, err)
 		}
 	}
 }
 
-// sameText compares answers with the errors in them as their text, since what they wrap does not cross.
+// sameText compares results by their text, because the errors that they wrap are not encoded.
 func sameText(a, b any) bool {
 	x, y := reflect.ValueOf(a), reflect.ValueOf(b)
 	if x.Kind() != reflect.Slice || x.Type() != y.Type() || x.Len() != y.Len() {
@@ -136,7 +136,7 @@ func sameText(a, b any) bool {
 	return true
 }
 
-// Whoever adds a command must give it an encoding, or it works on the active controller only.
+// A command without an encoding would work only on the active controller.
 func TestEveryCommandHasAnEncoding(t *testing.T) {
 	covered := map[string]bool{}
 	for _, x := range exchanges {
@@ -171,7 +171,7 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 	}
 }
 
-func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
+func TestNewerCommandVersionIsUnsupported(t *testing.T) {
 	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 5}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
@@ -180,7 +180,7 @@ func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
 }
 
 // A controller of the first release reads version 0 of a registration, and no other.
-func TestARegistrationWithoutFeaturesIsSentAsTheFirstReleaseReadsIt(t *testing.T) {
+func TestRegistrationWithoutFeaturesUsesVersion0(t *testing.T) {
 	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Features: NewImage().FeaturesToRegister()})
 	if err != nil || data[0] != 3 || data[1] != 0 {
 		t.Errorf("% x, %v", data, err)
@@ -195,7 +195,7 @@ func TestOnlyUnflushedTopicsNeedVersion4OfARegistration(t *testing.T) {
 	}
 }
 
-func TestErrorsCrossWithCodeAndMessage(t *testing.T) {
+func TestErrorsRoundTripWithCodeAndMessage(t *testing.T) {
 	for _, err := range []error{nil, kafkaproto.ErrNotController, kafkaproto.ErrPolicyViolation.With("too %s", "much"), errors.New("secret")} {
 		back, bad := DecodeError(EncodeError(nil, err))
 		if bad != nil || kafkaproto.Code(back) != kafkaproto.Code(err) || !reflect.DeepEqual(kafkaproto.Message(back), kafkaproto.Message(err)) {
@@ -204,7 +204,7 @@ func TestErrorsCrossWithCodeAndMessage(t *testing.T) {
 	}
 }
 
-func TestQuorumStateCrossesTheWire(t *testing.T) {
+func TestQuorumStateRoundTrip(t *testing.T) {
 	s := QuorumState{LeaderID: 1, LeaderEpoch: 2, HighWatermark: 3,
 		Voters:    []QuorumMember{{ID: 1, DirectoryID: [16]byte{2}, Address: "h:1", LogEndOffset: 4, LastFetch: time.UnixMilli(5), LastCaughtUp: time.UnixMilli(6)}},
 		Observers: []QuorumMember{{ID: 9, LogEndOffset: -1}}}
@@ -214,7 +214,7 @@ func TestQuorumStateCrossesTheWire(t *testing.T) {
 	}
 }
 
-// FuzzDecodeCommand: whatever comes is read within bounds or refused, and what is read writes back the same.
+// FuzzDecodeCommand checks that any input is decoded within bounds or rejected, and that decoded commands round-trip.
 func FuzzDecodeCommand(f *testing.F) {
 	for _, x := range exchanges {
 		data, _ := EncodeCommand(nil, x.command)
@@ -235,10 +235,10 @@ func FuzzDecodeCommand(f *testing.F) {
 	})
 }
 
-// FuzzDecodeAnswer: the same for answers, of the kind that the first byte picks, and for states of the quorum.
-func FuzzDecodeAnswer(f *testing.F) {
+// FuzzDecodeResult checks the same for results, whose kind the first byte selects, and for quorum states.
+func FuzzDecodeResult(f *testing.F) {
 	for i, x := range exchanges {
-		f.Add(uint(i), EncodeAnswer(nil, x.command, x.answer))
+		f.Add(uint(i), EncodeAnswer(nil, x.command, x.result))
 	}
 	f.Fuzz(func(t *testing.T, pick uint, data []byte) {
 		to := exchanges[pick%uint(len(exchanges))].command

@@ -25,7 +25,7 @@ func codeCreateTopics(c *coder, v *CreateTopics) {
 
 func codeTopicID(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) }
 
-func codeCreateTopicsAnswer(c *coder, v *[]CreateTopicAnswer) {
+func codeCreateTopicsResult(c *coder, v *[]CreateTopicAnswer) {
 	sliceOf(c, v, func(c *coder, a *CreateTopicAnswer) {
 		c.str(&a.Name)
 		codeTopicID(c, &a.ID)
@@ -43,7 +43,7 @@ func codeDeleteTopics(c *coder, v *DeleteTopics) {
 	})
 }
 
-func codeDeleteTopicsAnswer(c *coder, v *[]DeleteTopicAnswer) {
+func codeDeleteTopicsResult(c *coder, v *[]DeleteTopicAnswer) {
 	sliceOf(c, v, func(c *coder, a *DeleteTopicAnswer) {
 		c.str(&a.Name)
 		codeTopicID(c, &a.ID)
@@ -61,7 +61,7 @@ func codeCreatePartitions(c *coder, v *CreatePartitions) {
 	c.uvarint(&v.Seed)
 }
 
-func codeCreatePartitionsAnswer(c *coder, v *[]CreatePartitionsAnswer) {
+func codeCreatePartitionsResult(c *coder, v *[]CreatePartitionsAnswer) {
 	sliceOf(c, v, func(c *coder, a *CreatePartitionsAnswer) {
 		c.str(&a.Name)
 		codeError(c, &a.Err)
@@ -88,7 +88,7 @@ func codeChangeConfigs(c *coder, v *ChangeConfigs) {
 	c.bool(&v.ValidateOnly)
 }
 
-func codeChangeConfigsAnswer(c *coder, v *[]ChangeConfigsAnswer) {
+func codeChangeConfigsResult(c *coder, v *[]ChangeConfigsAnswer) {
 	sliceOf(c, v, func(c *coder, a *ChangeConfigsAnswer) {
 		codeResource(c, &a.Resource.Kind, &a.Resource.Name)
 		codeError(c, &a.Err)
@@ -114,15 +114,15 @@ func codeAlterPartition(c *coder, v *AlterPartition) {
 	})
 }
 
-func codeAlterPartitionAnswer(c *coder, v *[]AlterPartitionAnswer) {
+func codeAlterPartitionResult(c *coder, v *[]AlterPartitionAnswer) {
 	sliceOf(c, v, func(c *coder, a *AlterPartitionAnswer) {
 		codeTopicPartition(c, &a.ID)
-		there := a.Partition != nil
-		c.bool(&there)
-		if there && c.reading {
+		present := a.Partition != nil
+		c.bool(&present)
+		if present && c.reading {
 			a.Partition = &Partition{}
 		}
-		if there {
+		if present {
 			codePartition(c, a.Partition)
 		}
 		codeError(c, &a.Err)
@@ -138,7 +138,7 @@ func codeAlterReassignments(c *coder, v *AlterReassignments) {
 	c.bool(&v.KeepFactor)
 }
 
-func codeReassignmentAnswers(c *coder, v *[]ReassignmentAnswer) {
+func codeReassignmentResults(c *coder, v *[]ReassignmentAnswer) {
 	sliceOf(c, v, func(c *coder, a *ReassignmentAnswer) { codeError(c, &a.Err) })
 }
 
@@ -150,7 +150,7 @@ func codeElectLeaders(c *coder, v *ElectLeaders) {
 	})
 }
 
-func codeElectLeadersAnswer(c *coder, v *[]ElectLeadersAnswer) {
+func codeElectLeadersResult(c *coder, v *[]ElectLeadersAnswer) {
 	sliceOf(c, v, func(c *coder, a *ElectLeadersAnswer) {
 		c.str(&a.Name)
 		sliceOf(c, &a.Partitions, func(c *coder, p *ElectedLeader) {
@@ -160,12 +160,12 @@ func codeElectLeadersAnswer(c *coder, v *[]ElectLeadersAnswer) {
 	})
 }
 
-// nilable is a list in which none and an empty one differ.
+// nilable encodes or decodes a list, and preserves the difference between nil and empty.
 func nilable[T any](c *coder, v *[]T, each func(*coder, *T)) {
-	there := *v != nil
-	c.bool(&there)
+	present := *v != nil
+	c.bool(&present)
 	switch {
-	case there:
+	case present:
 		sliceOf(c, v, each)
 		if c.reading && *v == nil {
 			*v = []T{}
@@ -175,7 +175,7 @@ func nilable[T any](c *coder, v *[]T, each func(*coder, *T)) {
 	}
 }
 
-// mapOf is a map, in the order of its keys. An empty one is read as nil.
+// mapOf encodes or decodes a map, in key order. An empty map is decoded as nil.
 func mapOf[T any](c *coder, v *map[string]T, each func(*coder, *T)) {
 	if !c.reading {
 		c.length(len(*v))

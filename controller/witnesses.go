@@ -7,38 +7,48 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A witness (silent_brokers.go) is stored as a mark. That would double the size of every failover after a kill, although the leaders
-// nearly always turn out to run. So a fenced broker's replicas are first noted in memory, and marked only if their leaders are still
-// unconfirmed after witnessDelay, or at the next failure. If the controller fails first, the partition has one witness less.
+// A witness (silent_brokers.go) is stored as a replica mark. Writing the marks immediately would double the size of
+// every failover after a killed process, although the leaders nearly always turn out to be running. So the controller
+// first records a fenced broker's replicas in memory, as departures. It marks them only if their leaders are still
+// unconfirmed after witnessDelay, or at the next failure. If the controller fails before that, the partition has one
+// witness fewer.
 
 const (
 	witnessKey   = "witnesses"
 	witnessDelay = 200 * time.Millisecond
 )
 
-// departure is a replica that has left an ISR of silent brokers.
+// departure is a replica that has left an ISR of silent brokers, and is not marked as a witness yet.
 type departure struct {
 	id             kafkaproto.TopicPartition
 	broker         int32
-	partitionEpoch int32 // without it
+	partitionEpoch int32 // of the change that removed it from the ISR
 }
 
-// settleWitnesses returns the events that mark the departures and remove the expired witnesses. It must precede every decision that ends
-// a session or makes the others unconfirmed.
-func (e election) settleWitnesses() []Event {
+// flushWitnesses returns the events that remove expired witnesses and turn departures into witnesses, and clears the
+// departures. It skips a departure if the partition has changed since, or if its leader is confirmed and so may have
+// committed records without the replica.
+//
+// It must run before every decision that ends a session or makes brokers unconfirmed, because those erase the
+// confirmations that it reads.
+func (e election) flushWitnesses() []Event {
 	events := UnprovenReplicas{e.img}.expiredWitnesses(e.sessions, e.defaults)
-	for _, left := range *e.departures {
-		p, ok := e.img.Partition(left.id)
-		if ok && p.PartitionEpoch == left.partitionEpoch && e.sessions[p.Leader].confirmed.IsZero() {
-			events = append(events, replicaMarkField.withKey(replicaKey(left.id.Topic, p)).set(brokerResource(left.broker), markWitness))
+	for _, dep := range *e.departures {
+		p, ok := e.img.Partition(dep.id)
+		if ok && p.PartitionEpoch == dep.partitionEpoch && e.sessions[p.Leader].confirmed.IsZero() {
+			events = append(events, replicaMarkField.withKey(replicaKey(dep.id.Topic, p)).set(brokerResource(dep.broker), markWitness))
 		}
 	}
 	*e.departures = nil
 	return events
 }
 
-// expiredWitnesses returns the events that remove the witnesses of the partitions that can commit records under a leader which has been
-// heard from since they left. A heartbeat must not produce events, so it runs with ReportLogs, the session timer, and before a session ends.
+// expiredWitnesses returns the events that remove the witnesses which may have missed committed records. That is the
+// case if the partition's leader has been confirmed since they left, and its ISR satisfies min.insync.replicas, so that
+// the high watermark can advance.
+//
+// A routine heartbeat must not produce events, so this runs on ReportLogs, on the session timer, and before a session
+// ends.
 func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defaults) (removals []Event) {
 	if !u.witnessesExist() {
 		return nil
@@ -50,7 +60,7 @@ func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defau
 				continue
 			}
 			for _, r := range p.Replicas {
-				if u.stored(t.ID, p, r) == markWitness {
+				if u.storedMark(t.ID, p, r) == markWitness {
 					removals = append(removals, removeMark(t.ID, p, r))
 				}
 			}

@@ -16,13 +16,23 @@ const (
 	warehouseToken = "warehouse"
 )
 
-// WriterToken is the cluster's claim to its timeline in the object store. node/internal/ownership describes the protocol.
+// WriterToken is the cluster's claim to write to its timeline in the object store. It fences clones: a copy of a
+// cluster's disks has the same cluster ID and timeline as the original, so only a value that keeps changing can
+// distinguish them.
+//
+// The token is kept both in the metadata and in the store, and advances every minute and at each node start. A node
+// first commits the next token (SwapWriterToken), and then writes it to the store. The store is therefore never ahead
+// of its owner, and a cluster that finds a token which it has not issued (TokenHistory) stops writing.
+//
+// The controller only stores the token and its history, and serializes the swaps. Package node/internal/ownership runs
+// the protocol.
 type WriterToken struct {
 	Sequence uint64 // 0 before the first token
-	ID       string // random; see Branch
-	Replaces string // ID of the token that the store had when this one was issued
+	ID       string // random; starts with the branch (see Branch)
+	Replaces string // the ID of the store's token when this one was issued
 	IssuedAt kafkaproto.Timestamp
-	// Recovered is set after a quorum recovery or a metadata restore, which may have lost later tokens.
+	// Recovered is set after a quorum recovery or a metadata restore, which may have lost the cluster's later tokens.
+	// The cluster may then replace an unknown token in the store, unless that token's owner is still running.
 	Recovered bool
 }
 
@@ -62,11 +72,15 @@ func restoreWriterTokens(r restoreInput) []Event {
 	return events
 }
 
-// SwapWriterToken replaces the writer token if it equals Old. Answered with nil in either case; the image shows the outcome. The zero value
-// changes nothing, and so only waits for the committed metadata.
+// SwapWriterToken is a compare-and-swap: it replaces the writer token with New if it equals Old. So if several nodes
+// advance the token at once, exactly one succeeds. The result is nil in either case, and the caller reads the outcome
+// from the image.
+//
+// The zero value changes nothing. Nodes submit it as a barrier, to wait for the committed metadata.
 type SwapWriterToken struct {
 	Old, New WriterToken
-	// Fork, unless zero, is the id of a child timeline to which the cluster moves with the new token.
+	// Fork, unless zero, is the ID of a child timeline to which the cluster moves with the new token. It lets a cluster
+	// that has lost its timeline to a clone resume writing.
 	Fork uint64
 }
 
@@ -77,6 +91,7 @@ type SwapWarehouseToken SwapWriterToken
 
 func (SwapWarehouseToken) command() {}
 
+// decide swaps the token with the given resource name. The token, its history and a fork are committed in one batch.
 func (c SwapWriterToken) decide(d *decision, name string) {
 	if c.Old == c.New || c.Old != writerTokenIn(d.img.Config(writerTokenConfig, name)) {
 		return

@@ -2,8 +2,8 @@ package controller
 
 import "slices"
 
-// NeedsBroker reports whether a partition with a replica on a broker that is out of service lacks it: the partition has no leader, or
-// is under min ISR without that replica.
+// NeedsBroker reports whether any partition needs an out-of-service broker back. That is a partition with an
+// out-of-sync replica on the broker that has no leader or is under min ISR.
 func (d Defaults) NeedsBroker(img *Image, broker int32) bool {
 	for t := range img.Topics() {
 		minISR := rulesOf(img, d, t).minISR
