@@ -175,7 +175,7 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) Command {
 		return UnfenceBroker{ID: id, Epoch: epoch}
 	case "fence":
 		return FenceBroker{ID: id, Epoch: epoch}
-	case "replicas-damaged", "slow-replicas":
+	case "replicas-corrupted", "slow-replicas":
 		c := ReplicasDamaged{BrokerID: id, BrokerEpoch: epoch}
 		for _, line := range lines(d.Input) {
 			w := words(line)
