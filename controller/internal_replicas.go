@@ -32,8 +32,8 @@ func (d *decision) addInternalReplicas() error {
 }
 
 // raiseInternalMinISR sets an internal topic's configured min.insync.replicas if this Step has given it enough
-// replicas. A topic that is created with fewer starts with min.insync.replicas=1. Any other value was set by an
-// operator, and is kept.
+// replicas. A topic that is created with fewer starts with min.insync.replicas=1. A value that an operator sets later
+// is kept.
 func (d *decision) raiseInternalMinISR() error {
 	if len(d.events) == 0 {
 		return nil
