@@ -46,6 +46,8 @@ const TagRelaxed = 10007
 const TagSyncRequired = 10008
 
 // FlushedEnd returns how far a follower has flushed a partition, -1 if it does not say. allFlushed is whether its request has TagAllFlushed.
+//
+// Deprecated: Use the Durable field of [ReadFollowerReport]'s result.
 func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
 	return Offset(ReadFollowerReport(p, allFlushed).Durable)
 }

@@ -49,3 +49,8 @@ func CheckLinked(e *Engine, progress func(bytes int64)) error { return e.CheckLi
 
 // Deprecated: Use [Engine.Linked].
 func Linked(e *Engine) (_ LinkedStats, kafkaHoldsRoom bool) { return e.Linked() }
+
+// Repair is RepairOnce that also reads the transaction markers that have been checked before.
+//
+// Deprecated: Use [Log.RepairOnce].
+func Repair(l *Log) { l.repairTransactions(true) }

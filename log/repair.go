@@ -6,13 +6,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
-// rebuild can reopen a compacted transaction. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
-func Repair(l *Log) { l.repairTransactions(true) }
-
-// RepairOnce is Repair for every start: it does not read transaction markers that have been checked before.
+// RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
+// rebuild can reopen a compacted transaction. It is cheap enough for every start, because it does not read transaction markers that have
+// been checked before. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
 func (l *Log) RepairOnce() { l.repairTransactions(false) }
 
+// repairTransactions with force also reads the markers that have been checked before.
 func (l *Log) repairTransactions(force bool) {
 	if l.Ends().Written == 0 {
 		return

@@ -20,7 +20,7 @@ func TestAFetchLeavesOutTheFlushedEndOnlyWhereTheLeaderCanTellIt(t *testing.T) {
 			topics := fetchTopics{allFlushed: c.allFlushed}
 			topics.add(f, replication.Fetch{Offset: 9, FlushedEnd: c.flushed}, kafkaproto.AnyHighWatermark, 1)
 			p := &topics.list[0].Partitions[0]
-			if got := kafkaproto.FlushedEnd(p, c.allFlushed); got != c.flushed || p.UnknownTags.Len() != c.tags {
+			if got := kafkaproto.Offset(kafkaproto.ReadFollowerReport(p, c.allFlushed).Durable); got != c.flushed || p.UnknownTags.Len() != c.tags {
 				t.Errorf("%+v: the leader reads %d from %d tags", c, got, p.UnknownTags.Len())
 			}
 		}

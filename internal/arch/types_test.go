@@ -41,7 +41,7 @@ var (
 		"controller/quorum.Quorum": 126,
 		"link.Service":             160,
 		"link.source":              120,
-		"log.Log":                  143,
+		"log.Log":                  142,
 		"node.Node":                130,
 		"partition.Partition":      126,
 	}
