@@ -373,8 +373,8 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 		if got := want[l.id]; len(got) != 2 {
 			t.Fatalf("compacted to %v", got)
 		}
-		gone, deletions := e.seal.dead()
-		if err := e.unlink.checkpoint(gone, deletions); err != nil {
+		gone := e.seal.dead()
+		if err := checkpointDead(e, gone); err != nil {
 			t.Fatal(err)
 		}
 		for removed := range len(gone) + 1 {

@@ -451,11 +451,11 @@ func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		gone, deletions := e.seal.dead()
+		gone := e.seal.dead()
 		if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.infos[id].kind == fileSorted }) {
 			t.Fatalf("no sorted file is dead among %v", gone)
 		}
-		if err := e.unlink.checkpoint(gone, deletions); err != nil {
+		if err := checkpointDead(e, gone); err != nil {
 			t.Fatal(err)
 		}
 		record := position(e.write.at.Load()).file()
@@ -508,4 +508,10 @@ func TestCompactionRestsLongerThanItWorks(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
+}
+
+// checkpointDead writes the checkpoints for dead files, with a roster if one of them has a deletion, and leaves the files in place.
+func checkpointDead(e *Engine, ids []uint32) error {
+	files := e.unlink.describe(ids)
+	return e.unlink.checkpoint(files, slices.ContainsFunc(files, func(f deadFile) bool { return f.deletions }))
 }

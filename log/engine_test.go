@@ -115,7 +115,7 @@ func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		gone, _ := e.seal.dead()
+		gone := e.seal.dead()
 		sorted := false
 		for _, f := range e.seal.sealedFiles(true) {
 			sorted = sorted || f.kind == fileSorted && f.live == 0
@@ -123,7 +123,7 @@ func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 		if len(gone) < 2 || !sorted {
 			t.Fatalf("files that may go: %v, a sorted one among them: %v", gone, sorted)
 		}
-		if err := e.unlink.checkpoint(gone, false); err != nil {
+		if err := e.unlink.checkpoint(e.unlink.describe(gone), false); err != nil {
 			t.Fatal(err)
 		}
 		for range 4 {

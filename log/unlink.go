@@ -199,28 +199,33 @@ func (e *Engine) sealActive() error {
 // unlinkDead unlinks those sealed files without live records that are worth it (unlink_cost.go).
 func (u *unlinker) unlinkDead() error {
 	e := u.e
-	dead, _ := e.seal.dead()
-	dead = e.seal.removable(dead)
-	if len(dead) == 0 || slices.Equal(dead, u.deferred) && !u.describe(dead).anyDue() {
+	dead := e.seal.removable(e.seal.dead())
+	if len(dead) == 0 {
+		return nil
+	}
+	// One description serves all steps, although the sealer's lock is released: a sealed file keeps its place and its control records,
+	// and only the holder of u.running unlinks files. A file that becomes due meanwhile is found by the next run.
+	files := u.describe(dead)
+	if slices.Equal(dead, u.deferred) && !files.anyDue() {
 		return nil
 	}
 	referenced := u.referenced(dead)
-	files := u.describe(slices.DeleteFunc(slices.Clone(dead), func(id uint32) bool { return referenced[id] }))
+	files = slices.DeleteFunc(files, func(f deadFile) bool { return referenced[f.id] })
 	dependencies := u.dependencies(files)
-	chosen := e.seal.removable(files.worthUnlinking(dependencies).ids())
+	chosen := setOf(e.seal.removable(files.worthUnlinking(dependencies).ids()))
 	if len(chosen) == 0 {
 		if len(referenced) == 0 {
 			u.deferred = dead
 		}
 		return nil
 	}
-	files = u.describe(chosen)
+	files = slices.DeleteFunc(files, func(f deadFile) bool { return !chosen[f.id] })
 	_, roster := u.rosterDependency(files)
 	if e.disk.low.Load() || !movesIdleState(files, dependencies) {
-		return u.unlink(chosen, roster)
+		return u.unlink(files, roster)
 	}
 	// The checkpoints get a file of their own, apart from records that are appended meanwhile. A failed seal must not prevent unlinking.
-	return errors.Join(e.sealActive(), u.unlink(chosen, roster), e.sealActive())
+	return errors.Join(e.sealActive(), u.unlink(files, roster), e.sealActive())
 }
 
 // unlink unlinks dead files.
@@ -229,12 +234,13 @@ func (u *unlinker) unlinkDead() error {
 // checkpoint first writes this state to the active file, with a record for each file that is about to be unlinked. Only when this is
 // durable, the files are unlinked. If the process ends in between, a rebuild skips the files that are still there
 // (replay.excludeUnlinking).
-func (u *unlinker) unlink(dead []uint32, roster bool) error {
+func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	e := u.e
+	dead := files.ids()
 	if err := e.linked.markDead(dead); err != nil {
 		return err
 	}
-	if err := u.checkpoint(dead, roster); err != nil {
+	if err := u.checkpoint(files, roster); err != nil {
 		return err
 	}
 	for _, id := range dead {
@@ -252,9 +258,10 @@ func (u *unlinker) unlink(dead []uint32, roster bool) error {
 }
 
 // checkpoint writes the state that dead files may be the last to have, and waits until it is durable.
-func (u *unlinker) checkpoint(dead []uint32, roster bool) error {
+func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 	e := u.e
-	logs := u.dependents(u.describe(dead))
+	dead := files.ids()
+	logs := u.dependents(files)
 	size := 0
 	for len(logs) > 0 {
 		n := 0
@@ -358,15 +365,14 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 	return cp, true
 }
 
-// dead returns the files without live records, and whether any of them has a roster or the record of a log's deletion.
-func (s *sealer) dead() (ids []uint32, deletions bool) {
+// dead returns the files without live records.
+func (s *sealer) dead() (ids []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for f := range s.catalog.files(s.catalog.empty) {
 		ids = append(ids, f.id)
-		deletions = deletions || f.deletions
 	}
-	return ids, deletions
+	return ids
 }
 
 // removable returns those dead files that can be unlinked.

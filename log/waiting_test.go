@@ -338,7 +338,7 @@ func TestNoFileGoesWhileTheStateOfALogCannotBeRead(t *testing.T) {
 		if err := pebbledb.DB(e.index.db).Set(logKey(nil, keyState, l.id), []byte{0xff}, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
-		err := e.unlink.checkpoint([]uint32{l.checkpoint}, false)
+		err := e.unlink.checkpoint(e.unlink.describe([]uint32{l.checkpoint}), false)
 		if err == nil && e.Failed() == nil {
 			t.Fatal("the log's creation may be forgotten")
 		}
