@@ -33,15 +33,15 @@ import (
 const nothingInRing offset = math.MaxInt64
 
 // Positions returns how far the log's records are queued, in the file and durable. Acknowledgements, and reports that may lead to one, must
-// use these instead of Ends.
-func (l *Log) Positions() kafkaproto.Positions {
+// use these instead of Ends. It also returns the log start offset, so that a listener gets all that may have moved with one lock.
+func (l *Log) Positions() (_ kafkaproto.Positions, start kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return kafkaproto.Positions{
 		Queued:  kafkaproto.QueuedOffset(l.written),
 		InFile:  kafkaproto.InFileOffset(l.inFile()),
 		Durable: kafkaproto.DurableOffset(l.flushed),
-	}
+	}, l.rare().logStart(l.start)
 }
 
 // inFile returns the offset below which all records are in the file. The ring may have been flushed further, for example with the frame of
@@ -51,7 +51,7 @@ func (o *offsets) inFile() offset { return min(o.written, max(o.ringStart, o.flu
 // RequestSync has the log's queued position become durable soon, whatever its flush policy. It does not wait; the listener is called
 // when Positions has moved.
 func (l *Log) RequestSync() {
-	if !l.Positions().AllDurable() {
+	if p, _ := l.Positions(); !p.AllDurable() {
 		l.e.sync.request(position(l.e.sync.publishing.Load()), 0)
 	}
 }

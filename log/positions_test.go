@@ -12,7 +12,7 @@ import (
 
 func wantPositions(t *testing.T, l *Log, want kafkaproto.Positions) {
 	t.Helper()
-	if got := l.Positions(); got != want {
+	if got, _ := l.Positions(); got != want {
 		t.Fatalf("positions %+v, want %+v", got, want)
 	}
 }
@@ -83,15 +83,16 @@ func TestInFileSurvivesAKillThroughChangesOfPolicyAndMode(t *testing.T) {
 				case 2:
 					must(t, setWALIO(e, []WALIO{WALBuffered, WALDirect}[rng.IntN(2)]))
 				}
-				before := l.Positions()
+				before, _ := l.Positions()
 				mustAppend(t, l, spec{size: 100})
-				after := l.Positions()
+				after, _ := l.Positions()
 				if after != after.Ordered() || after.InFile < before.InFile {
 					t.Fatalf("seed %d, step %d: positions %+v after %+v", seed, step, after, before)
 				}
 				recovered := w.killed().open(nil)
-				if survivor, _ := recovered.Log(l.id); survivor.Positions().InFile < after.InFile {
-					t.Fatalf("seed %d, step %d: %+v after a kill, %+v before it", seed, step, survivor.Positions(), after)
+				survivor, _ := recovered.Log(l.id)
+				if got, _ := survivor.Positions(); got.InFile < after.InFile {
+					t.Fatalf("seed %d, step %d: %+v after a kill, %+v before it", seed, step, got, after)
 				}
 				must(t, recovered.Close())
 			}

@@ -87,7 +87,7 @@ func (f *following) moved(positions kafkaproto.Positions) {
 // nextFetch returns the values of the next fetch, and its report of the log's current positions. The caller holds round.mu, so this lane
 // does not truncate meanwhile.
 func (f *following) nextFetch(now time.Time) (next replication.Fetch, report kafkaproto.FollowerReport, ok bool) {
-	positions := f.p.log().Positions()
+	positions, _ := f.p.log().Positions()
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
 	if f.p.follows != f {

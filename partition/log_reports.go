@@ -152,7 +152,8 @@ func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkapr
 	}
 	l := p.log()
 	ends := l.Ends()
-	inFile := kafkaproto.Offset(l.Positions().InFile)
+	positions, _ := l.Positions()
+	inFile := kafkaproto.Offset(positions.InFile)
 	report.Unusable = false
 	report.Start = ends.Start
 	report.End = max(ends.Start, inFile)

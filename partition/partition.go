@@ -86,7 +86,7 @@ func (p *Partition) lead(a replication.Decided) {
 	self := p.manager.nodeID
 	p.role.Lock()
 	ends := p.beginEpoch(a.Epoch)
-	positions := p.log().Positions()
+	positions, _ := p.log().Positions()
 	failed := p.Dir().Failed()
 	p.mu.Lock()
 	known := p.high()
@@ -186,8 +186,8 @@ func (p *Partition) configure(t *topic) {
 
 // logMoved is the engine's callback: a position or the start of the log has moved, or the engine has failed.
 func (p *Partition) logMoved() {
-	l := p.log()
-	positions, start, failed := l.Positions(), l.Ends().Start, p.Dir().Failed()
+	positions, start := p.log().Positions()
+	failed := p.Dir().Failed()
 	queued := kafkaproto.Offset(positions.Queued)
 	if planted.Is(planted.LeaderCountsQueued) {
 		positions.InFile = kafkaproto.InFileOffset(queued)

@@ -22,7 +22,7 @@ type Status struct {
 // Status returns the state of the partition.
 func (p *Partition) Status() Status {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
-	positions := p.log().Positions()
+	positions, _ := p.log().Positions()
 	ends := p.log().Ends()
 	return Status{
 		HighWatermark: v.high, LastStable: p.lastStable(v.high), Start: ends.Start, End: ends.Next,
