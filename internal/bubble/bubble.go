@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // drainTime is how long goroutines may outlive a test's cleanup, for example in a backoff or a read with a deadline. One that is left
@@ -43,8 +44,19 @@ var networks sync.Map
 // Test runs f in a new bubble, whose clock starts at the real time. f cannot call t.Run or t.Parallel: call those first.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
+	synctest.Test(t, withClockAndNetwork(f))
+}
+
+// Run runs f as a subtest in a new bubble. It is testwait.Run with the clock and the network of Test.
+func Run(t *testing.T, name string, f func(*testing.T)) {
+	t.Helper()
+	testwait.Run(t, name, withClockAndNetwork(f))
+}
+
+// withClockAndNetwork returns f preceded by the setup of its bubble. It reads the real time, so it must be called outside the bubble.
+func withClockAndNetwork(f func(*testing.T)) func(*testing.T) {
 	start := time.Now()
-	synctest.Test(t, func(t *testing.T) {
+	return func(t *testing.T) {
 		time.Sleep(time.Until(start)) // Raft terms, for one, are derived from the date, and synctest starts in 2000
 		n := &network{MemNet: env.NewMemNet()}
 		networks.Store(t.Context(), n)
@@ -54,13 +66,7 @@ func Test(t *testing.T, f func(*testing.T)) {
 		})
 		n.client = &http.Client{Transport: Transport(t)}
 		f(t)
-	})
-}
-
-// Run runs f as a subtest in a new bubble.
-func Run(t *testing.T, name string, f func(*testing.T)) {
-	t.Helper()
-	t.Run(name, func(t *testing.T) { Test(t, f) })
+	}
 }
 
 // Net returns the network of the test's bubble, or the real one if the test has none.
