@@ -23,7 +23,7 @@ func stableGroup(t testing.TB) *driver {
 	return d
 }
 
-func TestStepsOfEveryDayAllocateLittle(t *testing.T) {
+func TestCommonStepsAllocateLittle(t *testing.T) {
 	d := stableGroup(t)
 	var in any = classic.Heartbeat{Group: "g", MemberID: "m", Generation: 1}
 	if n := testing.AllocsPerRun(1000, func() { d.step(in) }); n > 0.1 {
@@ -35,7 +35,7 @@ func TestStepsOfEveryDayAllocateLittle(t *testing.T) {
 	}
 }
 
-// consumersOf is a consumer group of so many members, each with 10 partitions, that is at rest.
+// consumersOf returns a driver with a stable consumer group of the given size, in which each member has 10 partitions.
 func consumersOf(t testing.TB, members int) *driver {
 	t.Helper()
 	d := newDriver(Options{Consumer: consumer.Options{MaxSize: members + 1}})
@@ -56,7 +56,7 @@ func consumersOf(t testing.TB, members int) *driver {
 	return d
 }
 
-func TestAHeartbeatThatChangesNothingWritesAndAllocatesNothing(t *testing.T) {
+func TestSteadyHeartbeatDoesNotWriteOrAllocate(t *testing.T) {
 	d := consumersOf(t, 3)
 	mb := d.m.groups["g"].kind.(*consumer.Group).Describe().Members[1]
 	var in any = consumer.Heartbeat{Group: "g", MemberID: mb.MemberID, Epoch: mb.Epoch, RebalanceTimeout: -1}
@@ -98,7 +98,7 @@ func BenchmarkCommit(b *testing.B) {
 
 func BenchmarkReplayOfOffsets(b *testing.B) {
 	m := New(Options{})
-	c := committed{offset: 1, at: 1, expire: -1}
+	c := committedOffset{offset: 1, commitTime: 1, expireTime: -1}
 	r, _ := appendOffset(nil, "group", "topic", 7, &c)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// check holds a machine to what must be true of it at any time, and to the timers that its driver knows of.
+// check verifies the machine's invariants, and that its timers match those of the driver.
 func check(t *testing.T, m *Machine, timers map[string]time.Time) {
 	t.Helper()
 	known := map[string]bool{expireKey: true}
@@ -44,8 +44,8 @@ func check(t *testing.T, m *Machine, timers map[string]time.Time) {
 	}
 }
 
-// compare holds the hard state of a machine against that of one that has replayed its log: all offsets, and every group that
-// is not in the middle of a rebalance.
+// compare verifies that a machine has the same persistent state as one that has replayed its log: all offsets, and
+// every group that is not rebalancing.
 func compare(t *testing.T, live, replayed *Machine) {
 	t.Helper()
 	if got, want := hardState(live, replayed), hardState(replayed, live); got != want {
@@ -61,7 +61,7 @@ func hardState(m, other *Machine) string {
 		if settled(g) && o != nil && settled(o) {
 			hardGroup(&out, g)
 		}
-		g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committed) bool {
+		g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committedOffset) bool {
 			fmt.Fprintf(&out, "  %s/%d %+v\n", topic, p, c)
 			return true
 		})
@@ -78,7 +78,7 @@ func settled(g *group) bool {
 	return g.kind.Type() != classicType || g.kind.State() == "Stable" || g.kind.State() == "Empty"
 }
 
-// hardGroup prints what the log says of a group, and what follows from that for its offsets.
+// hardGroup prints a group's persistent state, and its consequences for offset expiration.
 func hardGroup(out *strings.Builder, g *group) {
 	if c, ok := g.kind.(interface{ Records() []machine.Record }); ok {
 		for _, r := range c.Records() {

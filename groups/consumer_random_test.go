@@ -14,8 +14,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Consumers that do what Kafka's do, while answers are lost, members die, topics and subscriptions change and the coordinator fails over. No partition
-// ever has two owners, and when all is quiet each has one. The machine knows what one made of its log knows, and does the same again for the same seed.
+// Simulated consumers behave like Kafka's while responses are lost, members crash, topics and subscriptions change, and
+// the coordinator fails over. No partition ever has two owners, and each has one after the group settles. The machine
+// always matches a replay of its log, and is deterministic for a seed.
 func TestNoPartitionHasTwoConsumers(t *testing.T) {
 	const seeds, steps = 40, 400
 	for seed := int64(1); seed <= seeds; seed++ {
@@ -26,7 +27,7 @@ func TestNoPartitionHasTwoConsumers(t *testing.T) {
 	}
 }
 
-// rebalanceTimeout is that of all consumers.
+// rebalanceTimeout applies to all consumers.
 const rebalanceTimeout = 15 * time.Second
 
 type consumers struct {
@@ -36,28 +37,28 @@ type consumers struct {
 	members []*consumerClient
 	made    int
 	hash    uint64
-	steps   []func() string // the last ones, for a failure
+	steps   []func() string // the most recent steps, printed on failure
 
-	classics []*classicClient // nil: there are none
-	changes  int              // how often the group has changed its type
-	was      string           // its type
+	classics []*classicClient // nil if there are none
+	changes  int              // number of times the group has changed its type
+	was      string           // its previous type
 }
 
-// consumerClient is a consumer as Kafka's is it.
+// consumerClient simulates a Kafka consumer.
 type consumerClient struct {
-	id       string
-	instance *string
-	topics   []string
-	pattern  string
-	epoch    int32 // 0: it has to join
-	has      []string
-	toldHas  bool     // the coordinator knows of has
-	toGet    []string // its last assignment
-	changed  bool     // it has to say what it is subscribed to
-	full     bool     // it has to say all, because an answer was lost
-	lastWord time.Time
-	revokes  time.Time // since when it has to give up something
-	lose     bool      // the answer to its request
+	id           string
+	instance     *string
+	topics       []string
+	pattern      string
+	epoch        int32 // 0 if it must join
+	has          []string
+	reported     bool     // has was reported to the coordinator
+	toGet        []string // its last assignment
+	changed      bool     // it must send its subscription
+	full         bool     // it must send a full request, because a response was lost
+	lastResponse time.Time
+	revokes      time.Time // when its pending revocation began
+	lose         bool      // drop the response to its request
 }
 
 func newConsumers(seed int64) *consumers {
@@ -86,14 +87,14 @@ func (w *consumers) run(t *testing.T, steps int) uint64 {
 	return w.hash
 }
 
-// check holds that no two consumers that the coordinator may think alive have the same partition.
+// check verifies that no two consumers that the coordinator may consider alive own the same partition.
 func (w *consumers) check(t *testing.T) {
 	t.Helper()
 	check(t, w.m, w.timers)
 	owners := map[string]string{}
 	for _, c := range w.members {
-		if w.now.Sub(c.lastWord) >= w.o.Consumer.SessionTimeout || !c.revokes.IsZero() && w.now.Sub(c.revokes) >= rebalanceTimeout {
-			continue // it may have been removed, and does not know. Kafka's consumers leave by themselves when they take so long
+		if w.now.Sub(c.lastResponse) >= w.o.Consumer.SessionTimeout || !c.revokes.IsZero() && w.now.Sub(c.revokes) >= rebalanceTimeout {
+			continue // it may have been removed without noticing; Kafka's consumers leave after such a delay
 		}
 		for _, p := range c.has {
 			if owners[p] != "" {
@@ -103,7 +104,7 @@ func (w *consumers) check(t *testing.T) {
 		}
 	}
 	for _, c := range w.classics {
-		if w.now.Sub(c.lastWord) >= classicSession {
+		if w.now.Sub(c.lastResponse) >= classicSession {
 			continue
 		}
 		for _, p := range c.has {
@@ -135,7 +136,7 @@ func (w *consumers) note(text string, args ...any) {
 
 func (w *consumers) act() {
 	if w.classics != nil && w.r.Intn(25) == 0 {
-		for _, c := range slices.Clone(w.members) { // the group becomes a classic one, if there are such members
+		for _, c := range slices.Clone(w.members) { // the group is downgraded if it has classic members
 			w.stop(c)
 		}
 	}
@@ -179,7 +180,7 @@ func (w *consumers) start() {
 		return
 	}
 	w.made++
-	c := &consumerClient{id: fmt.Sprintf("m%d", w.made), lastWord: w.now}
+	c := &consumerClient{id: fmt.Sprintf("m%d", w.made), lastResponse: w.now}
 	if w.r.Intn(3) == 0 {
 		instance := fmt.Sprintf("i%d", w.r.Intn(3))
 		c.instance = &instance
@@ -188,7 +189,7 @@ func (w *consumers) start() {
 	w.members = append(w.members, c)
 }
 
-// stop ends a consumer: some say so, others just die. What they had is free for others when the coordinator knows.
+// stop ends a consumer, which either leaves or crashes. Its partitions become free once the coordinator notices.
 func (w *consumers) stop(c *consumerClient) {
 	w.members = slices.DeleteFunc(w.members, func(o *consumerClient) bool { return o == c })
 	c.has = nil
@@ -225,18 +226,18 @@ func (w *consumers) changeTopics(c *cluster) {
 	w.note("topics are %v", c.topics)
 }
 
-// beat is a heartbeat. Before it the consumer gives up what it was told to, and then takes what it was given.
+// beat sends a heartbeat. Before that, the consumer revokes the partitions that it lost, and then takes its new ones.
 func (w *consumers) beat(c *consumerClient, lose bool) {
 	in := consumer.Heartbeat{Group: "g", MemberID: c.id, Epoch: c.epoch, InstanceID: c.instance, RebalanceTimeout: -1, ClientID: "c"}
 	if c.epoch > 0 && w.r.Intn(3) > 0 {
 		now := slices.Clone(c.toGet)
 		if !slices.Equal(now, c.has) {
-			c.has, c.toldHas = now, false
+			c.has, c.reported = now, false
 		}
 		c.revokes = time.Time{}
 	}
 	if c.epoch == 0 {
-		c.has, c.toGet, c.toldHas, c.changed = nil, nil, false, true
+		c.has, c.toGet, c.reported, c.changed = nil, nil, false, true
 		in.RebalanceTimeout, c.revokes = rebalanceTimeout, time.Time{}
 	}
 	if c.full {
@@ -245,7 +246,7 @@ func (w *consumers) beat(c *consumerClient, lose bool) {
 	if c.changed || c.full {
 		in.Topics, in.Pattern = c.topics, &c.pattern
 	}
-	if !c.toldHas {
+	if !c.reported {
 		in.TellsOwned, in.Owned = true, partitionsOf(slices.Clone(c.has))
 	}
 	c.lose = lose
@@ -268,18 +269,18 @@ func (w *consumers) hear(name string, a machine.Reply) {
 	}
 	c := w.members[i]
 	if c.lose {
-		c.toldHas, c.full = false, true
+		c.reported, c.full = false, true
 		return
 	}
 	w.note("%s is told %s", name, showReply(a))
-	answer, ok := a.Value.(*consumer.HeartbeatAnswer)
+	resp, ok := a.Value.(*consumer.HeartbeatAnswer)
 	switch {
 	case ok:
-		c.epoch, c.lastWord, c.changed, c.toldHas = answer.Epoch, w.now, false, true
+		c.epoch, c.lastResponse, c.changed, c.reported = resp.Epoch, w.now, false, true
 		c.full = false
-		if answer.IsAssigned {
+		if resp.IsAssigned {
 			c.toGet = nil
-			for _, t := range answer.Assigned {
+			for _, t := range resp.Assigned {
 				for _, p := range t.Partitions {
 					c.toGet = append(c.toGet, fmt.Sprintf("%s/%d", nameOf(t.Topic), p))
 				}
@@ -290,13 +291,13 @@ func (w *consumers) hear(name string, a machine.Reply) {
 		}
 	case kafkaproto.Code(a.Err) == kafkaproto.ErrUnreleasedInstanceID.Num, kafkaproto.Code(a.Err) == kafkaproto.ErrFencedInstanceID.Num:
 		c.has, c.epoch = nil, 0
-		w.members = slices.Delete(w.members, i, i+1) // its program ends
+		w.members = slices.Delete(w.members, i, i+1) // its process exits
 	default:
 		c.has, c.epoch = nil, 0
 	}
 }
 
-// anything is a request that need not make sense.
+// anything sends a random, possibly invalid request.
 func (w *consumers) anything() {
 	id := fmt.Sprintf("x%d", w.r.Intn(3))
 	epoch := int32(w.r.Intn(8) - 2)
@@ -314,7 +315,7 @@ func (w *consumers) anything() {
 	w.step("anyone", OffsetCommit{Group: "g", MemberID: id, Generation: epoch, KnowsEpochs: true, Retention: -1, Offsets: []CommitOffset{{Topic: "t", TopicID: topicID("t")}}})
 }
 
-// settle lets all that are there do what they have to. Then each partition that somebody is subscribed to has an owner.
+// settle runs the remaining consumers until the group is stable. Every subscribed partition must then have an owner.
 func (w *consumers) settle(t *testing.T) {
 	for range 60 {
 		for _, c := range slices.Clone(w.members) {

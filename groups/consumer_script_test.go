@@ -16,13 +16,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What scripts say to consumer groups:
+// Script commands for consumer groups:
 //
-//	topics t=3 u=2                  the cluster's topics from now on
-//	beat id=m1 epoch=0 topics=(t)   a heartbeat; one with epoch 0 says all that a member has to
+//	topics t=3 u=2                  sets the cluster's topics
+//	beat id=m1 epoch=0 topics=(t)   a heartbeat; with epoch 0 it has all required fields
 //	describe-consumers
 
-// cluster is the topics of a script. A topic's id is its name, with a number behind it if it was made anew.
+// cluster holds the topics of a script. A topic's ID is its name, followed by a number if it was re-created.
 type cluster struct {
 	version int64
 	topics  map[string]topics.Topic
@@ -35,7 +35,7 @@ func topicID(name string) (id kafkaproto.TopicID) {
 	return id
 }
 
-// with is the cluster after a change.
+// with returns the cluster after a change.
 func (c *cluster) with(change func(*cluster)) *cluster {
 	next := &cluster{version: c.version + 1, topics: map[string]topics.Topic{}, created: map[int64][]string{}, racks: c.racks}
 	for version, names := range c.created {
@@ -124,7 +124,7 @@ func (a args) beat(g, id string) (string, any) {
 	return "beat " + id, in
 }
 
-// text is an optional argument; "-" is an empty one.
+// text returns an optional argument, for which "-" means empty.
 func (a args) text(name string) *string {
 	s := a.opt(name)
 	if s != nil && *s == "-" {
@@ -133,7 +133,7 @@ func (a args) text(name string) *string {
 	return s
 }
 
-// partitionsOf reads t/0, t/1 and so on; "-" is nothing.
+// partitionsOf parses t/0, t/1 and so on; "-" means none.
 func partitionsOf(names []string) (ps assign.Partitions) {
 	slices.Sort(names)
 	for _, name := range names {

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Whatever stands in the log, replaying it does not panic, does not take long, and leaves a machine that works.
+// Replaying arbitrary records neither panics nor takes long, and leaves a working machine.
 func FuzzReplay(f *testing.F) {
 	for _, k := range kafkaRecords(f) {
 		if !k.marker {

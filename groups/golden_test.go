@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// kafkaRecord is a line of a file in testdata with what Kafka wrote.
+// kafkaRecord is a record that Kafka wrote, from a line of a file in testdata.
 type kafkaRecord struct {
 	offset int64
 	p      machine.Producer
@@ -60,9 +60,9 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
+func TestRecordEncodingMatchesKafka(t *testing.T) {
 	m := New(Options{})
-	groups, offsets, consumers, sharers, others := 0, 0, 0, 0, 0
+	groups, offsets, consumers, shareGroup, others := 0, 0, 0, 0, 0
 	for _, k := range kafkaRecords(t) {
 		if k.marker {
 			m.ReplayMarker(k.offset, k.p, k.r.Value[len(k.r.Value)-1] == 1)
@@ -77,7 +77,7 @@ func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
 			consumers++
 			got = rewritten(m, "modern", k.r)
 		case share.Owns(int16(version)):
-			sharers++
+			shareGroup++
 			got = rewritten(m, "share", k.r)
 		case version > classic.KeyVersion:
 			others++
@@ -93,12 +93,12 @@ func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
 			t.Errorf("record %d:\nKafka wrote %x = %x\nwe write    %x = %x", k.offset, k.r.Key, k.r.Value, got.Key, got.Value)
 		}
 	}
-	if groups < 5 || offsets < 5 || consumers < 5 || sharers < 5 {
-		t.Fatalf("%d records of groups, %d of offsets, %d of consumer groups, %d of share groups, %d others", groups, offsets, consumers, sharers, others)
+	if groups < 5 || offsets < 5 || consumers < 5 || shareGroup < 5 {
+		t.Fatalf("%d records of groups, %d of offsets, %d of consumer groups, %d of share groups, %d others", groups, offsets, consumers, shareGroup, others)
 	}
 }
 
-// rewritten is the record with the same key that the machine would write of a group now.
+// rewritten returns the record with the same key that the machine would write for the group now.
 func rewritten(m *Machine, group string, r machine.Record) machine.Record {
 	for _, now := range m.groups[group].kind.(interface{ Records() []machine.Record }).Records() {
 		if bytes.Equal(now.Key, r.Key) {
@@ -108,7 +108,7 @@ func rewritten(m *Machine, group string, r machine.Record) machine.Record {
 	return machine.Record{}
 }
 
-// rewrittenGroup is the record that the machine would write of the group now.
+// rewrittenGroup returns the group metadata record that the machine would write now.
 func rewrittenGroup(m *Machine, r machine.Record) machine.Record {
 	id := string(r.Key[4:])
 	if r.Value == nil {
@@ -132,7 +132,7 @@ func rewrittenOffset(t *testing.T, m *Machine, k kafkaRecord) machine.Record {
 	}
 	c, ok := m.groups[group].offset(topic, partition)
 	if k.p.ID >= 0 {
-		c, ok = m.txns[k.p.ID].offsets[offsetName{group, topic, partition}]
+		c, ok = m.txns[k.p.ID].offsets[offsetKey{group, topic, partition}]
 	}
 	if !ok {
 		t.Fatalf("record %d is not known", k.offset)
@@ -141,7 +141,7 @@ func rewrittenOffset(t *testing.T, m *Machine, k kafkaRecord) machine.Record {
 	return r
 }
 
-func TestAMachineMadeOfKafkasRecordsKnowsItsGroups(t *testing.T) {
+func TestReplayOfKafkaRecordsRestoresGroups(t *testing.T) {
 	m := New(Options{})
 	for _, k := range kafkaRecords(t) {
 		if k.marker {
@@ -169,7 +169,7 @@ func TestAMachineMadeOfKafkasRecordsKnowsItsGroups(t *testing.T) {
 	}
 }
 
-func TestRecordsThatCantBeReadAreErrors(t *testing.T) {
+func TestReplayRejectsMalformedRecords(t *testing.T) {
 	offset := offsetTombstone("g", "t", 0).Key
 	for name, r := range map[string]machine.Record{
 		"no key":                   {Value: []byte{0, 1}},
@@ -189,8 +189,8 @@ func TestRecordsThatCantBeReadAreErrors(t *testing.T) {
 	}
 }
 
-func TestGroupsAreOnKafkasPartitions(t *testing.T) {
-	// What Kafka's Utils.abs(groupId.hashCode()) % 50 gives.
+func TestCoordinatorPartitionMatchesKafka(t *testing.T) {
+	// The results of Kafka's Utils.abs(groupId.hashCode()) % 50.
 	for group, want := range map[string]int32{"": 0, "g": 3, "my-group": 12, "polygenelubricants": 0, "größe": 7, "\U0001F600": 49} {
 		if got := kafkaproto.CoordinatorPartition(group, 50); got != want {
 			t.Errorf("kafkaproto.CoordinatorPartition(%s) = %d, want %d", strconv.Quote(group), got, want)

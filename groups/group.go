@@ -10,16 +10,16 @@ import (
 	"github.com/streambus/streambus/groups/streams"
 )
 
-// group is what groups of every kind have: an id, and committed offsets.
+// group is the state that all group types have in common: an ID and committed offsets. The members are in kind.
 type group struct {
 	id       string
 	kind     kind
 	topics   map[string]*topicOffsets
-	deleted  bool    // its record is a tombstone; it is kept for openTxns
-	openTxns []int64 // producers with an open transaction that has offsets of this group
+	deleted  bool    // the group record has a tombstone, but openTxns still refer to the group
+	openTxns []int64 // IDs of the producers whose open transactions have offsets of this group
 }
 
-// Types of groups, as ListGroups has them.
+// Group types, as reported by ListGroups.
 const (
 	classicType  = "classic"
 	consumerType = "consumer"
@@ -27,7 +27,7 @@ const (
 	streamsType  = "streams"
 )
 
-// newKind makes a group without members of a type.
+// newKind returns the state of an empty group of the given type.
 func (m *Machine) newKind(id, typ string) kind {
 	switch typ {
 	case consumerType:
@@ -40,21 +40,23 @@ func (m *Machine) newKind(id, typ string) kind {
 	return classic.New(id, &m.o.Classic)
 }
 
-// newGroup makes a group without members, which the machine doesn't know yet.
+// newGroup returns an empty group without adding it to the machine.
 func (m *Machine) newGroup(id, typ string) *group {
 	id = strings.Clone(id)
 	return &group{id: id, kind: m.newKind(id, typ)}
 }
 
-// makeGroup adds a group for offsets that have no group's record.
-func (m *Machine) makeGroup(id string) *group {
+// addSimpleGroup adds an empty classic group, which is how the machine stores offsets that have no group record.
+// Callers that create another group type replace its kind.
+func (m *Machine) addSimpleGroup(id string) *group {
 	g := m.newGroup(id, classicType)
 	m.groups[g.id] = g
 	return g
 }
 
-// removeGroup is the replay of a tombstone of a group's record. If the group still has offsets, it is a simple group from now on. If it has
-// offsets in open transactions, it is kept until their markers come.
+// removeGroup replays the tombstone of a group record. A group that still has committed offsets becomes a simple group.
+// A group that only has offsets in open transactions is marked as deleted, and ReplayMarker removes it when the last of
+// them ends.
 func (m *Machine) removeGroup(g *group) {
 	if len(g.topics) == 0 && len(g.openTxns) == 0 {
 		delete(m.groups, g.id)
@@ -67,7 +69,7 @@ func sortGroups(gs []*group) {
 	slices.SortFunc(gs, func(a, b *group) int { return strings.Compare(a.id, b.id) })
 }
 
-// sortedGroups are all groups by id.
+// sortedGroups returns all groups, sorted by ID.
 func (m *Machine) sortedGroups() []*group {
 	out := make([]*group, 0, len(m.groups))
 	for _, g := range m.groups {

@@ -6,23 +6,25 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// deleteGroup removes a group without members, with its offsets. Kafka: GroupCoordinatorShard.deleteGroups. The share coordinators of a share group are told
-// first.
+// deleteGroup deletes an empty group and its offsets. Kafka: GroupCoordinatorShard.deleteGroups.
+//
+// For a share group, the share coordinators delete their state first. A member may join in the meantime, so the group
+// is validated again before its tombstones are written.
 func (m *Machine) deleteGroup(t machine.Ticket, in DeleteGroup) {
 	g := m.groups[in.Group]
-	if err := mayDelete(g); err != nil {
+	if err := validateDelete(g); err != nil {
 		m.step.Answer(t, nil, err)
 		return
 	}
-	sharers, ok := g.kind.(*share.Group)
+	shareGroup, ok := g.kind.(*share.Group)
 	if !ok {
 		m.writeDeletion(g)
 		m.step.Answer(t, nil, nil)
 		return
 	}
-	sharers.DeleteStates(&m.step, func(s *machine.Step, err error) {
+	shareGroup.DeleteStates(&m.step, func(s *machine.Step, err error) {
 		if err == nil {
-			err = mayDelete(m.groups[in.Group])
+			err = validateDelete(m.groups[in.Group])
 		}
 		if err == nil {
 			m.writeDeletion(g)
@@ -31,16 +33,17 @@ func (m *Machine) deleteGroup(t machine.Ticket, in DeleteGroup) {
 	})
 }
 
-func mayDelete(g *group) error {
+func validateDelete(g *group) error {
 	if g == nil {
 		return kafkaproto.ErrGroupIDNotFound
 	}
 	return g.kind.MayDelete()
 }
 
-// writeDeletion writes the tombstones of a group. Its offsets may be more than a batch holds; the group's own record goes last.
+// writeDeletion writes the tombstones of a group. They may not fit into one batch, so the group's own records come
+// after the offsets: if a crash loses the last batches, the group still exists and can be deleted again.
 func (m *Machine) writeDeletion(g *group) {
-	g.eachOffset(func(topic string, p kafkaproto.PartitionID, _ committed) bool {
+	g.eachOffset(func(topic string, p kafkaproto.PartitionID, _ committedOffset) bool {
 		m.step.Record(offsetTombstone(g.id, topic, p))
 		return true
 	})

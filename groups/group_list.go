@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// listGroups tells which groups there are, by id. A filter that names nothing known lets nothing through. Kafka:
-// GroupMetadataManager.listGroups.
+// listGroups returns the groups that match the filters, sorted by ID. An unknown state or type in a filter matches no
+// group. Kafka: GroupMetadataManager.listGroups.
 func (m *Machine) listGroups(in ListGroups) []ListedGroup {
 	out := []ListedGroup{}
 	states := filter{in.States, map[string]bool{}}
 	types := filter{in.Types, map[string]bool{}}
 	for _, g := range m.sortedGroups() {
 		row := ListedGroup{Group: g.id, ProtocolType: g.kind.ProtocolType(), State: g.kind.State(), Type: g.kind.Type()}
-		if states.passes(row.State) && types.passes(row.Type) {
+		if states.matches(row.State) && types.matches(row.Type) {
 			out = append(out, row)
 		}
 	}
@@ -26,7 +26,7 @@ type filter struct {
 	results map[string]bool
 }
 
-func (f filter) passes(value string) bool {
+func (f filter) matches(value string) bool {
 	result, ok := f.results[value]
 	if !ok {
 		result = len(f.names) == 0 || slices.ContainsFunc(f.names, func(name string) bool {

@@ -1,6 +1,6 @@
 package groups
 
-// overview tells of each group how many members it has, and what it has committed.
+// overview returns the member count and the committed offsets of each group.
 func (m *Machine) overview() []GroupOverview {
 	out := make([]GroupOverview, 0, len(m.groups))
 	for _, g := range m.sortedGroups() {

@@ -37,8 +37,8 @@ func TestManyEmptyGroupsExpireInSmallSteps(t *testing.T) {
 }
 
 func TestLongGroupIDsExpireWithinABatch(t *testing.T) {
-	const most = 200_000
-	d := newDriver(Options{OffsetRetention: time.Hour, RetentionCheck: time.Minute, MaxBatchBytes: most})
+	const maxBytes = 200_000
+	d := newDriver(Options{OffsetRetention: time.Hour, RetentionCheck: time.Minute, MaxBatchBytes: maxBytes})
 	for i := range 100 {
 		r := classic.New(fmt.Sprint(strings.Repeat("x", 30_000), i), nil).Record()
 		if err := d.m.Replay(d.next, machine.NoProducer, r); err != nil {
@@ -51,14 +51,14 @@ func TestLongGroupIDsExpireWithinABatch(t *testing.T) {
 		for _, rec := range r.Records {
 			size += len(rec.Key)
 		}
-		if size == 0 || size > most {
+		if size == 0 || size > maxBytes {
 			t.Fatalf("a step writes %d bytes, %d groups are left", size, len(d.m.groups))
 		}
 	}
 }
 
-// What removes the offsets of a group may be more than a batch holds.
-func TestWhatDeletesManyOffsetsMayBeParted(t *testing.T) {
+// The tombstones for a group's offsets may exceed one batch.
+func TestOffsetTombstonesMaySpanBatches(t *testing.T) {
 	const topics, each = 3, 2000
 	for name, input := range map[string]any{
 		"group":  DeleteGroup{Group: "g"},
@@ -77,8 +77,8 @@ func TestWhatDeletesManyOffsetsMayBeParted(t *testing.T) {
 	}
 }
 
-// The target of many members may be more than a batch holds.
-func TestALargeTargetMayBeParted(t *testing.T) {
+// The target assignment of many members may exceed one batch.
+func TestLargeTargetAssignmentMaySpanBatches(t *testing.T) {
 	const members = 300
 	d := newDriver(Options{Consumer: consumer.Options{MaxSize: members}, MaxBatchBytes: 20_000})
 	d.step(Metadata{Options: d.m.o, Topics: (&cluster{}).with(func(c *cluster) { c.set("t", 2*members) })})
@@ -98,7 +98,7 @@ func partitions(n int) (ps []kafkaproto.PartitionID) {
 	return ps
 }
 
-func TestAnOffsetThatIsNamedManyTimesIsDeletedOnce(t *testing.T) {
+func TestRepeatedOffsetIsDeletedOnce(t *testing.T) {
 	d := newDriver(Options{MaxMetadataBytes: 10})
 	d.step(OffsetCommit{Group: "g", Generation: -1, Retention: -1, Offsets: rowsOf("topic", 2)})
 	r := d.step(DeleteOffsets{Group: "g", Topics: []OffsetFetchTopic{
@@ -109,8 +109,8 @@ func TestAnOffsetThatIsNamedManyTimesIsDeletedOnce(t *testing.T) {
 	}
 }
 
-// A static member that comes back with more to say than a record holds is refused, and the group stays as it was.
-func TestAStaticMemberThatFitsIntoNoRecordIsRefused(t *testing.T) {
+// A static member that rejoins with more metadata than fits into a record is rejected, and the group is unchanged.
+func TestOversizedStaticMemberIsRejected(t *testing.T) {
 	d := newDriver(Options{MaxBatchBytes: 10_000})
 	instance := "i"
 	in := classic.JoinGroup{Group: "g", NewMemberID: "m1", InstanceID: &instance, ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range"}}, SessionTimeout: time.Minute}

@@ -12,10 +12,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, and the responses returned in Reply.Value. The caller supplies times and new ids. A response has its own Err if
-// Kafka's has other fields besides the error; otherwise the error is in Reply.Err.
+// This file defines the inputs of Machine.Step, and the responses returned in Reply.Value. The caller supplies times
+// and new IDs. Types named ...Answer are responses. A response has its own Err field if Kafka's response carries other
+// fields along with an error; otherwise the error is in Reply.Err.
 
-// Writes tells inputs that always lead to records when they succeed.
+// Writes reports whether the input is one that always writes records when it succeeds.
 func Writes(input any) bool {
 	switch input.(type) {
 	case OffsetCommit, TxnOffsetCommit, DeleteOffsets, DeleteGroup, share.AlterOffsets, share.DeleteOffsets:
@@ -24,61 +25,63 @@ func Writes(input any) bool {
 	return false
 }
 
-// OffsetCommit stores offsets (key 8). Answered with []OffsetCommitAnswer, one for each of Offsets in order, or Reply.Err,
-// which then holds for all. Whether topics and partitions exist was asked before.
+// OffsetCommit commits offsets (API key 8). The response is a []OffsetCommitAnswer in the order of Offsets, or a
+// Reply.Err that applies to all partitions. The caller has already checked that the topics and partitions exist.
 type OffsetCommit struct {
 	Group      string
-	MemberID   string // empty with Generation -1: a simple consumer, allowed while the group has no members
+	MemberID   string // empty with Generation -1 for a simple consumer, which may commit while the group is empty
 	InstanceID *string
-	Generation int32         // in a consumer group the member's epoch
-	Retention  time.Duration // versions 2 to 4; negative: offsets.retention.minutes
+	Generation int32         // the member epoch in a consumer or streams group
+	Retention  time.Duration // set by versions 2 to 4; negative means offsets.retention.minutes
 	Offsets    []CommitOffset
-	// KnowsEpochs is set from version 9 on, which members of consumer groups must use. There a group that does not exist is GROUP_ID_NOT_FOUND, else
-	// ILLEGAL_GENERATION.
+	// KnowsEpochs is set for version 9 and later, which members of consumer and streams groups must use. If it is set,
+	// a commit to a nonexistent group fails with GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 	KnowsEpochs bool
 	// Deprecated: Use KnowsEpochs.
 	KnowsGroupIDNotFound bool
 }
 
-// CommitOffset is one offset to be stored.
+// CommitOffset is the offset to commit for one partition.
 type CommitOffset struct {
 	Topic       string
-	TopicID     kafkaproto.TopicID // zero where it isn't known
+	TopicID     kafkaproto.TopicID // zero if unknown
 	Partition   kafkaproto.PartitionID
 	Offset      kafkaproto.Offset
-	LeaderEpoch kafkaproto.LeaderEpoch // -1: none
+	LeaderEpoch kafkaproto.LeaderEpoch // -1 if unknown
 	Metadata    *string
-	Timestamp   *kafkaproto.Timestamp // version 1 gives its own; nil: now
+	Timestamp   *kafkaproto.Timestamp // set by version 1; nil means the current time
 }
 
-// OffsetCommitAnswer answers for one row of OffsetCommit.
+// OffsetCommitAnswer is the result for one partition of an OffsetCommit.
 type OffsetCommitAnswer struct {
 	Topic     string
 	Partition kafkaproto.PartitionID
 	Err       error
 }
 
-// TxnOffsetCommit stores offsets that count when the transaction of Producer commits (key 28). Answered like OffsetCommit.
-// Result.Producer is set with its records.
+// TxnOffsetCommit adds offsets to the open transaction of Producer (API key 28). They take effect when the transaction
+// commits. The response is the same as for OffsetCommit. If the step writes records, it sets Result.Producer.
 type TxnOffsetCommit struct {
 	Group      string
 	Producer   machine.Producer
-	MemberID   string // empty with Generation -1: not checked (versions before 3 have none)
+	MemberID   string // empty with Generation -1 to skip validation, as in versions before 3
 	InstanceID *string
 	Generation int32
 	Offsets    []CommitOffset
-	// KnowsEpochs is set from version 6 on. Before, a group that does not exist and an old epoch are ILLEGAL_GENERATION.
+	// KnowsEpochs is set for version 6 and later. Earlier versions get ILLEGAL_GENERATION for a nonexistent group and
+	// for a stale member epoch.
 	KnowsEpochs bool
 }
 
-// OffsetFetch asks for committed offsets of one group (key 9). Answered with OffsetFetchAnswer, or Reply.Err.
+// OffsetFetch requests the committed offsets of one group (API key 9). The response is an OffsetFetchAnswer, or
+// Reply.Err.
 type OffsetFetch struct {
 	Group         string
-	MemberID      *string // of a consumer group's member; nil: not checked
+	MemberID      *string // set by members of consumer and streams groups; nil skips validation
 	MemberEpoch   int32
-	All           bool // all offsets that there are; Topics is then ignored
+	All           bool // fetch all offsets of the group, and ignore Topics
 	Topics        []OffsetFetchTopic
-	RequireStable bool // offsets of open transactions: UNSTABLE_OFFSET_COMMIT (KIP-447)
+	RequireStable bool // return UNSTABLE_OFFSET_COMMIT for partitions with a pending offset (KIP-447)
 }
 
 // OffsetFetchTopic names partitions of a topic.
@@ -88,7 +91,8 @@ type OffsetFetchTopic struct {
 	Partitions []kafkaproto.PartitionID
 }
 
-// OffsetFetchAnswer answers OffsetFetch: the topics in the order of the request, with All in any order.
+// OffsetFetchAnswer is the response to OffsetFetch. Topics are in the order of the request; with All, their order is
+// unspecified.
 type OffsetFetchAnswer struct {
 	Topics []FetchedTopic
 }
@@ -100,7 +104,7 @@ type FetchedTopic struct {
 	Partitions []FetchedOffset
 }
 
-// FetchedOffset is a committed offset; Offset and LeaderEpoch are -1 and Metadata empty where there is none.
+// FetchedOffset is a committed offset. If the partition has none, Offset and LeaderEpoch are -1 and Metadata is empty.
 type FetchedOffset struct {
 	Partition   kafkaproto.PartitionID
 	Offset      kafkaproto.Offset
@@ -109,27 +113,28 @@ type FetchedOffset struct {
 	Err         error
 }
 
-// DeleteOffsets removes committed offsets (key 47). Answered with []OffsetCommitAnswer, one for each row, or Reply.Err.
-// A topic that a member of a live group is subscribed to is GROUP_SUBSCRIBED_TO_TOPIC.
+// DeleteOffsets deletes committed offsets (OffsetDelete, API key 47). The response is a []OffsetCommitAnswer with one
+// entry per partition, or Reply.Err. Partitions of a topic to which a member is subscribed fail with
+// GROUP_SUBSCRIBED_TO_TOPIC.
 type DeleteOffsets struct {
 	Group  string
 	Topics []OffsetFetchTopic
 }
 
-// DeleteGroup deletes a group with its offsets (key 42). Answered with nil, or Reply.Err: NON_EMPTY_GROUP,
-// GROUP_ID_NOT_FOUND.
+// DeleteGroup deletes a group and its offsets (API key 42). The response is nil, or a Reply.Err such as NON_EMPTY_GROUP
+// or GROUP_ID_NOT_FOUND.
 type DeleteGroup struct {
 	Group string
 }
 
-// ListGroups lists the groups of this machine (key 16). Empty filters let all through; they are compared without regard to
-// case. Answered with []ListedGroup.
+// ListGroups lists the groups of this machine (API key 16). Filters are case-insensitive, and an empty filter matches
+// every group. The response is a []ListedGroup.
 type ListGroups struct {
 	States []string
 	Types  []string // "classic", "consumer", "share", "streams"
 }
 
-// ListedGroup is a row of ListGroups.
+// ListedGroup is an entry of the response to ListGroups.
 type ListedGroup struct {
 	Group        string
 	ProtocolType string
@@ -137,48 +142,51 @@ type ListedGroup struct {
 	Type         string
 }
 
-// Overview asks what telemetry tells of all groups of this machine. Answered with []GroupOverview, by id.
+// Overview requests a summary of all groups of this machine, for telemetry. The response is a []GroupOverview, sorted
+// by group ID.
 type Overview struct{}
 
-// GroupOverview is a group with the number of its members and its committed offsets. Those of open transactions do not count yet.
+// GroupOverview is a group with its member count and committed offsets. It omits the pending offsets of open
+// transactions.
 type GroupOverview struct {
 	ListedGroup
 	Members int
-	Topics  []TopicPositions // by name
+	Topics  []TopicPositions // sorted by name
 }
 
 // TopicPositions are the committed offsets of a topic.
 type TopicPositions struct {
 	Topic      string
-	TopicID    kafkaproto.TopicID // zero where it isn't known
-	Partitions []Position         // by partition
+	TopicID    kafkaproto.TopicID // zero if unknown
+	Partitions []Position         // sorted by partition
 }
 
-// Position is how far a group has read a partition.
+// Position is the committed offset of one partition.
 type Position struct {
 	Partition kafkaproto.PartitionID
 	Offset    kafkaproto.Offset
 }
 
-// TopicsDeleted tells that topics are gone: their committed offsets go too. Not answered.
-// An offset whose topic id is known and is another one than that in IDs stays: the topic was made anew.
+// TopicsDeleted notifies the machine that topics were deleted, so that it deletes their committed offsets. It has no
+// response. An offset whose topic ID is known and differs from the one in IDs is kept, because it belongs to a
+// re-created topic.
 type TopicsDeleted struct {
 	Topics []string
-	IDs    []kafkaproto.TopicID // of Topics, in their order; may be missing
+	IDs    []kafkaproto.TopicID // parallel to Topics; optional
 }
 
-// Metadata is what the cluster is like from now on. Not answered.
+// Metadata replaces the machine's options and its view of the topics. It has no response.
 type Metadata struct {
 	Options Options
 	Topics  topics.Snapshot
 }
 
-// TimerFired is the input that a machine.Timer asked for. Not answered.
+// TimerFired notifies the machine that a machine.Timer has expired. It has no response.
 type TimerFired struct {
 	Key string
 }
 
-// Options are the properties of coordinators, with Kafka's names.
+// Options is the configuration of the group coordinator. The comments name Kafka's properties.
 type Options struct {
 	Classic          classic.Options
 	Consumer         consumer.Options
@@ -187,7 +195,7 @@ type Options struct {
 	MaxMetadataBytes int           // offset.metadata.max.bytes
 	OffsetRetention  time.Duration // offsets.retention.minutes
 	RetentionCheck   time.Duration // offsets.retention.check.interval.ms
-	MaxBatchBytes    int           // largest batch that the log takes; 0: a little less than Kafka's default
+	MaxBatchBytes    int           // max batch size of the log; 0 means slightly less than Kafka's default
 
 	// Deprecated: Use Classic.InitialRebalanceDelay.
 	InitialRebalanceDelay time.Duration

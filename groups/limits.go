@@ -1,11 +1,13 @@
 package groups
 
-// What bounds a machine beside Options. None of these is Kafka's.
+// Fixed limits of a machine, in addition to Options. They do not correspond to Kafka properties.
 const (
-	// longestString is what fits into a string of a record.
-	longestString = 1<<15 - 1
-	// maxTombstones is how many one step of the expiry writes. The next step follows at once.
+	// maxStringBytes is the maximum length of a string in a record.
+	maxStringBytes = 1<<15 - 1
+	// maxTombstones is the maximum number of tombstones that one step of offset expiration writes. The next step
+	// follows immediately.
 	maxTombstones = 5_000
-	// defaultBatchBytes stands for Options.MaxBatchBytes if that is not set: a little less than Kafka's message.max.bytes.
+	// defaultBatchBytes applies if Options.MaxBatchBytes is not set. It is slightly less than Kafka's default
+	// message.max.bytes.
 	defaultBatchBytes = 1_000_000
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// driver replays what steps decide and keeps nothing.
+// driver replays the records of each step, and does not keep a log.
 type driver struct {
 	m    *Machine
 	now  time.Time
@@ -78,7 +78,7 @@ func TestAMillionOffsetsFit(t *testing.T) {
 	m := New(Options{})
 	buf := make([]byte, 0, 256)
 	for i := range 1_000_000 {
-		c := committed{offset: kafkaproto.Offset(i), leaderEpoch: 1, at: 1_700_000_000_000, expire: -1, topicID: kafkaproto.TopicID{1}}
+		c := committedOffset{offset: kafkaproto.Offset(i), leaderEpoch: 1, commitTime: 1_700_000_000_000, expireTime: -1, topicID: kafkaproto.TopicID{1}}
 		r, _ := appendOffset(buf[:0], group1000[i/1000], topic10[i/100%10], kafkaproto.PartitionID(i%100), &c)
 		if err := m.Replay(int64(i), machine.NoProducer, r); err != nil {
 			t.Fatal(err)
@@ -118,8 +118,8 @@ func TestMetadataIsMeasuredAsJavaDoes(t *testing.T) {
 	}
 }
 
-func TestWhatNoRecordCanHoldIsRefused(t *testing.T) {
-	huge := strings.Repeat("x", longestString+1)
+func TestOversizedStringsAreRejected(t *testing.T) {
+	huge := strings.Repeat("x", maxStringBytes+1)
 	ok := classic.JoinGroup{Group: "g", NewMemberID: "m", ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range"}}}
 	d := newDriver(Options{MaxMetadataBytes: 10})
 	for name, c := range map[string]struct {
@@ -148,7 +148,7 @@ func TestWhatNoRecordCanHoldIsRefused(t *testing.T) {
 	}
 }
 
-func TestIDsThatAreNotUsedAreLimited(t *testing.T) {
+func TestPendingMembersAreLimited(t *testing.T) {
 	d := newDriver(Options{})
 	in := classic.JoinGroup{Group: "g", ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range"}}, RequireKnownID: true, SessionTimeout: time.Minute}
 	for i := range 10_000 {
@@ -163,7 +163,7 @@ func TestIDsThatAreNotUsedAreLimited(t *testing.T) {
 	}
 }
 
-func TestUnknownInputsAndTimersDoNoHarm(t *testing.T) {
+func TestUnknownInputsAndTimersAreHarmless(t *testing.T) {
 	d := newDriver(Options{Classic: classic.Options{InitialRebalanceDelay: time.Minute}})
 	if r := d.step(struct{}{}); r.Replies[0].Err == nil {
 		t.Error("an unknown input is answered without error")
@@ -176,24 +176,24 @@ func TestUnknownInputsAndTimersDoNoHarm(t *testing.T) {
 	}
 }
 
-// What a request says is not kept in the memory of the request.
-func TestRequestsMemoryIsNotKept(t *testing.T) {
+// The machine does not retain the memory of a request.
+func TestRequestMemoryIsNotRetained(t *testing.T) {
 	d := newDriver(Options{MaxMetadataBytes: 100})
 	metadata, data := []byte("\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"), []byte("assigned")
 	d.step(classic.JoinGroup{Group: "g", NewMemberID: "m", ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range", Metadata: metadata}}, SessionTimeout: time.Minute})
 	d.now = d.now.Add(time.Second)
 	d.step(TimerFired{Key: "join g"})
 	r := d.step(classic.SyncGroup{Group: "g", MemberID: "m", Generation: 1, Assignments: []classic.Assignment{{MemberID: "m", Data: data}}})
-	said := d.step(classic.DescribeGroup{Group: "g"}).Replies[0].Value.(classic.DescribedGroup).Members[0]
+	described := d.step(classic.DescribeGroup{Group: "g"}).Replies[0].Value.(classic.DescribedGroup).Members[0]
 	clear(metadata)
 	clear(data)
 	clear(r.Records[0].Value)
-	for _, got := range [][]byte{r.Replies[0].Value.(classic.SyncGroupAnswer).Assignment, said.Assignment, d.m.classicGroup("g").Describe().Members[0].Assignment} {
+	for _, got := range [][]byte{r.Replies[0].Value.(classic.SyncGroupAnswer).Assignment, described.Assignment, d.m.classicGroup("g").Describe().Members[0].Assignment} {
 		if string(got) != "assigned" {
 			t.Errorf("the assignment is now %q", got)
 		}
 	}
-	if said.Metadata[6] != 0xff {
-		t.Errorf("the metadata is now %q", said.Metadata)
+	if described.Metadata[6] != 0xff {
+		t.Errorf("the metadata is now %q", described.Metadata)
 	}
 }

@@ -12,30 +12,31 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Machine is the coordinator of all groups of one partition of __consumer_offsets.
+// Machine is the coordinator of all groups in one partition of __consumer_offsets.
 //
-// Committed offsets change by Replay alone. What is in no record (sessions, for example) is changed by Step, and begins anew with Loaded.
+// Only Replay changes committed offsets. State that is not persisted, such as sessions, is changed by Step and is
+// initialized again by Loaded.
 type Machine struct {
 	o        Options
-	consumer consumer.Cluster // what consumer groups see
-	share    share.Cluster    // what share groups see
-	streams  streams.Cluster  // what streams groups see
+	consumer consumer.Cluster // options and topics for consumer groups
+	share    share.Cluster    // options and topics for share groups
+	streams  streams.Cluster  // options and topics for streams groups
 	groups   map[string]*group
-	txns     map[int64]*transaction // open transactions with offsets, by producer id
-	live     bool                   // Loaded was called: from now on Replay only gets records that Step has decided
+	txns     map[int64]*transaction // open transactions with offsets, by producer ID
+	live     bool                   // Loaded was called, so Replay only receives records that Step produced
 
-	step machine.Step // the one under way
+	step machine.Step // the step in progress
 }
 
-// New makes a machine that knows of no group.
+// New returns a machine without groups.
 func New(o Options) *Machine {
 	m := &Machine{groups: map[string]*group{}, txns: map[int64]*transaction{}}
-	m.see(topics.None{})
+	m.setTopics(topics.None{})
 	m.Configure(o)
 	return m
 }
 
-// Configure changes the properties from the next Step on.
+// Configure sets the options for subsequent steps.
 func (m *Machine) Configure(o Options) {
 	o.applyDeprecated()
 	m.o, m.consumer.Options, m.step.BatchBytes = o, o.Consumer, defaultBatchBytes
@@ -45,13 +46,14 @@ func (m *Machine) Configure(o Options) {
 	}
 }
 
-// see shows the cluster's topics to all groups.
-func (m *Machine) see(all topics.Snapshot) {
+// setTopics replaces the topic metadata that all groups use.
+func (m *Machine) setTopics(all topics.Snapshot) {
 	m.consumer.Topics, m.share.Topics, m.streams.Topics = all, all, all
 }
 
-// Step decides on an input (see inputs.go). The caller must give the Records to Replay before the next Step. If they can't be written, it
-// must drop the machine. Step keeps nothing of the input's memory, and does not use the result's memory again.
+// Step handles one input (see inputs.go). The caller must pass the resulting Records to Replay before the next Step,
+// and must discard the machine if they cannot be written. Step neither retains the input's memory nor reuses the
+// result's.
 func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Result[machine.Record] {
 	m.step.Begin(now)
 	switch in := input.(type) {
@@ -62,7 +64,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 	case OffsetFetch:
 		m.fetchOffsets(t, &in)
 	case consumer.Heartbeat:
-		m.heartbeat(t, &in)
+		m.consumerHeartbeat(t, &in)
 	case classic.JoinGroup:
 		m.joinGroup(t, &in)
 	case classic.SyncGroup:
@@ -79,19 +81,19 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 		m.timerFired(in.Key)
 	case Metadata:
 		m.Configure(in.Options)
-		m.see(in.Topics)
+		m.setTopics(in.Topics)
 	case TopicsDeleted:
 		m.topicsDeleted(in)
 	case machine.Outcome:
-		m.outcome(in)
+		m.handleOutcome(in)
 	default:
-		m.administer(t, input)
+		m.stepAdmin(t, input)
 	}
 	return m.step.End()
 }
 
-// administer is Step for what admin clients ask.
-func (m *Machine) administer(t machine.Ticket, input any) {
+// stepAdmin is the part of Step that handles administrative requests.
+func (m *Machine) stepAdmin(t machine.Ticket, input any) {
 	switch in := input.(type) {
 	case classic.DescribeGroup:
 		out := m.classicGroup(in.Group).Describe()
@@ -108,7 +110,7 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 	case Usage:
 		m.step.Answer(t, in.measure(m), nil)
 	case LimitOffsets:
-		in.decide(m, t)
+		in.apply(m, t)
 	case DeleteGroup:
 		m.deleteGroup(t, in)
 	case DeleteOffsets:
@@ -119,13 +121,14 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 		}
 		m.step.Answer(t, rows, nil)
 	case share.DescribeGroup, share.ListPartitions, share.AlterOffsets, share.DeleteOffsets:
-		m.administerShare(t, input)
+		m.stepShareAdmin(t, input)
 	default:
 		m.step.Answer(t, nil, fmt.Errorf("groups: unknown input %T", input))
 	}
 }
 
-// Loaded is called when the whole log was replayed and this node leads. Members get new sessions, and timers are set.
+// Loaded is called when the whole log has been replayed and this node leads the partition. It starts new sessions for
+// all members, and sets the timers.
 func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 	m.live = true
 	m.step.Begin(now)

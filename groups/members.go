@@ -7,16 +7,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Routing of member requests by group type.
+// This file routes member requests by group type.
 
-// classicMembers is what members of the classic protocol ask of their group.
+// classicMembers handles requests of the classic protocol. Both classic groups and consumer groups implement it.
 type classicMembers interface {
 	Join(*machine.Step, machine.Ticket, *classic.JoinGroup)
 	Sync(*machine.Step, machine.Ticket, *classic.SyncGroup)
 	Leave(*machine.Step, *classic.LeaveGroup) []classic.LeaveAnswer
 }
 
-// membersOf finds the group of classic members. Where there is none a nil classic.Group answers.
+// membersOf returns the handler for a group's classic requests. If there is none, it returns a nil *classic.Group,
+// which responds with UNKNOWN_MEMBER_ID.
 func (m *Machine) membersOf(id string) classicMembers {
 	if g := m.groups[id]; g != nil {
 		if members, ok := g.kind.(classicMembers); ok {
@@ -26,7 +27,8 @@ func (m *Machine) membersOf(id string) classicMembers {
 	return (*classic.Group)(nil)
 }
 
-// classicHeartbeat gives the request to its group. It does not go through classicMembers, because it must not allocate.
+// classicHeartbeat routes a Heartbeat to its group. It bypasses the classicMembers interface because it must not
+// allocate.
 func (m *Machine) classicHeartbeat(in *classic.Heartbeat) error {
 	if g := m.groups[in.Group]; g != nil {
 		if c, ok := g.kind.(*consumer.Group); ok {
@@ -36,7 +38,8 @@ func (m *Machine) classicHeartbeat(in *classic.Heartbeat) error {
 	return m.classicGroup(in.Group).Heartbeat(&m.step, in)
 }
 
-// classicGroup finds a classic group; nil if there is none, which classic.Group answers for.
+// classicGroup returns the classic group with the ID, or nil. A nil *classic.Group responds as a nonexistent group
+// does.
 func (m *Machine) classicGroup(id string) *classic.Group {
 	if g := m.groups[id]; g != nil {
 		c, _ := g.kind.(*classic.Group)
@@ -45,7 +48,8 @@ func (m *Machine) classicGroup(id string) *classic.Group {
 	return nil
 }
 
-// joinGroup gives the request to its group, which the first member makes. An empty group of another kind becomes a classic one.
+// joinGroup routes a JoinGroup to its group, and creates the group for its first member. An empty consumer or streams
+// group is converted to a classic group.
 func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 	g := m.groups[in.Group]
 	if isShare(g) || g != nil && g.kind.Type() == streamsType && !g.kind.Unused() {
@@ -69,14 +73,14 @@ func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 	k.JoinFirst(&m.step, t, in)
 }
 
-// leaveGroup gives the request to its group.
+// leaveGroup routes a LeaveGroup to its group.
 func (m *Machine) leaveGroup(t machine.Ticket, in *classic.LeaveGroup) {
 	m.step.Answer(t, m.membersOf(in.Group).Leave(&m.step, in), nil)
 	m.downgrade(m.groups[in.Group])
 }
 
-// heartbeat gives the request to its consumer group, which the first member makes.
-func (m *Machine) heartbeat(t machine.Ticket, in *consumer.Heartbeat) {
+// consumerHeartbeat routes a ConsumerGroupHeartbeat to its group, and creates the group for its first member.
+func (m *Machine) consumerHeartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 	if err := in.Check(m.consumer.Assignors); err != nil {
 		m.step.Answer(t, nil, err)
 		return
@@ -91,7 +95,7 @@ func (m *Machine) heartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 			return
 		}
 	}
-	c, err := m.beginConsumers(g, in)
+	c, err := m.createConsumerGroup(g, in)
 	if err != nil {
 		m.step.Answer(t, nil, err)
 		return
@@ -99,8 +103,9 @@ func (m *Machine) heartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 	c.ConsumerHeartbeat(&m.step, t, in)
 }
 
-// beginConsumers makes a consumer group for a member that joins. g is the classic group of that name, if there is one.
-func (m *Machine) beginConsumers(g *group, in *consumer.Heartbeat) (*consumer.Group, error) {
+// createConsumerGroup creates or upgrades to a consumer group for a joining member. g is the existing group of another
+// type with the same ID, or nil.
+func (m *Machine) createConsumerGroup(g *group, in *consumer.Heartbeat) (*consumer.Group, error) {
 	switch {
 	case in.Epoch < 0 && (g == nil || g.deleted):
 		return nil, kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", in.Group)
@@ -119,22 +124,24 @@ func (m *Machine) beginConsumers(g *group, in *consumer.Heartbeat) (*consumer.Gr
 	return c, nil
 }
 
-// isVacant tells whether a consumer or streams group may begin under an id: there is none, or a classic one without members.
+// isVacant reports whether a new consumer or streams group may use g's ID: g does not exist, or is an empty classic
+// group.
 func isVacant(g *group) bool {
 	return g == nil || g.deleted || g.kind.Type() == classicType && g.kind.MayDelete() == nil
 }
 
-// replaceKind gives an id another kind of group. g is the one without members that has it now; nil if there is none.
+// replaceKind installs k as the group with the ID. g is the empty group that has the ID now, or nil. Its own records
+// are deleted, but its offsets are kept.
 func (m *Machine) replaceKind(g *group, id string, k kind) {
 	if g == nil {
-		g = m.makeGroup(id)
+		g = m.addSimpleGroup(id)
 	} else if !g.deleted {
 		g.kind.Delete(&m.step)
 	}
 	g.kind, g.deleted = k, false
 }
 
-// describe answers what a group is like. name is that of its kind.
+// describe responds with the description of a group of type K. name is the type's name in error messages.
 func describe[K interface{ Describe() D }, D any](m *Machine, t machine.Ticket, id, name string) {
 	g := m.groups[id]
 	if g == nil || g.deleted {

@@ -6,11 +6,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Share group requests. Other group types are never converted to share groups, even when empty.
+// This file routes share group requests. Other group types are never converted to share groups, even when empty.
 
 func isShare(g *group) bool { return g != nil && !g.deleted && g.kind.Type() == shareType }
 
-// shareGroup finds a share group.
+// shareGroup returns the share group with the ID, or GROUP_ID_NOT_FOUND.
 func (m *Machine) shareGroup(id string) (*share.Group, error) {
 	g := m.groups[id]
 	switch {
@@ -22,16 +22,16 @@ func (m *Machine) shareGroup(id string) (*share.Group, error) {
 	return g.kind.(*share.Group), nil
 }
 
-// addShareGroup adds a group that has just begun.
+// addShareGroup adds a newly created share group to the machine.
 func (m *Machine) addShareGroup(id string, k *share.Group) {
 	g := m.groups[id]
 	if g == nil {
-		g = m.makeGroup(id)
+		g = m.addSimpleGroup(id)
 	}
 	g.kind, g.deleted = k, false
 }
 
-// shareHeartbeat gives the request to its group, which the first member makes.
+// shareHeartbeat routes a ShareGroupHeartbeat to its group, and creates the group for its first member.
 func (m *Machine) shareHeartbeat(t machine.Ticket, in *share.Heartbeat) {
 	if err := in.Check(); err != nil {
 		m.step.Answer(t, nil, err)
@@ -51,8 +51,8 @@ func (m *Machine) shareHeartbeat(t machine.Ticket, in *share.Heartbeat) {
 	g.ShareHeartbeat(&m.step, t, in)
 }
 
-// administerShare is administer for what is asked of share groups alone.
-func (m *Machine) administerShare(t machine.Ticket, input any) {
+// stepShareAdmin handles the administrative requests that only apply to share groups.
+func (m *Machine) stepShareAdmin(t machine.Ticket, input any) {
 	switch in := input.(type) {
 	case share.DescribeGroup:
 		g, err := m.shareGroup(in.Group)
@@ -89,8 +89,8 @@ func (m *Machine) administerShare(t machine.Ticket, input any) {
 	}
 }
 
-// outcome gives the outcome of a message to the group that has sent it.
-func (m *Machine) outcome(o machine.Outcome) {
+// handleOutcome passes the result of a request to a share coordinator back to the group that sent it.
+func (m *Machine) handleOutcome(o machine.Outcome) {
 	if message, ok := o.Send.Message.(share.StateChange); ok {
 		message.Returned(&m.step, o.Err)
 	}

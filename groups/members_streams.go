@@ -6,9 +6,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Requests about streams groups. An empty classic group becomes one, and an empty streams group becomes a classic one.
+// This file routes streams group requests. An empty classic group can be converted to a streams group, and vice versa.
 
-// streamsGroup finds a streams group.
+// streamsGroup returns the streams group with the ID, or GROUP_ID_NOT_FOUND.
 func (m *Machine) streamsGroup(id string) (*streams.Group, error) {
 	g := m.groups[id]
 	if g == nil || g.deleted {
@@ -20,7 +20,7 @@ func (m *Machine) streamsGroup(id string) (*streams.Group, error) {
 	return nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a streams group.", id)
 }
 
-// streamsHeartbeat gives the request to its group, which the first member makes.
+// streamsHeartbeat routes a StreamsGroupHeartbeat to its group, and creates the group for its first member.
 func (m *Machine) streamsHeartbeat(t machine.Ticket, in *streams.Heartbeat) {
 	if err := in.Check(); err != nil {
 		m.step.Answer(t, nil, err)

@@ -8,29 +8,31 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Groups change their protocol while they have members, if group.consumer.migration.policy says so. Offsets stay as they are.
+// This file implements online migration (KIP-848): a group changes between the classic and consumer protocols while it
+// has members, if group.consumer.migration.policy allows it. Committed offsets are not affected.
 
-// upgrade makes a consumer group of a classic one with members, because one comes that speaks the consumer protocol. The others stay, with their partitions.
-// Kafka: GroupMetadataManager.convertToConsumerGroup.
+// upgrade converts a non-empty classic group to a consumer group when a member joins with the consumer protocol. The
+// classic members stay in the group and keep their partitions. The conversion must fit into one batch, so that it is
+// written atomically. Kafka: GroupMetadataManager.convertToConsumerGroup.
 func (m *Machine) upgrade(g *group, in *consumer.Heartbeat) (*consumer.Group, error) {
 	old := g.kind.(*classic.Group)
-	refuse := func(why string) (*consumer.Group, error) {
-		return nil, kafkaproto.ErrGroupIDNotFound.With("Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
+	reject := func(reason string) (*consumer.Group, error) {
+		return nil, kafkaproto.ErrGroupIDNotFound.With("Cannot upgrade classic group %s to consumer group because %s.", g.id, reason)
 	}
 	generation, members := old.Members()
 	switch {
 	case !m.consumer.Migration.Upgrade:
-		return refuse("online upgrade is disabled")
+		return reject("online upgrade is disabled")
 	case old.ProtocolType() != "consumer":
-		return refuse("the group does not use the consumer embedded protocol")
+		return reject("the group does not use the consumer embedded protocol")
 	case len(members) > m.consumer.MaxSize:
-		return refuse("the group size exceeds the consumer group maximum size")
+		return reject("the group size exceeds the consumer group maximum size")
 	}
 	c := consumer.New(g.id, &m.consumer)
 	if err := c.TakeOver(generation, members); errors.Is(err, consumer.ErrCustomAssignor) {
-		return refuse(err.Error() + ". Please refer to the documentation or switch to a default assignor before re-attempting the upgrade")
+		return reject(err.Error() + ". Please refer to the documentation or switch to a default assignor before re-attempting the upgrade")
 	} else if err != nil {
-		return refuse(err.Error())
+		return reject(err.Error())
 	}
 	if err := c.MayJoin(in); err != nil {
 		return nil, err
@@ -45,8 +47,9 @@ func (m *Machine) upgrade(g *group, in *consumer.Heartbeat) (*consumer.Group, er
 	return c, nil
 }
 
-// downgrade makes a classic group of a consumer group whose members all speak the classic protocol. It is called where one of the others may have left.
-// Kafka: GroupMetadataManager.convertToClassicGroup.
+// downgrade converts a consumer group to a classic group if all its members use the classic protocol. It is called
+// after every event that may have removed the last member with the consumer protocol. Kafka:
+// GroupMetadataManager.convertToClassicGroup.
 func (m *Machine) downgrade(g *group) {
 	if g == nil {
 		return

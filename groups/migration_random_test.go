@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The same with consumers of the classic protocol among the others, so that the group changes its type again and again.
-func TestNoPartitionHasTwoConsumersWhileTheirProtocolsChange(t *testing.T) {
+// Like TestNoPartitionHasTwoConsumers, but with classic consumers too, so that the group changes its type repeatedly.
+func TestNoPartitionHasTwoConsumersDuringMigration(t *testing.T) {
 	const seeds, steps = 40, 500
 	changes := 0
 	for seed := int64(1); seed <= seeds; seed++ {
@@ -28,21 +28,21 @@ func TestNoPartitionHasTwoConsumersWhileTheirProtocolsChange(t *testing.T) {
 	}
 }
 
-// classicSession is the session timeout of classic consumers. It is shorter than their rebalance timeout, so that who is not heard of during a whole
-// rebalance has lost its session, too.
+// classicSession is the session timeout of classic consumers. It is shorter than their rebalance timeout, so a member
+// that misses a whole rebalance has also lost its session.
 const classicSession = 10 * time.Second
 
-// classicClient is a consumer of the classic protocol with an eager assignor: it gives up all before it joins.
+// classicClient simulates a classic consumer with an eager assignor, which revokes all partitions before it joins.
 type classicClient struct {
-	name, id   string
-	topics     []string
-	generation int32 // 0: it has to join
-	joined     bool  // and has yet to ask for its assignment
-	members    []classic.JoinedMember
-	waits      bool // for an answer
-	lose       bool // that answer
-	has        []string
-	lastWord   time.Time
+	name, id     string
+	topics       []string
+	generation   int32 // 0 if it must join
+	joined       bool  // and has not sent SyncGroup yet
+	members      []classic.JoinedMember
+	waits        bool // for a response
+	lose         bool // drop that response
+	has          []string
+	lastResponse time.Time
 }
 
 func (w *consumers) startClassic() {
@@ -50,7 +50,7 @@ func (w *consumers) startClassic() {
 		return
 	}
 	w.made++
-	c := &classicClient{name: fmt.Sprintf("c%d", w.made), lastWord: w.now, topics: []string{"t"}}
+	c := &classicClient{name: fmt.Sprintf("c%d", w.made), lastResponse: w.now, topics: []string{"t"}}
 	if w.r.Intn(3) > 0 {
 		c.topics = append(c.topics, "u")
 	}
@@ -80,7 +80,7 @@ func (w *consumers) actClassic(c *classicClient, lose bool) {
 	}
 }
 
-// assignClassics is what a leader does.
+// assignClassics computes the leader's assignment.
 func (w *consumers) assignClassics(members []classic.JoinedMember) (out []classic.Assignment) {
 	given := map[string][]string{}
 	for _, name := range sortedKeys(w.cluster.topics) {
@@ -136,7 +136,7 @@ func (w *consumers) hearClassic(c *classicClient, a machine.Reply) {
 	if c.lose {
 		return
 	}
-	c.lastWord = w.now
+	c.lastResponse = w.now
 	if err != nil {
 		if kafkaproto.Code(err) != kafkaproto.ErrRebalanceInProgress.Num {
 			c.id = ""
@@ -145,7 +145,7 @@ func (w *consumers) hearClassic(c *classicClient, a machine.Reply) {
 	}
 }
 
-// stopClassic ends a consumer, with or without a word.
+// stopClassic ends a consumer, with or without a LeaveGroup.
 func (w *consumers) stopClassic(c *classicClient) {
 	w.classics = slices.DeleteFunc(w.classics, func(o *classicClient) bool { return o == c })
 	w.note("%s ends", c.name)

@@ -7,11 +7,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// topicOffsets are a group's committed offsets of one topic. A machine holds little else, maybe a million of them; so an offset takes 40
-// bytes, and what only few have is in a detail of its own.
+// topicOffsets holds a group's committed offsets for one topic. Offsets dominate a machine's memory, as there may be a
+// million of them. An entry therefore takes only 40 bytes, and rarely used fields are in a separate offsetDetail.
 type topicOffsets struct {
-	id      kafkaproto.TopicID // of most of the entries
-	entries []offsetEntry      // by partition
+	id      kafkaproto.TopicID // topic ID of the entries without a detail
+	entries []offsetEntry      // sorted by partition
 }
 
 type offsetEntry struct {
@@ -19,45 +19,45 @@ type offsetEntry struct {
 	leaderEpoch  kafkaproto.LeaderEpoch
 	offset       kafkaproto.Offset
 	recordOffset int64
-	at           kafkaproto.Timestamp
-	detail       *offsetDetail // nil for most offsets; never changed once it is made
+	commitTime   kafkaproto.Timestamp
+	detail       *offsetDetail // nil for most offsets; immutable
 }
 
 type offsetDetail struct {
-	metadata string
-	expire   kafkaproto.Timestamp
-	topicID  kafkaproto.TopicID
+	metadata   string
+	expireTime kafkaproto.Timestamp
+	topicID    kafkaproto.TopicID
 }
 
 func (t *topicOffsets) find(p kafkaproto.PartitionID) (int, bool) {
 	n := len(t.entries)
 	if n > 0 && t.entries[n-1].partition < p {
-		return n, false // partitions often come in order
+		return n, false // fast path: partitions often arrive in order
 	}
 	return slices.BinarySearchFunc(t.entries, p, func(e offsetEntry, p kafkaproto.PartitionID) int { return int(e.partition) - int(p) })
 }
 
-func (t *topicOffsets) get(p kafkaproto.PartitionID) (committed, bool) {
+func (t *topicOffsets) get(p kafkaproto.PartitionID) (committedOffset, bool) {
 	i, ok := t.find(p)
 	if !ok {
-		return committed{}, false
+		return committedOffset{}, false
 	}
 	return t.at(i), true
 }
 
-func (t *topicOffsets) at(i int) committed {
+func (t *topicOffsets) at(i int) committedOffset {
 	e := &t.entries[i]
-	c := committed{
-		offset: e.offset, leaderEpoch: e.leaderEpoch, at: e.at, recordOffset: e.recordOffset, expire: kafkaproto.NoTimestamp, topicID: t.id,
+	c := committedOffset{
+		offset: e.offset, leaderEpoch: e.leaderEpoch, commitTime: e.commitTime, recordOffset: e.recordOffset, expireTime: kafkaproto.NoTimestamp, topicID: t.id,
 	}
 	if e.detail != nil {
-		c.metadata, c.expire, c.topicID = e.detail.metadata, e.detail.expire, e.detail.topicID
+		c.metadata, c.expireTime, c.topicID = e.detail.metadata, e.detail.expireTime, e.detail.topicID
 	}
 	return c
 }
 
 // put stores an offset, and copies its metadata.
-func (t *topicOffsets) put(p kafkaproto.PartitionID, c *committed) {
+func (t *topicOffsets) put(p kafkaproto.PartitionID, c *committedOffset) {
 	if len(t.entries) == 0 {
 		t.id = c.topicID
 	}
@@ -66,17 +66,17 @@ func (t *topicOffsets) put(p kafkaproto.PartitionID, c *committed) {
 		t.entries = slices.Insert(t.entries, i, offsetEntry{partition: p})
 	}
 	e := &t.entries[i]
-	e.leaderEpoch, e.offset, e.recordOffset, e.at = c.leaderEpoch, c.offset, c.recordOffset, c.at
+	e.leaderEpoch, e.offset, e.recordOffset, e.commitTime = c.leaderEpoch, c.offset, c.recordOffset, c.commitTime
 	switch {
-	case c.metadata == "" && c.expire == kafkaproto.NoTimestamp && c.topicID == t.id:
+	case c.metadata == "" && c.expireTime == kafkaproto.NoTimestamp && c.topicID == t.id:
 		e.detail = nil
-	case e.detail == nil || e.detail.metadata != c.metadata || e.detail.expire != c.expire || e.detail.topicID != c.topicID:
-		e.detail = &offsetDetail{metadata: strings.Clone(c.metadata), expire: c.expire, topicID: c.topicID}
+	case e.detail == nil || e.detail.metadata != c.metadata || e.detail.expireTime != c.expireTime || e.detail.topicID != c.topicID:
+		e.detail = &offsetDetail{metadata: strings.Clone(c.metadata), expireTime: c.expireTime, topicID: c.topicID}
 	}
 }
 
 // putOffset stores an offset of a group, and copies the strings.
-func (g *group) putOffset(topic string, p kafkaproto.PartitionID, c *committed) {
+func (g *group) putOffset(topic string, p kafkaproto.PartitionID, c *committedOffset) {
 	g.deleted = false
 	t := g.topics[topic]
 	if t == nil {
@@ -89,11 +89,11 @@ func (g *group) putOffset(topic string, p kafkaproto.PartitionID, c *committed) 
 	t.put(p, c)
 }
 
-func (g *group) offset(topic string, p kafkaproto.PartitionID) (committed, bool) {
+func (g *group) offset(topic string, p kafkaproto.PartitionID) (committedOffset, bool) {
 	if t := g.topics[topic]; t != nil {
 		return t.get(p)
 	}
-	return committed{}, false
+	return committedOffset{}, false
 }
 
 func (g *group) removeOffset(topic string, p kafkaproto.PartitionID) {
@@ -109,7 +109,7 @@ func (g *group) removeOffset(topic string, p kafkaproto.PartitionID) {
 	}
 }
 
-// sortedTopics are the names of the topics with offsets.
+// sortedTopics returns the sorted names of the topics that have offsets.
 func (g *group) sortedTopics() []string {
 	out := make([]string, 0, len(g.topics))
 	for name := range g.topics {
@@ -119,8 +119,8 @@ func (g *group) sortedTopics() []string {
 	return out
 }
 
-// eachOffset visits all committed offsets, by topic and partition, until visit returns false.
-func (g *group) eachOffset(visit func(topic string, p kafkaproto.PartitionID, c committed) bool) {
+// eachOffset calls visit for each committed offset, in order of topic and partition, until visit returns false.
+func (g *group) eachOffset(visit func(topic string, p kafkaproto.PartitionID, c committedOffset) bool) {
 	for _, name := range g.sortedTopics() {
 		t := g.topics[name]
 		for i := range t.entries {

@@ -8,25 +8,26 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// commitOffsets stores offsets. Kafka: OffsetMetadataManager.commitOffset.
+// commitOffsets handles an OffsetCommit. Kafka: OffsetMetadataManager.commitOffset.
 func (m *Machine) commitOffsets(t machine.Ticket, in *OffsetCommit) {
-	may, err := m.checkCommit(in)
+	validator, err := m.checkCommit(in)
 	if err != nil {
 		m.step.Answer(t, nil, err)
 		return
 	}
 	expire := kafkaproto.NoTimestamp
 	if in.Retention >= 0 {
-		expire = stamp(m.step.Now.Add(in.Retention))
+		expire = toTimestamp(m.step.Now.Add(in.Retention))
 	}
-	m.writeOffsets(t, in.Group, in.Offsets, expire, may)
+	m.writeOffsets(t, in.Group, in.Offsets, expire, validator)
 }
 
-// checkCommit tells whether the caller may commit. A commit for a group that does not exist makes the group, unless it names a generation.
-func (m *Machine) checkCommit(in *OffsetCommit) (mayCommit, error) {
+// checkCommit validates the group and member of a commit. A commit without a generation may name a nonexistent group,
+// which the replay of its records then creates.
+func (m *Machine) checkCommit(in *OffsetCommit) (commitValidator, error) {
 	g := m.groups[in.Group]
 	switch {
-	case len(in.Group) > longestString:
+	case len(in.Group) > maxStringBytes:
 		return nil, kafkaproto.ErrInvalidGroupID
 	case g == nil && in.Generation < 0:
 		return nil, nil
@@ -38,20 +39,20 @@ func (m *Machine) checkCommit(in *OffsetCommit) (mayCommit, error) {
 	return g.kind.MayCommit(&m.step, in.MemberID, in.InstanceID, in.Generation, in.KnowsEpochs)
 }
 
-// writeOffsets writes a record for each valid row, and answers for each row. If may refuses one, all are refused, as in Kafka. All records share one
-// allocation.
-func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffset, expire kafkaproto.Timestamp, may mayCommit) {
+// writeOffsets writes a record for each valid partition, and responds with a result for each. As in Kafka, the whole
+// request fails if validator rejects any partition. All records share one allocation.
+func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffset, expire kafkaproto.Timestamp, validator commitValidator) {
 	out := make([]OffsetCommitAnswer, len(rows))
 	records, size := 0, 0
 	for i := range rows {
 		r := &rows[i]
 		out[i] = OffsetCommitAnswer{Topic: r.Topic, Partition: r.Partition}
-		if isTooLong(r.Metadata, m.o.MaxMetadataBytes) || len(r.Topic) > longestString {
+		if isTooLong(r.Metadata, m.o.MaxMetadataBytes) || len(r.Topic) > maxStringBytes {
 			out[i].Err = kafkaproto.ErrOffsetMetadataTooLarge
 			continue
 		}
-		if may != nil {
-			if err := may(r.TopicID, r.Partition); err != nil {
+		if validator != nil {
+			if err := validator(r.TopicID, r.Partition); err != nil {
 				m.step.Answer(t, nil, err)
 				return
 			}
@@ -82,24 +83,25 @@ func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffs
 }
 
 func (m *Machine) offsetRecord(buf []byte, group string, row *CommitOffset, expire kafkaproto.Timestamp) (machine.Record, []byte) {
-	c := committed{offset: row.Offset, leaderEpoch: row.LeaderEpoch, at: stamp(m.step.Now), expire: expire, topicID: row.TopicID}
+	c := committedOffset{offset: row.Offset, leaderEpoch: row.LeaderEpoch, commitTime: toTimestamp(m.step.Now), expireTime: expire, topicID: row.TopicID}
 	if row.Metadata != nil {
 		c.metadata = *row.Metadata
 	}
 	if row.Timestamp != nil {
-		c.at = *row.Timestamp
+		c.commitTime = *row.Timestamp
 	}
 	return appendOffset(buf, group, row.Topic, row.Partition, &c)
 }
 
-// isTooLong compares the length of metadata as Java counts it: in UTF-16 units, of which there are never more than bytes in UTF-8.
-func isTooLong(metadata *string, most int) bool {
+// isTooLong reports whether metadata exceeds maxLength as Java measures strings, in UTF-16 code units. A string never
+// has more code units than UTF-8 bytes, so short strings need no decoding.
+func isTooLong(metadata *string, maxLength int) bool {
 	switch {
 	case metadata == nil:
 		return false
-	case len(*metadata) > longestString:
+	case len(*metadata) > maxStringBytes:
 		return true
-	case len(*metadata) <= most:
+	case len(*metadata) <= maxLength:
 		return false
 	}
 	units := 0
@@ -108,5 +110,5 @@ func isTooLong(metadata *string, most int) bool {
 		units += max(utf16.RuneLen(r), 1)
 		s = s[n:]
 	}
-	return units > most
+	return units > maxLength
 }

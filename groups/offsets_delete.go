@@ -5,7 +5,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// deleteOffsets removes committed and pending offsets of topics that no member is subscribed to. Kafka:
+// deleteOffsets deletes the committed and pending offsets of topics to which no member is subscribed. Kafka:
 // OffsetMetadataManager.deleteOffsets.
 func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitAnswer, error) {
 	g := m.groups[in.Group]
@@ -16,15 +16,15 @@ func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitAnswer, error) 
 		return nil, err
 	}
 	var out []OffsetCommitAnswer
-	deleted := map[offsetName]struct{}{}
+	deleted := map[offsetKey]struct{}{}
 	for _, t := range in.Topics {
-		used := g.kind.Subscribes(t.Topic)
+		subscribed := g.kind.Subscribes(t.Topic)
 		for _, p := range t.Partitions {
-			name := offsetName{g.id, t.Topic, p}
+			name := offsetKey{g.id, t.Topic, p}
 			row := OffsetCommitAnswer{Topic: t.Topic, Partition: p}
-			if used {
+			if subscribed {
 				row.Err = kafkaproto.ErrGroupSubscribedToTopic
-			} else if _, again := deleted[name]; !again && m.hasOffset(g, name) {
+			} else if _, duplicate := deleted[name]; !duplicate && m.hasOffset(g, name) {
 				deleted[name] = struct{}{}
 				m.step.Record(offsetTombstone(g.id, t.Topic, p))
 			}
@@ -35,13 +35,13 @@ func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitAnswer, error) 
 	return out, nil
 }
 
-// hasOffset tells whether a group has an offset, committed or pending.
-func (m *Machine) hasOffset(g *group, name offsetName) bool {
+// hasOffset reports whether the group has a committed or pending offset for the partition.
+func (m *Machine) hasOffset(g *group, name offsetKey) bool {
 	_, ok := g.offset(name.topic, name.partition)
 	return ok || m.isPending(g, name.topic, name.partition)
 }
 
-// topicsDeleted removes all groups' offsets of topics that were deleted. Kafka: OffsetMetadataManager.onTopicsDeleted.
+// topicsDeleted deletes the offsets of deleted topics from all groups. Kafka: OffsetMetadataManager.onTopicsDeleted.
 func (m *Machine) topicsDeleted(in TopicsDeleted) {
 	deleted := make(map[string]kafkaproto.TopicID, len(in.Topics))
 	for i, name := range in.Topics {
@@ -50,17 +50,17 @@ func (m *Machine) topicsDeleted(in TopicsDeleted) {
 			deleted[name] = in.IDs[i]
 		}
 	}
-	var touched []*group
+	var affected []*group
 	for _, g := range m.groups {
 		if len(g.openTxns) > 0 || hasOffsetsOf(g, deleted) || g.kind.Type() == shareType {
-			touched = append(touched, g)
+			affected = append(affected, g)
 		}
 	}
-	sortGroups(touched)
-	for _, g := range touched {
-		m.dropTopics(g, deleted)
-		if sharers, ok := g.kind.(*share.Group); ok {
-			sharers.TopicsDeleted(&m.step, in.IDs)
+	sortGroups(affected)
+	for _, g := range affected {
+		m.deleteTopicOffsets(g, deleted)
+		if shareGroup, ok := g.kind.(*share.Group); ok {
+			shareGroup.TopicsDeleted(&m.step, in.IDs)
 		}
 	}
 	m.step.Result.Loose = true
@@ -75,9 +75,10 @@ func hasOffsetsOf(g *group, deleted map[string]kafkaproto.TopicID) bool {
 	return false
 }
 
-func (m *Machine) dropTopics(g *group, deleted map[string]kafkaproto.TopicID) {
-	g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committed) bool {
-		if id, ok := deleted[topic]; ok && !wasMadeAnew(c.topicID, id) {
+// deleteTopicOffsets writes tombstones for a group's committed and pending offsets of deleted topics.
+func (m *Machine) deleteTopicOffsets(g *group, deleted map[string]kafkaproto.TopicID) {
+	g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committedOffset) bool {
+		if id, ok := deleted[topic]; ok && !wasRecreated(c.topicID, id) {
 			m.step.Record(offsetTombstone(g.id, topic, p))
 		}
 		return true

@@ -11,10 +11,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// expireKey is the key of the timer for expireOffsets. All other timers belong to a group's kind.
+// expireKey is the key of the timer that runs expireOffsets. All other timers belong to a group type.
 const expireKey = "expire"
 
-// timerFired gives a timer to whoever has set it.
+// timerFired routes an expired timer to the offset expiration, or to the group that set it.
 func (m *Machine) timerFired(key string) {
 	if key == expireKey {
 		m.expireOffsets()
@@ -29,27 +29,27 @@ func (m *Machine) timerFired(key string) {
 	}
 }
 
-// expireOffsets removes offsets that were not used for offsets.retention.minutes, and empty groups without offsets (KIP-211). Kafka:
-// GroupCoordinatorShard.cleanupGroupMetadata.
+// expireOffsets deletes offsets that have been unused for offsets.retention.minutes, and empty groups without offsets
+// (KIP-211). Kafka: GroupCoordinatorShard.cleanupGroupMetadata.
 func (m *Machine) expireOffsets() {
-	var found []*group
+	var expired []*group
 	for _, g := range m.groups {
 		if m.hasExpired(g) {
-			found = append(found, g)
+			expired = append(expired, g)
 		}
 	}
-	sortGroups(found)
+	sortGroups(expired)
 	m.step.Result.Loose = true
-	for _, g := range found {
+	for _, g := range expired {
 		if !m.expireGroup(g) {
-			m.setExpiryTimer(time.Millisecond) // there are more
+			m.setExpiryTimer(time.Millisecond) // continue in the next step
 			return
 		}
 	}
 	m.setExpiryTimer(m.o.RetentionCheck)
 }
 
-// hasExpired tells whether expireGroup has something to remove.
+// hasExpired reports whether expireGroup has anything to delete.
 func (m *Machine) hasExpired(g *group) bool {
 	for name, t := range g.topics {
 		for i := range t.entries {
@@ -61,20 +61,21 @@ func (m *Machine) hasExpired(g *group) bool {
 	return m.canBeDeleted(g) && len(g.topics) == 0
 }
 
-// canBeDeleted tells whether the group is needed for nothing but its offsets.
+// canBeDeleted reports whether only its committed offsets keep the group alive.
 func (m *Machine) canBeDeleted(g *group) bool {
 	return g.kind.Unused() && len(g.openTxns) == 0
 }
 
-// expireGroup writes tombstones for expired offsets, and for the group if no offset is left; false if the rest must wait for the next step.
+// expireGroup writes tombstones for the group's expired offsets, and for the group itself if no offset is left. It
+// returns false if it reached the tombstone limit, so that another step must continue.
 func (m *Machine) expireGroup(g *group) bool {
 	kept, full := false, false
-	g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committed) bool {
+	g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committedOffset) bool {
 		if !m.isExpired(g, topic, p, c) {
 			kept = true
 			return true
 		}
-		if full = m.hasEnoughTombstones(g, topic); full {
+		if full = m.tombstoneLimitReached(g, topic); full {
 			return false
 		}
 		m.step.Record(offsetTombstone(g.id, topic, p))
@@ -84,7 +85,7 @@ func (m *Machine) expireGroup(g *group) bool {
 		return false
 	}
 	if !kept && m.canBeDeleted(g) {
-		if m.hasEnoughTombstones(g, "") {
+		if m.tombstoneLimitReached(g, "") {
 			return false
 		}
 		g.kind.Delete(&m.step)
@@ -92,32 +93,33 @@ func (m *Machine) expireGroup(g *group) bool {
 	return true
 }
 
-// hasEnoughTombstones tells whether this step has so many tombstones that the next ones are left to another step.
-func (m *Machine) hasEnoughTombstones(g *group, topic string) bool {
+// tombstoneLimitReached reports whether this step has written maxTombstones, or as many as fit into a batch.
+func (m *Machine) tombstoneLimitReached(g *group, topic string) bool {
 	fit := m.step.BatchBytes / (offsetOverhead + len(g.id) + len(topic))
 	return len(m.step.Result.Records) >= max(min(maxTombstones, fit), 1)
 }
 
-// isExpired tells whether an offset has expired. Offsets in open transactions don't, nor those that a member may read.
-func (m *Machine) isExpired(g *group, topic string, p kafkaproto.PartitionID, c committed) bool {
-	since, ok := g.kind.UnusedSince(c.at)
+// isExpired reports whether an offset has expired. An offset does not expire while a member is subscribed to its topic,
+// or while an open transaction has a pending offset for its partition.
+func (m *Machine) isExpired(g *group, topic string, p kafkaproto.PartitionID, c committedOffset) bool {
+	since, ok := g.kind.UnusedSince(c.commitTime)
 	if !ok {
 		return false
 	}
-	now := stamp(m.step.Now)
-	over := int64(now-since) >= m.o.OffsetRetention.Milliseconds()
-	if c.expire != kafkaproto.NoTimestamp {
-		over = now >= c.expire
+	now := toTimestamp(m.step.Now)
+	expired := int64(now-since) >= m.o.OffsetRetention.Milliseconds()
+	if c.expireTime != kafkaproto.NoTimestamp {
+		expired = now >= c.expireTime
 	}
-	return over && !g.kind.Subscribes(topic) && !m.isPending(g, topic, p)
+	return expired && !g.kind.Subscribes(topic) && !m.isPending(g, topic, p)
 }
 
-// setExpiryTimer looks for expired offsets after d; never if that is 0.
+// setExpiryTimer schedules expireOffsets after d. A d of 0 disables expiration.
 func (m *Machine) setExpiryTimer(d time.Duration) {
 	if d > 0 {
 		m.step.Timer(expireKey, m.step.Now.Add(d))
 	}
 }
 
-// stamp is a time in the form that records have.
-func stamp(t time.Time) kafkaproto.Timestamp { return kafkaproto.Timestamp(t.UnixMilli()) }
+// toTimestamp converts a time to the millisecond timestamp that records store.
+func toTimestamp(t time.Time) kafkaproto.Timestamp { return kafkaproto.Timestamp(t.UnixMilli()) }

@@ -37,14 +37,15 @@ func (m *Machine) fetchOne(g *group, t OffsetFetchTopic, p kafkaproto.PartitionI
 		return noOffset(p, kafkaproto.ErrUnstableOffsetCommit)
 	}
 	c, ok := g.offset(t.Topic, p)
-	if !ok || wasMadeAnew(c.topicID, t.TopicID) {
+	if !ok || wasRecreated(c.topicID, t.TopicID) {
 		return noOffset(p, nil)
 	}
 	return fetched(p, &c)
 }
 
-// wasMadeAnew tells whether two ids of topics with the same name differ. If one is unknown, they count as equal.
-func wasMadeAnew(a, b kafkaproto.TopicID) bool {
+// wasRecreated reports whether two IDs for the same topic name belong to different topics. An unknown (zero) ID matches
+// any ID.
+func wasRecreated(a, b kafkaproto.TopicID) bool {
 	return a != b && a != kafkaproto.TopicID{} && b != kafkaproto.TopicID{}
 }
 
@@ -68,7 +69,7 @@ func (m *Machine) fetchAll(g *group, stable bool) OffsetFetchAnswer {
 	return out
 }
 
-func fetched(p kafkaproto.PartitionID, c *committed) FetchedOffset {
+func fetched(p kafkaproto.PartitionID, c *committedOffset) FetchedOffset {
 	f := FetchedOffset{Partition: p, Offset: c.offset, LeaderEpoch: c.leaderEpoch, Metadata: &noMetadata}
 	if c.metadata != "" {
 		metadata := c.metadata
@@ -83,5 +84,5 @@ func noOffset(p kafkaproto.PartitionID, err error) FetchedOffset {
 	}
 }
 
-// noMetadata is the empty text that answers without metadata point to. It is never written.
+// noMetadata is the empty string that responses without metadata point to. It is never modified.
 var noMetadata = ""

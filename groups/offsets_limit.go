@@ -5,14 +5,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// LimitOffsets lowers the offsets of a group that are above these, whether it has members or not. It is for logs that end below what was
-// committed, as the copy of a lost cluster may. Answered like OffsetCommit, for the offsets that it has lowered.
+// LimitOffsets lowers each committed offset of a group that exceeds the corresponding entry of Ends, even if the group
+// has members. It is used when a log ends below the committed offset, as the mirror of a lost cluster may. The response
+// is the same as for OffsetCommit, and lists the offsets that were lowered.
 type LimitOffsets struct {
 	Group string
 	Ends  []CommitOffset
 }
 
-func (in *LimitOffsets) decide(m *Machine, t machine.Ticket) {
+func (in *LimitOffsets) apply(m *Machine, t machine.Ticket) {
 	var lowered []CommitOffset
 	if g := m.groups[in.Group]; g != nil {
 		for _, end := range in.Ends {

@@ -10,47 +10,72 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// transaction has the offsets of a producer's open transaction.
+// transaction holds the pending offsets of a producer's open transaction.
 type transaction struct {
-	offsets map[offsetName]committed
-	groups  map[string]struct{} // ids of the groups that have it in openTxns
+	offsets map[offsetKey]committedOffset
+	groups  map[string]struct{} // IDs of the groups that list this producer in openTxns
 }
 
-// offsetName names a partition's offset in a group.
-type offsetName struct {
+// offsetKey identifies a group's offset for one partition.
+type offsetKey struct {
 	group, topic string
 	partition    kafkaproto.PartitionID
 }
 
-// commitTxnOffsets makes offsets part of a transaction (KIP-98, KIP-447). Kafka: OffsetMetadataManager.commitTransactionalOffset.
+// commitTxnOffsets adds offsets to a producer's open transaction (KIP-98, KIP-447). Kafka:
+// OffsetMetadataManager.commitTransactionalOffset.
+//
+// A consume-transform-produce application commits its input offsets atomically with its output. Such offsets go through
+// these stages:
+//
+//  1. This step validates the consumer's member ID and generation or member epoch. That fences a zombie whose
+//     partitions were reassigned, even if its producer epoch is still valid. Producers that send no group metadata skip
+//     the check.
+//  2. The step writes ordinary offset records, but sets Result.Producer, so they are appended as a transactional batch.
+//  3. Replay sees the producer ID, and stores the offsets in Machine.txns as pending instead of in the group.
+//  4. The transaction coordinator has a COMMIT or ABORT marker written to this partition, and ReplayMarker applies or
+//     discards the pending offsets.
+//
+// Stages 3 and 4 depend only on the log, so a new coordinator recovers open transactions by replaying it.
+//
+// While an offset is pending, OffsetFetch returns the previous committed offset. A consumer that takes over the
+// partition must not start from there: if the transaction then committed, its records would be processed twice.
+// Consumers therefore set RequireStable, receive UNSTABLE_OFFSET_COMMIT, and retry until the marker has arrived.
+//
+// A pending offset also prevents the expiration of its group and of the partition's committed offset. An offset
+// tombstone deletes the committed offset and all pending ones, so that a later COMMIT marker cannot restore a deleted
+// offset.
 func (m *Machine) commitTxnOffsets(t machine.Ticket, in *TxnOffsetCommit) {
-	may, err := m.checkTxnCommit(in)
+	validator, err := m.checkTxnCommit(in)
 	if err != nil {
-		m.step.Answer(t, nil, in.known(err))
+		m.step.Answer(t, nil, in.errorForVersion(err))
 		return
 	}
-	if check := may; check != nil {
-		may = func(topic kafkaproto.TopicID, p kafkaproto.PartitionID) error { return in.known(check(topic, p)) }
+	if check := validator; check != nil {
+		validator = func(topic kafkaproto.TopicID, p kafkaproto.PartitionID) error {
+			return in.errorForVersion(check(topic, p))
+		}
 	}
-	m.writeOffsets(t, in.Group, in.Offsets, kafkaproto.NoTimestamp, may)
+	m.writeOffsets(t, in.Group, in.Offsets, kafkaproto.NoTimestamp, validator)
 	if len(m.step.Result.Records) > 0 {
 		p := in.Producer
 		m.step.Result.Producer = &p
 	}
 }
 
-// known returns the error that the request's version has for err.
-func (in *TxnOffsetCommit) known(err error) error {
+// errorForVersion translates err to an error that the request's version defines.
+func (in *TxnOffsetCommit) errorForVersion(err error) error {
 	if !in.KnowsEpochs && errors.Is(err, kafkaproto.ErrStaleMemberEpoch) {
 		return kafkaproto.ErrIllegalGeneration
 	}
 	return err
 }
 
-func (m *Machine) checkTxnCommit(in *TxnOffsetCommit) (mayCommit, error) {
+// checkTxnCommit is the equivalent of checkCommit for a TxnOffsetCommit.
+func (m *Machine) checkTxnCommit(in *TxnOffsetCommit) (commitValidator, error) {
 	g := m.groups[in.Group]
 	switch {
-	case len(in.Group) > longestString:
+	case len(in.Group) > maxStringBytes:
 		return nil, kafkaproto.ErrInvalidGroupID
 	case in.Producer.ID < 0:
 		return nil, kafkaproto.ErrInvalidProducerIDMapping
@@ -64,11 +89,11 @@ func (m *Machine) checkTxnCommit(in *TxnOffsetCommit) (mayCommit, error) {
 	return g.kind.MayCommitInTransaction(in.MemberID, in.InstanceID, in.Generation)
 }
 
-// putPending adds an offset to an open transaction.
-func (m *Machine) putPending(producer int64, g *group, topic string, p kafkaproto.PartitionID, c *committed) {
+// putPending adds a pending offset to the producer's open transaction, and copies its strings.
+func (m *Machine) putPending(producer int64, g *group, topic string, p kafkaproto.PartitionID, c *committedOffset) {
 	txn := m.txns[producer]
 	if txn == nil {
-		txn = &transaction{offsets: map[offsetName]committed{}, groups: map[string]struct{}{}}
+		txn = &transaction{offsets: map[offsetKey]committedOffset{}, groups: map[string]struct{}{}}
 		m.txns[producer] = txn
 	}
 	if _, ok := txn.groups[g.id]; !ok {
@@ -77,29 +102,29 @@ func (m *Machine) putPending(producer int64, g *group, topic string, p kafkaprot
 	}
 	kept := *c
 	kept.metadata = strings.Clone(c.metadata)
-	txn.offsets[offsetName{g.id, strings.Clone(topic), p}] = kept
+	txn.offsets[offsetKey{g.id, strings.Clone(topic), p}] = kept
 }
 
-// isPending tells whether an open transaction has the offset.
+// isPending reports whether any open transaction has a pending offset for the partition.
 func (m *Machine) isPending(g *group, topic string, p kafkaproto.PartitionID) bool {
 	for _, producer := range g.openTxns {
-		if _, ok := m.txns[producer].offsets[offsetName{g.id, topic, p}]; ok {
+		if _, ok := m.txns[producer].offsets[offsetKey{g.id, topic, p}]; ok {
 			return true
 		}
 	}
 	return false
 }
 
-// removePending removes an offset from all open transactions. They stay open without it.
+// removePending removes the partition's pending offset from all open transactions, which remain open.
 func (m *Machine) removePending(g *group, topic string, p kafkaproto.PartitionID) {
 	for _, producer := range g.openTxns {
-		delete(m.txns[producer].offsets, offsetName{g.id, topic, p})
+		delete(m.txns[producer].offsets, offsetKey{g.id, topic, p})
 	}
 }
 
-// pendingOffsets are the names of a group's offsets in open transactions, each once, in order.
-func (m *Machine) pendingOffsets(g *group) []offsetName {
-	var out []offsetName
+// pendingOffsets returns the keys of a group's pending offsets, sorted and without duplicates.
+func (m *Machine) pendingOffsets(g *group) []offsetKey {
+	var out []offsetKey
 	for _, producer := range g.openTxns {
 		for name := range m.txns[producer].offsets {
 			if name.group == g.id {
@@ -107,14 +132,26 @@ func (m *Machine) pendingOffsets(g *group) []offsetName {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b offsetName) int {
+	slices.SortFunc(out, func(a, b offsetKey) int {
 		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
 	return slices.Compact(out)
 }
 
-// ReplayMarker replays the end of a transaction. If it commits, its offsets are valid from now on, unless a later record in the log has
-// another one; positions decide, because compaction may have kept only some of the records.
+// ReplayMarker replays the marker that ends a producer's transaction. An abort discards the pending offsets. A commit
+// makes each of them the committed offset, unless the current one was written later in the log. Kafka:
+// OffsetMetadataManager.replayEndTransactionMarker.
+//
+// The positions of the offset records decide, not the position of the marker. For example, with these records for one
+// partition:
+//
+//	log offset 10: producer 7 commits offset 100 in a transaction
+//	log offset 11: a consumer commits offset 120 outside a transaction
+//	log offset 12: COMMIT marker of producer 7
+//
+// the committed offset stays 120. Records 10 and 11 have the same key, so compaction keeps only record 11. If the
+// marker made 100 current, a coordinator that loaded the compacted log would disagree with one that had replayed all
+// three records.
 func (m *Machine) ReplayMarker(_ int64, p machine.Producer, commit bool) {
 	txn := m.txns[p.ID]
 	if txn == nil {
@@ -130,7 +167,7 @@ func (m *Machine) ReplayMarker(_ int64, p machine.Producer, commit bool) {
 		}
 	}
 	for id := range txn.groups {
-		g := m.groups[id] // removeGroup leaves it here
+		g := m.groups[id] // never nil: removeGroup keeps groups with open transactions
 		g.openTxns = slices.DeleteFunc(g.openTxns, func(id int64) bool { return id == p.ID })
 		if g.deleted && len(g.openTxns) == 0 {
 			delete(m.groups, id)

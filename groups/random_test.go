@@ -12,10 +12,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Clients that do what clients do, and some that do anything, on a machine whose driver fails over now and then. Whatever
-// happens, the machine holds what check asks, knows what a machine made of its log knows, answers every request once, and
-// does the same again for the same seed.
-func TestAMachineMadeOfTheLogKnowsTheSame(t *testing.T) {
+// Well-behaved and random clients use a machine whose driver occasionally fails over. The machine always passes check,
+// matches a replay of its log, responds to every request exactly once, and is deterministic for a seed.
+func TestReplayMatchesLiveState(t *testing.T) {
 	const seeds, steps = 60, 400
 	for seed := int64(1); seed <= seeds; seed++ {
 		a := newWorld(seed).run(t, steps)
@@ -36,14 +35,14 @@ type world struct {
 	hash    uint64
 }
 
-// client is a consumer as a library would be it, more or less.
+// client approximates a consumer library.
 type client struct {
 	name, group, id string
 	instance        *string
 	generation      int32
 	leads           bool
 	members         []string
-	waits           bool // for an answer
+	waits           bool // for a response
 	joined          bool // and not yet synced
 }
 
@@ -65,7 +64,7 @@ func newWorld(seed int64) *world {
 	return w
 }
 
-// armed lets the first check come as soon as later ones.
+// armed schedules the first expiration check after the same interval as later ones.
 func (w *world) armed(d time.Duration) { w.timers[expireKey] = w.now.Add(d) }
 
 func (w *world) run(t *testing.T, steps int) uint64 {
@@ -76,7 +75,7 @@ func (w *world) run(t *testing.T, steps int) uint64 {
 			compare(t, w.m, w.replayed())
 		}
 	}
-	// Nobody does anything any more: all members die, and who waits is told.
+	// All clients stop, so every member expires, and every waiting request is completed.
 	w.advance(time.Hour)
 	check(t, w.m, w.timers)
 	compare(t, w.m, w.replayed())
@@ -112,25 +111,25 @@ func (w *world) client(c *client) {
 	switch {
 	case c.waits && w.r.Intn(10) > 0:
 	case c.generation <= 0 || w.r.Intn(8) == 0:
-		w.ask(c, w.join(c))
+		w.send(c, w.join(c))
 	case c.joined:
 		c.joined = false
 		in := classic.SyncGroup{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation}
 		for _, id := range c.members {
 			in.Assignments = append(in.Assignments, classic.Assignment{MemberID: id, Data: []byte{byte(w.r.Intn(256))}})
 		}
-		w.ask(c, in)
+		w.send(c, in)
 	case w.r.Intn(10) == 0:
-		w.ask(c, classic.LeaveGroup{Group: c.group, Members: []classic.LeavingMember{{MemberID: c.id, InstanceID: c.instance}}})
+		w.send(c, classic.LeaveGroup{Group: c.group, Members: []classic.LeavingMember{{MemberID: c.id, InstanceID: c.instance}}})
 		c.id, c.generation = "", 0
 	case w.r.Intn(3) == 0:
-		w.ask(c, OffsetCommit{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation, Retention: -1, Offsets: w.offsets()})
+		w.send(c, OffsetCommit{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation, Retention: -1, Offsets: w.offsets()})
 	default:
-		w.ask(c, classic.Heartbeat{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation})
+		w.send(c, classic.Heartbeat{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation})
 	}
 }
 
-func (w *world) ask(c *client, in any) {
+func (w *world) send(c *client, in any) {
 	c.waits = true
 	w.step(c.name, in)
 }
@@ -151,7 +150,7 @@ func (w *world) join(c *client) classic.JoinGroup {
 	return in
 }
 
-// hear takes an answer to the client that waits for it.
+// hear delivers a response to the client that waits for it.
 func (w *world) hear(name string, a machine.Reply) {
 	h := fnv.New64a()
 	fmt.Fprint(h, w.hash, name, showReply(a), w.now.UnixMilli(), len(w.log))
@@ -206,7 +205,7 @@ func (w *world) offsets() []CommitOffset {
 	return out
 }
 
-// anything is a request that need not make sense.
+// anything sends a random, possibly invalid request.
 func (w *world) anything() {
 	group := fmt.Sprintf("g%d", w.r.Intn(5))
 	id := fmt.Sprintf("m%d", 1+w.r.Intn(w.made+1))

@@ -7,43 +7,44 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Versions in the records of committed offsets: that of a key tells what a record is.
+// Versions of offset records. The key version identifies the record type.
 const (
-	offsetKeyVersion         = 1 // 0 is the same
-	offsetValueVersion       = 4 // as Kafka 4.4.0 writes it
-	offsetExpireValueVersion = 1 // the only one with a time of expiry
+	offsetKeyVersion         = 1 // version 0 has the same format
+	offsetValueVersion       = 4 // the version that Kafka 4.4.0 writes
+	offsetExpireValueVersion = 1 // the only version with an expiration timestamp
 )
 
-// latestValueVersion is the last one that can be read, of offsets and of classic groups.
+// latestValueVersion is the highest supported value version of offset and classic group records.
 const latestValueVersion = 4
 
-// committed is one committed offset with all that is known of it.
-type committed struct {
+// committedOffset is a committed offset with its metadata. Kafka: OffsetAndMetadata.
+type committedOffset struct {
 	offset       kafkaproto.Offset
 	leaderEpoch  kafkaproto.LeaderEpoch
 	metadata     string
-	at           kafkaproto.Timestamp // when it was committed
-	expire       kafkaproto.Timestamp // NoTimestamp: the group's retention counts
-	topicID      kafkaproto.TopicID   // zero: unknown
-	recordOffset int64                // offset of the record that says so
+	commitTime   kafkaproto.Timestamp
+	expireTime   kafkaproto.Timestamp // NoTimestamp if offsets.retention.minutes applies
+	topicID      kafkaproto.TopicID   // zero if unknown
+	recordOffset int64                // position of the commit's record in __consumer_offsets
 }
 
-// Sizes of records in a batch without their strings, at most.
+// Upper bounds of encoded sizes, excluding strings.
 const (
-	batchOverhead  = 128 // the batch's header and that of one record
-	offsetOverhead = 72  // an offset's record, beside the strings in key and value
+	batchOverhead  = 128 // the headers of a batch and of one record
+	offsetOverhead = 72  // one offset record
 )
 
-// appendOffset encodes an offset's record at the end of buf. It returns the record, which points into buf, and the longer buf.
-func appendOffset(buf []byte, group, topic string, partition kafkaproto.PartitionID, c *committed) (machine.Record, []byte) {
+// appendOffset appends an encoded offset record to buf. It returns the record, which points into buf, and the extended
+// buf.
+func appendOffset(buf []byte, group, topic string, partition kafkaproto.PartitionID, c *committedOffset) (machine.Record, []byte) {
 	start := len(buf)
 	buf = appendOffsetKey(buf, group, topic, partition)
 	middle := len(buf)
 	v := kmsg.OffsetCommitValue{
 		Version: offsetValueVersion, Offset: int64(c.offset), LeaderEpoch: int32(c.leaderEpoch), Metadata: c.metadata,
-		CommitTimestamp: int64(c.at), ExpireTimestamp: int64(c.expire), TopicID: c.topicID,
+		CommitTimestamp: int64(c.commitTime), ExpireTimestamp: int64(c.expireTime), TopicID: c.topicID,
 	}
-	if c.expire != kafkaproto.NoTimestamp {
+	if c.expireTime != kafkaproto.NoTimestamp {
 		v.Version = offsetExpireValueVersion
 	}
 	buf = v.AppendTo(buf)

@@ -15,8 +15,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Replay applies a record of the partition: one that Step has just decided, or at load one from the log. It keeps nothing of the record's
-// memory. Records of kinds that nobody knows yet are skipped, as Kafka does. A record that can't be decoded is an error.
+// Replay applies a record of the partition: either one that Step has just produced, or one read from the log while
+// loading. It does not retain the record's memory. As in Kafka, records of unknown types are skipped, and a record that
+// cannot be decoded is an error.
 func (m *Machine) Replay(offset int64, p machine.Producer, r machine.Record) error {
 	if len(r.Key) < 2 {
 		return fmt.Errorf("groups: record %d has a truncated key of %d bytes", offset, len(r.Key))
@@ -38,6 +39,8 @@ func (m *Machine) Replay(offset int64, p machine.Producer, r machine.Record) err
 	return nil
 }
 
+// replayOffset applies an offset record or its tombstone. The offset of a transactional record stays pending until
+// ReplayMarker.
 func (m *Machine) replayOffset(offset int64, p machine.Producer, r machine.Record) error {
 	var key kmsg.OffsetCommitKey
 	if err := key.UnsafeReadFrom(r.Key); err != nil {
@@ -57,7 +60,7 @@ func (m *Machine) replayOffset(offset int64, p machine.Producer, r machine.Recor
 		return err
 	}
 	if g == nil {
-		g = m.makeGroup(key.Group)
+		g = m.addSimpleGroup(key.Group)
 	}
 	if p.ID < 0 {
 		g.putOffset(key.Topic, partition, &c)
@@ -67,29 +70,29 @@ func (m *Machine) replayOffset(offset int64, p machine.Producer, r machine.Recor
 	return nil
 }
 
-// readOffset decodes the value of an offset's record. The metadata points into value.
-func readOffset(offset int64, value []byte) (committed, error) {
-	if err := knownVersion(offset, value); err != nil {
-		return committed{}, err
+// readOffset decodes the value of an offset record. The returned metadata points into value.
+func readOffset(offset int64, value []byte) (committedOffset, error) {
+	if err := checkValueVersion(offset, value); err != nil {
+		return committedOffset{}, err
 	}
 	var v kmsg.OffsetCommitValue
 	if err := v.UnsafeReadFrom(value); err != nil {
-		return committed{}, fmt.Errorf("groups: value of record %d: %w", offset, err)
+		return committedOffset{}, fmt.Errorf("groups: value of record %d: %w", offset, err)
 	}
-	c := committed{
+	c := committedOffset{
 		offset: kafkaproto.Offset(v.Offset), leaderEpoch: kafkaproto.NoLeaderEpoch, metadata: v.Metadata,
-		at: kafkaproto.Timestamp(v.CommitTimestamp), expire: kafkaproto.NoTimestamp, topicID: v.TopicID, recordOffset: offset,
+		commitTime: kafkaproto.Timestamp(v.CommitTimestamp), expireTime: kafkaproto.NoTimestamp, topicID: v.TopicID, recordOffset: offset,
 	}
 	if v.Version >= 3 {
 		c.leaderEpoch = kafkaproto.LeaderEpoch(v.LeaderEpoch)
 	}
 	if v.Version == offsetExpireValueVersion {
-		c.expire = kafkaproto.Timestamp(v.ExpireTimestamp)
+		c.expireTime = kafkaproto.Timestamp(v.ExpireTimestamp)
 	}
 	return c, nil
 }
 
-func knownVersion(offset int64, value []byte) error {
+func checkValueVersion(offset int64, value []byte) error {
 	if len(value) < 2 {
 		return fmt.Errorf("groups: record %d has a truncated value of %d bytes", offset, len(value))
 	}
@@ -99,9 +102,13 @@ func knownVersion(offset int64, value []byte) error {
 	return nil
 }
 
-// replayGroup gives a record to the group that it belongs to, which is of a type from now on. The tombstone of a group's own record deletes the group.
-// Where a group changes its type, the records of the old one are deleted first; if compaction has left only some of that, what comes last counts.
-func (m *Machine) replayGroup(offset int64, r machine.Record, typ string, own bool) error {
+// replayGroup routes a record of the group type typ to its group. isGroupRecord is true for the record whose tombstone
+// deletes the group.
+//
+// When a group changes its type, the tombstones of the old type precede the records of the new one. Compaction may have
+// removed some of them, so while loading, the last record with a value determines the type, and tombstones of other
+// types are ignored.
+func (m *Machine) replayGroup(offset int64, r machine.Record, typ string, isGroupRecord bool) error {
 	_, id, _, err := format.ReadKey(r.Key)
 	if err != nil {
 		return fmt.Errorf("groups: key of record %d: %w", offset, err)
@@ -111,21 +118,21 @@ func (m *Machine) replayGroup(offset int64, r machine.Record, typ string, own bo
 		switch {
 		case g == nil || g.kind.Type() != typ:
 			return nil
-		case own:
+		case isGroupRecord:
 			m.removeGroup(g)
 			return nil
 		}
 		return g.kind.Replay(offset, r, m.live)
 	}
-	if err := knownVersion(offset, r.Value); err != nil {
+	if err := checkValueVersion(offset, r.Value); err != nil {
 		return err
 	}
 	if g == nil {
-		g = m.makeGroup(id)
+		g = m.addSimpleGroup(id)
 	}
 	if g.kind.Type() != typ {
 		if m.live {
-			return nil // the step that wrote it went on to give the group another type
+			return nil // the step that wrote the record then changed the group's type
 		}
 		g.kind = m.newKind(g.id, typ)
 	}

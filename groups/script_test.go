@@ -18,8 +18,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The scripts in testdata/scripts drive a machine and print what it writes and answers. After each command the machine is checked, and
-// compared with one that has only replayed what was written.
+// The scripts in testdata/scripts drive a machine, and print its records and responses. After each command, the
+// machine's invariants are checked, and it is compared with a replay of its log.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		s := newScript()
@@ -27,7 +27,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// script is a driver: it keeps the log and the timers, and knows who waits.
+// script is a driver. It keeps the log, the timers and the waiting requests.
 type script struct {
 	o        Options
 	m        *Machine
@@ -38,10 +38,10 @@ type script struct {
 	waiting  map[machine.Ticket]string
 	last     machine.Ticket
 	sent     []machine.Send    // messages without an outcome
-	topology *streams.Topology // of members of streams groups that join
+	topology *streams.Topology // sent by members that join a streams group
 	out      strings.Builder
-	heard    func(name string, a machine.Reply) // if it is set, nobody reads out
-	notes    bool                               // print what the log gets, too
+	heard    func(name string, a machine.Reply) // if set, receives the responses, and out is unused
+	notes    bool                               // also print log messages
 }
 
 type entry struct {
@@ -69,7 +69,7 @@ func newScript() *script {
 	return s
 }
 
-// load is what happens when this node becomes the leader.
+// load simulates this node becoming the coordinator.
 func (s *script) load() {
 	s.m, s.timers, s.waiting = s.replayed(), map[string]time.Time{}, map[machine.Ticket]string{}
 	s.sent = nil
@@ -77,7 +77,7 @@ func (s *script) load() {
 	s.take(s.m.Loaded(s.now))
 }
 
-// replayed is a machine that knows no more than the log.
+// replayed returns a machine that was built only from the log.
 func (s *script) replayed() *Machine {
 	m := New(s.o)
 	for i, e := range s.log {
@@ -92,7 +92,7 @@ func (s *script) replayed() *Machine {
 	return m
 }
 
-// step gives the machine an input under a name for its ticket.
+// step passes an input to the machine. name identifies the request in the output.
 func (s *script) step(name string, input any) {
 	s.last++
 	if name != "" {
@@ -101,7 +101,7 @@ func (s *script) step(name string, input any) {
 	s.take(s.m.Step(s.now, s.last, input))
 }
 
-// take does what a driver does with a result, and prints it.
+// take applies a result as a driver does, and prints it.
 func (s *script) take(r machine.Result[machine.Record]) {
 	for _, n := range r.Notes {
 		if s.notes {
@@ -150,7 +150,7 @@ func (s *script) take(r machine.Result[machine.Record]) {
 	}
 }
 
-// advance lets time pass and fires what is due on the way.
+// advance advances the clock, and fires the timers that become due.
 func (s *script) advance(d time.Duration) {
 	end := s.now.Add(d)
 	for {
@@ -249,8 +249,8 @@ func (s *script) describe() {
 			fmt.Fprintf(&s.out, "%s: %s\n", g.Group, showConsumers(c.Describe()))
 			continue
 		}
-		if sharers, err := s.m.shareGroup(g.Group); err == nil {
-			text, _ := showShareReply(sharers.Describe())
+		if shareGroup, err := s.m.shareGroup(g.Group); err == nil {
+			text, _ := showShareReply(shareGroup.Describe())
 			fmt.Fprintf(&s.out, "%s: %s\n", g.Group, text)
 			continue
 		}
@@ -282,7 +282,7 @@ func (s *script) describe() {
 	}
 }
 
-// pending are the ids with a session that are none of a member.
+// pending returns the IDs that have a session but are not members.
 func (s *script) pending(group string, members []classic.DescribedMember) (ids []string) {
 	for _, key := range sortedKeys(s.timers) {
 		id, ok := strings.CutPrefix(key, fmt.Sprintf("session %d:%s ", len(group), group))
@@ -293,14 +293,15 @@ func (s *script) pending(group string, members []classic.DescribedMember) (ids [
 	return ids
 }
 
-// args are those of a command. Protocols are named with protocols=(range,sticky); what the member says to each is made of
-// topics=(a,b) and say=text.
+// args holds the arguments of a command. Protocols are named with protocols=(range,sticky), and the member's metadata
+// for each is built from topics=(a,b) and say=text.
 type args struct {
 	t *testing.T
 	d *datadriven.TestData
 }
 
-// vals are the values of an argument; the empty name stands for the first one that has none, "-" for an empty value.
+// vals returns the values of an argument. The empty name selects the first argument without a value, and "-" means an
+// empty value.
 func (a args) vals(name string) ([]string, bool) {
 	for _, arg := range a.d.CmdArgs {
 		switch {
@@ -355,7 +356,7 @@ func (a args) flag(name string) bool {
 	return slices.ContainsFunc(a.d.CmdArgs, func(arg datadriven.CmdArg) bool { return arg.Key == name && len(arg.Vals) == 0 })
 }
 
-// input makes the input of a command, and a name for who asks.
+// input returns a name for the requester, and the input for a command.
 func (a args) input() (string, any) {
 	g := a.str("g", "g")
 	id := a.str("id", "")
@@ -430,7 +431,7 @@ func (a args) adminInput(g string) (string, any) {
 			in.IDs = []kafkaproto.TopicID{{byte(n)}}
 		}
 		for _, name := range names {
-			if a.flag("topic-name") { // as topics of consumer and share groups have them
+			if a.flag("topic-name") { // use the topic IDs of the consumer and share group scripts
 				in.IDs = append(in.IDs, topicID(name))
 			}
 		}
@@ -455,15 +456,15 @@ func (a args) join(g, id string) (string, any) {
 	if !ok {
 		names = []string{"range"}
 	}
-	says := subscription(topics, a.str("say", ""))
+	metadata := subscription(topics, a.str("say", ""))
 	if owns, ok := a.vals("owns"); ok {
-		says = subscriptionOwning(topics, owns)
+		metadata = subscriptionOwning(topics, owns)
 	}
 	if raw := a.str("raw", ""); raw != "" {
-		says = []byte(raw)
+		metadata = []byte(raw)
 	}
 	for _, p := range names {
-		in.Protocols = append(in.Protocols, classic.Protocol{Name: p, Metadata: says})
+		in.Protocols = append(in.Protocols, classic.Protocol{Name: p, Metadata: metadata})
 	}
 	if who := id; who != "" {
 		return "join " + who, in
@@ -471,7 +472,7 @@ func (a args) join(g, id string) (string, any) {
 	return "join " + in.NewMemberID, in
 }
 
-// offsets are given as topic/partition:offset:leader-epoch:metadata, of which the last two may be missing.
+// offsets parses topic/partition:offset:leader-epoch:metadata, in which the last two fields are optional.
 func (a args) offsets() []CommitOffset {
 	given, _ := a.vals("offsets")
 	var out []CommitOffset
@@ -480,7 +481,7 @@ func (a args) offsets() []CommitOffset {
 		topic, partition, _ := strings.Cut(parts[0], "/")
 		c := CommitOffset{Topic: topic, LeaderEpoch: kafkaproto.NoLeaderEpoch}
 		c.TopicID[0] = byte(a.int("topic-id", 0))
-		if a.flag("topic-name") { // as topics of consumer groups have them
+		if a.flag("topic-name") { // use the topic IDs of the consumer group scripts
 			c.TopicID = topicID(topic)
 		}
 		c.Partition = kafkaproto.PartitionID(number(partition))

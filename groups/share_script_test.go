@@ -13,15 +13,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What scripts say to share groups:
+// Script commands for share groups:
 //
 //	share-beat id=m1 epoch=0 topics=(t)    a heartbeat
-//	share-alter offsets=(t/0:5)            where the group is to go on
+//	share-alter offsets=(t/0:5)            sets start offsets
 //	share-delete-offsets topics=(t)
 //	share-partitions, describe-share
 //	outcome [error=NOT_COORDINATOR] [of=(t/0)]
 //
-// Messages to share coordinators are printed with "send", and have their outcome when a script says so.
+// Messages to share coordinators are printed with "send", and stay in flight until an outcome command.
 
 func (a args) shareInput(g, id string) (string, any) {
 	switch a.d.Cmd {
@@ -52,7 +52,7 @@ func (a args) shareInput(g, id string) (string, any) {
 	return "", nil
 }
 
-// outcomes gives messages their outcome: all, or those about some partitions.
+// outcomes completes all messages in flight, or those for the given partitions.
 func (s *script) outcomes(a args) {
 	only, some := a.vals("of")
 	sent := s.sent
@@ -90,7 +90,7 @@ func showNamed(topics []share.NamedPartitions) string {
 	return showPartitions(ps)
 }
 
-// showShareReply prints what only share groups answer.
+// showShareReply prints the responses that are specific to share groups.
 func showShareReply(value any) (out string, ok bool) {
 	switch v := value.(type) {
 	case *share.HeartbeatAnswer:
@@ -166,8 +166,8 @@ func showStates(b *kbin.Reader, withPartitions bool) string {
 	var out []string
 	for n := b.CompactArrayLen(); n > 0; n-- {
 		name := nameOf(b.Uuid())
-		if told := b.CompactString(); told != name {
-			panic(told)
+		if reported := b.CompactString(); reported != name {
+			panic(reported)
 		}
 		if !withPartitions {
 			out = append(out, name)

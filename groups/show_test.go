@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// subscription is what a consumer says to an assignor: version 0, topics, user data.
+// subscription encodes a consumer's protocol metadata: version 0, topics and user data.
 func subscription(topics []string, userData string) []byte {
 	b := kbin.AppendInt16(nil, 0)
 	b = kbin.AppendArrayLen(b, len(topics))
@@ -28,7 +28,7 @@ func subscription(topics []string, userData string) []byte {
 	return kbin.AppendBytes(b, []byte(userData))
 }
 
-// subscriptionOwning is one that says what the consumer has, as t/0, t/1 and so on.
+// subscriptionOwning is like subscription, with owned partitions given as t/0, t/1 and so on.
 func subscriptionOwning(topics, owns []string) []byte {
 	m := kmsg.NewConsumerMemberMetadata()
 	m.Version, m.Topics = 1, topics
@@ -38,7 +38,8 @@ func subscriptionOwning(topics, owns []string) []byte {
 	return m.AppendTo(nil)
 }
 
-// assignment is what a leader gives to a consumer: t/0+t/1 in Kafka's format, all else as it is.
+// assignment encodes a leader's assignment. Text such as t/0+t/1 is converted to Kafka's format, and other text is used
+// verbatim.
 func assignment(text, userData string) []byte {
 	if !strings.Contains(text, "/") {
 		return []byte(text)
@@ -65,7 +66,7 @@ func showAssignment(b []byte) string {
 	return "(" + strings.Join(out, " ") + ")"
 }
 
-// showSubscription prints its topics and user data.
+// showSubscription prints a subscription's topics and user data.
 func showSubscription(b []byte) string {
 	topics := map[string]struct{}{}
 	r := kbin.Reader{Src: b}
@@ -84,7 +85,7 @@ func showSubscription(b []byte) string {
 	return out
 }
 
-// recordOf is a classic group as its record would have it.
+// recordOf returns the decoded record of a classic group.
 func recordOf(g *group) (v kmsg.GroupMetadataValue) {
 	must(v.ReadFrom(g.kind.(*classic.Group).Record().Value))
 	return v

@@ -14,8 +14,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Applications of three processes that do what Kafka Streams does, while answers are lost, threads die, topics grow and the coordinator fails over. No task
-// ever runs twice, and when all is quiet each one runs. The machine knows what one made of its log knows, and does the same again for the same seed.
+// Three simulated Kafka Streams processes run while responses are lost, threads crash, topics grow and the coordinator
+// fails over. No task ever runs twice, and each runs after the group settles. The machine always matches a replay of
+// its log, and is deterministic for a seed.
 func TestNoTaskRunsTwice(t *testing.T) {
 	const seeds, steps = 40, 400
 	for seed := int64(1); seed <= seeds; seed++ {
@@ -33,19 +34,19 @@ type application struct {
 	threads []*streamThread
 	made    int
 	hash    uint64
-	steps   []string // the last ones, for a failure
+	steps   []string // the most recent steps, printed on failure
 }
 
-// streamThread is a member as Kafka Streams is it.
+// streamThread simulates a Kafka Streams member.
 type streamThread struct {
-	id, process string
-	instance    *string
-	epoch       int32 // 0: it has to join
-	has, toGet  streams.Tasks
-	told        bool // the coordinator knows of has
-	lastWord    time.Time
-	gives       time.Time // since when it has to give up something
-	lose        bool      // the answer to its request
+	id, process  string
+	instance     *string
+	epoch        int32 // 0 if it must join
+	has, toGet   streams.Tasks
+	reported     bool // has was reported to the coordinator
+	lastResponse time.Time
+	gives        time.Time // when its pending revocation began
+	lose         bool      // drop the response to its request
 }
 
 func newApplication(seed int64) *application {
@@ -109,7 +110,7 @@ func (w *application) start() {
 		return
 	}
 	w.made++
-	c := &streamThread{id: fmt.Sprintf("m%d", w.made), process: fmt.Sprintf("p%d", w.r.Intn(3)), lastWord: w.now}
+	c := &streamThread{id: fmt.Sprintf("m%d", w.made), process: fmt.Sprintf("p%d", w.r.Intn(3)), lastResponse: w.now}
 	if w.r.Intn(3) == 0 {
 		instance := fmt.Sprintf("%s-i%d", c.process, w.r.Intn(2))
 		c.instance = &instance
@@ -117,7 +118,7 @@ func (w *application) start() {
 	w.threads = append(w.threads, c)
 }
 
-// stop ends a thread: some say so, others just die.
+// stop ends a thread, which either leaves or crashes.
 func (w *application) stop(c *streamThread) {
 	w.threads = slices.DeleteFunc(w.threads, func(o *streamThread) bool { return o == c })
 	if c.epoch > 0 && w.r.Intn(3) > 0 {
@@ -130,18 +131,18 @@ func (w *application) stop(c *streamThread) {
 	}
 }
 
-// beat is a heartbeat. Before it the thread gives up what it was told to, and then takes what it was given.
+// beat sends a heartbeat. Before that, the thread revokes the tasks that it lost, and then takes its new ones.
 func (w *application) beat(c *streamThread, lose bool) {
 	in := streams.Heartbeat{Group: "g", MemberID: c.id, Epoch: c.epoch, InstanceID: c.instance, RebalanceTimeout: -1, ClientID: "c"}
 	if c.epoch > 0 && w.r.Intn(3) > 0 {
-		c.told = c.told && sameTasks(&c.has, &c.toGet)
+		c.reported = c.reported && sameTasks(&c.has, &c.toGet)
 		c.has, c.gives = c.toGet, time.Time{}
 	}
 	if c.epoch == 0 {
-		c.has, c.toGet, c.told, c.gives = streams.Tasks{}, streams.Tasks{}, false, time.Time{}
+		c.has, c.toGet, c.reported, c.gives = streams.Tasks{}, streams.Tasks{}, false, time.Time{}
 		in.RebalanceTimeout, in.Topology, in.Process = rebalanceTimeout, w.topology, &c.process
 	}
-	if !c.told {
+	if !c.reported {
 		has := c.has
 		in.Active, in.Standby, in.Warmup = &has.Active, &has.Standby, &has.Warmup
 	}
@@ -164,35 +165,35 @@ func (w *application) hear(name string, a machine.Reply) {
 	}
 	c := w.threads[i]
 	if c.lose {
-		c.told = false
+		c.reported = false
 		return
 	}
 	w.note("%s is told %s", name, showReply(a))
-	answer, ok := a.Value.(*streams.HeartbeatAnswer)
+	resp, ok := a.Value.(*streams.HeartbeatAnswer)
 	switch {
 	case ok:
-		c.epoch, c.lastWord, c.told = answer.Epoch, w.now, true
-		if answer.IsAssigned {
-			c.toGet = streams.Tasks{Active: answer.Active, Standby: answer.Standby, Warmup: answer.Warmup}
+		c.epoch, c.lastResponse, c.reported = resp.Epoch, w.now, true
+		if resp.IsAssigned {
+			c.toGet = streams.Tasks{Active: resp.Active, Standby: resp.Standby, Warmup: resp.Warmup}
 			if _, gone := c.has.Active.Split(c.toGet.Active); c.gives.IsZero() && len(gone) > 0 {
 				c.gives = w.now
 			}
 		}
 	case kafkaproto.Code(a.Err) == kafkaproto.ErrUnreleasedInstanceID.Num, kafkaproto.Code(a.Err) == kafkaproto.ErrFencedInstanceID.Num:
-		w.threads = slices.Delete(w.threads, i, i+1) // its program ends
+		w.threads = slices.Delete(w.threads, i, i+1) // its process exits
 	default:
 		c.has, c.epoch = streams.Tasks{}, 0
 	}
 }
 
-// check holds that no two threads that the coordinator may think alive run the same task.
+// check verifies that no two threads that the coordinator may consider alive run the same task.
 func (w *application) check(t *testing.T) {
 	t.Helper()
 	check(t, w.m, w.timers)
 	runs := map[assign.Task]string{}
 	for _, c := range w.threads {
-		if w.now.Sub(c.lastWord) >= w.o.Streams.SessionTimeout || !c.gives.IsZero() && w.now.Sub(c.gives) >= rebalanceTimeout {
-			continue // it may have been removed, and does not know
+		if w.now.Sub(c.lastResponse) >= w.o.Streams.SessionTimeout || !c.gives.IsZero() && w.now.Sub(c.gives) >= rebalanceTimeout {
+			continue // it may have been removed without noticing
 		}
 		for _, task := range c.has.Active {
 			if runs[task] != "" {
@@ -203,7 +204,8 @@ func (w *application) check(t *testing.T) {
 	}
 }
 
-// settle lets all that are there do what they have to. Then each task runs, and has as many copies as there are processes for.
+// settle runs the remaining threads until the group is stable. Every task must then run, with as many standbys as the
+// number of processes allows.
 func (w *application) settle(t *testing.T) {
 	for range 60 {
 		for _, c := range slices.Clone(w.threads) {

@@ -13,12 +13,13 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// What scripts say to streams groups:
+// Script commands for streams groups:
 //
-//	topology [epoch=1]               what members that join from now on bring; a line for each subtopology:
+//	topology [epoch=1]               sets the topology that joining members send, with a line per subtopology:
 //	0 from=t,u through=r:3 to=q state=s joined=t+r
-//	                                 it reads topics t, u and the repartition topic r with 3 partitions, writes q, and has the changelog s. t and r are joined.
-//	streams-beat id=m1 epoch=0       a heartbeat. has=(0_0) standby=(0_1) are the tasks that a member runs
+//	                                 reads topics t and u and repartition topic r with 3 partitions, writes q,
+//	                                 and has changelog s; t and r are copartitioned
+//	streams-beat id=m1 epoch=0       a heartbeat; has=(0_0) standby=(0_1) are the member's tasks
 //	describe-streams
 
 // parseTopology reads the lines of "topology".
@@ -114,7 +115,7 @@ func (s *script) streamsBeat(a args) (string, any) {
 	return "beat " + id, in
 }
 
-// parseTasks reads 0_0, 0_1 and so on; "-" is nothing.
+// parseTasks parses 0_0, 0_1 and so on; "-" means none.
 func parseTasks(names []string) assign.Tasks {
 	var ts []assign.Task
 	for _, name := range names {
@@ -147,7 +148,7 @@ func showRoles(ts *streams.Tasks) string {
 var statusNames = []string{"STALE_TOPOLOGY", "MISSING_SOURCE_TOPICS", "INCORRECTLY_PARTITIONED_TOPICS", "MISSING_INTERNAL_TOPICS", "SHUTDOWN_APPLICATION",
 	"ASSIGNMENT_DELAYED", "MISSING_CLIENT_TAGS"}
 
-// showStreamsReply prints what only streams groups answer.
+// showStreamsReply prints the responses that are specific to streams groups.
 func showStreamsReply(value any) (out string, ok bool) {
 	switch v := value.(type) {
 	case *streams.HeartbeatAnswer:

@@ -1,7 +1,8 @@
-// Package assign implements the server-side assignors. They are pure functions, and return the same assignments as Apache Kafka's.
+// Package assign implements the server-side assignors. They are pure functions, which the group packages call to
+// compute a target assignment, and they return the same assignments as Apache Kafka's.
 //
-// Read this file for inputs and outputs, then uniform.go. uniform_mixed.go handles heterogeneous subscriptions, and sticky.go assigns the
-// tasks of streams groups.
+// Read this file for inputs and outputs, then uniform.go. uniform_mixed.go handles heterogeneous subscriptions,
+// simple.go is for share groups, and sticky.go assigns the tasks of streams groups.
 package assign
 
 import (
@@ -11,24 +12,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Topic is a topic that members are subscribed to.
+// Topic is a topic to which at least one member is subscribed.
 type Topic struct {
 	ID         kafkaproto.TopicID
 	Partitions int32
-	// Ready are the partitions that a share group may use, in ascending order. Only Simple looks at them.
+	// Ready lists the initialized partitions of a share group, in ascending order. Only Simple uses it.
 	Ready []int32
 }
 
-// Member is a member of the group.
+// Member is a group member as an assignor sees it. Has is its assignment from the previous run.
 type Member struct {
 	ID       string
-	Instance *string // of a static member
-	Topics   []int32 // it is subscribed to, as indexes of all topics, in ascending order
+	Instance *string // instance ID of a static member
+	Topics   []int32 // subscribed topics, as ascending indexes into the assignor's topics
 	Has      Partitions
 }
 
-// Partitions are partitions of topics: topics in ascending order of their ids, each once and with at least one partition, which are in
-// ascending order, too.
+// Partitions is a set of partitions, grouped by topic. Topics are sorted by ID and unique. Each has at least one
+// partition, and its partitions are in ascending order.
 type Partitions []TopicPartitions
 
 // TopicPartitions are partitions of one topic.
@@ -37,12 +38,12 @@ type TopicPartitions struct {
 	Partitions []int32
 }
 
-// Equal tells whether two sets are the same.
+// Equal reports whether two sets are equal.
 func (p Partitions) Equal(q Partitions) bool {
 	return slices.EqualFunc(p, q, func(a, b TopicPartitions) bool { return a.Topic == b.Topic && slices.Equal(a.Partitions, b.Partitions) })
 }
 
-// Sort brings what another program has written into the order that all here rely on.
+// Sort establishes the order that the other methods require. It is needed for sets that a client or Kafka has written.
 func (p Partitions) Sort() {
 	for i := range p {
 		slices.Sort(p[i].Partitions)
@@ -50,7 +51,7 @@ func (p Partitions) Sort() {
 	slices.SortFunc(p, func(a, b TopicPartitions) int { return Compare(a.Topic, b.Topic) })
 }
 
-// Len counts the partitions.
+// Len returns the number of partitions.
 func (p Partitions) Len() (n int) {
 	for i := range p {
 		n += len(p[i].Partitions)
@@ -66,20 +67,21 @@ func (p Partitions) Of(topic kafkaproto.TopicID) []int32 {
 	return nil
 }
 
-// Has tells whether a partition is in the set.
+// Has reports whether a partition is in the set.
 func (p Partitions) Has(topic kafkaproto.TopicID, partition int32) bool {
 	_, ok := slices.BinarySearch(p.Of(topic), partition)
 	return ok
 }
 
-// Compare orders topics by their ids.
+// Compare orders topic IDs.
 func Compare(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:]) }
 
-// An Assignor gives all partitions of topics to members. Topics are sorted by id and members by theirs, each once. The
-// answer has what each member gets, in the order of members. A member that gets what it has keeps the memory of it.
+// An Assignor assigns all partitions of topics to members. Both arguments are sorted by ID and have no duplicates. The
+// result has one assignment per member, in the order of members. An unchanged assignment shares its memory with
+// Member.Has.
 type Assignor func(topics []Topic, members []Member) []Partitions
 
-// ByName finds an assignor by the name that Kafka has for it.
+// ByName returns the assignor with the given Kafka name.
 func ByName(name string) (Assignor, bool) {
 	switch name {
 	case "uniform":

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// What both assignors promise, whatever members had before: also what no assignor gives, because the log may hold only parts of an answer.
-func TestEveryPartitionGetsOneMemberThatIsSubscribedToIt(t *testing.T) {
+// The assignors' guarantees hold for any previous assignment, even an invalid one, because the log may contain only
+// part of an assignment.
+func TestEveryPartitionIsAssignedToOneSubscriber(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
 		g := randomGroup(r)
@@ -16,22 +17,22 @@ func TestEveryPartitionGetsOneMemberThatIsSubscribedToIt(t *testing.T) {
 			for name, assign := range map[string]Assignor{"uniform": Uniform, "range": Range} {
 				given := assign(g.topics, g.members)
 				if err := g.check(given); err != nil {
-					t.Fatalf("%s: %v\n%s\n%s", name, err, g.question(name), g.text(given))
+					t.Fatalf("%s: %v\n%s\n%s", name, err, g.encode(name), g.text(given))
 				}
-				if again := assign(g.topics, given2(g, given)); g.text(again) != g.text(given) {
+				if again := assign(g.topics, withAssignments(g, given)); g.text(again) != g.text(given) {
 					t.Fatalf("%s: nothing has changed, but\n%s\nbecomes %s", name, g.text(given), g.text(again))
 				}
 			}
 			g.change(r)
 			for i := range g.members {
-				g.members[i].Has = anything(r)
+				g.members[i].Has = randomPartitions(r)
 			}
 		}
 	}
 }
 
-// given2 are the members of g with other partitions.
-func given2(g *group, given []Partitions) []Member {
+// withAssignments returns the members of g with other partitions.
+func withAssignments(g *group, given []Partitions) []Member {
 	members := slices.Clone(g.members)
 	for i := range members {
 		members[i].Has = given[i]
@@ -39,8 +40,8 @@ func given2(g *group, given []Partitions) []Member {
 	return members
 }
 
-// anything are partitions that may belong to others, or not exist.
-func anything(r *rand.Rand) (ps Partitions) {
+// randomPartitions returns partitions that may belong to other members, or not exist.
+func randomPartitions(r *rand.Rand) (ps Partitions) {
 	for t := range 7 {
 		var some []int32
 		for p := range int32(14) {
@@ -56,7 +57,7 @@ func anything(r *rand.Rand) (ps Partitions) {
 }
 
 func (g *group) check(given []Partitions) error {
-	count, least, most := 0, 1<<30, 0
+	count, minCount, maxCount := 0, 1<<30, 0
 	for i, ps := range given {
 		for j, t := range ps {
 			if len(t.Partitions) == 0 || !slices.IsSorted(t.Partitions) || j > 0 && Compare(ps[j-1].Topic, t.Topic) >= 0 {
@@ -68,7 +69,7 @@ func (g *group) check(given []Partitions) error {
 			}
 		}
 		count += ps.Len()
-		least, most = min(least, ps.Len()), max(most, ps.Len())
+		minCount, maxCount = min(minCount, ps.Len()), max(maxCount, ps.Len())
 	}
 	want, same := 0, true
 	for t := range g.topics {
@@ -93,16 +94,16 @@ func (g *group) check(given []Partitions) error {
 	if count != want {
 		return fmt.Errorf("%d partitions are given, not %d", count, want)
 	}
-	if same && len(g.topics) == 1 && most > least+1 {
-		return fmt.Errorf("one member gets %d, another %d", least, most)
+	if same && len(g.topics) == 1 && maxCount > minCount+1 {
+		return fmt.Errorf("one member gets %d, another %d", minCount, maxCount)
 	}
 	return nil
 }
 
-func TestANewMemberGetsItsPartAndTheOthersKeepTheRest(t *testing.T) {
+func TestNewMemberMovesOnlyItsShare(t *testing.T) {
 	g := large(10, 100, 1000)
 	for name, mixed := range map[string]bool{"all subscribed to the same": false, "one subscribed to less": true} {
-		before := given2(g, Uniform(g.topics, g.members))
+		before := withAssignments(g, Uniform(g.topics, g.members))
 		one := Member{ID: "new", Topics: g.members[0].Topics}
 		if mixed {
 			one.Topics = one.Topics[1:]
@@ -121,7 +122,7 @@ func TestANewMemberGetsItsPartAndTheOthersKeepTheRest(t *testing.T) {
 	}
 }
 
-// large is a group in which all are subscribed to all topics.
+// large returns a group in which every member is subscribed to all topics.
 func large(topics, members int, partitions int32) *group {
 	g := &group{}
 	all := make([]int32, topics)
@@ -138,7 +139,7 @@ func large(topics, members int, partitions int32) *group {
 func BenchmarkUniform(b *testing.B) {
 	g := large(10, 1000, 10_000)
 	first := Uniform(g.topics, g.members)
-	more := append(given2(g, first), Member{ID: "new", Topics: g.members[0].Topics})
+	more := append(withAssignments(g, first), Member{ID: "new", Topics: g.members[0].Topics})
 	for name, members := range map[string][]Member{"new": g.members, "one more": more} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

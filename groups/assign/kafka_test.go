@@ -13,30 +13,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// testdata/kafka.tsv has groups, and what Kafka's own assignors give to their members. compat-tests asks them again
-// (TestKafkasAssignorsStillAnswerTheSame). For other groups, or more of them:
+// testdata/kafka.tsv has groups with the assignments that Kafka's own assignors compute for them. A test in
+// compat-tests/assignments_test.go verifies the file against Kafka. To test other or more groups:
 //
-//	go test ./groups/assign -run Kafka -questions /tmp/q.tsv -rounds 10000
-//	cd compat-tests && go test -run KafkasAssignors -assignments /tmp/q.tsv .      fills in the answers
-//	go test ./groups/assign -run Kafka -answers /tmp/q.tsv
+//	go test ./groups/assign -run Kafka -write-groups /tmp/q.tsv -rounds 10000
+//	cd compat-tests && go test -run KafkasAssignors -assignments /tmp/q.tsv .      adds Kafka's assignments
+//	go test ./groups/assign -run Kafka -expected /tmp/q.tsv
 //
-// For the tasks of streams groups the flags are -task-questions, -tasks and -task-answers.
+// For the tasks of streams groups, the flags are -write-task-groups, -tasks and -expected-tasks.
 var (
-	answers   = flag.String("answers", "testdata/kafka.tsv", "groups with what Kafka's assignors give to their members")
-	questions = flag.String("questions", "", "write random groups to this file")
+	expectedFile = flag.String("answers", "testdata/kafka.tsv", "groups with what Kafka's assignors give to their members")
+	groupsFile   = flag.String("questions", "", "write random groups to this file")
 
-	taskAnswers   = flag.String("task-answers", "testdata/kafka_tasks.tsv", "streams groups with what Kafka's assignor gives to their members")
-	taskQuestions = flag.String("task-questions", "", "write random streams groups to this file")
+	expectedTasksFile = flag.String("task-answers", "testdata/kafka_tasks.tsv", "streams groups with what Kafka's assignor gives to their members")
+	taskGroupsFile    = flag.String("task-questions", "", "write random streams groups to this file")
 
 	rounds = flag.Int("rounds", 150, "how many random groups")
 )
 
 func TestPartitionsAreAssignedAsKafkaDoes(t *testing.T) {
-	if *questions != "" {
-		writeQuestions(t)
+	if *groupsFile != "" {
+		writeGroups(t)
 		return
 	}
-	data, err := os.ReadFile(*answers)
+	data, err := os.ReadFile(*expectedFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestPartitionsAreAssignedAsKafkaDoes(t *testing.T) {
 	}
 }
 
-// group is what an assignor is asked.
+// group is the input of an assignor.
 type group struct {
 	topics  []Topic
 	members []Member
@@ -64,7 +64,7 @@ type group struct {
 
 func topicID(i int) kafkaproto.TopicID { return kafkaproto.TopicID{15: byte(i + 1)} }
 
-// first are the first n partitions of a topic.
+// first returns the first n partitions of a topic.
 func first(n int32) []int32 {
 	out := make([]int32, n)
 	for i := range out {
@@ -73,8 +73,9 @@ func first(n int32) []int32 {
 	return out
 }
 
-// parseGroup reads fields divided by tabs: the assignor, how many partitions each topic has (in share groups also how many of them are ready, as in
-// "6:4"), and each member as its instance id, the topics that it is subscribed to and what it has, as in "i1;0,2;0/0,0/1".
+// parseGroup parses tab-separated fields: the assignor, the partition count of each topic (in share groups also the
+// number of ready partitions, as in "6:4"), and each member's instance ID, subscribed topics and previous assignment,
+// as in "i1;0,2;0/0,0/1".
 func parseGroup(t *testing.T, line string) (assignor string, g group) {
 	fields := strings.Split(line, "\t")
 	for i, size := range strings.Fields(fields[1]) {
@@ -123,8 +124,8 @@ func listed(text string) []string {
 	return strings.Split(text, ",")
 }
 
-// question writes what parseGroup reads.
-func (g *group) question(assignor string) string {
+// encode is the inverse of parseGroup.
+func (g *group) encode(assignor string) string {
 	var out strings.Builder
 	out.WriteString(assignor + "\t")
 	for i, t := range g.topics {
@@ -165,7 +166,7 @@ func (g *group) text(given []Partitions) string {
 	return strings.Join(texts, ";")
 }
 
-func writeQuestions(t *testing.T) {
+func writeGroups(t *testing.T) {
 	var out strings.Builder
 	r := rand.New(rand.NewPCG(uint64(*rounds), 1))
 	for n := 0; n < *rounds; {
@@ -175,7 +176,7 @@ func writeQuestions(t *testing.T) {
 				if name == "range" && r.IntN(3) > 0 {
 					continue
 				}
-				out.WriteString(g.question(name) + "\t\n")
+				out.WriteString(g.encode(name) + "\t\n")
 				n++
 				if name == "uniform" {
 					g.give(assign(g.topics, g.members))
@@ -190,7 +191,7 @@ func writeQuestions(t *testing.T) {
 			for i := range g.topics {
 				g.topics[i].Ready = first(max(int32(len(g.topics[i].Ready)), g.topics[i].Partitions-int32(r.IntN(2)*r.IntN(3))))
 			}
-			out.WriteString(g.question("simple") + "\t\n")
+			out.WriteString(g.encode("simple") + "\t\n")
 			n++
 			g.give(Simple(g.topics, g.members))
 			g.change(r)
@@ -201,12 +202,12 @@ func writeQuestions(t *testing.T) {
 			}
 		}
 	}
-	if err := os.WriteFile(*questions, []byte(out.String()), 0o644); err != nil {
+	if err := os.WriteFile(*groupsFile, []byte(out.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// randomGroup has members without partitions.
+// randomGroup returns a group whose members have no partitions.
 func randomGroup(r *rand.Rand) *group {
 	g := &group{}
 	for i := range 1 + r.IntN(6) {
@@ -219,7 +220,7 @@ func randomGroup(r *rand.Rand) *group {
 	return g
 }
 
-// join adds a member, which may be subscribed to what the others are.
+// join adds a member. If same is set, it has the subscription of the others.
 func (g *group) join(r *rand.Rand, same bool) {
 	mb := Member{ID: fmt.Sprintf("m%03d", len(g.members))}
 	if r.IntN(4) == 0 {
@@ -244,7 +245,7 @@ func (g *group) give(given []Partitions) {
 	}
 }
 
-// change does what happens to groups: members come and go, topics grow, subscriptions change.
+// change applies a random change: a member joins or leaves, a topic grows, or a subscription changes.
 func (g *group) change(r *rand.Rand) {
 	switch r.IntN(5) {
 	case 0, 1:

@@ -1,35 +1,36 @@
 package assign
 
-// nobody is the owner of a partition that has none.
-const nobody = -1
+// noOwner is the owner of an unassigned partition.
+const noOwner = -1
 
-// owners says which member has each partition, as an index of members.
+// owners is an assignment under construction. It maps each partition to its owner, as an index into members.
 type owners struct {
 	topics  []Topic
 	members []Member
-	first   []int   // where the partitions of each topic begin in of, and at last its end
-	of      []int32 // by topic and partition
-	changed []bool  // members that do not have just what they had
+	first   []int   // index in owner of each topic's partition 0, followed by len(owner)
+	owner   []int32 // by topic and partition
+	changed []bool  // by member: whether its assignment differs from the previous one
 }
 
-// newOwners leaves with each member what it has of the topics that it is subscribed to. kept says how many partitions that are.
+// newOwners starts from the previous assignment, restricted to the topics to which each member is still subscribed.
+// kept is the number of partitions that each member retains.
 //
-// Two members may have the same partition, or one that does not exist, when only a part of an earlier answer was written to the log. The first
-// of them keeps it.
+// If only part of the previous assignment reached the log, two members may own the same partition, or a member may own
+// a nonexistent one. The first owner keeps a duplicate, and nonexistent partitions are dropped.
 func newOwners(topics []Topic, members []Member) (o *owners, kept []int) {
 	o = &owners{topics: topics, members: members, first: make([]int, len(topics)+1), changed: make([]bool, len(members))}
 	for i, t := range topics {
 		o.first[i+1] = o.first[i] + int(max(t.Partitions, 0))
 	}
-	o.of = make([]int32, o.first[len(topics)])
-	for i := range o.of {
-		o.of[i] = nobody
+	o.owner = make([]int32, o.first[len(topics)])
+	for i := range o.owner {
+		o.owner[i] = noOwner
 	}
 	kept = make([]int, len(members))
 	for i := range members {
 		o.eachPartition(int32(i), func(at int) {
-			if o.of[at] == nobody {
-				o.of[at] = int32(i)
+			if o.owner[at] == noOwner {
+				o.owner[at] = int32(i)
 				kept[i]++
 			}
 		})
@@ -38,10 +39,11 @@ func newOwners(topics []Topic, members []Member) (o *owners, kept []int) {
 	return o, kept
 }
 
-// topic is the part of of for one topic.
-func (o *owners) topic(i int32) []int32 { return o.of[o.first[i]:o.first[i+1]] }
+// topic returns the owners of one topic's partitions.
+func (o *owners) topic(i int32) []int32 { return o.owner[o.first[i]:o.first[i+1]] }
 
-// eachPartition visits the partitions that a member had, in order, as indexes of o.of, but for those that are not its to have any more.
+// eachPartition visits the member's previous partitions in order, as indexes into o.owner. It skips nonexistent
+// partitions, and topics to which the member is no longer subscribed.
 func (o *owners) eachPartition(member int32, visit func(at int)) {
 	mb := &o.members[member]
 	next := 0
@@ -64,33 +66,33 @@ func (o *owners) eachPartition(member int32, visit func(at int)) {
 	}
 }
 
-// give gives a partition to a member, whoever had it.
-func (o *owners) give(at int, member int32) {
-	if was := o.of[at]; was != member {
-		o.take(at)
-		o.of[at], o.changed[member] = member, true
+// assign assigns a partition to a member, replacing any previous owner.
+func (o *owners) assign(at int, member int32) {
+	if previous := o.owner[at]; previous != member {
+		o.unassign(at)
+		o.owner[at], o.changed[member] = member, true
 	}
 }
 
-// take takes a partition from who has it.
-func (o *owners) take(at int) {
-	if was := o.of[at]; was != nobody {
-		o.of[at], o.changed[was] = nobody, true
+// unassign removes a partition from its owner.
+func (o *owners) unassign(at int) {
+	if previous := o.owner[at]; previous != noOwner {
+		o.owner[at], o.changed[previous] = noOwner, true
 	}
 }
 
-// result lists the partitions of each member.
+// result returns the assignment of each member. All changed assignments share one backing array.
 func (o *owners) result() []Partitions {
 	out, next := make([]Partitions, len(o.members)), make([]int, len(o.members))
 	all := 0
-	for _, m := range o.of {
-		if m != nobody && o.changed[m] {
+	for _, m := range o.owner {
+		if m != noOwner && o.changed[m] {
 			next[m]++
 			all++
 		}
 	}
-	memory := make([]int32, all)
-	for m := range o.members { // next is now where the member's part of memory begins
+	backing := make([]int32, all)
+	for m := range o.members { // turn each count in next into the member's start index in backing
 		count := next[m]
 		next[m], all = all-count, all-count
 		if !o.changed[m] {
@@ -99,18 +101,18 @@ func (o *owners) result() []Partitions {
 	}
 	for i, t := range o.topics {
 		for p, m := range o.topic(int32(i)) {
-			if m == nobody || !o.changed[m] {
+			if m == noOwner || !o.changed[m] {
 				continue
 			}
 			at := next[m]
 			next[m]++
-			memory[at] = int32(p)
+			backing[at] = int32(p)
 			if n := len(out[m]); n > 0 && out[m][n-1].Topic == t.ID {
 				last := &out[m][n-1].Partitions
-				*last = memory[at-len(*last) : at+1 : at+1]
+				*last = backing[at-len(*last) : at+1 : at+1]
 				continue
 			}
-			out[m] = append(out[m], TopicPartitions{Topic: t.ID, Partitions: memory[at : at+1 : at+1]})
+			out[m] = append(out[m], TopicPartitions{Topic: t.ID, Partitions: backing[at : at+1 : at+1]})
 		}
 	}
 	return out

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// Range gives each member a row of neighbouring partitions of each topic. So members get the same partitions of topics that have the same
-// number of them, if they are subscribed to the same topics. Static members come first, in the order of their instance ids, and so get the same
-// partitions again when they return under other ids. Kafka: RangeAssignor.
+// Range assigns each member a contiguous range of each topic's partitions. Members with the same subscriptions
+// therefore get the same partition numbers of topics with equal partition counts (co-partitioning). Static members come
+// first, sorted by instance ID, so they get the same partitions when they rejoin with new member IDs. Kafka:
+// RangeAssignor.
 func Range(topics []Topic, members []Member) []Partitions {
 	o, _ := newOwners(topics, members)
 	subscribers := make([]int32, len(topics))
@@ -17,21 +18,22 @@ func Range(topics []Topic, members []Member) []Partitions {
 			subscribers[t]++
 		}
 	}
-	next, larger := make([]int32, len(topics)), make([]int32, len(topics)) // larger: how many members get one more than others
+	// extra is the number of members that get one additional partition of each topic.
+	next, extra := make([]int32, len(topics)), make([]int32, len(topics))
 	for t := range topics {
 		if subscribers[t] > 0 {
-			larger[t] = topics[t].Partitions % subscribers[t]
+			extra[t] = topics[t].Partitions % subscribers[t]
 		}
 	}
 	for _, m := range rangeOrder(members) {
 		for _, t := range members[m].Topics {
 			count := topics[t].Partitions / subscribers[t]
-			if larger[t] > 0 {
-				larger[t]--
+			if extra[t] > 0 {
+				extra[t]--
 				count++
 			}
 			for range count {
-				o.give(o.first[t]+int(next[t]), m)
+				o.assign(o.first[t]+int(next[t]), m)
 				next[t]++
 			}
 		}
@@ -39,7 +41,7 @@ func Range(topics []Topic, members []Member) []Partitions {
 	return o.result()
 }
 
-// rangeOrder are the indexes of members in the order in which they get their partitions.
+// rangeOrder returns the member indexes in the order in which Range assigns partitions.
 func rangeOrder(members []Member) []int32 {
 	order := make([]int32, len(members))
 	for i := range order {

@@ -7,100 +7,101 @@ import (
 	"slices"
 )
 
-// Simple is for share groups: a partition may have several members. If there are more members than partitions, all partitions have the same number of
-// members, else each member gets its part of them. What a member has it keeps as far as that goes. Only the partitions in Topic.Ready are given to
-// somebody who does not have them. Kafka: SimpleAssignor.
+// Simple is the assignor for share groups, in which several members may share a partition. If there are more members
+// than partitions, every partition gets the same number of members. Otherwise the partitions are divided evenly among
+// the members. Members keep their partitions where possible. Only partitions in Topic.Ready are newly assigned. Kafka:
+// SimpleAssignor.
 //
-// Kafka goes through hash maps, and gives partitions to members in that order. javaOrder repeats it.
+// Kafka's result depends on the iteration order of its hash maps, which javaOrder reproduces.
 func Simple(topics []Topic, members []Member) []Partitions {
 	if len(members) == 0 {
 		return nil
 	}
-	s := &sharing{topics: topics, members: members, given: make([][]place, len(members))}
+	s := &simpleAssignor{topics: topics, members: members, assigned: make([][]topicPartition, len(members))}
 	for i := range members {
 		if !slices.Equal(members[i].Topics, members[0].Topics) {
-			s.assignByTopic()
+			s.assignHeterogeneous()
 			return s.result()
 		}
 	}
 	if len(members[0].Topics) > 0 {
-		s.assignTogether()
+		s.assignHomogeneous()
 	}
 	return s.result()
 }
 
-// place is a partition, by the index of its topic.
-type place struct{ topic, partition int32 }
+// topicPartition identifies a partition by the index of its topic.
+type topicPartition struct{ topic, partition int32 }
 
-// sharing is one run of Simple.
-type sharing struct {
-	topics  []Topic
-	members []Member
-	given   [][]place // by member
+// simpleAssignor is the state of one call of Simple.
+type simpleAssignor struct {
+	topics   []Topic
+	members  []Member
+	assigned [][]topicPartition // by member
 }
 
-// assignTogether shares all partitions at once, as all members are subscribed to the same topics.
-func (s *sharing) assignTogether() {
-	r := newRound(len(s.members))
+// assignHomogeneous distributes all partitions together. It requires that all members have the same subscription.
+func (s *simpleAssignor) assignHomogeneous() {
+	d := newDistribution(len(s.members))
 	for _, t := range s.members[0].Topics {
-		r.target = append(r.target, s.readyPlaces(t)...)
+		d.target = append(d.target, s.readyPartitions(t)...)
 	}
 	for i := range s.members {
-		r.subscribed = append(r.subscribed, int32(i))
+		d.subscribed = append(d.subscribed, int32(i))
 		for _, t := range s.members[i].Topics {
 			for _, p := range s.members[i].Has.Of(s.topics[t].ID) {
-				r.has(int32(i), place{t, p})
+				d.addPrevious(int32(i), topicPartition{t, p})
 			}
 		}
 	}
-	r.hash = func(p place) uint32 { return 31*hashOfID(s.topics[p.topic].ID) + uint32(p.partition) }
-	r.run()
-	s.give(r)
+	d.hash = func(p topicPartition) uint32 { return 31*hashOfID(s.topics[p.topic].ID) + uint32(p.partition) }
+	d.run()
+	s.collect(d)
 }
 
-// assignByTopic shares the partitions of each topic among those who are subscribed to it. Topics that nobody is subscribed to stay with who has them:
-// they are taken away when the member takes its next step.
-func (s *sharing) assignByTopic() {
+// assignHeterogeneous distributes each topic's partitions among its subscribers. Partitions of a topic without
+// subscribers stay with their members, and are removed when those members next reconcile.
+func (s *simpleAssignor) assignHeterogeneous() {
 	for t := range s.topics {
-		r := newRound(len(s.members))
-		r.target = s.readyPlaces(int32(t))
+		d := newDistribution(len(s.members))
+		d.target = s.readyPartitions(int32(t))
 		for i := range s.members {
 			if _, ok := slices.BinarySearch(s.members[i].Topics, int32(t)); ok {
-				r.subscribed = append(r.subscribed, int32(i))
+				d.subscribed = append(d.subscribed, int32(i))
 			}
 			for _, p := range s.members[i].Has.Of(s.topics[t].ID) {
-				r.has(int32(i), place{int32(t), p})
+				d.addPrevious(int32(i), topicPartition{int32(t), p})
 			}
 		}
-		if r.hash = func(p place) uint32 { return uint32(p.partition) }; len(r.subscribed) > 0 {
-			r.run()
+		if d.hash = func(p topicPartition) uint32 { return uint32(p.partition) }; len(d.subscribed) > 0 {
+			d.run()
 		}
-		s.give(r)
+		s.collect(d)
 	}
 }
 
-// readyPlaces are the partitions of a topic that may be given to members.
-func (s *sharing) readyPlaces(t int32) []place {
-	out := make([]place, len(s.topics[t].Ready))
+// readyPartitions returns the assignable partitions of a topic.
+func (s *simpleAssignor) readyPartitions(t int32) []topicPartition {
+	out := make([]topicPartition, len(s.topics[t].Ready))
 	for i, p := range s.topics[t].Ready {
-		out[i] = place{t, p}
+		out[i] = topicPartition{t, p}
 	}
 	return out
 }
 
-func (s *sharing) give(r *round) {
-	for i, places := range r.byMember {
-		s.given[i] = append(s.given[i], places...)
+func (s *simpleAssignor) collect(d *distribution) {
+	for i, partitions := range d.byMember {
+		s.assigned[i] = append(s.assigned[i], partitions...)
 	}
 }
 
-func (s *sharing) result() []Partitions {
+func (s *simpleAssignor) result() []Partitions {
 	out := make([]Partitions, len(s.members))
-	for i, places := range s.given {
-		slices.SortFunc(places, func(a, b place) int {
+	for i, partitions := range s.assigned {
+		slices.SortFunc(partitions, func(a, b topicPartition) int {
 			return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 		})
-		for _, p := range places {
+		for _, p := range partitions {
 			id := s.topics[p.topic].ID
 			if n := len(out[i]); n == 0 || out[i][n-1].Topic != id {
 				out[i] = append(out[i], TopicPartitions{Topic: id})
@@ -115,121 +116,124 @@ func (s *sharing) result() []Partitions {
 	return out
 }
 
-// round shares some partitions among some members. Kafka: SimpleHomogeneousAssignmentBuilder, and TopicAssignmentPartialBuilder of its neighbour.
-type round struct {
-	target     []place
-	subscribed []int32 // members, as indexes
-	hash       func(place) uint32
+// distribution distributes a set of partitions among a set of members. Kafka: SimpleHomogeneousAssignmentBuilder and
+// SimpleHeterogeneousAssignmentBuilder.TopicAssignmentPartialBuilder.
+type distribution struct {
+	target     []topicPartition
+	subscribed []int32 // member indexes
+	hash       func(topicPartition) uint32
 
-	sharing    int       // how many members each partition is to have
-	quota      []int     // how many partitions each member is to have
-	byMember   [][]place // in the order in which they were given
-	byPlace    map[place][]int32
-	had        map[place]int // how many members had it before
-	placeOrder []place       // keys of byPlace, in the order in which they came
+	sharing        int                // desired number of members per partition
+	quota          []int              // desired number of partitions of each member
+	byMember       [][]topicPartition // in order of assignment
+	byPartition    map[topicPartition][]int32
+	previousCount  map[topicPartition]int // number of previous members of each partition
+	partitionOrder []topicPartition       // keys of byPartition, in insertion order
 }
 
-func newRound(members int) *round {
-	return &round{quota: make([]int, members), byMember: make([][]place, members), byPlace: map[place][]int32{}, had: map[place]int{}}
+func newDistribution(members int) *distribution {
+	return &distribution{quota: make([]int, members), byMember: make([][]topicPartition, members), byPartition: map[topicPartition][]int32{}, previousCount: map[topicPartition]int{}}
 }
 
-// has notes what a member had before.
-func (r *round) has(member int32, p place) {
-	r.know(p)
-	r.byPlace[p], r.byMember[member] = append(r.byPlace[p], member), append(r.byMember[member], p)
-	r.had[p]++
+// addPrevious records that a partition was previously assigned to a member.
+func (d *distribution) addPrevious(member int32, p topicPartition) {
+	d.addPartition(p)
+	d.byPartition[p], d.byMember[member] = append(d.byPartition[p], member), append(d.byMember[member], p)
+	d.previousCount[p]++
 }
 
-func (r *round) know(p place) {
-	if _, ok := r.byPlace[p]; !ok {
-		r.byPlace[p], r.placeOrder = nil, append(r.placeOrder, p)
+func (d *distribution) addPartition(p topicPartition) {
+	if _, ok := d.byPartition[p]; !ok {
+		d.byPartition[p], d.partitionOrder = nil, append(d.partitionOrder, p)
 	}
 }
 
-func (r *round) run() {
-	r.setQuotas()
-	for m := range r.byMember {
-		r.takeAbove(int32(m))
+func (d *distribution) run() {
+	d.setQuotas()
+	for m := range d.byMember {
+		d.revokeOverQuota(int32(m))
 	}
-	for _, p := range r.placeOrder {
-		r.takeShared(p)
+	for _, p := range d.partitionOrder {
+		d.revokeOvershared(p)
 	}
-	for _, p := range r.target {
-		r.know(p)
+	for _, p := range d.target {
+		d.addPartition(p)
 	}
-	r.giveRest()
+	d.assignRemaining()
 }
 
-// setQuotas has the partitions' places for members add up to those of members for partitions.
-func (r *round) setQuotas() {
-	if len(r.target) == 0 || len(r.subscribed) == 0 {
+// setQuotas sets the desired sharing and the member quotas, so that the quotas add up to sharing times the number of
+// partitions.
+func (d *distribution) setQuotas() {
+	if len(d.target) == 0 || len(d.subscribed) == 0 {
 		return
 	}
-	n, members := len(r.target), len(r.subscribed)
-	r.sharing = (members + n - 1) / n
-	each := float64(r.sharing*n) / float64(members)
-	for i, m := range r.subscribed {
-		r.quota[m] = int(math.Ceil(each*float64(i+1))) - int(math.Ceil(each*float64(i)))
+	n, members := len(d.target), len(d.subscribed)
+	d.sharing = (members + n - 1) / n
+	each := float64(d.sharing*n) / float64(members)
+	for i, m := range d.subscribed {
+		d.quota[m] = int(math.Ceil(each*float64(i+1))) - int(math.Ceil(each*float64(i)))
 	}
 }
 
-// takeAbove takes from a member what is above its quota.
-func (r *round) takeAbove(m int32) {
-	more := len(r.byMember[m]) - r.quota[m]
-	if more <= 0 {
+// revokeOverQuota removes the partitions that exceed a member's quota.
+func (d *distribution) revokeOverQuota(m int32) {
+	excess := len(d.byMember[m]) - d.quota[m]
+	if excess <= 0 {
 		return
 	}
-	for _, i := range javaOrder(len(r.byMember[m]), capacityOf(0), func(i int) uint32 { return r.hash(r.byMember[m][i]) })[:more] {
-		p := r.byMember[m][i]
-		r.byPlace[p] = slices.DeleteFunc(r.byPlace[p], func(x int32) bool { return x == m })
-		r.byMember[m][i].partition = -1
+	for _, i := range javaOrder(len(d.byMember[m]), capacityOf(0), func(i int) uint32 { return d.hash(d.byMember[m][i]) })[:excess] {
+		p := d.byMember[m][i]
+		d.byPartition[p] = slices.DeleteFunc(d.byPartition[p], func(x int32) bool { return x == m })
+		d.byMember[m][i].partition = -1
 	}
-	r.byMember[m] = slices.DeleteFunc(r.byMember[m], func(p place) bool { return p.partition < 0 })
+	d.byMember[m] = slices.DeleteFunc(d.byMember[m], func(p topicPartition) bool { return p.partition < 0 })
 }
 
-// takeShared takes a partition from members if too many have it.
-func (r *round) takeShared(p place) {
-	holders := r.byPlace[p]
-	more := len(holders) - r.sharing
-	if more <= 0 {
+// revokeOvershared removes members from a partition that has too many.
+func (d *distribution) revokeOvershared(p topicPartition) {
+	holders := d.byPartition[p]
+	excess := len(holders) - d.sharing
+	if excess <= 0 {
 		return
 	}
-	taken := map[int32]bool{}
-	for _, i := range javaOrder(len(holders), capacityOf(r.had[p]), func(i int) uint32 { return uint32(holders[i]) })[:more] {
-		taken[holders[i]] = true
-		r.byMember[holders[i]] = slices.DeleteFunc(r.byMember[holders[i]], func(x place) bool { return x == p })
+	revoked := map[int32]bool{}
+	for _, i := range javaOrder(len(holders), capacityOf(d.previousCount[p]), func(i int) uint32 { return uint32(holders[i]) })[:excess] {
+		revoked[holders[i]] = true
+		d.byMember[holders[i]] = slices.DeleteFunc(d.byMember[holders[i]], func(x topicPartition) bool { return x == p })
 	}
-	r.byPlace[p] = slices.DeleteFunc(holders, func(m int32) bool { return taken[m] })
+	d.byPartition[p] = slices.DeleteFunc(holders, func(m int32) bool { return revoked[m] })
 }
 
-// giveRest goes round the members that have less than their quota, while it goes once through the partitions.
-func (r *round) giveRest() {
+// assignRemaining iterates once over the partitions, and fills them round robin with the members that are below their
+// quota.
+func (d *distribution) assignRemaining() {
 	var unfilled []int32
-	for _, m := range r.subscribed {
-		if len(r.byMember[m]) < r.quota[m] {
+	for _, m := range d.subscribed {
+		if len(d.byMember[m]) < d.quota[m] {
 			unfilled = append(unfilled, m)
 		}
 	}
-	next, gave := 0, false
-	slices.Reverse(r.placeOrder) // Kafka puts them in with computeIfAbsent, which puts what is new before the others of its bucket
-	order := javaOrder(len(r.placeOrder), capacityFor(len(r.target)), func(i int) uint32 { return r.hash(r.placeOrder[i]) })
+	next, progressed := 0, false
+	slices.Reverse(d.partitionOrder) // Kafka inserts with computeIfAbsent, which prepends to the bucket
+	order := javaOrder(len(d.partitionOrder), capacityFor(len(d.target)), func(i int) uint32 { return d.hash(d.partitionOrder[i]) })
 	for _, i := range order {
-		p := r.placeOrder[i]
-		for len(unfilled) > 0 && len(r.byPlace[p]) < r.sharing {
+		p := d.partitionOrder[i]
+		for len(unfilled) > 0 && len(d.byPartition[p]) < d.sharing {
 			if next == len(unfilled) {
-				if !gave {
-					break // they all have this one
+				if !progressed {
+					break // every unfilled member already has this partition
 				}
-				next, gave = 0, false
+				next, progressed = 0, false
 			}
 			m := unfilled[next]
 			next++
-			if slices.Contains(r.byPlace[p], m) {
+			if slices.Contains(d.byPartition[p], m) {
 				continue
 			}
-			gave = true
-			r.byPlace[p], r.byMember[m] = append(r.byPlace[p], m), append(r.byMember[m], p)
-			if len(r.byMember[m]) >= r.quota[m] {
+			progressed = true
+			d.byPartition[p], d.byMember[m] = append(d.byPartition[p], m), append(d.byMember[m], p)
+			if len(d.byMember[m]) >= d.quota[m] {
 				next--
 				unfilled = slices.Delete(unfilled, next, next+1)
 			}
@@ -237,14 +241,15 @@ func (r *round) giveRest() {
 	}
 }
 
-// capacityOf is how many buckets Java's hash maps have, at least, when there were so many elements in them.
+// capacityOf returns the minimum number of buckets of a Java hash map that once held the given number of elements.
 func capacityOf(elements int) int { return max(16, elements*4/3) }
 
-// capacityFor is what Kafka asks for if it knows how many elements there will be.
+// capacityFor returns the initial capacity that Kafka requests for a known number of elements.
 func capacityFor(elements int) int { return int(float32(elements+1)/0.75 + 1) }
 
-// javaOrder is the order in which a java.util.HashMap iterates over n elements that were put into it one after the other: by bucket, and within a
-// bucket in the order in which they came. The buckets are a power of two, and at least a third more than the elements.
+// javaOrder returns the order in which a java.util.HashMap iterates over n elements that were inserted in sequence: by
+// bucket, and by insertion order within a bucket. The number of buckets is a power of two, and the load factor is at
+// most 0.75.
 func javaOrder(n, capacity int, hash func(i int) uint32) []int {
 	buckets := 1
 	for buckets < capacity || n*4 > buckets*3 {
@@ -259,7 +264,7 @@ func javaOrder(n, capacity int, hash func(i int) uint32) []int {
 	return order
 }
 
-// hashOfID is Java's hash code of a topic's id.
+// hashOfID returns Java's hash code of a topic ID.
 func hashOfID(id [16]byte) uint32 {
 	x := binary.BigEndian.Uint64(id[:8]) ^ binary.BigEndian.Uint64(id[8:])
 	return uint32(x>>32) ^ uint32(x)

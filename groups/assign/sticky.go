@@ -7,39 +7,45 @@ import (
 	"slices"
 )
 
-// Subtopology is a part of a streams application's topology, which has tasks of its own.
+// Subtopology is a part of a Streams topology that has its own tasks.
 type Subtopology struct {
 	ID       string
 	Tasks    int32
-	Stateful bool // its tasks have state, of which standby tasks keep copies
+	Stateful bool // its tasks have state stores, which standby tasks replicate
 }
 
-// Worker is a member of a streams group: a thread of one of the application's processes.
+// Worker is a member of a streams group: a stream thread in one of the application's processes.
 type Worker struct {
 	ID      string
 	Process string
-	Active  Tasks // it has
+	Active  Tasks // currently assigned
 	Standby Tasks
-	Offsets []TaskOffset // how far the state of tasks is that it has on its disk
+	Offsets []TaskOffset // offsets of the task state on its local disk
 }
 
-// TaskOffset is how far a task's state is: the sum of the offsets of its changelogs.
+// TaskOffset is the progress of a task's state: the sum of its changelog offsets.
 type TaskOffset struct {
 	Task
 	Offset int64
 }
 
-// Work is what a member of a streams group gets.
+// Work is the assignment of a member of a streams group.
 type Work struct {
 	Active  Tasks
 	Standby Tasks
 }
 
-// Sticky gives each task to one member, and to standbys others as a standby task if it has state. Subtopologies and members are sorted by their ids, and so is
-// the answer. Kafka: StickyTaskAssignor.
+// Sticky assigns each task to one member as an active task, and each stateful task to up to standbys other members as a
+// standby task. subtopologies and members are sorted by ID, and the result is in the order of members. Kafka:
+// StickyTaskAssignor.
 //
-// An active task goes to the member that has it, or else has a copy of its state, if that has not got its part yet, and else to the process with the least to
-// do. No process has a task twice. Among equals the first by id wins, where Kafka takes the first of a hash map.
+// An active task goes to the first of these candidates:
+//
+//  1. its previous owner, if that member is below its quota;
+//  2. a member that has a copy of its state, if that member is below its quota;
+//  3. the least loaded process.
+//
+// No process gets the same task twice. Ties go to the lowest ID, whereas Kafka uses hash map order.
 func Sticky(subtopologies []Subtopology, members []Worker, standbys int) []Work {
 	s := newSticky(subtopologies, members, standbys)
 	s.assignActive()
@@ -53,18 +59,18 @@ func Sticky(subtopologies []Subtopology, members []Worker, standbys int) []Work 
 	return out
 }
 
-// sticky is one run of Sticky. It knows tasks by their index in tasks.
+// sticky is the state of one call of Sticky. It identifies tasks by their index in tasks.
 type sticky struct {
-	tasks     Tasks
-	first     map[string]int32 // the first task of each subtopology
-	stateful  []bool
-	had       []*worker   // who has had each active task
-	copies    [][]*worker // who has a copy of its state, the best first
-	at        [][]*process
-	workers   []*worker
-	processes []*process // by id
-	active    share      // of all active tasks
-	total     share      // of all tasks
+	tasks         Tasks
+	first         map[string]int32 // index of the first task of each subtopology
+	stateful      []bool
+	previousOwner []*worker   // previous owner of each active task
+	copies        [][]*worker // workers with a copy of each task's state, best first
+	assignedTo    [][]*process
+	workers       []*worker
+	processes     []*process // sorted by ID
+	active        quota      // quota of active tasks
+	total         quota      // quota of active and standby tasks
 }
 
 type worker struct {
@@ -75,32 +81,33 @@ type worker struct {
 
 func (w *worker) count() int { return len(w.active) + len(w.standby) }
 
-// process is a process of the application, which runs some of the workers.
+// process is an instance of the application, which runs one or more workers.
 type process struct {
 	workers []*worker
 	tasks   int
-	idle    *queue[*worker] // those with the least to do first; nil while that isn't known
+	byLoad  *queue[*worker] // least loaded worker first; nil if it must be rebuilt
 }
 
 func (p *process) load() float64 { return float64(p.tasks) / float64(len(p.workers)) }
 
-// share is how many tasks each member gets, if all get the same. Who has got that many is out, and the others share the rest.
-type share struct{ tasks, members, each int }
+// quota is the number of tasks per member in an even distribution. When a member reaches it, the quota is recomputed
+// for the remaining tasks and members.
+type quota struct{ tasks, members, perMember int }
 
-func newShare(tasks, members int) share {
-	s := share{tasks: tasks, members: members}
+func newQuota(tasks, members int) quota {
+	s := quota{tasks: tasks, members: members}
 	if members > 0 {
-		s.each = tasks / members
+		s.perMember = tasks / members
 		if tasks%members > 0 {
-			s.each++
+			s.perMember++
 		}
 	}
 	return s
 }
 
-func (s *share) got(count int) {
-	if count == s.each {
-		*s = newShare(s.tasks-count, s.members-1)
+func (s *quota) update(count int) {
+	if count == s.perMember {
+		*s = newQuota(s.tasks-count, s.members-1)
 	}
 }
 
@@ -116,8 +123,8 @@ func newSticky(subtopologies []Subtopology, members []Worker, standbys int) *sti
 			copies += int(sub.Tasks) * standbys
 		}
 	}
-	s.had, s.copies, s.at = make([]*worker, len(s.tasks)), make([][]*worker, len(s.tasks)), make([][]*process, len(s.tasks))
-	s.active, s.total = newShare(len(s.tasks), len(members)), newShare(len(s.tasks)+copies, len(members))
+	s.previousOwner, s.copies, s.assignedTo = make([]*worker, len(s.tasks)), make([][]*worker, len(s.tasks)), make([][]*process, len(s.tasks))
+	s.active, s.total = newQuota(len(s.tasks), len(members)), newQuota(len(s.tasks)+copies, len(members))
 	processes := map[string]*process{}
 	ranks := make([][]rank, len(s.tasks))
 	for i := range members {
@@ -131,7 +138,7 @@ func newSticky(subtopologies []Subtopology, members []Worker, standbys int) *sti
 		p.workers, s.workers = append(p.workers, w), append(s.workers, w)
 		for _, t := range m.Active {
 			if i, ok := s.index(t); ok {
-				s.had[i] = w
+				s.previousOwner[i] = w
 			}
 		}
 		s.rank(m, w, ranks)
@@ -139,16 +146,16 @@ func newSticky(subtopologies []Subtopology, members []Worker, standbys int) *sti
 	for _, id := range slices.Sorted(maps.Keys(processes)) {
 		s.processes = append(s.processes, processes[id])
 	}
-	for i, who := range ranks {
-		slices.SortStableFunc(who, func(a, b rank) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(b.offset, a.offset)) })
-		for _, r := range who {
+	for i, candidates := range ranks {
+		slices.SortStableFunc(candidates, func(a, b rank) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(b.offset, a.offset)) })
+		for _, r := range candidates {
 			s.copies[i] = append(s.copies[i], r.worker)
 		}
 	}
 	return s
 }
 
-// index finds a task; false if there is none any more.
+// index returns the index of a task, or false if the task no longer exists.
 func (s *sticky) index(t Task) (int32, bool) {
 	first, ok := s.first[t.Subtopology]
 	i := int(first) + int(t.Partition)
@@ -164,10 +171,10 @@ func (s *sticky) sorted(indexes []int32) Tasks {
 	return out
 }
 
-// rank says how good a worker's copy of a task's state is.
+// rank rates a worker's copy of a task's state. A lower class is better, and within a class a higher offset.
 type rank struct {
 	worker *worker
-	class  int8 // 0: it has the standby task; 1: only the state
+	class  int8 // 0 if it runs the standby task, 1 if it only has the state on disk
 	offset int64
 }
 
@@ -186,36 +193,37 @@ func (s *sticky) rank(m *Worker, w *worker, ranks [][]rank) {
 	}
 }
 
-// give gives a task to a worker.
-func (s *sticky) give(t int32, w *worker, active bool) {
+// assign assigns a task to a worker.
+func (s *sticky) assign(t int32, w *worker, active bool) {
 	w.process.tasks++
-	s.at[t] = append(s.at[t], w.process)
+	s.assignedTo[t] = append(s.assignedTo[t], w.process)
 	if active {
 		w.active = append(w.active, t)
-		s.active.got(w.count())
+		s.active.update(w.count())
 	} else {
 		w.standby = append(w.standby, t)
 	}
-	s.total.got(w.count())
+	s.total.update(w.count())
 }
 
-// giveBack is give for a worker that had something to do with the task before.
-func (s *sticky) giveBack(t int32, w *worker, active bool) {
-	s.give(t, w, active)
-	w.process.idle = nil
+// assignToPrevious assigns a task to a worker that previously ran it or has its state. That invalidates the process's
+// queue.
+func (s *sticky) assignToPrevious(t int32, w *worker, active bool) {
+	s.assign(t, w, active)
+	w.process.byLoad = nil
 }
 
-// giveIdle gives a task to the worker of a process that has the least to do.
-func (s *sticky) giveIdle(t int32, p *process, active bool) {
-	if p.idle == nil {
-		p.idle = newQueue(p.workers, func(w *worker) float64 { return float64(w.count()) })
+// assignByLoad assigns a task to the least loaded worker of a process.
+func (s *sticky) assignByLoad(t int32, p *process, active bool) {
+	if p.byLoad == nil {
+		p.byLoad = newQueue(p.workers, func(w *worker) float64 { return float64(w.count()) })
 	}
-	w := p.idle.take()
-	s.give(t, w, active)
-	p.idle.add(w)
+	w := p.byLoad.removeMin()
+	s.assign(t, w, active)
+	p.byLoad.add(w)
 }
 
-// byPartition orders tasks such that those with the same number, which read the same partitions, stand together.
+// byPartition orders tasks by partition number, so that tasks that read the same partition numbers are adjacent.
 func (s *sticky) byPartition(t, u int32) int {
 	return cmp.Or(cmp.Compare(s.tasks[t].Partition, s.tasks[u].Partition), cmp.Compare(t, u))
 }
@@ -226,33 +234,33 @@ func (s *sticky) assignActive() {
 		tasks[i] = int32(i)
 	}
 	slices.SortFunc(tasks, s.byPartition)
-	giveBackTo := func(choose func(t int32) *worker) {
+	assignSticky := func(choose func(t int32) *worker) {
 		tasks = slices.DeleteFunc(tasks, func(t int32) bool {
 			w := choose(t)
-			if w == nil || w.count() >= s.active.each {
+			if w == nil || w.count() >= s.active.perMember {
 				return false
 			}
-			s.giveBack(t, w, true)
+			s.assignToPrevious(t, w, true)
 			return true
 		})
 	}
-	giveBackTo(func(t int32) *worker { return s.had[t] })
-	giveBackTo(func(t int32) *worker { return leastLoaded(s.copies[t], nil) })
+	assignSticky(func(t int32) *worker { return s.previousOwner[t] })
+	assignSticky(func(t int32) *worker { return minLoadWorker(s.copies[t], nil) })
 	if len(s.processes) == 0 {
 		return
 	}
 	slices.Sort(tasks)
 	processes := newQueue(s.processes, (*process).load)
 	for _, t := range tasks {
-		p := processes.take()
-		s.giveIdle(t, p, true)
+		p := processes.removeMin()
+		s.assignByLoad(t, p, true)
 		processes.add(p)
 	}
 }
 
-// leastLoaded returns the worker with the least to do, and whose process has the least to do; the first if there is none that is better in both.
-// Workers of the processes in without are left out.
-func leastLoaded(workers []*worker, without []*process) (best *worker) {
+// minLoadWorker returns the least loaded worker, excluding workers of the processes in without. A worker replaces an
+// earlier candidate only if both its own load and that of its process are lower.
+func minLoadWorker(workers []*worker, without []*process) (best *worker) {
 	for _, w := range workers {
 		if slices.Contains(without, w.process) {
 			continue
@@ -265,7 +273,7 @@ func leastLoaded(workers []*worker, without []*process) (best *worker) {
 }
 
 func (s *sticky) assignStandby(standbys int) {
-	var tasks, rest []int32
+	var tasks, unassigned []int32
 	for i := range s.tasks {
 		if s.stateful[i] {
 			tasks = append(tasks, int32(i))
@@ -278,44 +286,46 @@ func (s *sticky) assignStandby(standbys int) {
 			n++
 		}
 		for range standbys - n {
-			rest = append(rest, t)
+			unassigned = append(unassigned, t)
 		}
 	}
-	slices.SortFunc(rest, func(t, u int32) int { return cmp.Compare(u, t) })
+	slices.SortFunc(unassigned, func(t, u int32) int { return cmp.Compare(u, t) })
 	processes := newQueue(s.processes, (*process).load)
-	for _, t := range rest {
+	for _, t := range unassigned {
 		s.addStandby(t, processes)
 	}
 }
 
-// keepStandby gives a standby task to who has the task's state already: the member that ran it until now, or one that had a standby task.
+// keepStandby assigns a standby task to a worker that already has the task's state: its previous active owner, or a
+// worker with a copy. It reports whether it found one.
 func (s *sticky) keepStandby(t int32) bool {
-	if w := s.had[t]; w != nil && !slices.Contains(s.at[t], w.process) && w.count() < s.total.each {
-		s.giveBack(t, w, false)
+	if w := s.previousOwner[t]; w != nil && !slices.Contains(s.assignedTo[t], w.process) && w.count() < s.total.perMember {
+		s.assignToPrevious(t, w, false)
 		return true
 	}
-	if w := leastLoaded(s.copies[t], s.at[t]); w != nil && w.count() < s.total.each {
-		s.giveBack(t, w, false)
+	if w := minLoadWorker(s.copies[t], s.assignedTo[t]); w != nil && w.count() < s.total.perMember {
+		s.assignToPrevious(t, w, false)
 		return true
 	}
 	return false
 }
 
-// addStandby gives a standby task to the process with the least to do of those that don't have the task. If all have it, nobody gets it.
+// addStandby assigns a standby task to the least loaded process that does not have the task yet. If all processes have
+// it, the standby task stays unassigned.
 func (s *sticky) addStandby(t int32, processes *queue[*process]) {
 	if processes.Len() == 0 {
 		return
 	}
-	p := processes.take()
-	if slices.Contains(s.at[t], p) {
+	p := processes.removeMin()
+	if slices.Contains(s.assignedTo[t], p) {
 		s.addStandby(t, processes)
 	} else {
-		s.giveIdle(t, p, false)
+		s.assignByLoad(t, p, false)
 	}
 	processes.add(p)
 }
 
-// queue has those with the least load first. The order among equals is that of Java's PriorityQueue.
+// queue is a priority queue with the lowest load first. It breaks ties as Java's PriorityQueue does.
 type queue[T any] struct {
 	items []T
 	load  func(T) float64
@@ -329,8 +339,8 @@ func newQueue[T any](items []T, load func(T) float64) *queue[T] {
 	return q
 }
 
-func (q *queue[T]) add(x T) { heap.Push(q, x) }
-func (q *queue[T]) take() T { return heap.Pop(q).(T) }
+func (q *queue[T]) add(x T)      { heap.Push(q, x) }
+func (q *queue[T]) removeMin() T { return heap.Pop(q).(T) }
 
 func (q *queue[T]) Len() int           { return len(q.items) }
 func (q *queue[T]) Less(i, j int) bool { return q.load(q.items[i]) < q.load(q.items[j]) }

@@ -9,16 +9,16 @@ import (
 	"testing"
 )
 
-// streamsGroup is what Sticky is asked. testdata/kafka_tasks.tsv has such groups, and what Kafka's own assignor gives to their members; kafka_test.go tells how
-// more of them are made, with -tasks.
+// streamsGroup is the input of Sticky. testdata/kafka_tasks.tsv has such groups with Kafka's assignments, and
+// kafka_test.go explains how to generate more.
 type streamsGroup struct {
 	standbys      int
 	subtopologies []Subtopology
 	members       []Worker
 }
 
-// parseStreamsGroup reads fields divided by tabs: the number of standbys, how many tasks each subtopology has ("3s" if it has state), and each member as its
-// process, its active tasks, its standby tasks and how far the state of tasks is, as in "0;a0,a1;b2;b2=100".
+// parseStreamsGroup parses tab-separated fields: the number of standbys, the task count of each subtopology ("3s" if it
+// is stateful), and each member's process, active tasks, standby tasks and task offsets, as in "0;a0,a1;b2;b2=100".
 func parseStreamsGroup(t *testing.T, line string) (g streamsGroup) {
 	fields := strings.Split(line, "\t")
 	g.standbys = int(parse(t, fields[0]))
@@ -53,8 +53,8 @@ func (ts Tasks) text() string {
 	return strings.Join(names, ",")
 }
 
-// question writes what parseStreamsGroup reads.
-func (g *streamsGroup) question() string {
+// encode is the inverse of parseStreamsGroup.
+func (g *streamsGroup) encode() string {
 	sizes := make([]string, len(g.subtopologies))
 	for i, sub := range g.subtopologies {
 		if sizes[i] = fmt.Sprint(sub.Tasks); sub.Stateful {
@@ -83,11 +83,11 @@ func workText(given []Work) string {
 }
 
 func TestTasksAreAssignedAsKafkaDoes(t *testing.T) {
-	if *taskQuestions != "" {
-		writeTaskQuestions(t)
+	if *taskGroupsFile != "" {
+		writeTaskGroups(t)
 		return
 	}
-	data, err := os.ReadFile(*taskAnswers)
+	data, err := os.ReadFile(*expectedTasksFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,24 +106,24 @@ func TestTasksAreAssignedAsKafkaDoes(t *testing.T) {
 	}
 }
 
-func writeTaskQuestions(t *testing.T) {
+func writeTaskGroups(t *testing.T) {
 	var out strings.Builder
 	r := rand.New(rand.NewPCG(uint64(*rounds), 2))
 	for n := 0; n < *rounds; {
 		g := randomStreamsGroup(r)
 		for range 1 + r.IntN(6) {
-			out.WriteString(g.question() + "\t\n")
+			out.WriteString(g.encode() + "\t\n")
 			n++
 			g.give(r, g.assign())
 			g.change(r)
 		}
 	}
-	if err := os.WriteFile(*taskQuestions, []byte(out.String()), 0o644); err != nil {
+	if err := os.WriteFile(*taskGroupsFile, []byte(out.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// maxInProcesses: hash maps of up to so many members have Kafka's order and ours.
+// maxInProcesses is the largest group for which Kafka's hash map order equals the order by ID.
 const maxInProcesses = 12
 
 func randomStreamsGroup(r *rand.Rand) *streamsGroup {
@@ -144,7 +144,7 @@ func (g *streamsGroup) join(r *rand.Rand) {
 	}
 }
 
-// give gives members what they were assigned. Some say how far its state is, and that of tasks that they had before.
+// give applies an assignment. Some members report task offsets, including those of tasks that they had before.
 func (g *streamsGroup) give(r *rand.Rand, work []Work) {
 	for i := range g.members {
 		w := &g.members[i]
@@ -177,7 +177,7 @@ func (g *streamsGroup) change(r *rand.Rand) {
 	}
 }
 
-// What Sticky promises, whatever members had before.
+// The guarantees of Sticky hold for any previous assignment.
 func TestEveryTaskRunsOnceAndItsStandbysElsewhere(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 300 {
@@ -185,7 +185,7 @@ func TestEveryTaskRunsOnceAndItsStandbysElsewhere(t *testing.T) {
 		for range 6 {
 			given := g.assign()
 			if err := g.check(given); err != nil {
-				t.Fatalf("%v\n%s\n%s", err, g.question(), workText(given))
+				t.Fatalf("%v\n%s\n%s", err, g.encode(), workText(given))
 			}
 			g.give(r, given)
 			g.change(r)

@@ -2,20 +2,21 @@ package assign
 
 import "slices"
 
-// Uniform gives all members the same number of partitions, give or take one, and leaves with each as much as it can of what it has. Kafka:
-// UniformAssignor.
+// Uniform balances the number of partitions across members, and preserves as much of the previous assignment as
+// possible. With identical subscriptions, the counts differ by at most one. Kafka: UniformAssignor.
 func Uniform(topics []Topic, members []Member) []Partitions {
 	for i := 1; i < len(members); i++ {
 		if !slices.Equal(members[i].Topics, members[0].Topics) {
-			return uniformMixed(topics, members)
+			return uniformHeterogeneous(topics, members)
 		}
 	}
-	return uniformSame(topics, members)
+	return uniformHomogeneous(topics, members)
 }
 
-// uniformSame is Uniform for members that are all subscribed to the same topics. Each has a quota. What is above it is taken away, and all that
-// is free then goes to those who are below theirs. Kafka: UniformHomogeneousAssignmentBuilder.
-func uniformSame(topics []Topic, members []Member) []Partitions {
+// uniformHomogeneous implements Uniform for members with identical subscriptions. It revokes the partitions above each
+// member's quota, and then assigns all free partitions to the members below theirs. Kafka:
+// UniformHomogeneousAssignmentBuilder.
+func uniformHomogeneous(topics []Topic, members []Member) []Partitions {
 	o, kept := newOwners(topics, members)
 	if len(members) == 0 {
 		return nil
@@ -24,7 +25,7 @@ func uniformSame(topics []Topic, members []Member) []Partitions {
 	all := 0
 	for _, t := range members[0].Topics {
 		for p, m := range o.topic(t) {
-			if m == nobody {
+			if m == noOwner {
 				free = append(free, o.first[t]+p)
 			}
 		}
@@ -35,47 +36,48 @@ func uniformSame(topics []Topic, members []Member) []Partitions {
 		quota  int
 	}
 	var gaps []gap
-	least, larger := all/len(members), all%len(members) // larger: how many members get one more than the least
+	minQuota, extra := all/len(members), all%len(members) // extra members get minQuota+1
 	for i := range members {
-		quota, isLarger := least, larger > 0
-		if isLarger {
+		quota, hasExtra := minQuota, extra > 0
+		if hasExtra {
 			quota++
 		}
 		if kept[i] > quota {
-			free = o.takeAbove(int32(i), quota, free)
+			free = o.revokeOverQuota(int32(i), quota, free)
 		}
 		quota -= min(kept[i], quota)
-		if quota > 0 && isLarger && len(members)-i > larger {
-			// A later member may have one more already. The last ones have to take what is left.
+		if quota > 0 && hasExtra && len(members)-i > extra {
+			// Leave the extra partition to a later member, which may already own it. The last members must take the
+			// extras that remain.
 			quota--
-			isLarger = false
+			hasExtra = false
 		}
 		if quota > 0 {
 			gaps = append(gaps, gap{int32(i), quota})
 		}
-		if isLarger {
-			larger--
+		if hasExtra {
+			extra--
 		}
 	}
 	for _, g := range gaps {
 		n := min(g.quota, len(free))
 		for _, at := range free[:n] {
-			o.give(at, g.member)
+			o.assign(at, g.member)
 		}
 		free = free[n:]
 	}
 	return o.result()
 }
 
-// takeAbove leaves a member its first partitions, and adds the others to free.
-func (o *owners) takeAbove(member int32, quota int, free []int) []int {
+// revokeOverQuota lets a member keep its first quota partitions, and appends the others to free.
+func (o *owners) revokeOverQuota(member int32, quota int, free []int) []int {
 	o.eachPartition(member, func(at int) {
 		switch {
-		case o.of[at] != member:
+		case o.owner[at] != member:
 		case quota > 0:
 			quota--
 		default:
-			o.take(at)
+			o.unassign(at)
 			free = append(free, at)
 		}
 	})

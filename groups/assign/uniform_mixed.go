@@ -5,23 +5,24 @@ import (
 	"slices"
 )
 
-// maxRounds bounds how often uniformMixed goes through all topics. Where every two members are subscribed to the same topics or to none in
-// common, the second round finds nothing to do. Else each round about halves the differences.
-const maxRounds = 16
+// maxPasses limits how often uniformHeterogeneous iterates over all topics. If any two subscriptions are either
+// identical or disjoint, the second pass finds nothing to move. Otherwise each pass roughly halves the imbalance.
+const maxPasses = 16
 
-// mixed is the work of uniformMixed.
-type mixed struct {
+// heterogeneousAssignor is the state of one call of uniformHeterogeneous.
+type heterogeneousAssignor struct {
 	*owners
 	subscribers [][]int32 // by topic
-	sizes       []int     // how many partitions each member has
-	ends        ends      // of the topic that is looked at
+	sizes       []int     // number of partitions of each member
+	balancer    balancer  // for the current topic
 }
 
-// uniformMixed is Uniform for members that are subscribed to different topics. What is free goes to the subscribers with the least partitions;
-// then, topic by topic, those with the most give to those with the least. Kafka: UniformHeterogeneousAssignmentBuilder.
-func uniformMixed(topics []Topic, members []Member) []Partitions {
+// uniformHeterogeneous implements Uniform for members with different subscriptions. It assigns free partitions to the
+// least loaded subscribers. Then, topic by topic, it moves partitions from the most loaded subscribers to the least
+// loaded. Kafka: UniformHeterogeneousAssignmentBuilder.
+func uniformHeterogeneous(topics []Topic, members []Member) []Partitions {
 	o, kept := newOwners(topics, members)
-	x := &mixed{owners: o, subscribers: make([][]int32, len(topics)), sizes: kept}
+	x := &heterogeneousAssignor{owners: o, subscribers: make([][]int32, len(topics)), sizes: kept}
 	for i := range members {
 		for _, t := range members[i].Topics {
 			x.subscribers[t] = append(x.subscribers[t], int32(i))
@@ -29,13 +30,13 @@ func uniformMixed(topics []Topic, members []Member) []Partitions {
 	}
 	order := x.topicOrder()
 	for _, t := range order {
-		if !slices.Contains(o.topic(t), nobody) {
+		if !slices.Contains(o.topic(t), noOwner) {
 			continue
 		}
-		x.ends.begin(x.subscribers[t], x.sizes)
+		x.balancer.begin(x.subscribers[t], x.sizes)
 		for p, m := range o.topic(t) {
-			if m == nobody {
-				x.move(o.first[t]+p, x.ends.least(x.sizes))
+			if m == noOwner {
+				x.move(o.first[t]+p, x.balancer.nextReceiver(x.sizes))
 			}
 		}
 	}
@@ -43,8 +44,8 @@ func uniformMixed(topics []Topic, members []Member) []Partitions {
 	return o.result()
 }
 
-// topicOrder begins with the topics that have the most partitions for each subscriber.
-func (x *mixed) topicOrder() (order []int32) {
+// topicOrder returns the topics in descending order of partitions per subscriber.
+func (x *heterogeneousAssignor) topicOrder() (order []int32) {
 	for t := range x.topics {
 		if len(x.subscribers[t]) > 0 && x.topics[t].Partitions > 0 {
 			order = append(order, int32(t))
@@ -57,18 +58,18 @@ func (x *mixed) topicOrder() (order []int32) {
 	return order
 }
 
-func (x *mixed) move(at int, to int32) {
-	if was := x.of[at]; was != nobody {
-		x.sizes[was]--
+func (x *heterogeneousAssignor) move(at int, to int32) {
+	if previous := x.owner[at]; previous != noOwner {
+		x.sizes[previous]--
 	}
 	x.sizes[to]++
-	x.give(at, to)
+	x.assign(at, to)
 }
 
-// balance goes through the topics until nothing has moved since it looked at the same topic the last time.
-func (x *mixed) balance(order []int32) {
+// balance cycles through the topics until a full cycle moves no partition, or for maxPasses.
+func (x *heterogeneousAssignor) balance(order []int32) {
 	lastMoved := -1
-	for range maxRounds {
+	for range maxPasses {
 		for i, t := range order {
 			if i == lastMoved {
 				return
@@ -80,30 +81,30 @@ func (x *mixed) balance(order []int32) {
 	}
 }
 
-// balanceTopic moves partitions of a topic from the subscribers with the most partitions of all topics to those with the least. A member gives
-// the last of its partitions first.
-func (x *mixed) balanceTopic(t int32) (moved bool) {
-	if x.ends.begin(x.subscribers[t], x.sizes) <= 1 {
+// balanceTopic moves partitions of a topic from its most loaded subscribers to its least loaded, where the load counts
+// the partitions of all topics. A member loses its highest partition first.
+func (x *heterogeneousAssignor) balanceTopic(t int32) (moved bool) {
+	if x.balancer.begin(x.subscribers[t], x.sizes) <= 1 {
 		return false
 	}
 	has := make(map[int32][]int, len(x.subscribers[t]))
 	for p, m := range x.topic(t) {
 		has[m] = append(has[m], x.first[t]+p)
 	}
-	for !x.ends.meet() {
-		from := x.ends.most(x.sizes)
-		for from != nobody && len(has[from]) == 0 {
-			x.ends.leaveOut()
-			from = x.ends.most(x.sizes)
+	for !x.balancer.isBalanced() {
+		from := x.balancer.nextDonor(x.sizes)
+		for from != noOwner && len(has[from]) == 0 {
+			x.balancer.excludeDonor()
+			from = x.balancer.nextDonor(x.sizes)
 		}
-		if from == nobody {
+		if from == noOwner {
 			break
 		}
 		last := len(has[from]) - 1
 		at := has[from][last]
 		has[from] = has[from][:last]
-		to := x.ends.least(x.sizes)
-		if x.ends.meet() {
+		to := x.balancer.nextReceiver(x.sizes)
+		if x.balancer.isBalanced() {
 			break
 		}
 		x.move(at, to)
@@ -112,24 +113,27 @@ func (x *mixed) balanceTopic(t int32) (moved bool) {
 	return moved
 }
 
-// ends are the subscribers of a topic with the least partitions, and those with the most. Each end is a range of sorted in which all had the
-// same number when it was reached. They give or take one after the other; when all have, they have one more or less, and the range
-// grows by those who had that number before.
-type ends struct {
-	sorted []int32 // members by how many partitions they had
+// balancer tracks the least loaded and the most loaded subscribers of a topic without sorting them again after each
+// move.
+//
+// Each of the two sets is a range at one end of sorted, whose members had the same load when the range was formed. They
+// receive or lose one partition each, in order. When all have done so, the range's load has changed by one, and the
+// range grows to include the neighbors that already had that load.
+type balancer struct {
+	sorted []int32 // members, sorted by initial load
 
 	lowEnd  int // the low range is sorted[:lowEnd]
-	lowSize int // what its members had
-	lowNext int // who takes next
+	lowSize int // load of its members when it was formed
+	lowNext int // index of the next member to receive a partition
 
-	highStart int // the high range is sorted[highStart:highEnd]; behind it are those who have nothing to give
+	highStart int // the high range is sorted[highStart:highEnd]; later members have no partition of the topic
 	highEnd   int
 	highSize  int
-	highNext  int // who gives next
+	highNext  int // index of the next member to lose a partition
 }
 
-// begin sorts members, and returns how many partitions the last has more than the first.
-func (e *ends) begin(members []int32, sizes []int) int {
+// begin sorts members by load, and returns the difference between the highest and the lowest load.
+func (e *balancer) begin(members []int32, sizes []int) int {
 	e.sorted = append(e.sorted[:0], members...)
 	slices.SortFunc(e.sorted, func(a, b int32) int { return cmp.Or(cmp.Compare(sizes[a], sizes[b]), cmp.Compare(a, b)) })
 	n := len(members)
@@ -139,8 +143,8 @@ func (e *ends) begin(members []int32, sizes []int) int {
 	return high - low
 }
 
-// least returns who is to get a partition. The next call takes it that he got it.
-func (e *ends) least(sizes []int) int32 {
+// nextReceiver returns the member that should receive a partition. The next call assumes that it did.
+func (e *balancer) nextReceiver(sizes []int) int32 {
 	if e.lowNext >= e.lowEnd {
 		e.lowSize++
 		for e.lowEnd < len(e.sorted) && sizes[e.sorted[e.lowEnd]] == e.lowSize {
@@ -152,11 +156,11 @@ func (e *ends) least(sizes []int) int32 {
 	return e.sorted[e.lowNext-1]
 }
 
-// most returns who is to give a partition, or nobody. The next call takes it that he gave it.
-func (e *ends) most(sizes []int) int32 {
+// nextDonor returns the member that should lose a partition, or noOwner. The next call assumes that it did.
+func (e *balancer) nextDonor(sizes []int) int32 {
 	if e.highNext < e.highStart {
 		if e.highEnd <= e.highStart && e.highStart > 0 {
-			e.highSize = sizes[e.sorted[e.highStart-1]] // all of the range were left out
+			e.highSize = sizes[e.sorted[e.highStart-1]] // the whole range was excluded
 		} else {
 			e.highSize--
 		}
@@ -166,18 +170,18 @@ func (e *ends) most(sizes []int) int32 {
 		e.highNext = e.highEnd - 1
 	}
 	if e.highNext < 0 {
-		return nobody
+		return noOwner
 	}
 	e.highNext--
 	return e.sorted[e.highNext+1]
 }
 
-// leaveOut takes whom most returned last out of the high range.
-func (e *ends) leaveOut() {
+// excludeDonor removes the member that nextDonor last returned from the high range.
+func (e *balancer) excludeDonor() {
 	i, last := e.highNext+1, e.highEnd-1
 	e.sorted[i], e.sorted[last] = e.sorted[last], e.sorted[i]
 	e.highEnd--
 }
 
-// meet tells whether no move would make the members more equal.
-func (e *ends) meet() bool { return e.highSize-e.lowSize <= 1 }
+// isBalanced reports whether no move would reduce the imbalance.
+func (e *balancer) isBalanced() bool { return e.highSize-e.lowSize <= 1 }

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Check is for tests that drive groups: it returns what is wrong in what the group knows, and tells each timer that it waits
-// for.
+// Check verifies the group's invariants, and calls timer for each timer that the group expects. It is for tests.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
 	timer(joinKind+g.id, g.joinDeadline)
 	timer(syncKind+g.id, g.syncDeadline)
@@ -33,7 +32,7 @@ func (g *membership) checkMember(mb *member) error {
 		return fmt.Errorf("static member %s is not found", *mb.instance)
 	case mb.sync.waiting && g.state != completingRebalance:
 		return fmt.Errorf("%s waits for an assignment", mb.id)
-	case mb.session.TimerAt.IsZero() && !mb.waitsForAnswer():
+	case mb.session.TimerAt.IsZero() && !mb.isAwaitingResponse():
 		return fmt.Errorf("%s has no session", mb.id)
 	}
 	return nil

@@ -1,9 +1,9 @@
 package classic
 
-// Dead is the state of a group that does not exist.
+// Dead is the state reported for a group that does not exist.
 const Dead = "Dead"
 
-// Describe tells what a group is like now. One that isn't there is Dead. Kafka: GroupMetadataManager.describeGroups.
+// Describe returns the current state of the group. A nil group is Dead. Kafka: GroupMetadataManager.describeGroups.
 func (g *Group) Describe() DescribedGroup {
 	if g == nil {
 		return DescribedGroup{State: Dead}

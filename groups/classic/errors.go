@@ -2,5 +2,6 @@ package classic
 
 import "errors"
 
-// errPendingStatic answers a static member that comes with an id which a dynamic one was given (UNKNOWN_SERVER_ERROR, as in Kafka).
+// errPendingStatic rejects a static member that joins with a member ID issued to a pending dynamic member. As in Kafka,
+// the client receives UNKNOWN_SERVER_ERROR.
 var errPendingStatic = errors.New("groups: a static member joins with a pending id")

@@ -2,7 +2,7 @@ package classic
 
 import "testing"
 
-// A member may say anything in its subscription.
+// A subscription may contain arbitrary bytes.
 func FuzzSubscription(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x00\x00\x02\x00\x01a\x00\x01b\x00\x00\x00\x04data"))
 	f.Add([]byte{0, 3, 255, 255, 255, 255})

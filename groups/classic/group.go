@@ -7,42 +7,46 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Group is a classic group, or one that only stores offsets (a "simple" group: no protocol type, no members ever). A nil Group
-// stands for one that does not exist: its methods for members' requests answer that nobody is known.
+// Group is a classic group, or a "simple" group, which only stores offsets and has never had members or a protocol
+// type. A nil Group represents a nonexistent group: Sync, Heartbeat and Leave respond with UNKNOWN_MEMBER_ID. Kafka:
+// ClassicGroup.
 //
-// Its membership is what the log's record tells, and changes by Replay, but for what a rebalance decides before its record is
-// written. The rest is known to no record: it is changed by requests and timers, and begins anew with Loaded.
+// Replay restores membership from the group metadata record. During a rebalance, membership runs ahead of the log until
+// the record of the new generation is written. The other fields are not persisted: requests and timers change them, and
+// they start empty after a load.
 type Group struct {
 	membership
-	o            *Options                    // of the machine, which may change them between steps
-	pending      map[string]*machine.Session // ids that were given out and have not come back
-	joinDeadline time.Time                   // when the join phase ends at the latest; zero: no timer is set
-	syncDeadline time.Time                   // when those that have not synced are removed
+	o            *Options                    // owned by the machine, which may change them between steps
+	pending      map[string]*machine.Session // member IDs issued with MEMBER_ID_REQUIRED and not yet used
+	joinDeadline time.Time                   // when the join timer fires; zero if it is not set
+	syncDeadline time.Time                   // when members that have not sent SyncGroup are removed
 	initial      initialRebalance
 }
 
-// initialRebalance is the join phase of a group that was empty. It lasts for group.initial.rebalance.delay.ms, and as long again if more
-// members have joined meanwhile, up to the rebalance timeout in all.
+// initialRebalance is the join phase of a previously empty group (KIP-134). It lasts group.initial.rebalance.delay.ms,
+// and is extended by the same delay whenever more members have joined in the meantime, up to the rebalance timeout in
+// total.
 type initialRebalance struct {
 	running   bool
-	delay     time.Duration // until the timer that is set now
-	remaining time.Duration // how much time there is after that
-	joined    bool          // somebody has joined since the timer was set
+	delay     time.Duration // duration of the current join timer
+	remaining time.Duration // time left for further extensions
+	joined    bool          // a member has joined since the timer was set
 }
 
-// New makes a group without members, of which no record tells. It reads its options at each step.
+// New returns an empty group, and writes no record. The group reads o in every step.
 func New(id string, o *Options) *Group {
-	return &Group{o: o, membership: membership{id: id, stateAt: kafkaproto.NoTimestamp}}
+	return &Group{o: o, membership: membership{id: id, stateTimestamp: kafkaproto.NoTimestamp}}
 }
 
-// allJoined tells whether nobody is missing in the join phase.
+// allJoined reports whether every member has a JoinGroup waiting, and no pending member is still expected.
 func (g *Group) allJoined() bool { return g.waitingJoins == len(g.members) && len(g.pending) == 0 }
 
-// stamp is a time as records have it.
-func stamp(t time.Time) kafkaproto.Timestamp { return kafkaproto.Timestamp(t.UnixMilli()) }
+// toTimestamp converts a time to the millisecond timestamp that records store.
+func toTimestamp(t time.Time) kafkaproto.Timestamp { return kafkaproto.Timestamp(t.UnixMilli()) }
 
-// parked is a request that may wait for its answer.
-type parked struct {
-	ticket  machine.Ticket
-	waiting bool
+// delayedRequest is a JoinGroup or SyncGroup whose response is deferred to a later step. It is unused unless waiting is
+// set.
+type delayedRequest struct {
+	requestID machine.Ticket
+	waiting   bool
 }

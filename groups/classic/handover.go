@@ -8,9 +8,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Online migration between the classic and consumer group protocols (KIP-848).
+// This file implements online migration between the classic and consumer group protocols (KIP-848).
 
-// Member is a member as the other kind of group takes it over.
+// Member is the form in which a member migrates between a classic group and a consumer group.
 type Member struct {
 	ID               string
 	InstanceID       *string
@@ -22,7 +22,7 @@ type Member struct {
 	Assignment       []byte
 }
 
-// Members returns the group's generation, and its members with what they were assigned last.
+// Members returns the group's generation, and its members with their latest assignments.
 func (g *Group) Members() (generation int32, members []Member) {
 	for _, mb := range g.order {
 		members = append(members, Member{
@@ -33,11 +33,12 @@ func (g *Group) Members() (generation int32, members []Member) {
 	return g.generation, members
 }
 
-// HandOver ends the group, of which another kind has taken the members. Those that wait are told to join again.
+// HandOver deletes the group after its members have migrated to a consumer group. Waiting requests fail with
+// REBALANCE_IN_PROGRESS, so that their members rejoin.
 func (g *Group) HandOver(s *machine.Step) {
 	for _, mb := range g.order {
-		g.answerJoin(s, mb, joinError(mb.id, kafkaproto.ErrRebalanceInProgress))
-		mb.answerSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress})
+		g.respondToJoin(s, mb, joinError(mb.id, kafkaproto.ErrRebalanceInProgress))
+		mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress})
 		mb.session.Stop(s)
 	}
 	g.clearJoinTimer(s)
@@ -45,7 +46,8 @@ func (g *Group) HandOver(s *machine.Step) {
 	g.Delete(s)
 }
 
-// TakeOver fills a new group with members, and writes its record. If their assignment is not the latest, a rebalance begins.
+// TakeOver fills a new group with the members of a downgraded consumer group, and writes its record. The caller sets
+// rebalance if their assignment is stale.
 func (g *Group) TakeOver(s *machine.Step, generation int32, members []Member, rebalance bool) {
 	g.generation = generation
 	for _, m := range members {
@@ -59,14 +61,14 @@ func (g *Group) TakeOver(s *machine.Step, generation int32, members []Member, re
 	protocol := g.chooseProtocol()
 	g.protocol = &protocol
 	g.readSubscriptions()
-	g.moveTo(stable, s.Now)
+	g.transitionTo(stable, s.Now)
 	s.Record(g.Record())
 	if rebalance {
-		g.prepareRebalance(s, cause{text: "the last member of the consumer protocol has left"})
+		g.prepareRebalance(s, rebalanceReason{text: "the last member of the consumer protocol has left"})
 	}
 }
 
-// Check refuses a JoinGroup that no group accepts, of whatever kind.
+// Check rejects a JoinGroup that is invalid for any group, classic or consumer.
 func (o *Options) Check(in *JoinGroup) error {
 	if in.SessionTimeout < o.MinSessionTimeout || o.MaxSessionTimeout > 0 && in.SessionTimeout > o.MaxSessionTimeout {
 		return kafkaproto.ErrInvalidSessionTimeout

@@ -5,7 +5,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Heartbeat prolongs a member's session, and tells it that a rebalance is under way. Kafka: GroupMetadataManager.classicGroupHeartbeat.
+// Heartbeat extends a member's session. During the join phase it returns REBALANCE_IN_PROGRESS, which is how members
+// learn that they must rejoin. Kafka: GroupMetadataManager.classicGroupHeartbeat.
 func (g *Group) Heartbeat(s *machine.Step, in *Heartbeat) error {
 	if g == nil {
 		return kafkaproto.ErrUnknownMemberID

@@ -2,70 +2,73 @@ package classic
 
 import "time"
 
-// Member requests and their responses. The caller supplies times and new ids. A response has its own Err if Kafka's has other fields
-// besides the error; otherwise the error is in Reply.Err.
+// This file defines member requests and their responses. The caller supplies times and new IDs. Types named ...Answer
+// are responses. A response has its own Err field if Kafka's response carries other fields along with an error;
+// otherwise the error is in Reply.Err.
 
-// JoinGroup asks to become or stay a member of a classic group (key 11). Answered with JoinGroupAnswer, often by a later
-// step: that of the last member that joins, or of a timer.
+// JoinGroup joins or rejoins a classic group (API key 11). The response is a JoinGroupAnswer. It usually comes from a
+// later step: the one in which the last member joins or the join timer fires.
 type JoinGroup struct {
 	Group             string
-	MemberID          string // empty: a new member
+	MemberID          string // empty for a new member
 	InstanceID        *string
 	ClientID          string
-	ClientHost        string // "/1.2.3.4", as Kafka has it
-	NewMemberID       string // used if the member is new and gets an id: client id (or instance id), "-", a random UUID
+	ClientHost        string // in Kafka's format, "/1.2.3.4"
+	NewMemberID       string // ID to issue if the member needs one: client or instance ID, "-", random UUID
 	SessionTimeout    time.Duration
-	RebalanceTimeout  time.Duration // version 0 has none: the session timeout
+	RebalanceTimeout  time.Duration // the session timeout for version 0, which lacks the field
 	ProtocolType      string
 	Protocols         []Protocol
 	Reason            string
-	RequireKnownID    bool // from version 4 on: a dynamic member first gets MEMBER_ID_REQUIRED with its id
-	CanSkipAssignment bool // from version 9 on: a static leader that rejoins may be told to skip the assignment (KIP-814)
+	RequireKnownID    bool // version 4 and later: a new dynamic member first gets MEMBER_ID_REQUIRED (KIP-394)
+	CanSkipAssignment bool // version 9 and later: a rejoining static leader can skip the assignment (KIP-814)
 }
 
-// Protocol is one assignor with what the member says to it.
+// Protocol is a client-side assignor that a member supports, with the member's metadata for it, such as a subscription.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// JoinGroupAnswer answers JoinGroup. With Err set, MemberID is what Kafka would return and Generation is -1.
+// JoinGroupAnswer is the response to JoinGroup. If Err is set, Generation is -1, and MemberID is the one that Kafka
+// would return.
 type JoinGroupAnswer struct {
 	Err            error
 	Generation     int32
 	ProtocolType   *string
-	Protocol       *string // nil with errors; the broker writes it as an empty string where nil can't be
+	Protocol       *string // nil on error; encoded as an empty string in versions without null
 	Leader         string
 	SkipAssignment bool
 	MemberID       string
-	Members        []JoinedMember // for the leader only
+	Members        []JoinedMember // only for the leader
 }
 
-// JoinedMember is what the leader is told of a member.
+// JoinedMember describes a member to the leader.
 type JoinedMember struct {
 	MemberID   string
 	InstanceID *string
 	Metadata   []byte
 }
 
-// SyncGroup brings the leader's assignments or asks for one's own (key 14). Answered with SyncGroupAnswer.
+// SyncGroup requests the member's assignment (API key 14). The leader's request also supplies the assignments of all
+// members. The response is a SyncGroupAnswer.
 type SyncGroup struct {
 	Group        string
 	MemberID     string
 	InstanceID   *string
 	Generation   int32
-	ProtocolType *string // from version 5 on; nil: not checked
+	ProtocolType *string // version 5 and later; nil skips the check
 	Protocol     *string
-	Assignments  []Assignment // the leader's
+	Assignments  []Assignment // only from the leader
 }
 
-// Assignment is what the leader decided for one member.
+// Assignment is the opaque assignment that the leader computed for one member.
 type Assignment struct {
 	MemberID string
 	Data     []byte
 }
 
-// SyncGroupAnswer answers SyncGroup.
+// SyncGroupAnswer is the response to SyncGroup.
 type SyncGroupAnswer struct {
 	Err          error
 	ProtocolType *string
@@ -73,7 +76,7 @@ type SyncGroupAnswer struct {
 	Assignment   []byte
 }
 
-// Heartbeat keeps a member alive (key 12). Answered with nil, or Reply.Err.
+// Heartbeat keeps a member's session alive (API key 12). The response is nil, or Reply.Err.
 type Heartbeat struct {
 	Group      string
 	MemberID   string
@@ -81,42 +84,43 @@ type Heartbeat struct {
 	Generation int32
 }
 
-// LeaveGroup takes members out (key 13). Answered with []LeaveAnswer, one for each of Members in order, or Reply.Err.
+// LeaveGroup removes members (API key 13). The response is a []LeaveAnswer in the order of Members, or Reply.Err.
 type LeaveGroup struct {
 	Group   string
 	Members []LeavingMember
 }
 
-// LeavingMember names a member by id, or a static one by instance id.
+// LeavingMember identifies a member by member ID, or a static member by instance ID.
 type LeavingMember struct {
 	MemberID   string
 	InstanceID *string
 	Reason     string
 }
 
-// LeaveAnswer answers for one member of LeaveGroup.
+// LeaveAnswer is the result for one member of a LeaveGroup.
 type LeaveAnswer struct {
 	MemberID   string
 	InstanceID *string
 	Err        error
 }
 
-// DescribeGroup describes a classic group (key 15). Answered with DescribedGroup, or Reply.Err. A group that does not
-// exist is in state Dead, without error; the broker makes it GROUP_ID_NOT_FOUND from version 6 on.
+// DescribeGroup describes a classic group (API key 15). The response is a DescribedGroup, or Reply.Err. A nonexistent
+// group is reported as Dead without an error, which the broker converts to GROUP_ID_NOT_FOUND for version 6 and later.
 type DescribeGroup struct {
 	Group string
 }
 
-// DescribedGroup answers DescribeGroup.
+// DescribedGroup is the response to DescribeGroup.
 type DescribedGroup struct {
 	State        string // Empty, PreparingRebalance, CompletingRebalance, Stable, Dead
-	IsOtherKind  bool   // a group that is Dead to those who ask for classic ones: it speaks another protocol
+	IsOtherKind  bool   // State is Dead because the ID belongs to a group of another type
 	ProtocolType string
-	Protocol     string // only while Stable, else empty
+	Protocol     string // empty unless the group is Stable
 	Members      []DescribedMember
 }
 
-// DescribedMember is a member with its metadata of the chosen protocol, which is empty unless the group is Stable.
+// DescribedMember describes a member. Metadata is its metadata for the selected protocol, and is empty unless the group
+// is Stable.
 type DescribedMember struct {
 	MemberID   string
 	InstanceID *string
@@ -126,7 +130,7 @@ type DescribedMember struct {
 	Assignment []byte
 }
 
-// Options are the properties of classic groups, with Kafka's names.
+// Options is the configuration of classic groups. The comments name Kafka's properties.
 type Options struct {
 	InitialRebalanceDelay time.Duration // group.initial.rebalance.delay.ms
 	MinSessionTimeout     time.Duration // group.min.session.timeout.ms

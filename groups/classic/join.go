@@ -7,22 +7,22 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Join begins or continues a membership. Kafka: GroupMetadataManager.classicGroupJoin.
+// Join handles a JoinGroup for an existing group. Kafka: GroupMetadataManager.classicGroupJoin.
 func (g *Group) Join(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	if !g.checkRequest(s, t, in) {
 		return
 	}
 	switch {
-	case !g.hasRoomFor(in.MemberID):
-		refuseJoin(s, t, "", kafkaproto.ErrGroupMaxSizeReached)
+	case !g.hasCapacityFor(in.MemberID):
+		rejectJoin(s, t, "", kafkaproto.ErrGroupMaxSizeReached)
 		g.removeExcess(s, in.MemberID)
 	case !g.supports(in.ProtocolType, in.Protocols):
-		refuseJoin(s, t, in.MemberID, kafkaproto.ErrInconsistentGroupProtocol)
+		rejectJoin(s, t, in.MemberID, kafkaproto.ErrInconsistentGroupProtocol)
 	case in.MemberID == "":
 		g.joinNew(s, t, in)
 	case g.pending[in.MemberID] != nil:
 		if in.InstanceID != nil {
-			refuseJoin(s, t, "", errPendingStatic) // ids of static members are never pending
+			rejectJoin(s, t, "", errPendingStatic) // static members are never pending
 			return
 		}
 		g.addMember(s, t, in, in.MemberID)
@@ -31,24 +31,25 @@ func (g *Group) Join(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	}
 }
 
-// MayBegin tells whether the request can make a group. Else it is answered.
+// MayBegin reports whether the request may create a group. If not, it responds with the error.
 func (g *Group) MayBegin(s *machine.Step, t machine.Ticket, in *JoinGroup) bool {
 	switch {
 	case !g.checkRequest(s, t, in):
 		return false
 	case in.MemberID != "":
-		refuseJoin(s, t, in.MemberID, kafkaproto.ErrUnknownMemberID)
+		rejectJoin(s, t, in.MemberID, kafkaproto.ErrUnknownMemberID)
 		return false
 	case !g.supports(in.ProtocolType, in.Protocols):
-		refuseJoin(s, t, "", kafkaproto.ErrInconsistentGroupProtocol)
+		rejectJoin(s, t, "", kafkaproto.ErrInconsistentGroupProtocol)
 		return false
 	}
 	return true
 }
 
-// JoinFirst is Join for a group that New has just made, or that was deleted, if MayBegin allows it.
+// JoinFirst is Join for the first member of a group that New has just returned. MayBegin must have accepted the
+// request. JoinFirst makes sure that the step writes a record for the group.
 func (g *Group) JoinFirst(s *machine.Step, t machine.Ticket, in *JoinGroup) {
-	g.stateAt = stamp(s.Now)
+	g.stateTimestamp = toTimestamp(s.Now)
 	before := len(s.Result.Records)
 	g.joinNew(s, t, in)
 	if len(s.Result.Records) == before {
@@ -56,19 +57,20 @@ func (g *Group) JoinFirst(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	}
 }
 
-// checkRequest refuses a request that no group accepts.
+// checkRequest reports whether the request passes Options.Check. If not, it responds with the error.
 func (g *Group) checkRequest(s *machine.Step, t machine.Ticket, in *JoinGroup) bool {
 	if err := g.o.Check(in); err != nil {
-		refuseJoin(s, t, in.MemberID, err)
+		rejectJoin(s, t, in.MemberID, err)
 		return false
 	}
 	in.RebalanceTimeout = max(in.RebalanceTimeout, 0)
 	return true
 }
 
-// fitsRecord refuses what a group's record can't hold. Kafka finds that out when it writes the record.
+// fitsRecord rejects values that the group metadata record cannot store. Kafka only detects them when it writes the
+// record.
 func fitsRecord(in *JoinGroup) error {
-	if len(in.Group) > longestString {
+	if len(in.Group) > maxStringBytes {
 		return kafkaproto.ErrInvalidGroupID
 	}
 	if len(in.Protocols) > maxProtocols {
@@ -81,17 +83,21 @@ func fitsRecord(in *JoinGroup) error {
 	for i := range in.Protocols {
 		longest = max(longest, len(in.Protocols[i].Name))
 	}
-	if longest > longestString {
+	if longest > maxStringBytes {
 		return kafkaproto.ErrInvalidRequest
 	}
 	return nil
 }
 
-// hasRoomFor tells whether the member may join. In the join phase only members that have joined count: if the limit was lowered, the group
-// may have more, and the last to join find no room. A static member that comes without its id counts as a new one, as in Kafka.
-func (g *Group) hasRoomFor(memberID string) bool {
-	most := g.o.MaxSize
-	if most <= 0 {
+// hasCapacityFor reports whether group.max.size allows the member to join. Kafka:
+// GroupMetadataManager.acceptJoiningMember.
+//
+// During the join phase, only members that have already joined count. After the limit has been lowered, the group
+// therefore shrinks by rejecting the last members to rejoin. As in Kafka, a static member that joins without its member
+// ID counts as a new member.
+func (g *Group) hasCapacityFor(memberID string) bool {
+	maxSize := g.o.MaxSize
+	if maxSize <= 0 {
 		return true
 	}
 	mb := g.members[memberID]
@@ -99,12 +105,13 @@ func (g *Group) hasRoomFor(memberID string) bool {
 	case empty:
 		return true
 	case preparingRebalance:
-		return mb != nil && mb.join.waiting || g.waitingJoins < most
+		return mb != nil && mb.join.waiting || g.waitingJoins < maxSize
 	}
-	return mb != nil || len(g.members) < most
+	return mb != nil || len(g.members) < maxSize
 }
 
-// removeExcess removes a member that finds no room in its own group.
+// removeExcess removes a current or pending member that was rejected by group.max.size, so that the join phase does not
+// wait for it.
 func (g *Group) removeExcess(s *machine.Step, memberID string) {
 	if mb := g.members[memberID]; mb != nil {
 		g.removeMember(s, mb)
@@ -113,7 +120,7 @@ func (g *Group) removeExcess(s *machine.Step, memberID string) {
 	g.maybeCompleteJoin(s)
 }
 
-// joinNew handles a request without a member id.
+// joinNew handles a JoinGroup without a member ID.
 func (g *Group) joinNew(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	switch {
 	case in.InstanceID != nil && g.static[*in.InstanceID] != nil:
@@ -121,32 +128,33 @@ func (g *Group) joinNew(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	case in.InstanceID != nil || !in.RequireKnownID:
 		g.addMember(s, t, in, in.NewMemberID)
 	case len(g.pending) >= maxPendingMembers:
-		refuseJoin(s, t, "", kafkaproto.ErrGroupMaxSizeReached)
+		rejectJoin(s, t, "", kafkaproto.ErrGroupMaxSizeReached)
 	default:
 		g.addPending(s, in)
-		refuseJoin(s, t, in.NewMemberID, kafkaproto.ErrMemberIDRequired)
+		rejectJoin(s, t, in.NewMemberID, kafkaproto.ErrMemberIDRequired)
 	}
 }
 
-// addPending notes an id that was given out. The rebalance waits for the client to come back with it until its session ends (KIP-394).
+// addPending registers a member ID that is issued with MEMBER_ID_REQUIRED (KIP-394). The join phase waits for the
+// client to rejoin with this ID until its session timeout expires.
 func (g *Group) addPending(s *machine.Step, in *JoinGroup) {
-	a := &machine.Session{Key: sessionKey(g.id, in.NewMemberID)}
+	session := &machine.Session{Key: sessionKey(g.id, in.NewMemberID)}
 	if g.pending == nil {
 		g.pending = map[string]*machine.Session{}
 	}
-	g.pending[strings.Clone(in.NewMemberID)] = a
-	a.Extend(s, in.SessionTimeout)
+	g.pending[strings.Clone(in.NewMemberID)] = session
+	session.Extend(s, in.SessionTimeout)
 }
 
-// dropPending forgets an id that was given out.
+// dropPending removes a pending member, if it exists.
 func (g *Group) dropPending(s *machine.Step, id string) {
-	if a := g.pending[id]; a != nil {
-		a.Stop(s)
+	if session := g.pending[id]; session != nil {
+		session.Stop(s)
 		delete(g.pending, id)
 	}
 }
 
-// addMember adds a new member, which begins a rebalance.
+// addMember adds a new member, and starts a rebalance unless one is in its join phase.
 func (g *Group) addMember(s *machine.Step, t machine.Ticket, in *JoinGroup, id string) {
 	g.dropPending(s, id)
 	mb := newMember(in, id)
@@ -155,71 +163,74 @@ func (g *Group) addMember(s *machine.Step, t machine.Ticket, in *JoinGroup, id s
 		g.initial.joined = true
 	}
 	g.add(mb)
-	g.parkJoin(s, mb, t)
+	g.delayJoin(s, mb, t)
 	g.extendSession(s, mb, newMemberJoinTimeout)
-	g.rebalanceOrCompleteJoin(s, cause{member: id, text: "new member joined", client: in.Reason})
+	g.rebalanceOrCompleteJoin(s, rebalanceReason{member: id, text: "new member joined", client: in.Reason})
 }
 
-// rejoin handles a request of a present member.
+// rejoin handles a JoinGroup from a current member. Outside the join phase, a request with unchanged protocols gets the
+// current generation without a rebalance, unless it is from the leader of a stable group.
 func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	mb, err := g.validate(in.MemberID, in.InstanceID)
 	if err != nil {
-		refuseJoin(s, t, in.MemberID, err)
+		rejectJoin(s, t, in.MemberID, err)
 		return
 	}
 	switch g.state {
 	case completingRebalance:
-		if mb.hasSent(in.Protocols) { // the answer to its last request was lost
-			s.Answer(t, g.joinAnswer(mb), nil)
+		if mb.hasSameProtocols(in.Protocols) { // the member missed the previous response
+			s.Answer(t, g.joinResponse(mb), nil)
 			return
 		}
 	case stable:
-		// The leader may have reasons that its metadata doesn't show, such as a topic's new partitions.
-		if !g.isLeader(mb.id) && mb.hasSent(in.Protocols) {
-			s.Answer(t, g.joinAnswer(mb), nil)
+		// The leader's JoinGroup always triggers a rebalance, because the leader reacts to changes that its metadata
+		// does not show, such as new partitions of a topic.
+		if !g.isLeader(mb.id) && mb.hasSameProtocols(in.Protocols) {
+			s.Answer(t, g.joinResponse(mb), nil)
 			return
 		}
 	case empty:
-		refuseJoin(s, t, in.MemberID, kafkaproto.ErrUnknownMemberID)
+		rejectJoin(s, t, in.MemberID, kafkaproto.ErrUnknownMemberID)
 		return
 	}
-	why := cause{member: mb.id, text: "member rejoined with a different subscription", client: in.Reason}
-	if mb.hasSent(in.Protocols) {
-		why.text = "leader rejoined"
+	reason := rebalanceReason{member: mb.id, text: "member rejoined with a different subscription", client: in.Reason}
+	if mb.hasSameProtocols(in.Protocols) {
+		reason.text = "leader rejoined"
 	}
 	g.updateMember(s, t, mb, in)
-	g.rebalanceOrCompleteJoin(s, why)
+	g.rebalanceOrCompleteJoin(s, reason)
 }
 
-// updateMember takes over what the member sends now, and keeps the request waiting.
+// updateMember updates the member's protocols and timeouts from the request, and delays the response.
 func (g *Group) updateMember(s *machine.Step, t machine.Ticket, mb *member, in *JoinGroup) {
-	g.count(mb, -1)
+	g.countProtocols(mb, -1)
 	mb.protocols = cloneProtocols(in.Protocols)
-	g.count(mb, 1)
+	g.countProtocols(mb, 1)
 	mb.rebalanceTimeout, mb.sessionTimeout = in.RebalanceTimeout, in.SessionTimeout
-	g.parkJoin(s, mb, t)
+	g.delayJoin(s, mb, t)
 }
 
-// parkJoin keeps the request until the join phase ends. If the member has one waiting already, the client has given that up.
-func (g *Group) parkJoin(s *machine.Step, mb *member, t machine.Ticket) {
+// delayJoin defers the response until the join phase ends. If the member already has a JoinGroup waiting, the client
+// has abandoned that request, and it fails with REBALANCE_IN_PROGRESS.
+func (g *Group) delayJoin(s *machine.Step, mb *member, t machine.Ticket) {
 	if mb.join.waiting {
-		refuseJoin(s, mb.join.ticket, mb.id, kafkaproto.ErrRebalanceInProgress)
+		rejectJoin(s, mb.join.requestID, mb.id, kafkaproto.ErrRebalanceInProgress)
 	} else {
 		g.waitingJoins++
 	}
-	mb.join = parked{ticket: t, waiting: true}
+	mb.join = delayedRequest{requestID: t, waiting: true}
 }
 
-// answerJoin answers the member's waiting JoinGroup, if there is one.
-func (g *Group) answerJoin(s *machine.Step, mb *member, a JoinGroupAnswer) {
+// respondToJoin completes the member's waiting JoinGroup, if there is one.
+func (g *Group) respondToJoin(s *machine.Step, mb *member, resp JoinGroupAnswer) {
 	if mb.join.waiting {
-		s.Answer(mb.join.ticket, a, nil)
-		mb.join = parked{}
+		s.Answer(mb.join.requestID, resp, nil)
+		mb.join = delayedRequest{}
 		g.waitingJoins--
 	}
 }
 
-func refuseJoin(s *machine.Step, t machine.Ticket, memberID string, err error) {
+func rejectJoin(s *machine.Step, t machine.Ticket, memberID string, err error) {
 	s.Answer(t, joinError(memberID, err), nil)
 }
 
@@ -227,15 +238,15 @@ func joinError(memberID string, err error) JoinGroupAnswer {
 	return JoinGroupAnswer{Err: err, Generation: -1, MemberID: memberID}
 }
 
-// joinAnswer is the answer for a member of the present generation.
-func (g *membership) joinAnswer(mb *member) JoinGroupAnswer {
-	a := JoinGroupAnswer{
+// joinResponse returns the JoinGroup response for a member of the current generation.
+func (g *membership) joinResponse(mb *member) JoinGroupAnswer {
+	resp := JoinGroupAnswer{
 		Generation: g.generation, ProtocolType: g.protocolTypeOrNil(), Protocol: g.protocol, Leader: g.leader, MemberID: mb.id,
 	}
 	if g.isLeader(mb.id) {
-		a.Members = g.membersForLeader()
+		resp.Members = g.membersForLeader()
 	}
-	return a
+	return resp
 }
 
 func (g *membership) membersForLeader() []JoinedMember {

@@ -5,36 +5,38 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// replaceStatic handles the return of a static member that has lost its member id. It gets a new id and the place of the member with its
-// instance id; requests with the old id are fenced from now on. A stable group whose protocol does not change stays stable (KIP-345).
+// replaceStatic handles a static member that rejoins without its member ID, typically after a restart (KIP-345). It
+// gets a new member ID, and replaces the member with the same instance ID. Requests with the old ID then fail with
+// FENCED_INSTANCE_ID. A stable group does not rebalance unless its selected protocol changes. Kafka:
+// GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin.
 func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	oldLeader := g.leader
 	old := g.static[*in.InstanceID]
-	if g.state == stable && !g.fitsInstead(s, old, in) {
-		refuseJoin(s, t, "", kafkaproto.ErrUnknownServerError)
+	if g.state == stable && !g.replacementFits(s, old, in) {
+		rejectJoin(s, t, "", kafkaproto.ErrUnknownServerError)
 		return
 	}
 	mb := old.successor(in.NewMemberID)
-	g.answerJoin(s, old, joinError(old.id, kafkaproto.ErrFencedInstanceID))
-	old.answerSync(s, SyncGroupAnswer{Err: kafkaproto.ErrFencedInstanceID})
+	g.respondToJoin(s, old, joinError(old.id, kafkaproto.ErrFencedInstanceID))
+	old.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrFencedInstanceID})
 	old.session.Stop(s)
 	g.replace(old, mb)
 	g.updateMember(s, t, mb, in)
 	g.newSession(s, mb)
-	why := cause{member: mb.id, text: "static member rejoined with a new member id", client: in.Reason}
+	reason := rebalanceReason{member: mb.id, text: "static member rejoined with a new member id", client: in.Reason}
 	switch {
 	case g.state == completingRebalance:
-		g.prepareRebalance(s, why) // the leader may be making an assignment for the old id
+		g.prepareRebalance(s, reason) // the leader may be computing an assignment for the old ID
 	case g.state == stable && g.protocol != nil && g.chooseProtocol() == *g.protocol:
 		g.keepGeneration(s, mb, oldLeader, in.CanSkipAssignment)
 	default:
-		g.rebalanceOrCompleteJoin(s, why)
+		g.rebalanceOrCompleteJoin(s, reason)
 	}
 }
 
-// fitsInstead tells whether the group's record fits into the log with the request's subscription in place of the old one. Kafka finds that
-// out when it writes the record, and undoes the change.
-func (g *Group) fitsInstead(s *machine.Step, old *member, in *JoinGroup) bool {
+// replacementFits reports whether the group's record still fits into a batch if the request's member ID and
+// subscription replace those of old. Kafka only detects this when it writes the record, and then reverts the change.
+func (g *Group) replacementFits(s *machine.Step, old *member, in *JoinGroup) bool {
 	r := g.Record()
 	size := len(r.Key) + len(r.Value) + len(in.NewMemberID) - len(old.id) - len(old.metadata(g.protocol))
 	for _, p := range in.Protocols {
@@ -46,15 +48,18 @@ func (g *Group) fitsInstead(s *machine.Step, old *member, in *JoinGroup) bool {
 	return size <= s.BatchBytes
 }
 
-// keepGeneration writes the member's new id and answers it without a rebalance. A leader gets the members, and is told to skip the
-// assignment (KIP-814). Clients that can't be told that get the old id as the leader's, so that they do not make an assignment.
+// keepGeneration persists the static member's new ID, and responds to it without a rebalance.
+//
+// If the member is the leader, it must not compute a new assignment, which a stable group would ignore. It receives the
+// member list with SkipAssignment (KIP-814). Older clients receive the leader's previous member ID instead, so that
+// they act as followers.
 func (g *Group) keepGeneration(s *machine.Step, mb *member, oldLeader string, canSkip bool) {
 	g.readSubscriptions()
 	s.Record(g.Record())
-	a := g.joinAnswer(mb)
-	a.SkipAssignment = canSkip && g.isLeader(mb.id)
+	resp := g.joinResponse(mb)
+	resp.SkipAssignment = canSkip && g.isLeader(mb.id)
 	if !canSkip {
-		a.Leader, a.Members = oldLeader, nil
+		resp.Leader, resp.Members = oldLeader, nil
 	}
-	g.answerJoin(s, mb, a)
+	g.respondToJoin(s, mb, resp)
 }

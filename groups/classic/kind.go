@@ -5,33 +5,36 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The methods that package groups requires of every group type, other than Replay, TimerFired and Subscribes.
+// This file has the methods that package groups requires of every group type, except Replay, TimerFired and Subscribes.
 
-// Type is the type as ListGroups has it.
+// Type returns the group type that ListGroups reports.
 func (g *membership) Type() string { return "classic" }
 
-// State is the state as ListGroups has it.
+// State returns the state that ListGroups reports.
 func (g *membership) State() string { return g.state.String() }
 
-// ProtocolType is what the members said; empty without members.
+// ProtocolType returns the protocol type of the group's current or last members. It is empty for a simple group.
 func (g *membership) ProtocolType() string { return g.protocolType }
 
-// MemberCount is the number of members.
+// MemberCount returns the number of members.
 func (g *membership) MemberCount() int { return len(g.members) }
 
-// Loaded is called when this node begins to lead. All members get new sessions. A group that is larger than the present limit rebalances,
-// and the last members to join find no room.
+// Loaded starts new sessions for all members when this node becomes the coordinator. A group that exceeds the current
+// group.max.size rebalances, which rejects the last members to rejoin.
 func (g *Group) Loaded(s *machine.Step) {
 	for _, mb := range g.order {
 		g.newSession(s, mb)
 	}
 	if g.o.MaxSize > 0 && len(g.members) > g.o.MaxSize {
-		g.prepareRebalance(s, cause{text: "the group is larger than group.max.size"})
+		g.prepareRebalance(s, rebalanceReason{text: "the group is larger than group.max.size"})
 	}
 }
 
-// MayCommit tells whether the caller may commit offsets. Without members anybody may who names no generation. A member's commit extends its
-// session.
+// MayCommit validates an OffsetCommit, and extends the member's session. An empty group accepts any commit without a
+// generation. Kafka: ClassicGroup.validateOffsetCommit.
+//
+// Commits are accepted during the join phase, because members commit their progress before they rejoin. They are
+// rejected during the sync phase, when members know the new generation but not yet their partitions.
 func (g *Group) MayCommit(s *machine.Step, memberID string, instance *string, generation int32, _ bool) (func(kafkaproto.TopicID, kafkaproto.PartitionID) error, error) {
 	switch {
 	case generation < 0 && g.state == empty:
@@ -52,7 +55,8 @@ func (g *Group) MayCommit(s *machine.Step, memberID string, instance *string, ge
 	return nil, nil
 }
 
-// MayCommitInTransaction is MayCommit for offsets that are part of a transaction. Old producers say nothing of their group.
+// MayCommitInTransaction validates a TxnOffsetCommit. Producers that predate KIP-447 send no member ID or generation,
+// and are not validated. Unlike MayCommit, it accepts commits during the sync phase, and does not extend the session.
 func (g *Group) MayCommitInTransaction(memberID string, instance *string, generation int32) (func(kafkaproto.TopicID, kafkaproto.PartitionID) error, error) {
 	if generation < 0 && (g.state == empty || memberID == "" && instance == nil) {
 		return nil, nil
@@ -66,10 +70,11 @@ func (g *Group) MayCommitInTransaction(memberID string, instance *string, genera
 	return nil, nil
 }
 
-// MayFetch lets everybody read committed offsets.
+// MayFetch allows every OffsetFetch.
 func (g *membership) MayFetch(*string, int32) error { return nil }
 
-// MayDeleteOffsets tells whether offsets may be deleted of topics that nobody is subscribed to.
+// MayDeleteOffsets returns NON_EMPTY_GROUP if the group has members that are not consumers, because their subscriptions
+// are unknown.
 func (g *membership) MayDeleteOffsets() error {
 	if g.state != empty && !g.isConsumer() {
 		return kafkaproto.ErrNonEmptyGroup
@@ -77,7 +82,7 @@ func (g *membership) MayDeleteOffsets() error {
 	return nil
 }
 
-// MayDelete tells whether an admin may delete the group.
+// MayDelete returns NON_EMPTY_GROUP unless the group is Empty.
 func (g *membership) MayDelete() error {
 	if g.state != empty {
 		return kafkaproto.ErrNonEmptyGroup
@@ -85,24 +90,24 @@ func (g *membership) MayDelete() error {
 	return nil
 }
 
-// Unused tells whether the group has no members, and nobody who was given an id and may come back with it.
+// Unused reports whether the group is Empty and has no pending members.
 func (g *Group) Unused() bool { return g.state == empty && len(g.pending) == 0 }
 
-// UnusedSince is the time since which an offset counts as unused, if it was committed at the given time; false while the group needs it.
-// Subscribes must be asked, too.
+// UnusedSince returns the time at which the retention period begins for an offset with the given commit time (KIP-211).
+// ok is false if the group's offsets cannot expire in its current state. The caller must also check Subscribes.
 func (g *Group) UnusedSince(committed kafkaproto.Timestamp) (since kafkaproto.Timestamp, ok bool) {
 	switch {
-	case g.protocolType == "": // a simple consumer's, which has no other sign of life than its commits
+	case g.protocolType == "": // commits are a simple consumer's only activity
 		return committed, true
-	case g.state == empty && g.stateAt != kafkaproto.NoTimestamp:
-		return g.stateAt, true
+	case g.state == empty && g.stateTimestamp != kafkaproto.NoTimestamp:
+		return g.stateTimestamp, true
 	case g.state == empty:
 		return committed, true
 	}
-	return committed, g.state == stable && g.isConsumer() && g.knowsTopics
+	return committed, g.state == stable && g.isConsumer() && g.subscriptionsKnown
 }
 
-// Delete writes what deletes the group's own record.
+// Delete drops the pending members, and writes the tombstone of the group metadata record.
 func (g *Group) Delete(s *machine.Step) {
 	for id := range g.pending {
 		g.dropPending(s, id)

@@ -5,28 +5,28 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Leave removes members, with one rebalance for all. An admin may name static members by their instance id alone. Kafka:
-// GroupMetadataManager.classicGroupLeave.
+// Leave removes members, and triggers a single rebalance for all of them. An admin client may identify static members
+// by instance ID alone. Kafka: GroupMetadataManager.classicGroupLeave.
 func (g *Group) Leave(s *machine.Step, in *LeaveGroup) []LeaveAnswer {
 	out := make([]LeaveAnswer, len(in.Members))
-	var left []cause
-	for i, who := range in.Members {
+	var left []rebalanceReason
+	for i, leaving := range in.Members {
 		err := error(kafkaproto.ErrUnknownMemberID)
 		if g != nil {
-			err = g.leave(s, who)
+			err = g.leave(s, leaving)
 		}
 		if err == nil {
-			left = append(left, cause{member: who.name(), text: "member left", client: who.Reason})
+			left = append(left, rebalanceReason{member: leaving.name(), text: "member left", client: leaving.Reason})
 		}
-		out[i] = LeaveAnswer{MemberID: who.MemberID, InstanceID: who.InstanceID, Err: err}
+		out[i] = LeaveAnswer{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID, Err: err}
 	}
 	if len(left) > 0 {
-		g.rebalanceWithout(s, left[0])
+		g.rebalanceAfterRemoval(s, left[0])
 	}
 	return out
 }
 
-// name is the member's id, or the instance id of one that is named by that alone.
+// name returns the member ID, or the instance ID if the request has only that.
 func (l *LeavingMember) name() string {
 	if l.MemberID == "" && l.InstanceID != nil {
 		return *l.InstanceID
@@ -34,19 +34,19 @@ func (l *LeavingMember) name() string {
 	return l.MemberID
 }
 
-func (g *Group) leave(s *machine.Step, who LeavingMember) error {
-	if g.pending[who.MemberID] != nil {
-		g.dropPending(s, who.MemberID)
+func (g *Group) leave(s *machine.Step, leaving LeavingMember) error {
+	if g.pending[leaving.MemberID] != nil {
+		g.dropPending(s, leaving.MemberID)
 		return nil
 	}
-	if who.MemberID == "" {
-		if who.InstanceID == nil || g.static[*who.InstanceID] == nil {
+	if leaving.MemberID == "" {
+		if leaving.InstanceID == nil || g.static[*leaving.InstanceID] == nil {
 			return kafkaproto.ErrUnknownMemberID
 		}
-		g.removeMember(s, g.static[*who.InstanceID])
+		g.removeMember(s, g.static[*leaving.InstanceID])
 		return nil
 	}
-	mb, err := g.validate(who.MemberID, who.InstanceID)
+	mb, err := g.validate(leaving.MemberID, leaving.InstanceID)
 	if err != nil {
 		return err
 	}

@@ -2,17 +2,17 @@ package classic
 
 import "time"
 
-// What bounds a group beside Options. Only the first is Kafka's.
+// Fixed limits of a group, in addition to Options. Only newMemberJoinTimeout is taken from Kafka.
 const (
-	// newMemberJoinTimeout is how long a new member may wait for its first generation. It can't send heartbeats meanwhile; without a limit
-	// a client that has given up would stay a member for ever.
+	// newMemberJoinTimeout limits how long a new member waits for its first generation. It cannot send heartbeats in
+	// the meantime, so without this limit a client that has given up would remain a member forever.
 	newMemberJoinTimeout = 5 * time.Minute
-	// leastJoinWait is the pause between two looks at a group whose members are all away, if their rebalance timeout is shorter.
-	leastJoinWait = time.Second
-	// maxPendingMembers is how many ids a group gives out that have not come back.
+	// minJoinWait is the minimum interval between attempts to complete a join phase in which no member has joined.
+	minJoinWait = time.Second
+	// maxPendingMembers limits the member IDs that a group has issued but that have not been used to join.
 	maxPendingMembers = 10_000
-	// maxProtocols a member may name.
+	// maxProtocols limits the protocols in a JoinGroup.
 	maxProtocols = 256
-	// longestString is what fits into a string of a record.
-	longestString = 1<<15 - 1
+	// maxStringBytes is the maximum length of a string in a record.
+	maxStringBytes = 1<<15 - 1
 )

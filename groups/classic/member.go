@@ -9,25 +9,25 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// member of a classic group.
+// member is a member of a classic group. Kafka: ClassicGroupMember.
 type member struct {
 	id               string
-	instance         *string // of a static member
+	instance         *string // instance ID of a static member
 	clientID         string
 	clientHost       string
 	rebalanceTimeout time.Duration
 	sessionTimeout   time.Duration
 	protocolType     string
-	protocols        []Protocol // in the order in which the member prefers them; after a load only the chosen one
+	protocols        []Protocol // in order of preference; after a load, only the selected protocol
 	assignment       []byte
 
-	join, sync  parked // requests that wait
-	isNew       bool   // it was in no generation yet
-	pendingSync bool   // it has not sent SyncGroup in this generation
+	join, sync  delayedRequest // its waiting JoinGroup and SyncGroup
+	isNew       bool           // it has not been part of a generation yet
+	pendingSync bool           // it has not sent SyncGroup in this generation
 	session     machine.Session
 }
 
-// newMember makes a member of a request, and copies all that it keeps.
+// newMember creates a member from a request. It copies all data that it retains.
 func newMember(in *JoinGroup, id string) *member {
 	return &member{
 		id: strings.Clone(id), instance: cloneString(in.InstanceID), clientID: strings.Clone(in.ClientID),
@@ -36,7 +36,7 @@ func newMember(in *JoinGroup, id string) *member {
 	}
 }
 
-// successor is the same static member under a new id.
+// successor returns a copy of a static member with a new member ID, and without its requests and session.
 func (mb *member) successor(id string) *member {
 	return &member{
 		id: strings.Clone(id), instance: mb.instance, clientID: mb.clientID, clientHost: mb.clientHost,
@@ -45,7 +45,7 @@ func (mb *member) successor(id string) *member {
 	}
 }
 
-// metadata is what the member sent for a protocol.
+// metadata returns the member's metadata for a protocol, or nil.
 func (mb *member) metadata(protocol *string) []byte {
 	if protocol == nil {
 		return nil
@@ -58,16 +58,17 @@ func (mb *member) metadata(protocol *string) []byte {
 	return nil
 }
 
-// hasSent tells whether the member's last protocols were the same.
-func (mb *member) hasSent(ps []Protocol) bool {
+// hasSameProtocols reports whether ps equals the protocols that the member sent last, including their metadata.
+func (mb *member) hasSameProtocols(ps []Protocol) bool {
 	return slices.EqualFunc(mb.protocols, ps, func(a, b Protocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
 }
 
-// waitsForAnswer tells whether a request of the member waits here. Then the end of its session is no reason to remove it: it can't send
-// heartbeats, and its session begins anew with the answer. That does not hold for new members: see newMemberJoinTimeout.
-func (mb *member) waitsForAnswer() bool { return !mb.isNew && (mb.join.waiting || mb.sync.waiting) }
+// isAwaitingResponse reports whether the member is blocked in a JoinGroup or SyncGroup. Such a member cannot send
+// heartbeats, so it is not removed when its session expires; the response starts a new session. New members are not
+// exempt: see newMemberJoinTimeout.
+func (mb *member) isAwaitingResponse() bool { return !mb.isNew && (mb.join.waiting || mb.sync.waiting) }
 
 func cloneString(s *string) *string {
 	if s == nil {

@@ -7,41 +7,42 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// consumerProtocol is the protocol type of consumers; what their members say and are told has Kafka's format.
+// consumerProtocol is the protocol type of consumers, whose metadata and assignments use Kafka's ConsumerProtocol
+// format.
 const consumerProtocol = "consumer"
 
-// membership is who is in a group, and the generation that they are in.
+// membership holds the members of a group and their generation.
 type membership struct {
-	id           string
-	state        state
-	previous     state // the state before; if that was empty, a rebalance is the initial one
-	generation   int32
-	protocolType string               // empty: none
-	protocol     *string              // chosen by the members' votes
-	leader       string               // member id; empty: none
-	stateAt      kafkaproto.Timestamp // when the state began
+	id             string
+	state          state
+	previous       state // the previous state; empty during the initial rebalance
+	generation     int32
+	protocolType   string               // empty for a simple group
+	protocol       *string              // selected by the members' votes
+	leader         string               // member ID; empty if there are no members
+	stateTimestamp kafkaproto.Timestamp // time of the last state transition
 
 	members      map[string]*member
-	order        []*member          // in the order in which they joined; loops go over this, so that they have an order
-	static       map[string]*member // by instance id
-	supported    map[string]int     // by protocol: how many members have it
-	waitingJoins int                // members whose JoinGroup waits for its answer
+	order        []*member          // members in join order, for deterministic iteration
+	static       map[string]*member // by instance ID
+	supported    map[string]int     // number of members that support each protocol
+	waitingJoins int                // members with a waiting JoinGroup
 	pendingSyncs int                // members that have not sent SyncGroup in this generation
 
-	subscribed  map[string]struct{} // topics that members are subscribed to
-	knowsTopics bool                // false: subscribed is not filled, because a subscription could not be read
+	subscribed         map[string]struct{} // topics to which members are subscribed
+	subscriptionsKnown bool                // subscribed is valid; false if the subscriptions cannot be decoded
 }
 
 func (g *membership) isConsumer() bool { return g.protocolType == consumerProtocol }
 
 func (g *membership) isLeader(memberID string) bool { return g.leader != "" && g.leader == memberID }
 
-// moveTo changes the state and notes the time, from which on offsets of an empty group count as unused.
-func (g *membership) moveTo(s state, now time.Time) {
-	g.previous, g.state, g.stateAt = g.state, s, stamp(now)
+// transitionTo changes the state and records the time. For an empty group, offset retention is measured from that time.
+func (g *membership) transitionTo(s state, now time.Time) {
+	g.previous, g.state, g.stateTimestamp = g.state, s, toTimestamp(now)
 }
 
-// rebalanceTimeout is the longest one of all members.
+// rebalanceTimeout returns the longest rebalance timeout of any member.
 func (g *membership) rebalanceTimeout() time.Duration {
 	var longest time.Duration
 	for _, mb := range g.order {
@@ -50,7 +51,7 @@ func (g *membership) rebalanceTimeout() time.Duration {
 	return longest
 }
 
-// add adds a member. The first member sets the protocol type, and is the leader.
+// add adds a member. The first member determines the protocol type, and becomes the leader.
 func (g *membership) add(mb *member) {
 	if g.members == nil {
 		g.members, g.static, g.supported = map[string]*member{}, map[string]*member{}, map[string]int{}
@@ -66,17 +67,18 @@ func (g *membership) add(mb *member) {
 	if mb.instance != nil {
 		g.static[*mb.instance] = mb
 	}
-	g.count(mb, 1)
+	g.countProtocols(mb, 1)
 }
 
-// remove removes a member. If it was the leader, the first of the others is from now on. The caller has answered its waiting requests.
+// remove removes a member. If it was the leader, the oldest remaining member becomes the leader. The caller must have
+// completed the member's waiting requests.
 func (g *membership) remove(mb *member) {
 	delete(g.members, mb.id)
 	g.order = slices.DeleteFunc(g.order, func(o *member) bool { return o == mb })
 	if mb.instance != nil {
 		delete(g.static, *mb.instance)
 	}
-	g.count(mb, -1)
+	g.countProtocols(mb, -1)
 	g.clearPendingSync(mb)
 	if g.leader == mb.id {
 		g.leader = ""
@@ -89,7 +91,7 @@ func (g *membership) remove(mb *member) {
 	}
 }
 
-// replace puts a static member in the place that it had under its old id.
+// replace substitutes mb for the static member old, keeping its position and any leadership.
 func (g *membership) replace(old, mb *member) {
 	g.clearPendingSync(old)
 	delete(g.members, old.id)
@@ -101,7 +103,7 @@ func (g *membership) replace(old, mb *member) {
 	}
 }
 
-// clearPendingSync notes that the group does not wait for the member's SyncGroup.
+// clearPendingSync records that the group no longer waits for the member's SyncGroup.
 func (g *membership) clearPendingSync(mb *member) {
 	if mb.pendingSync {
 		mb.pendingSync = false
@@ -109,7 +111,7 @@ func (g *membership) clearPendingSync(mb *member) {
 	}
 }
 
-// validate finds the member that a request names, or returns the error for the request.
+// validate returns the member that a request identifies, or the error for the client.
 func (g *membership) validate(memberID string, instance *string) (*member, error) {
 	if instance != nil {
 		owner := g.static[*instance]
@@ -127,7 +129,8 @@ func (g *membership) validate(memberID string, instance *string) (*member, error
 	return mb, nil
 }
 
-// electLeader chooses another leader if the present one has not joined; false if nobody has.
+// electLeader makes sure that the leader has a JoinGroup waiting, by replacing it if necessary. It returns false if no
+// member has joined.
 func (g *membership) electLeader() bool {
 	leader := g.members[g.leader]
 	if leader == nil {
@@ -145,20 +148,21 @@ func (g *membership) electLeader() bool {
 	return false
 }
 
-// nextGeneration begins a generation of the present members.
+// nextGeneration increments the generation and selects its protocol. The group becomes CompletingRebalance, or Empty if
+// it has no members. Kafka: ClassicGroup.initNextGeneration.
 func (g *membership) nextGeneration(now time.Time) {
 	g.generation++
 	g.clearPendingSyncs()
 	if len(g.members) == 0 {
 		g.protocol = nil
 		g.readSubscriptions()
-		g.moveTo(empty, now)
+		g.transitionTo(empty, now)
 		return
 	}
 	p := g.chooseProtocol()
 	g.protocol = &p
 	g.readSubscriptions()
-	g.moveTo(completingRebalance, now)
+	g.transitionTo(completingRebalance, now)
 }
 
 func (g *membership) clearPendingSyncs() {
@@ -167,7 +171,7 @@ func (g *membership) clearPendingSyncs() {
 	}
 }
 
-// protocolTypeOrNil is the protocol type for answers, which have null for none.
+// protocolTypeOrNil returns the protocol type for responses, in which none is null.
 func (g *membership) protocolTypeOrNil() *string {
 	if g.protocolType == "" {
 		return nil

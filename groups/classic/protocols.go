@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// count adds n to how many members know each protocol of one.
-func (g *membership) count(mb *member, n int) {
+// countProtocols adds n to the supported count of each of the member's protocols.
+func (g *membership) countProtocols(mb *member, n int) {
 	for i, p := range mb.protocols {
 		if slices.ContainsFunc(mb.protocols[:i], func(q Protocol) bool { return q.Name == p.Name }) {
-			continue // one that is named twice counts once
+			continue // count a duplicate only once
 		}
 		if g.supported[p.Name] += n; g.supported[p.Name] == 0 {
 			delete(g.supported, p.Name)
@@ -19,7 +19,8 @@ func (g *membership) count(mb *member, n int) {
 	}
 }
 
-// supports tells whether all members have one of these protocols, too.
+// supports reports whether a joining member is compatible with the group: it has the same protocol type, and at least
+// one protocol that all members support.
 func (g *membership) supports(protocolType string, ps []Protocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(ps) > 0
@@ -30,23 +31,24 @@ func (g *membership) supports(protocolType string, ps []Protocol) bool {
 	return slices.ContainsFunc(ps, func(p Protocol) bool { return g.supported[p.Name] == len(g.members) })
 }
 
-// chooseProtocol elects a protocol: each member votes for the first of its protocols that all members have. If two get the same number of
-// votes, the one that was voted for first wins. There must be members.
+// chooseProtocol selects the protocol by vote. Each member votes for the first of its protocols that all members
+// support. In a tie, the protocol that was voted for first wins. The group must have members. Kafka:
+// ClassicGroup.selectProtocol.
 func (g *membership) chooseProtocol() string {
 	votes := make(map[string]int, len(g.supported))
 	var winner string
-	var named []string
+	var candidates []string
 	for _, mb := range g.order {
 		for _, p := range mb.protocols {
 			if g.supported[p.Name] == len(g.members) {
 				if votes[p.Name]++; votes[p.Name] == 1 {
-					named = append(named, p.Name)
+					candidates = append(candidates, p.Name)
 				}
 				break
 			}
 		}
 	}
-	for i, name := range named {
+	for i, name := range candidates {
 		if i == 0 || votes[name] > votes[winner] {
 			winner = name
 		}
@@ -54,15 +56,15 @@ func (g *membership) chooseProtocol() string {
 	return winner
 }
 
-// readSubscriptions finds the topics that the members of a consumer group are subscribed to. If a subscription is malformed, every topic
-// counts as subscribed.
+// readSubscriptions decodes the subscribed topics from the members' metadata, if they are consumers. If any
+// subscription is malformed, every topic counts as subscribed.
 func (g *membership) readSubscriptions() {
-	g.subscribed, g.knowsTopics = nil, false
+	g.subscribed, g.subscriptionsKnown = nil, false
 	if !g.isConsumer() {
 		return
 	}
 	if len(g.members) == 0 {
-		g.knowsTopics = true
+		g.subscriptionsKnown = true
 		return
 	}
 	if g.protocol == nil {
@@ -74,20 +76,20 @@ func (g *membership) readSubscriptions() {
 			return
 		}
 	}
-	g.subscribed, g.knowsTopics = topics, true
+	g.subscribed, g.subscriptionsKnown = topics, true
 }
 
-// Subscribes tells whether a member may use the topic's offsets.
+// Subscribes reports whether a member is, or may be, subscribed to the topic.
 func (g *membership) Subscribes(topic string) bool {
-	if !g.knowsTopics {
+	if !g.subscriptionsKnown {
 		return g.isConsumer()
 	}
 	_, ok := g.subscribed[topic]
 	return ok
 }
 
-// addSubscription reads the topics in a consumer's metadata; false if it is malformed. All versions begin in the same way: version,
-// topics, user data.
+// addSubscription adds the topics in a consumer's metadata to topics. It returns false if the metadata is malformed.
+// All versions start with the same fields: version, topics and user data.
 func addSubscription(topics map[string]struct{}, metadata []byte) bool {
 	b := kbin.Reader{Src: metadata}
 	b.Int16()

@@ -7,59 +7,101 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// cause is why a rebalance begins, for the log.
-type cause struct {
-	member string // empty: no member's doing
+// rebalanceReason describes for the log why a rebalance starts.
+type rebalanceReason struct {
+	member string // the member that caused it, if any
 	text   string
-	client string // the reason that the client gave (KIP-800)
+	client string // the reason that the client sent (KIP-800)
 }
 
-// longestReason is how much of a client's reason is logged. Kafka's own clients send no more.
-const longestReason = 255
+// maxReasonBytes limits how much of a client's reason is logged. Kafka's clients send no more than this.
+const maxReasonBytes = 255
 
-// note tells operators that a rebalance begins. The client's words are an attribute of their own, so that they can't pass for ours.
-func (g *Group) note(s *machine.Step, why cause) {
-	attrs := []any{"group", g.id, "generation", g.generation, "reason", why.text}
-	if why.member != "" {
-		attrs = append(attrs, "member", why.member)
+// logRebalance logs the start of a rebalance. The client's reason is a separate attribute, so that it cannot be
+// mistaken for the broker's text.
+func (g *Group) logRebalance(s *machine.Step, reason rebalanceReason) {
+	attrs := []any{"group", g.id, "generation", g.generation, "reason", reason.text}
+	if reason.member != "" {
+		attrs = append(attrs, "member", reason.member)
 	}
-	if why.client != "" {
-		said := why.client[:min(len(why.client), longestReason)]
-		attrs = append(attrs, "client_reason", strings.ToValidUTF8(said, ""))
+	if reason.client != "" {
+		truncated := reason.client[:min(len(reason.client), maxReasonBytes)]
+		attrs = append(attrs, "client_reason", strings.ToValidUTF8(truncated, ""))
 	}
 	s.Note("preparing to rebalance group", attrs...)
 }
 
-// A rebalance has two phases. In the join phase (PreparingRebalance) the group waits until all members have sent JoinGroup; those that
-// have not when the time is over are removed. Then a new generation begins, and all JoinGroup requests are answered. In the sync phase
-// (CompletingRebalance) the group waits for the leader's SyncGroup, which brings the assignments.
+// This file implements the rebalance state machine of classic groups (Kafka: ClassicGroupState). The coordinator does
+// not compute assignments. It collects the members, lets one of them (the leader) compute the assignment, and
+// distributes the result.
+//
+//	From                 To                   When
+//	Empty                PreparingRebalance   the first member joins
+//	PreparingRebalance   CompletingRebalance  the join phase ends; the generation increases
+//	PreparingRebalance   Empty                the join phase ends without members; the generation increases
+//	CompletingRebalance  Stable               the record with the leader's assignments is replayed
+//	CompletingRebalance  PreparingRebalance   a member joins, leaves, expires or changes its protocols
+//	Stable               PreparingRebalance   the same, or the leader rejoins
+//
+// The join phase (PreparingRebalance) is a barrier. Members learn of it when a heartbeat returns REBALANCE_IN_PROGRESS,
+// and send JoinGroup. The group delays all responses until every member has joined, or the longest rebalance timeout
+// has expired. Dynamic members that have not joined by then are removed. Thus no member receives a new assignment
+// before the others have stopped consuming or have been fenced. (Cooperative assignors, KIP-429, keep consuming, and
+// move a partition in two rebalances. The coordinator treats them no differently.)
+//
+// In the sync phase (CompletingRebalance), all members have the new generation, and the leader also has their
+// subscriptions. Each member sends SyncGroup. The group delays the responses until the leader's request supplies the
+// assignments. A member that sends no SyncGroup within the rebalance timeout is removed, even if the group has become
+// Stable, and a new rebalance starts. Otherwise a member could keep partitions through heartbeats without ever learning
+// of them.
+//
+// For example, B joins a group in which A is the only member, in generation 4:
+//
+//	B: JoinGroup without an ID     MEMBER_ID_REQUIRED; B is a pending member
+//	B: JoinGroup with its ID       delayed; the group is PreparingRebalance
+//	A: Heartbeat                   REBALANCE_IN_PROGRESS
+//	A: OffsetCommit, generation 4  accepted
+//	A: JoinGroup                   both receive generation 5; the group is CompletingRebalance
+//	B: SyncGroup                   delayed
+//	A: SyncGroup with assignments  the record is written, and both receive their partitions; the group is Stable
+//
+// From generation 5 on, heartbeats and commits with generation 4 fail with ILLEGAL_GENERATION.
+//
+// Rebalances in progress are not persisted. A generation reaches the log with its assignments, or when the group
+// becomes Empty, and the SyncGroup responses are sent only after that record is committed. A new coordinator therefore
+// loads the last completed generation, as Stable or Empty. Members of a later, unfinished generation get
+// ILLEGAL_GENERATION or UNKNOWN_MEMBER_ID, and rejoin.
 
-// rebalanceOrCompleteJoin begins a rebalance. If one is in its join phase already, it ends that phase if nobody is missing any more.
-func (g *Group) rebalanceOrCompleteJoin(s *machine.Step, why cause) {
+// rebalanceOrCompleteJoin starts a rebalance. If the group is already in the join phase, it instead completes that
+// phase if all members have joined.
+func (g *Group) rebalanceOrCompleteJoin(s *machine.Step, reason rebalanceReason) {
 	if g.state == preparingRebalance {
 		g.maybeCompleteJoin(s)
 		return
 	}
-	g.prepareRebalance(s, why)
+	g.prepareRebalance(s, reason)
 }
 
-// prepareRebalance begins the join phase. In a group that was empty it lasts for the initial delay, so that more members than the first
-// can join. In others it ends when all members have joined, or after the longest rebalance timeout of a member.
-func (g *Group) prepareRebalance(s *machine.Step, why cause) {
-	g.note(s, why)
+// prepareRebalance starts the join phase, and aborts any sync phase. Kafka: GroupMetadataManager.prepareRebalance.
+//
+// In a previously empty group, the phase lasts for the initial delay, because the first member alone would satisfy
+// allJoined, and each further member would cause another rebalance. Otherwise it ends when all members have joined, or
+// after the longest rebalance timeout of any member.
+func (g *Group) prepareRebalance(s *machine.Step, reason rebalanceReason) {
+	g.logRebalance(s, reason)
 	if g.state == completingRebalance {
-		g.refuseSyncs(s, kafkaproto.ErrRebalanceInProgress)
+		g.rejectSyncs(s, kafkaproto.ErrRebalanceInProgress)
 	}
 	g.clearPendingSyncs()
 	g.clearSyncTimer(s)
 	if g.state == empty {
-		g.moveTo(preparingRebalance, s.Now)
+		g.transitionTo(preparingRebalance, s.Now)
 		g.initial = initialRebalance{running: true, delay: g.o.InitialRebalanceDelay}
 		g.initial.remaining = max(g.rebalanceTimeout()-g.initial.delay, 0)
 		g.setJoinTimer(s, g.initial.delay)
 		return
 	}
-	g.moveTo(preparingRebalance, s.Now)
+	g.transitionTo(preparingRebalance, s.Now)
 	g.initial = initialRebalance{}
 	if g.allJoined() {
 		g.completeJoin(s)
@@ -68,14 +110,16 @@ func (g *Group) prepareRebalance(s *machine.Step, why cause) {
 	g.setJoinTimer(s, g.rebalanceTimeout())
 }
 
-// maybeCompleteJoin ends the join phase if nobody is missing, but for an initial one, which only its timer ends.
+// maybeCompleteJoin completes the join phase if all members have joined. It leaves the initial join phase running, so
+// that more members can arrive.
 func (g *Group) maybeCompleteJoin(s *machine.Step) {
 	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
 		g.completeJoin(s)
 	}
 }
 
-// joinTimeout ends the join phase. An initial one goes on if somebody joined since the timer was set, and there is time left.
+// joinTimeout handles the expiry of the join timer by completing the join phase. The initial join phase is extended
+// instead if a member has joined since the timer was set, and time remains.
 func (g *Group) joinTimeout(s *machine.Step) {
 	if g.state != preparingRebalance {
 		return
@@ -92,8 +136,11 @@ func (g *Group) joinTimeout(s *machine.Step) {
 	g.setJoinTimer(s, i.delay)
 }
 
-// completeJoin ends the join phase. Dynamic members that have not joined are removed. Static members stay without having joined, until
-// their sessions end. All that have joined are answered with the new generation.
+// completeJoin ends the join phase, and responds to all waiting JoinGroup requests with the new generation. Kafka:
+// GroupMetadataManager.completeClassicGroupJoin.
+//
+// Dynamic members that have not joined are removed. Static members remain until their sessions expire, so that the
+// leader reserves partitions for them while they restart.
 func (g *Group) completeJoin(s *machine.Step) {
 	g.clearJoinTimer(s)
 	g.initial = initialRebalance{}
@@ -108,13 +155,14 @@ func (g *Group) completeJoin(s *machine.Step) {
 		return
 	}
 	if !g.electLeader() {
-		// There are only static members, and none has joined. They are removed when their sessions end; until then, look again later.
-		g.setJoinTimer(s, max(g.rebalanceTimeout(), leastJoinWait))
+		// Only static members remain, and none has joined, so there is no leader to compute an assignment. Retry later,
+		// until one joins or their sessions expire.
+		g.setJoinTimer(s, max(g.rebalanceTimeout(), minJoinWait))
 		return
 	}
 	g.nextGeneration(s.Now)
 	for _, mb := range g.order {
-		g.answerJoin(s, mb, g.joinAnswer(mb))
+		g.respondToJoin(s, mb, g.joinResponse(mb))
 		g.newSession(s, mb)
 		mb.isNew, mb.pendingSync = false, true
 		g.pendingSyncs++
@@ -122,35 +170,37 @@ func (g *Group) completeJoin(s *machine.Step) {
 	g.setSyncTimer(s, g.rebalanceTimeout())
 }
 
-// removeMember removes a member. Its waiting requests are answered with an error that makes a client join as a new member.
+// removeMember removes a member. Its waiting requests fail with UNKNOWN_MEMBER_ID, which makes the client rejoin as a
+// new member.
 func (g *Group) removeMember(s *machine.Step, mb *member) {
-	g.answerJoin(s, mb, joinError("", kafkaproto.ErrUnknownMemberID))
-	mb.answerSync(s, SyncGroupAnswer{Err: kafkaproto.ErrUnknownMemberID})
+	g.respondToJoin(s, mb, joinError("", kafkaproto.ErrUnknownMemberID))
+	mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrUnknownMemberID})
 	mb.session.Stop(s)
 	g.remove(mb)
 }
 
-// rebalanceWithout begins a rebalance after members were removed. If one is in its join phase, fewer are missing now.
-func (g *Group) rebalanceWithout(s *machine.Step, why cause) {
+// rebalanceAfterRemoval starts a rebalance after members were removed. During the join phase, it checks whether the
+// remaining members have all joined.
+func (g *Group) rebalanceAfterRemoval(s *machine.Step, reason rebalanceReason) {
 	switch g.state {
 	case stable, completingRebalance:
-		g.prepareRebalance(s, why)
+		g.prepareRebalance(s, reason)
 	case preparingRebalance:
 		g.maybeCompleteJoin(s)
 	}
 }
 
-// sessionTimeout removes a member whose session has ended, or an id that was given out and has not come back in time.
+// sessionTimeout handles a session timer. It removes the member or pending member if its session has expired.
 func (g *Group) sessionTimeout(s *machine.Step, memberID string) {
-	if a := g.pending[memberID]; a != nil {
-		if a.HasEnded(s) {
+	if session := g.pending[memberID]; session != nil {
+		if session.HasEnded(s) {
 			g.dropPending(s, memberID)
 			g.completeIfAllJoined(s)
 		}
 		return
 	}
 	mb := g.members[memberID]
-	if mb == nil || !mb.session.HasEnded(s) || mb.waitsForAnswer() {
+	if mb == nil || !mb.session.HasEnded(s) || mb.isAwaitingResponse() {
 		return
 	}
 	g.removeMember(s, mb)
@@ -158,27 +208,29 @@ func (g *Group) sessionTimeout(s *machine.Step, memberID string) {
 		g.completeIfAllJoined(s)
 		return
 	}
-	g.rebalanceWithout(s, cause{member: memberID, text: "member session timed out"})
+	g.rebalanceAfterRemoval(s, rebalanceReason{member: memberID, text: "member session timed out"})
 }
 
-// completeIfAllJoined ends any join phase if nobody is missing, the initial one included.
+// completeIfAllJoined completes the join phase if all members have joined. Unlike maybeCompleteJoin, it also completes
+// the initial join phase.
 func (g *Group) completeIfAllJoined(s *machine.Step) {
 	if g.state == preparingRebalance && g.allJoined() {
 		g.completeJoin(s)
 	}
 }
 
-// syncTimeout removes those that have not sent SyncGroup within the rebalance timeout.
+// syncTimeout removes the members that have not sent SyncGroup within the rebalance timeout, and starts a new
+// rebalance.
 func (g *Group) syncTimeout(s *machine.Step) {
 	if g.state != completingRebalance && g.state != stable || g.pendingSyncs == 0 {
 		return
 	}
-	why := cause{text: "member did not send SyncGroup in time"}
+	reason := rebalanceReason{text: "member did not send SyncGroup in time"}
 	for _, mb := range append([]*member(nil), g.order...) {
 		if mb.pendingSync {
-			why.member = mb.id
+			reason.member = mb.id
 			g.removeMember(s, mb)
 		}
 	}
-	g.prepareRebalance(s, why)
+	g.prepareRebalance(s, reason)
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Versions in Kafka's records: that of the key says that it is a classic group's.
+// Versions of the group metadata record. The key version identifies the record type.
 const (
 	KeyVersion   = 2
-	valueVersion = 3 // as Kafka 4.4.0 writes it
+	valueVersion = 3 // the version that Kafka 4.4.0 writes
 )
 
-// Record is the group as it is.
+// Record returns the group metadata record for the current state.
 func (g *membership) Record() machine.Record {
 	return g.recordWith(func(mb *member) []byte { return mb.assignment })
 }
 
-// recordWith is the group as it is, but with the assignments of a function.
+// recordWith is like Record, but takes each member's assignment from a function.
 func (g *membership) recordWith(assignment func(*member) []byte) machine.Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version, v.ProtocolType, v.Generation, v.Protocol = valueVersion, g.protocolType, g.generation, g.protocol
-	v.CurrentStateTimestamp = int64(g.stateAt)
+	v.CurrentStateTimestamp = int64(g.stateTimestamp)
 	if g.leader != "" {
 		v.Leader = &g.leader
 	}
@@ -37,10 +37,10 @@ func (g *membership) recordWith(assignment func(*member) []byte) machine.Record 
 	return machine.Record{Key: g.key(), Value: v.AppendTo(nil)}
 }
 
-// newRecord only says that the group exists.
+// newRecord returns the record of a newly created group, which has no members.
 func (g *membership) newRecord() machine.Record {
 	v := kmsg.NewGroupMetadataValue()
-	v.Version, v.CurrentStateTimestamp = valueVersion, int64(g.stateAt)
+	v.Version, v.CurrentStateTimestamp = valueVersion, int64(g.stateTimestamp)
 	return machine.Record{Key: g.key(), Value: v.AppendTo(nil)}
 }
 

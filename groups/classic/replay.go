@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Replay takes in the group's record at an offset. live tells a record that this node has just decided from one that it loads. Nothing of its
-// memory is kept.
+// Replay applies a group metadata record. live is true if a step of this machine has just produced the record, and
+// false while the log is being loaded. Replay does not retain the record's memory.
 func (g *Group) Replay(offset int64, r machine.Record, live bool) error {
 	v := kmsg.NewGroupMetadataValue()
 	if err := v.UnsafeReadFrom(r.Value); err != nil {
@@ -27,8 +27,8 @@ func (g *Group) Replay(offset int64, r machine.Record, live bool) error {
 	return nil
 }
 
-// confirm replays a record that was just made of this group. Its assignments are valid from now on. A record without members only says that
-// a new group exists.
+// confirm replays a record that this group has just produced. Its assignments take effect, which completes the sync
+// phase. A record without members is from newRecord, and changes nothing.
 func (g *membership) confirm(v *kmsg.GroupMetadataValue) {
 	if len(v.Members) == 0 {
 		return
@@ -44,10 +44,10 @@ func (g *membership) confirm(v *kmsg.GroupMetadataValue) {
 	}
 }
 
-// load replays a record from the log. Pending ids stay.
+// load replaces the membership with that of a record. It does not affect pending members.
 func (g *membership) load(v *kmsg.GroupMetadataValue) {
 	g.members, g.order, g.static, g.supported = nil, nil, nil, nil
-	g.generation, g.stateAt = v.Generation, kafkaproto.Timestamp(v.CurrentStateTimestamp)
+	g.generation, g.stateTimestamp = v.Generation, kafkaproto.Timestamp(v.CurrentStateTimestamp)
 	g.protocolType, g.protocol, g.leader = strings.Clone(v.ProtocolType), cloneString(v.Protocol), ""
 	g.previous, g.state = empty, empty
 	for i := range v.Members {

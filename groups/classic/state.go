@@ -1,6 +1,7 @@
 package classic
 
-// state of a classic group. There is no Dead here: a group that is gone is not in the machine.
+// state is the rebalance state of a classic group (see rebalance.go). Kafka's Dead state is not needed, because a
+// deleted group is removed from the machine.
 type state uint8
 
 const (

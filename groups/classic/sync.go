@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Sync gives a member its assignment. Until the leader has sent the assignments the request waits. Kafka:
-// GroupMetadataManager.classicGroupSync.
+// Sync responds with the member's assignment. During the sync phase, the response is delayed until the leader has sent
+// the assignments. Kafka: GroupMetadataManager.classicGroupSync.
 func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *SyncGroup) {
 	mb, err := g.validateSync(in)
 	if err == nil && g.state == preparingRebalance {
@@ -23,10 +23,10 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *SyncGroup) {
 		g.clearSyncTimer(s)
 	}
 	if g.state == stable {
-		s.Answer(t, g.syncAnswer(mb.assignment), nil)
+		s.Answer(t, g.syncResponse(mb.assignment), nil)
 		return
 	}
-	mb.parkSync(s, t)
+	mb.delaySync(s, t)
 	if g.isLeader(mb.id) {
 		g.assign(s, in.Assignments)
 	}
@@ -48,60 +48,61 @@ func (g *Group) validateSync(in *SyncGroup) (*member, error) {
 	return mb, nil
 }
 
-// differ tells whether a request names another value than the group has. Either may have none.
+// differ reports whether the request's value and the group's are both set and unequal.
 func differ(claimed, actual *string) bool {
 	return claimed != nil && actual != nil && *claimed != *actual
 }
 
-// assign writes the leader's assignments, and answers all members that wait for theirs. Members that ask later get what Replay has stored.
+// assign writes the leader's assignments to the log, and responds to all waiting SyncGroup requests. Replay of that
+// record makes the group Stable, and stores the assignments for members that send SyncGroup later.
 func (g *Group) assign(s *machine.Step, as []Assignment) {
-	given := make(map[string][]byte, len(as))
+	byMember := make(map[string][]byte, len(as))
 	for _, a := range as {
-		given[a.MemberID] = a.Data
+		byMember[a.MemberID] = a.Data
 	}
-	of := func(mb *member) []byte { return given[mb.id] }
-	r := g.recordWith(of)
+	assignmentOf := func(mb *member) []byte { return byMember[mb.id] }
+	r := g.recordWith(assignmentOf)
 	if len(r.Key)+len(r.Value) > s.BatchBytes {
-		// The record does not fit into the log. Kafka finds that out when it writes the record, and does the same.
-		g.refuseSyncs(s, kafkaproto.ErrUnknownServerError)
-		g.prepareRebalance(s, cause{member: g.leader, text: "the assignments are too large for the log"})
+		// The record does not fit into a batch. Kafka reacts in the same way when its write fails.
+		g.rejectSyncs(s, kafkaproto.ErrUnknownServerError)
+		g.prepareRebalance(s, rebalanceReason{member: g.leader, text: "the assignments are too large for the log"})
 		return
 	}
 	s.Record(r)
 	for _, mb := range g.order {
 		if mb.sync.waiting {
-			mb.answerSync(s, g.syncAnswer(bytes.Clone(of(mb))))
-			g.newSession(s, mb) // the last one may have ended while the request waited
+			mb.respondToSync(s, g.syncResponse(bytes.Clone(assignmentOf(mb))))
+			g.newSession(s, mb) // the previous session may have expired while the request waited
 		}
 	}
 }
 
-// syncAnswer is the answer with a member's assignment.
-func (g *membership) syncAnswer(data []byte) SyncGroupAnswer {
+// syncResponse returns the SyncGroup response for an assignment.
+func (g *membership) syncResponse(data []byte) SyncGroupAnswer {
 	return SyncGroupAnswer{ProtocolType: g.protocolTypeOrNil(), Protocol: g.protocol, Assignment: data}
 }
 
-// refuseSyncs removes all assignments, and answers all members that wait for theirs with an error.
-func (g *Group) refuseSyncs(s *machine.Step, err error) {
+// rejectSyncs clears all assignments, and fails all waiting SyncGroup requests with err.
+func (g *Group) rejectSyncs(s *machine.Step, err error) {
 	for _, mb := range g.order {
 		mb.assignment = nil
 		if mb.sync.waiting {
-			mb.answerSync(s, SyncGroupAnswer{Err: err})
+			mb.respondToSync(s, SyncGroupAnswer{Err: err})
 			g.newSession(s, mb)
 		}
 	}
 }
 
-// parkSync keeps the request until the leader has sent the assignments.
-func (mb *member) parkSync(s *machine.Step, t machine.Ticket) {
-	mb.answerSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress}) // an earlier request, which the client has given up
-	mb.sync = parked{ticket: t, waiting: true}
+// delaySync defers the response until the leader has sent the assignments.
+func (mb *member) delaySync(s *machine.Step, t machine.Ticket) {
+	mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress}) // fail an earlier request that the client abandoned
+	mb.sync = delayedRequest{requestID: t, waiting: true}
 }
 
-// answerSync answers the member's waiting SyncGroup, if there is one.
-func (mb *member) answerSync(s *machine.Step, a SyncGroupAnswer) {
+// respondToSync completes the member's waiting SyncGroup, if there is one.
+func (mb *member) respondToSync(s *machine.Step, resp SyncGroupAnswer) {
 	if mb.sync.waiting {
-		s.Answer(mb.sync.ticket, a, nil)
-		mb.sync = parked{}
+		s.Answer(mb.sync.requestID, resp, nil)
+		mb.sync = delayedRequest{}
 	}
 }

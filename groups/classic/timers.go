@@ -6,19 +6,19 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Keys of timers: "session 5:group member", "join group", "sync group".
+// Prefixes of timer keys, as in "session 5:group member", "join group" and "sync group".
 const (
 	sessionKind = "session "
 	joinKind    = "join "
 	syncKind    = "sync "
 )
 
-// Timers are the kinds of a classic group's timers.
+// Timers lists the timer kinds of a classic group.
 var Timers = machine.TimerKinds{OfGroup: []string{joinKind, syncKind}, OfMember: []string{sessionKind}}
 
 func sessionKey(group, member string) string { return machine.MemberTimer(sessionKind, group, member) }
 
-// newSession begins a session of the length that the member asked for.
+// newSession restarts the member's session with its session timeout.
 func (g *Group) newSession(s *machine.Step, mb *member) { g.extendSession(s, mb, mb.sessionTimeout) }
 
 func (g *Group) extendSession(s *machine.Step, mb *member, d time.Duration) {
@@ -28,7 +28,7 @@ func (g *Group) extendSession(s *machine.Step, mb *member, d time.Duration) {
 	mb.session.Extend(s, d)
 }
 
-// TimerFired handles a timer of this group. A timer that was removed or set anew while it fired does nothing.
+// TimerFired handles a timer of this group. It ignores a timer that was canceled or reset while it was firing.
 func (g *Group) TimerFired(s *machine.Step, key string) {
 	switch kind, _, member, _ := Timers.Parse(key); kind {
 	case joinKind:

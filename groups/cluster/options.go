@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Options are the properties of group coordinators. Some groups have properties of their own, which image has.
+// Options returns the configuration of group coordinators: the node's properties, and the per-group configs in image.
 func Options(c *config.Config, image *controller.Image) groups.Options {
 	return groups.Options{
 		Classic: classic.Options{
@@ -34,17 +34,17 @@ func Options(c *config.Config, image *controller.Image) groups.Options {
 	}
 }
 
-// OptionsChanged tells whether changes of the metadata may affect Options.
+// OptionsChanged reports whether the metadata changes may affect Options.
 func OptionsChanged(c controller.Changes) bool {
 	return c.ConfigsOf(controller.BrokerConfig) || c.ConfigsOf(controller.GroupConfig) ||
 		slices.Contains(c.Configs, controller.ConfigResource{Kind: controller.TopicConfig, Name: kafkaproto.OffsetsTopic})
 }
 
-// maxBatchBytes is the largest batch that __consumer_offsets accepts.
+// maxBatchBytes returns the size of the largest batch that __consumer_offsets accepts.
 func maxBatchBytes(c *config.Config, image *controller.Image) int {
 	topic, err := c.Topic(image.Config(controller.TopicConfig, kafkaproto.OffsetsTopic))
 	if err != nil {
-		return c.Int("message.max.bytes") // the partitions report the error, and use the broker's defaults too
+		return c.Int("message.max.bytes") // the partitions report the error, and also fall back to the broker's defaults
 	}
 	return min(topic.MaxMessageBytes, int(topic.SegmentBytes))
 }
@@ -82,7 +82,8 @@ func shareOptions(c *config.Config, image *controller.Image) share.Options {
 	}
 }
 
-// streamsOptions are made of the same properties for the broker and for groups, which have them without "group." in front.
+// streamsOptions returns the broker's and the per-group settings. A group config has the name of the broker property
+// without the "group." prefix.
 func streamsOptions(c *config.Config, image *controller.Image) streams.Options {
 	const tags = "streams.rack.aware.assignment.tags"
 	settings := func(number func(name string) int64, tags []string) streams.Settings {
@@ -106,7 +107,7 @@ func streamsOptions(c *config.Config, image *controller.Image) streams.Options {
 }
 
 func consumerTimes(c *config.Config, image *controller.Image) map[string]consumer.Times {
-	return ofGroups(c, image, func(value func(string) time.Duration) consumer.Times {
+	return groupOverrides(c, image, func(value func(string) time.Duration) consumer.Times {
 		return consumer.Times{
 			SessionTimeout: value("consumer.session.timeout.ms"), HeartbeatInterval: value("consumer.heartbeat.interval.ms"),
 			AssignmentInterval: value("consumer.assignment.interval.ms"),
@@ -115,7 +116,7 @@ func consumerTimes(c *config.Config, image *controller.Image) map[string]consume
 }
 
 func shareTimes(c *config.Config, image *controller.Image) map[string]share.Times {
-	return ofGroups(c, image, func(value func(string) time.Duration) share.Times {
+	return groupOverrides(c, image, func(value func(string) time.Duration) share.Times {
 		return share.Times{
 			SessionTimeout: value("share.session.timeout.ms"), HeartbeatInterval: value("share.heartbeat.interval.ms"),
 			AssignmentInterval: value("share.assignment.interval.ms"),
@@ -123,8 +124,9 @@ func shareTimes(c *config.Config, image *controller.Image) map[string]share.Time
 	})
 }
 
-// ofGroups finds the groups with properties of their own. The broker's bounds hold for them, also where they were set under others.
-func ofGroups[T any](c *config.Config, image *controller.Image, times func(value func(name string) time.Duration) T) map[string]T {
+// groupOverrides returns the settings of each group that has its own configs. The values are clamped to the broker's
+// current bounds, even if they were set under different bounds.
+func groupOverrides[T any](c *config.Config, image *controller.Image, times func(value func(name string) time.Duration) T) map[string]T {
 	out := map[string]T{}
 	for name := range image.ConfigNames(controller.GroupConfig) {
 		set := image.Config(controller.GroupConfig, name)

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/groups/consumer"
 )
 
-func TestOptionsHaveKafkasDefaultsAndTheTimesOfSomeGroups(t *testing.T) {
+func TestOptionsDefaultsAndGroupOverrides(t *testing.T) {
 	c, _, err := config.Load(config.Sources{})
 	if err != nil {
 		t.Fatal(err)

@@ -9,17 +9,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxCreations is how many created topics Topics remembers. A group that asks for older ones looks at all topics.
+// maxCreations is the number of topic creations that Topics remembers. A group that needs older ones scans all topics.
 const maxCreations = 1000
 
-// Topics shows the topics of an image to group coordinators. It is a topics.Snapshot, and never changes, but for hashes.
+// Topics implements topics.Snapshot for a metadata image. It is immutable, except for its cache of hashes.
 type Topics struct {
 	image   *controller.Image
-	version int64 // index of the last change that it tells of
-	// created has the topics created after the version since, in that order. Later values of Topics append to the same memory.
+	version int64 // metadata log index of the last relevant change
+	// created lists the topics created after version since, in order of creation. Later Topics append to the same
+	// backing array.
 	created []createdTopic
 	since   int64
-	// hashes has the hashes that were asked for, by topic. It is shared by all values between which no rack has changed.
+	// hashes caches the topic hashes. Successive Topics share it until a broker's rack changes.
 	hashes *sync.Map // kafkaproto.TopicID -> topicHash
 }
 
@@ -29,11 +30,11 @@ type createdTopic struct {
 }
 
 type topicHash struct {
-	of   *controller.Topic
-	hash uint64
+	topic *controller.Topic
+	hash  uint64
 }
 
-// After returns the Topics of the next image; t itself if no group can notice a difference. A nil t has no topics.
+// After returns the Topics for the next image, or t itself if no change is relevant to groups. t may be nil.
 func (t *Topics) After(next *controller.Image, c controller.Changes) *Topics {
 	version := int64(next.LastIndex())
 	if t == nil || c.All {
@@ -43,20 +44,20 @@ func (t *Topics) After(next *controller.Image, c controller.Changes) *Topics {
 	n.image, n.version = next, version
 	changed := false
 	for _, id := range c.Topics {
-		was, hadIt := t.image.TopicByID(id)
-		is, hasIt := next.TopicByID(id)
+		before, existed := t.image.TopicByID(id)
+		after, exists := next.TopicByID(id)
 		switch {
-		case hasIt && !hadIt:
-			n.created = append(n.created, createdTopic{version, is.Name})
-		case hadIt && !hasIt:
+		case exists && !existed:
+			n.created = append(n.created, createdTopic{version, after.Name})
+		case existed && !exists:
 			n.hashes.Delete(id)
-		case !hasIt || sameReplicas(was, is):
+		case !exists || sameReplicas(before, after):
 			continue
 		}
 		changed = true
 	}
-	if more := len(n.created) - maxCreations; more > 0 {
-		n.since, n.created = n.created[more-1].version, slices.Clone(n.created[more:])
+	if excess := len(n.created) - maxCreations; excess > 0 {
+		n.since, n.created = n.created[excess-1].version, slices.Clone(n.created[excess:])
 	}
 	if slices.ContainsFunc(c.Brokers, func(id int32) bool { return rackOf(t.image, id) != rackOf(next, id) }) {
 		changed, n.hashes = true, &sync.Map{}
@@ -105,7 +106,7 @@ func (t *Topics) Hash(of topics.Topic) uint64 {
 	if !ok {
 		return 0
 	}
-	if h, ok := t.hashes.Load(of.ID); ok && h.(topicHash).of == topic {
+	if h, ok := t.hashes.Load(of.ID); ok && h.(topicHash).topic == topic {
 		return h.(topicHash).hash
 	}
 	var racks []string

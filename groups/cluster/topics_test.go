@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// topicHistory replays events, each time as one more batch.
+// topicHistory replays events, each call as one batch.
 type topicHistory struct {
 	t      *testing.T
 	image  *controller.Image
@@ -38,7 +38,7 @@ func brokerIn(id int32, rack string) controller.Event {
 	return &controller.BrokerRegistered{Broker: controller.Broker{ID: id, Epoch: 1, Rack: &rack}}
 }
 
-func TestGroupsAreToldOnlyOfWhatMattersToThem(t *testing.T) {
+func TestIrrelevantChangesKeepTheSnapshot(t *testing.T) {
 	h := topicHistory{t: t, image: controller.NewImage()}
 	first := h.happen(append(createdWith(1, 2, 1, 2), brokerIn(1, "a"), brokerIn(2, "b"))...)
 	topic, ok := first.Topic("topic-1")
@@ -60,13 +60,13 @@ func TestGroupsAreToldOnlyOfWhatMattersToThem(t *testing.T) {
 	if racks.Hash(topic) == hash || first.Hash(topic) != hash {
 		t.Error("the hash does not depend on racks, or an old value has changed")
 	}
-	more := h.happen(&controller.PartitionChanged{Topic: topic.ID, Partition: controller.Partition{ID: 2, Replicas: []int32{1}}})
-	if again, _ := more.Topic("topic-1"); again.Partitions != 3 || more.Hash(again) == racks.Hash(topic) {
+	excess := h.happen(&controller.PartitionChanged{Topic: topic.ID, Partition: controller.Partition{ID: 2, Replicas: []int32{1}}})
+	if again, _ := excess.Topic("topic-1"); again.Partitions != 3 || excess.Hash(again) == racks.Hash(topic) {
 		t.Errorf("with one more partition the topic is %+v, its hash the same", again)
 	}
 }
 
-func TestGroupsLearnWhichTopicsAreNew(t *testing.T) {
+func TestCreatedSinceListsNewTopics(t *testing.T) {
 	h := topicHistory{t: t, image: controller.NewImage()}
 	start := h.happen(createdWith(1, 1, 1)...).Version()
 	for i := range byte(3) {

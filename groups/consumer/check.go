@@ -11,7 +11,7 @@ import (
 
 // Invariant checks and helpers for tests.
 
-// Check returns what is wrong in what the group knows, and tells each timer that it waits for.
+// Check verifies the group's invariants, and calls timer for each timer that the group expects.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
 	if g.search != nil {
 		timer(searchTimer+g.id, g.search.at)
@@ -45,7 +45,7 @@ func (g *membership) checkMember(i int, mb *member) error {
 	case (mb.state == unrevoked) != (len(mb.revoking) > 0) && mb.epoch != epochs.Away:
 		return fmt.Errorf("state %d is inconsistent with the pending revocations %v", mb.state, mb.revoking)
 	}
-	for _, h := range []holding{mb.assigned, mb.revoking} {
+	for _, h := range []assignment{mb.assigned, mb.revoking} {
 		for _, t := range h {
 			for _, p := range t.partitions {
 				if owner := g.owners[t.topic][p]; owner != mb {

@@ -14,21 +14,22 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Why the members of a classic group can't be taken over.
+// Errors of TakeOver, which prevent the upgrade of a classic group.
 var (
 	ErrMalformed      = errors.New("the embedded consumer protocol is malformed")
 	ErrCustomAssignor = errors.New("an unsupported custom assignor is in use")
 )
 
-// TakeOver fills a new group with the members of a classic one. They keep their partitions, and their generation is the epoch of all. Nothing is written:
-// see WriteAll. Kafka: ConsumerGroup.fromClassicGroup.
+// TakeOver fills a new group with the members of a classic group. They keep their partitions, and the generation
+// becomes the group epoch, the assignment epoch and every member epoch. It writes no records: see WriteAll. Kafka:
+// ConsumerGroup.fromClassicGroup.
 func (g *Group) TakeOver(generation int32, members []classic.Member) error {
 	for _, m := range members {
 		if len(m.Protocols) == 0 {
 			return ErrMalformed
 		}
-		said := readSubscription(m.Protocols[0].Metadata)
-		if said == nil {
+		metadata := readSubscription(m.Protocols[0].Metadata)
+		if metadata == nil {
 			return ErrMalformed
 		}
 		target, err := g.readAssignment(m.Assignment)
@@ -36,32 +37,33 @@ func (g *Group) TakeOver(generation int32, members []classic.Member) error {
 			return err
 		}
 		x := &subscription{
-			instance: m.InstanceID, clientID: m.ClientID, clientHost: m.ClientHost, topics: epochs.SortedNames(said.Topics),
+			instance: m.InstanceID, clientID: m.ClientID, clientHost: m.ClientHost, topics: epochs.SortedNames(metadata.Topics),
 			rebalanceTimeout: int32(m.RebalanceTimeout.Milliseconds()), classic: newClassicMember(m.SessionTimeout, m.Protocols),
 		}
-		if said.Rack != nil && *said.Rack != "" {
-			x.rack = said.Rack
+		if metadata.Rack != nil && *metadata.Rack != "" {
+			x.rack = metadata.Rack
 		}
 		id := strings.Clone(m.ID)
 		g.setSubscription(id, x)
 		g.setTarget(id, target, true)
-		now := current{epoch: generation, previous: generation}
+		initial := current{epoch: generation, previous: generation}
 		for _, t := range target {
-			has := held{topic: t.Topic}
+			owned := topicAssignment{topic: t.Topic}
 			for _, p := range t.Partitions {
-				if g.owners[t.Topic][p] == nil { // a client's assignor may give a partition to two
-					has.add(p, generation)
+				if g.owners[t.Topic][p] == nil { // a client-side assignor may assign a partition twice
+					owned.add(p, generation)
 				}
 			}
-			now.assigned = now.assigned.with(has)
+			initial.assigned = initial.assigned.with(owned)
 		}
-		g.setCurrent(id, &now, true)
+		g.setCurrent(id, &initial, true)
 	}
 	g.epoch, g.targetEpoch, g.hash = generation, generation, g.topicsHash()
 	return nil
 }
 
-// readAssignment reads what the leader of a classic group gave to a member. One that has only joined has nothing.
+// readAssignment decodes a classic member's assignment. It is empty for a member that has joined but not yet been
+// assigned anything.
 func (g *Group) readAssignment(data []byte) (ps assign.Partitions, err error) {
 	if len(data) == 0 {
 		return nil, nil
@@ -82,7 +84,8 @@ func (g *Group) readAssignment(data []byte) (ps assign.Partitions, err error) {
 	return ps, nil
 }
 
-// WriteAll writes all that there is of the group, and begins the sessions of its members. Kafka: ConsumerGroup.createConsumerGroupRecords.
+// WriteAll writes all records of the group, and starts the sessions of its members. Kafka:
+// ConsumerGroup.createConsumerGroupRecords.
 func (g *Group) WriteAll(s *machine.Step) {
 	for _, r := range g.Records() {
 		s.Record(r)
@@ -92,23 +95,25 @@ func (g *Group) WriteAll(s *machine.Step) {
 	}
 }
 
-// Size is how many bytes WriteAll writes.
+// Size returns the number of bytes that WriteAll writes.
 func (g *Group) Size() int { return machine.SizeOf(g.Records()) }
 
-// BecomesClassic tells whether the group is to be a classic one, because all its members speak the classic protocol.
+// BecomesClassic reports whether the group should be downgraded: the migration policy allows it, all members use the
+// classic protocol, and they fit into a classic group.
 func (g *Group) BecomesClassic() bool {
-	most := g.cluster.ClassicMaxSize
-	return g.cluster.Migration.Downgrade && len(g.order) > 0 && (most <= 0 || len(g.order) <= most) &&
+	maxSize := g.cluster.ClassicMaxSize
+	return g.cluster.Migration.Downgrade && len(g.order) > 0 && (maxSize <= 0 || len(g.order) <= maxSize) &&
 		!slices.ContainsFunc(g.order, func(mb *member) bool { return mb.classic == nil })
 }
 
-// HandOver ends the group, of which a classic one takes the members. The generation is the group's epoch; stale tells that the members don't have what it
-// gives them yet. Kafka: ClassicGroup.fromConsumerGroup.
+// HandOver deletes the group, and returns its members for a classic group. The group epoch becomes the generation.
+// stale is true if the members have not reached an up-to-date target assignment, so that the classic group must
+// rebalance. Kafka: ClassicGroup.fromConsumerGroup.
 func (g *Group) HandOver(s *machine.Step) (generation int32, members []classic.Member, stale bool) {
 	for _, mb := range g.order {
 		m := classic.Member{
 			ID: mb.id, InstanceID: mb.instance, ClientID: mb.clientID, ClientHost: mb.clientHost, RebalanceTimeout: mb.rebalanceTime(),
-			SessionTimeout: time.Duration(mb.classic.sessionTimeout) * time.Millisecond, Assignment: g.writtenAssignment(mb, mb.target),
+			SessionTimeout: time.Duration(mb.classic.sessionTimeout) * time.Millisecond, Assignment: g.encodeAssignment(mb, mb.target),
 		}
 		for _, p := range mb.classic.protocols {
 			m.Protocols = append(m.Protocols, classic.Protocol{Name: p.name, Metadata: p.metadata})

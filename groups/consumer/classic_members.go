@@ -14,16 +14,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Classic protocol members in a consumer group. They see their member epoch as the generation, and compute no assignments. JoinGroup
-// returns immediately, SyncGroup returns the coordinator's assignment, and Heartbeat triggers a rejoin when partitions must be revoked or
-// assigned.
+// This file handles classic protocol members in a consumer group. They see their member epoch as the generation, and
+// compute no assignments. JoinGroup returns immediately, SyncGroup returns the coordinator's assignment, and Heartbeat
+// triggers a rejoin when partitions must be revoked or assigned.
 
 // consumerProtocol is the protocol type of consumers.
 const consumerProtocol = "consumer"
 
-// Join takes a classic member one step further, like a heartbeat of the others. Kafka: GroupMetadataManager.classicGroupJoinToConsumerGroup.
+// Join handles a JoinGroup, which advances a classic member's reconciliation as a ConsumerGroupHeartbeat does for other
+// members. Kafka: GroupMetadataManager.classicGroupJoinToConsumerGroup.
 func (g *Group) Join(s *machine.Step, t machine.Ticket, in *classic.JoinGroup) {
-	mb, said, err := g.validateJoin(in)
+	mb, metadata, err := g.validateJoin(in)
 	if err != nil {
 		s.Answer(t, classic.JoinGroupAnswer{Err: err, Generation: -1}, nil)
 		return
@@ -43,24 +44,24 @@ func (g *Group) Join(s *machine.Step, t machine.Ticket, in *classic.JoinGroup) {
 	if mb != nil {
 		old = mb.subscription
 	}
-	assignor, next := g.preferredAssignor(), joined(&old, in, said)
+	assignor, next := g.preferredAssignor(), subscriptionFromJoin(&old, in, metadata)
 	if mb == nil || !next.equal(&old) {
 		mb = g.writeSubscription(s, id, next)
 	}
 	changed := g.subscriptionChanged(s, &old, next, assignor, nil)
 	g.updateTarget(s)
-	g.reconcile(s, mb, changed, g.ownedOf(said), true)
+	g.reconcile(s, mb, changed, g.ownedOf(metadata), true)
 	s.AllowParts()
 	mb.join.Stop(s)
-	mb.rebalance.Stop(s) // if it has spoken the consumer protocol until now
+	mb.rebalance.Stop(s) // in case it used the consumer protocol until now
 	g.extendSession(s, mb)
 	g.extend(s, &mb.sync, syncTimer, mb, mb.rebalanceTime())
 	protocolType, protocol := consumerProtocol, mb.classic.protocols[0].name
 	s.Answer(t, classic.JoinGroupAnswer{Generation: mb.epoch, ProtocolType: &protocolType, Protocol: &protocol, MemberID: mb.id}, nil)
 }
 
-// validateJoin finds the member that joins, nil if it is a new one, and reads its subscription.
-func (g *Group) validateJoin(in *classic.JoinGroup) (mb *member, said *kmsg.ConsumerMemberMetadata, err error) {
+// validateJoin returns the joining member, or nil for a new one, and its decoded subscription.
+func (g *Group) validateJoin(in *classic.JoinGroup) (mb *member, metadata *kmsg.ConsumerMemberMetadata, err error) {
 	if m := g.cluster.Migration; !m.Upgrade && !m.Downgrade {
 		return nil, nil, kafkaproto.ErrInconsistentGroupProtocol
 	}
@@ -72,25 +73,25 @@ func (g *Group) validateJoin(in *classic.JoinGroup) (mb *member, said *kmsg.Cons
 	case !g.supports(in):
 		return nil, nil, kafkaproto.ErrInconsistentGroupProtocol
 	}
-	if said = readSubscription(in.Protocols[0].Metadata); said == nil {
+	if metadata = readSubscription(in.Protocols[0].Metadata); metadata == nil {
 		return nil, nil, kafkaproto.ErrInconsistentGroupProtocol
 	}
 	if in.InstanceID == nil {
-		return mb, said, nil
+		return mb, metadata, nil
 	}
 	mb = g.static[*in.InstanceID]
 	switch {
-	case in.MemberID == "": // it has lost its id, and gets the place of who had its instance id
-		return mb, said, nil
+	case in.MemberID == "": // it joins without a member ID, and replaces any member with its instance ID
+		return mb, metadata, nil
 	case mb == nil:
 		return nil, nil, kafkaproto.ErrUnknownMemberID
 	case mb.id != in.MemberID:
 		return nil, nil, kafkaproto.ErrFencedInstanceID
 	}
-	return mb, said, nil
+	return mb, metadata, nil
 }
 
-// supports tells whether all classic members have one of the protocols that a new one names.
+// supports reports whether the request has a protocol that all classic members support.
 func (g *membership) supports(in *classic.JoinGroup) bool {
 	if in.ProtocolType != consumerProtocol || len(in.Protocols) == 0 {
 		return false
@@ -102,16 +103,16 @@ func (g *membership) supports(in *classic.JoinGroup) bool {
 	})
 }
 
-// joined returns the subscription of a member that has sent JoinGroup.
-func joined(old *subscription, in *classic.JoinGroup, said *kmsg.ConsumerMemberMetadata) *subscription {
+// subscriptionFromJoin returns a member's subscription after a JoinGroup.
+func subscriptionFromJoin(old *subscription, in *classic.JoinGroup, metadata *kmsg.ConsumerMemberMetadata) *subscription {
 	next := *old
 	next.clientID, next.clientHost, next.pattern = strings.Clone(in.ClientID), strings.Clone(in.ClientHost), ""
-	next.rebalanceTimeout, next.topics = int32(in.RebalanceTimeout.Milliseconds()), epochs.SortedNames(said.Topics)
+	next.rebalanceTimeout, next.topics = int32(in.RebalanceTimeout.Milliseconds()), epochs.SortedNames(metadata.Topics)
 	if in.InstanceID != nil {
 		next.instance = cloneString(in.InstanceID)
 	}
-	if said.Rack != nil && *said.Rack != "" {
-		next.rack = cloneString(said.Rack)
+	if metadata.Rack != nil && *metadata.Rack != "" {
+		next.rack = cloneString(metadata.Rack)
 	}
 	next.classic = newClassicMember(in.SessionTimeout, in.Protocols)
 	return &next
@@ -125,7 +126,7 @@ func newClassicMember(sessionTimeout time.Duration, protocols []classic.Protocol
 	return c
 }
 
-// Sync gives a classic member its assignment. Kafka: GroupMetadataManager.classicGroupSyncToConsumerGroup.
+// Sync responds with a classic member's assignment. Kafka: GroupMetadataManager.classicGroupSyncToConsumerGroup.
 func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *classic.SyncGroup) {
 	mb, err := g.validateClassic(in.MemberID, in.InstanceID, in.Generation)
 	switch {
@@ -133,7 +134,7 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *classic.SyncGroup) {
 	case in.ProtocolType != nil && *in.ProtocolType != consumerProtocol, in.Protocol != nil && *in.Protocol != mb.classic.protocols[0].name:
 		err = kafkaproto.ErrInconsistentGroupProtocol
 	case g.targetEpoch > mb.epoch && mb.state != unrevoked:
-		err = g.toldToJoin(s, mb)
+		err = g.requestRejoin(s, mb)
 	}
 	if err != nil {
 		s.Answer(t, classic.SyncGroupAnswer{Err: err}, nil)
@@ -141,33 +142,34 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *classic.SyncGroup) {
 	}
 	mb.sync.Stop(s)
 	g.extendSession(s, mb)
-	s.Answer(t, classic.SyncGroupAnswer{ProtocolType: in.ProtocolType, Protocol: in.Protocol, Assignment: g.writtenAssignment(mb, mb.assigned.partitions())}, nil)
+	s.Answer(t, classic.SyncGroupAnswer{ProtocolType: in.ProtocolType, Protocol: in.Protocol, Assignment: g.encodeAssignment(mb, mb.assigned.partitions())}, nil)
 }
 
-// Heartbeat prolongs a classic member's session, and tells it when it has to join again. Kafka:
-// GroupMetadataManager.classicGroupHeartbeatToConsumerGroup.
+// Heartbeat extends a classic member's session. It returns REBALANCE_IN_PROGRESS if the member must rejoin: there is a
+// newer target assignment, it has partitions to revoke, or the partitions that it was waiting for have been released.
+// Kafka: GroupMetadataManager.classicGroupHeartbeatToConsumerGroup.
 func (g *Group) Heartbeat(s *machine.Step, in *classic.Heartbeat) error {
 	mb, err := g.validateClassic(in.MemberID, in.InstanceID, in.Generation)
 	if err != nil {
 		return err
 	}
 	g.extendSession(s, mb)
-	if mb.epoch < g.targetEpoch || mb.state == unrevoked || mb.state == unreleased && !g.waits(mb) {
-		return g.toldToJoin(s, mb)
+	if mb.epoch < g.targetEpoch || mb.state == unrevoked || mb.state == unreleased && !g.hasUnreleased(mb) {
+		return g.requestRejoin(s, mb)
 	}
 	return nil
 }
 
-// toldToJoin begins the time that a classic member has to join again.
-func (g *Group) toldToJoin(s *machine.Step, mb *member) error {
+// requestRejoin returns REBALANCE_IN_PROGRESS, and starts the timeout within which the classic member must rejoin.
+func (g *Group) requestRejoin(s *machine.Step, mb *member) error {
 	if mb.join.TimerAt.IsZero() {
 		g.extend(s, &mb.join, joinTimer, mb, mb.rebalanceTime())
 	}
 	return kafkaproto.ErrRebalanceInProgress
 }
 
-// waits tells whether others still have partitions that the member is to get.
-func (g *membership) waits(mb *member) bool {
+// hasUnreleased reports whether other members still own partitions of the member's target assignment.
+func (g *membership) hasUnreleased(mb *member) bool {
 	for _, t := range mb.target {
 		had := mb.assigned.of(t.Topic)
 		for _, p := range t.Partitions {
@@ -179,7 +181,7 @@ func (g *membership) waits(mb *member) bool {
 	return false
 }
 
-// validateClassic finds the classic member that a request names.
+// validateClassic returns the classic member that a request identifies, or the error for the client.
 func (g *Group) validateClassic(memberID string, instance *string, generation int32) (*member, error) {
 	mb := g.members[memberID]
 	if instance != nil {
@@ -196,20 +198,21 @@ func (g *Group) validateClassic(memberID string, instance *string, generation in
 	return mb, nil
 }
 
-// Leave removes members, of either protocol. Kafka: GroupMetadataManager.classicGroupLeaveToConsumerGroup.
+// Leave handles a LeaveGroup, which may remove members of either protocol. Kafka:
+// GroupMetadataManager.classicGroupLeaveToConsumerGroup.
 func (g *Group) Leave(s *machine.Step, in *classic.LeaveGroup) []classic.LeaveAnswer {
 	out := make([]classic.LeaveAnswer, len(in.Members))
 	var left []*member
-	for i, who := range in.Members {
-		out[i] = classic.LeaveAnswer{MemberID: who.MemberID, InstanceID: who.InstanceID}
-		mb := g.members[who.MemberID]
-		if who.InstanceID != nil {
-			mb = g.static[*who.InstanceID]
+	for i, leaving := range in.Members {
+		out[i] = classic.LeaveAnswer{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}
+		mb := g.members[leaving.MemberID]
+		if leaving.InstanceID != nil {
+			mb = g.static[*leaving.InstanceID]
 		}
 		switch {
 		case mb == nil:
 			out[i].Err = kafkaproto.ErrUnknownMemberID
-		case who.MemberID != "" && who.MemberID != mb.id:
+		case leaving.MemberID != "" && leaving.MemberID != mb.id:
 			out[i].Err = kafkaproto.ErrFencedInstanceID
 		case !slices.Contains(left, mb):
 			left = append(left, mb)
@@ -219,18 +222,19 @@ func (g *Group) Leave(s *machine.Step, in *classic.LeaveGroup) []classic.LeaveAn
 	return out
 }
 
-// readSubscription reads what a consumer says to an assignor; nil if it is malformed.
+// readSubscription decodes a classic consumer's protocol metadata. It returns nil if the metadata is malformed.
 func readSubscription(metadata []byte) *kmsg.ConsumerMemberMetadata {
-	said := kmsg.NewConsumerMemberMetadata()
-	if said.ReadFrom(metadata) != nil {
+	decoded := kmsg.NewConsumerMemberMetadata()
+	if decoded.ReadFrom(metadata) != nil {
 		return nil
 	}
-	return &said
+	return &decoded
 }
 
-// ownedOf returns the partitions that a classic member says it has. Old clients say nothing: they have given up all before they join.
-func (g *Group) ownedOf(said *kmsg.ConsumerMemberMetadata) (ps assign.Partitions) {
-	for _, t := range said.OwnedPartitions {
+// ownedOf returns the partitions that a classic member reports as owned. Eager consumers report none, because they
+// revoke all partitions before they join.
+func (g *Group) ownedOf(metadata *kmsg.ConsumerMemberMetadata) (ps assign.Partitions) {
+	for _, t := range metadata.OwnedPartitions {
 		if topic, ok := g.cluster.Topics.Topic(t.Topic); ok {
 			ps = append(ps, assign.TopicPartitions{Topic: topic.ID, Partitions: t.Partitions})
 		}
@@ -238,11 +242,11 @@ func (g *Group) ownedOf(said *kmsg.ConsumerMemberMetadata) (ps assign.Partitions
 	return ps
 }
 
-// writtenAssignment returns partitions as consumers read them, in the version that the member's subscription has.
-func (g *Group) writtenAssignment(mb *member, ps assign.Partitions) []byte {
+// encodeAssignment encodes partitions in the classic consumer format, using the version of the member's subscription.
+func (g *Group) encodeAssignment(mb *member, ps assign.Partitions) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
-	if said := readSubscription(mb.classic.protocols[0].metadata); said != nil {
-		a.Version = said.Version
+	if metadata := readSubscription(mb.classic.protocols[0].metadata); metadata != nil {
+		a.Version = metadata.Version
 	}
 	for _, t := range ps {
 		if topic, ok := g.cluster.Topics.TopicByID(t.Topic); ok {

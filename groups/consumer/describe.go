@@ -4,19 +4,19 @@ import (
 	"github.com/streambus/streambus/groups/assign"
 )
 
-// Describe tells what the group is like now. Kafka: ConsumerGroup.asDescribedGroup.
+// Describe returns the current state of the group. Kafka: ConsumerGroup.asDescribedGroup.
 func (g *Group) Describe() DescribedGroup {
 	out := DescribedGroup{
 		State: g.State(), Epoch: g.epoch, TargetEpoch: g.targetEpoch, Assignor: g.preferredAssignor(), Members: make([]DescribedMember, len(g.order)),
 	}
 	for i, mb := range g.order {
-		has := mb.assigned
+		owned := mb.assigned
 		for _, t := range mb.revoking {
-			has = has.union(t)
+			owned = owned.union(t)
 		}
 		out.Members[i] = DescribedMember{
 			MemberID: mb.id, InstanceID: mb.instance, Rack: mb.rack, Epoch: mb.epoch, ClientID: mb.clientID, ClientHost: mb.clientHost, Topics: mb.topics,
-			Pattern: mb.subscription.pattern, Assigned: g.describeTopics(has.partitions()), Target: g.describeTopics(mb.target), Classic: mb.classic != nil,
+			Pattern: mb.subscription.pattern, Assigned: g.describeTopics(owned.partitions()), Target: g.describeTopics(mb.target), Classic: mb.classic != nil,
 		}
 	}
 	return out

@@ -11,66 +11,72 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Group is a consumer group.
+// Group is a consumer group. Kafka: ConsumerGroup.
 type Group struct {
 	membership
 	cluster *Cluster
 
-	// What no record tells.
-	topicsSeen  int64 // version of the topics that hash was compared with
-	search      *search
-	lostMembers bool // some have left, and the group is about to become a classic one
+	// The remaining fields are not persisted.
+	topicsVersion int64 // version of the topic metadata when hash was last checked
+	search        *search
+	lostMembers   bool // members were removed just before a downgrade
 }
 
-// membership is what the log tells of a group, and what follows from that. It changes by the set functions alone: a step that writes a record calls them
-// at once, because what it decides next builds on that, and a load calls them for each record that it reads.
+// membership is the persistent state of a group, and the indexes derived from it. A step applies each record as soon as
+// it writes it (see write.go), because its next decision depends on it. Loading applies the records through the same
+// setters.
 type membership struct {
 	id          string
 	log         epochs.Log
-	epoch       int32  // rises with each change of members, subscriptions or topics
-	hash        uint64 // of the topics that members are subscribed to
-	targetEpoch int32  // the epoch that the target assignment is for
-	targetAt    int64  // when it was made, in milliseconds; 0: not known
+	epoch       int32  // group epoch; increases when members, subscriptions or topics change
+	hash        uint64 // metadata hash of the subscribed topics
+	targetEpoch int32  // assignment epoch: the group epoch of the target assignment
+	targetAt    int64  // when the target was computed, in Unix milliseconds; 0 if unknown
 	members     map[string]*member
-	order       []*member          // by id
-	static      map[string]*member // by instance id
+	order       []*member          // sorted by ID
+	static      map[string]*member // by instance ID
 	patterns    map[string]*pattern
-	// hasPartitionMetadata: the log has a record that only older versions of Kafka write.
+	// hasPartitionMetadata is set while the log has a ConsumerGroupPartitionMetadata record, which only older Kafka
+	// versions write.
 	hasPartitionMetadata bool
 
-	subscribers topics.Counts                            // by topic: how many members name it, and patterns match it
-	owners      map[kafkaproto.TopicID]map[int32]*member // who has each partition, or has yet to give it up
+	// subscribers counts, for each topic, the members that name it and the patterns that match it.
+	subscribers topics.Counts
+	// owners maps each partition to the member that has it assigned or pending revocation.
+	owners map[kafkaproto.TopicID]map[int32]*member
 }
 
-// member of a consumer group. One that speaks the classic protocol is like the others, but for what classic_* files say.
+// member is a member of a consumer group. Members that use the classic protocol have the same state; classic_members.go
+// handles their requests. Kafka: ConsumerGroupMember.
 type member struct {
 	id string
 	subscription
 	current
 	target    assign.Partitions
-	hasTarget bool // the log has a record of target
+	hasTarget bool // the log has a record for target
 
-	session   machine.Session
-	rebalance machine.Session  // it must have given up partitions before this ends
-	join      machine.Session  // of a classic member: when it must have joined again
-	sync      machine.Session  // of a classic member: when it must have asked for its assignment
-	quiet     *HeartbeatAnswer // the answer to a heartbeat that changes nothing
+	session        machine.Session
+	rebalance      machine.Session  // deadline for revoking partitions
+	join           machine.Session  // classic member's deadline for JoinGroup
+	sync           machine.Session  // classic member's deadline for SyncGroup
+	cachedResponse *HeartbeatAnswer // reused for heartbeats that change nothing
 }
 
 func (mb *member) rebalanceTime() time.Duration {
 	return time.Duration(mb.rebalanceTimeout) * time.Millisecond
 }
 
-// Cluster is what groups are told of the cluster. The machine may change it between steps.
+// Cluster is the configuration and topic metadata that all consumer groups share. The machine may change it between
+// steps.
 type Cluster struct {
 	Options
 	Topics topics.Snapshot
 }
 
-// New makes a group without members, of which no record tells.
+// New returns an empty group, and writes no record.
 func New(id string, c *Cluster) *Group {
 	id = strings.Clone(id)
-	return &Group{cluster: c, topicsSeen: -1, membership: membership{
+	return &Group{cluster: c, topicsVersion: -1, membership: membership{
 		id: id, log: epochs.Log(id), epoch: 1, targetEpoch: epochs.None, members: map[string]*member{}, static: map[string]*member{},
 		patterns: map[string]*pattern{}, subscribers: topics.Counts{}, owners: map[kafkaproto.TopicID]map[int32]*member{},
 	}}

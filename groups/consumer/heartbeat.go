@@ -9,14 +9,20 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// ConsumerHeartbeat takes a member one step further: what it says of itself, the group's epoch, the target assignment, and then what the member is to do
-// to get there. Kafka: GroupMetadataManager.consumerGroupHeartbeat.
+// ConsumerHeartbeat handles a ConsumerGroupHeartbeat. Kafka: GroupMetadataManager.consumerGroupHeartbeat. It has three
+// stages, each of which may write records:
 //
-// Whatever can be wrong with the request is found before the first record is written.
+//  1. update stores the member's subscription, and bumps the group epoch if the assignor's input has changed.
+//  2. updateTarget computes a new target assignment if the group epoch is ahead of the assignment epoch.
+//  3. reconcile moves this member towards its target.
+//
+// Records take effect as they are written and cannot be rolled back, so all validation comes first. A heartbeat that
+// changes nothing skips the stages, and gets a cached response. The response includes the assignment only if it has
+// changed, or if the member is joining or has sent a full request.
 func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch < 0 {
-		answer, err := g.leave(s, in)
-		s.Answer(t, answer, err)
+		resp, err := g.leave(s, in)
+		s.Answer(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
@@ -24,57 +30,58 @@ func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbe
 		s.Answer(t, nil, err)
 		return
 	}
-	if mb != nil && mb.id == in.MemberID && in.saysNothing(mb) && g.isQuiet(s.Now, mb) {
+	if mb != nil && mb.id == in.MemberID && in.isKeepAlive(mb) && g.isSteady(s.Now, mb) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.quiet, nil)
+		s.Answer(t, mb.cachedResponse, nil)
 		return
 	}
 	if mb != nil && mb.id != in.MemberID {
 		mb = g.replaceStatic(s, mb, in.MemberID)
 	}
-	var had holding
+	var previous assignment
 	if mb != nil {
-		had = mb.assigned
+		previous = mb.assigned
 	}
 	mb, changed := g.update(s, mb, in)
-	mb.join.Stop(s) // if it has spoken the classic protocol until now
+	mb.join.Stop(s) // in case it used the classic protocol until now
 	mb.sync.Stop(s)
 	g.updateTarget(s)
 	g.reconcile(s, mb, changed, in.Owned, in.TellsOwned)
 	s.AllowParts()
 	g.extendSession(s, mb)
-	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
-	mb.quiet = answer
-	if in.Epoch == 0 || in.isFull() || !had.equal(mb.assigned) {
-		with := *answer
-		with.Assigned, with.IsAssigned = mb.assigned.partitions(), true
-		answer = &with
+	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
+	mb.cachedResponse = resp
+	if in.Epoch == 0 || in.isFull() || !previous.equal(mb.assigned) {
+		withAssignment := *resp
+		withAssignment.Assigned, withAssignment.IsAssigned = mb.assigned.partitions(), true
+		resp = &withAssignment
 	}
-	s.Answer(t, answer, nil)
+	s.Answer(t, resp, nil)
 }
 
-// isFull tells whether the member says everything, as it does after an error.
+// isFull reports whether the request has all fields set, as clients send it after an error or a timeout.
 func (in *Heartbeat) isFull() bool {
 	return in.RebalanceTimeout >= 0 && (in.Topics != nil || in.Pattern != nil) && in.TellsOwned
 }
 
-// saysNothing tells whether the member says no more than that it is there.
-func (in *Heartbeat) saysNothing(mb *member) bool {
+// isKeepAlive reports whether the request has the member's current epoch and no new information.
+func (in *Heartbeat) isKeepAlive(mb *member) bool {
 	return in.Epoch == mb.epoch && in.RebalanceTimeout < 0 && in.Topics == nil && in.Pattern == nil && in.Assignor == nil && in.Rack == nil &&
 		!in.TellsOwned && in.ClientID == mb.clientID && in.ClientHost == mb.clientHost
 }
 
-// isQuiet tells whether a heartbeat of the member changes nothing.
-func (g *Group) isQuiet(now time.Time, mb *member) bool {
+// isSteady reports whether a keep-alive heartbeat of the member would change nothing, so that its cached response is
+// valid.
+func (g *Group) isSteady(now time.Time, mb *member) bool {
 	if due, _ := g.refreshDue(now, mb.pattern); due {
 		return false
 	}
-	return mb.quiet != nil && mb.quiet.Interval == g.times().HeartbeatInterval && mb.classic == nil &&
-		mb.isReconciledTo(g.targetEpoch) && g.epoch <= g.targetEpoch && g.topicsSeen == g.cluster.Topics.Version() && !g.hasPartitionMetadata
+	return mb.cachedResponse != nil && mb.cachedResponse.Interval == g.times().HeartbeatInterval && mb.classic == nil &&
+		mb.isReconciledTo(g.targetEpoch) && g.epoch <= g.targetEpoch && g.topicsVersion == g.cluster.Topics.Version() && !g.hasPartitionMetadata
 }
 
-// update writes what the member says of itself, if that has changed, and raises the group's epoch where it changes the assignment. changed tells
-// whether the member is subscribed to other topics. mb is nil for a new member.
+// update writes the member's subscription if the request changes it, and bumps the group epoch if that affects the
+// assignment. mb is nil for a new member. changed reports whether the member's topics or pattern have changed.
 func (g *Group) update(s *machine.Step, mb *member, in *Heartbeat) (_ *member, changed bool) {
 	var old subscription
 	if mb != nil {
@@ -88,7 +95,8 @@ func (g *Group) update(s *machine.Step, mb *member, in *Heartbeat) (_ *member, c
 	return mb, g.subscriptionChanged(s, &old, next, assignor, in.MayDescribe)
 }
 
-// subscriptionChanged does what follows from a member's new subscription.
+// subscriptionChanged resolves the member's pattern, and bumps the group epoch if necessary. assignor is the group's
+// preferred assignor before the change. It reports whether the member's topics or pattern have changed.
 func (g *Group) subscriptionChanged(s *machine.Step, old, next *subscription, assignor string, mayDescribe func(string) bool) bool {
 	topicsDiffer, patternDiffers := !slices.Equal(old.topics, next.topics), old.pattern != next.pattern
 	if p := g.patterns[old.pattern]; patternDiffers && p != nil && p.members <= 0 {
@@ -97,13 +105,13 @@ func (g *Group) subscriptionChanged(s *machine.Step, old, next *subscription, as
 	found := g.refreshPattern(s, next.pattern, mayDescribe)
 	if patternDiffers && !found {
 		p := g.patterns[next.pattern]
-		found = p == nil || p.matches != nil // an expression whose topics are known, or none
+		found = p == nil || p.matches != nil // no pattern, or one that is already resolved
 	}
-	g.raiseEpoch(s, topicsDiffer || found || assignor != g.preferredAssignor())
+	g.maybeBumpEpoch(s, topicsDiffer || found || assignor != g.preferredAssignor())
 	return topicsDiffer || patternDiffers
 }
 
-// applyTo returns the subscription that a member has after the request. It keeps nothing of the request's memory.
+// applyTo returns the member's subscription after the request. It does not retain the request's memory.
 func (in *Heartbeat) applyTo(old *subscription) *subscription {
 	next := *old
 	next.classic = nil
@@ -134,13 +142,14 @@ func (in *Heartbeat) applyTo(old *subscription) *subscription {
 	return &next
 }
 
-// raiseEpoch begins another epoch if the members are subscribed to other topics, or if the topics are not what they were.
-func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
+// maybeBumpEpoch increments the group epoch if changed is set, or if the metadata hash of the subscribed topics has
+// changed.
+func (g *Group) maybeBumpEpoch(s *machine.Step, changed bool) {
 	version := g.cluster.Topics.Version()
-	if !changed && g.topicsSeen == version {
+	if !changed && g.topicsVersion == version {
 		return
 	}
-	g.topicsSeen = version
+	g.topicsVersion = version
 	if g.hasPartitionMetadata {
 		s.Record(g.log.Tombstone(partitionMetadataKey))
 		g.hasPartitionMetadata = false

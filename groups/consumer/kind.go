@@ -8,15 +8,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The methods that package groups requires of every group type, other than TimerFired.
+// This file has the methods that package groups requires of every group type, except TimerFired.
 
-// Type is the type as ListGroups has it.
+// Type returns the group type that ListGroups reports.
 func (g *membership) Type() string { return "consumer" }
 
-// ProtocolType is what classic members would say.
+// ProtocolType returns the protocol type that classic consumers use.
 func (g *membership) ProtocolType() string { return "consumer" }
 
-// State is the state as ListGroups has it.
+// State returns the state that ListGroups reports. It is derived from the epochs, and not stored.
 func (g *membership) State() string {
 	switch {
 	case len(g.members) == 0:
@@ -29,10 +29,11 @@ func (g *membership) State() string {
 	return "Stable"
 }
 
-// MemberCount is the number of members.
+// MemberCount returns the number of members.
 func (g *membership) MemberCount() int { return len(g.members) }
 
-// Replay applies a record of the log. Those that a step has just written were applied by it.
+// Replay applies a record while the log is being loaded. It ignores live records, which the step that wrote them has
+// already applied.
 func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	if live {
 		return nil
@@ -40,7 +41,7 @@ func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	return g.replay(r)
 }
 
-// Loaded is called when this node begins to lead. All members get new sessions.
+// Loaded restarts all sessions and revocation timeouts when this node becomes the coordinator.
 func (g *Group) Loaded(s *machine.Step) {
 	for _, mb := range g.order {
 		g.extendSession(s, mb)
@@ -50,8 +51,8 @@ func (g *Group) Loaded(s *machine.Step) {
 	}
 }
 
-// MayCommit tells whether the caller may commit offsets. Without members anybody may who names no epoch. A member with an older epoch may commit those
-// of partitions that it had then (KIP-1251): check refuses the others.
+// MayCommit validates an OffsetCommit. An empty group accepts any commit without an epoch. If check is not nil, the
+// caller must also call it for each partition (KIP-1251). Kafka: ConsumerGroup.validateOffsetCommit.
 func (g *Group) MayCommit(_ *machine.Step, memberID string, instance *string, epoch int32, knowsEpochs bool) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
 	if epoch < 0 && len(g.members) == 0 {
 		return nil, nil
@@ -59,31 +60,42 @@ func (g *Group) MayCommit(_ *machine.Step, memberID string, instance *string, ep
 	mb := g.members[memberID]
 	switch {
 	case mb == nil:
-		return nil, g.unknown(memberID)
+		return nil, g.unknownMemberError(memberID)
 	case mb.classic == nil && !knowsEpochs:
 		return nil, kafkaproto.ErrUnsupportedVersion.With("OffsetCommit version 9 or above must be used by members using the consumer group protocol")
 	}
 	return mb.mayCommit(epoch)
 }
 
-// MayCommitInTransaction is MayCommit for offsets that are part of a transaction. Producers need not say anything of their group.
+// MayCommitInTransaction is MayCommit for a TxnOffsetCommit. A request without a member ID, instance ID or epoch is not
+// validated.
 func (g *Group) MayCommitInTransaction(memberID string, instance *string, epoch int32) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
 	if epoch < 0 && (len(g.members) == 0 || memberID == "" && instance == nil) {
 		return nil, nil
 	}
 	mb := g.members[memberID]
 	if mb == nil {
-		return nil, g.unknown(memberID)
+		return nil, g.unknownMemberError(memberID)
 	}
 	return mb.mayCommit(epoch)
 }
 
+// mayCommit validates the epoch of a commit from this member.
+//
+// A commit races with the member's heartbeats, so it may carry an epoch that has just been superseded. Rejecting every
+// older epoch would fail harmless commits, and abort their transactions. An older epoch is therefore accepted for a
+// partition that the member has owned without interruption since that epoch (KIP-1251), including one that is pending
+// revocation.
+//
+// For example, a member at epoch 7 received partition 0 in epoch 3, and partition 1 in epoch 7. A commit with epoch 5
+// is valid for partition 0. It is stale for partition 1, where it could overwrite the progress of a member that owned
+// the partition in between.
 func (mb *member) mayCommit(epoch int32) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
 	switch {
 	case epoch == mb.epoch:
 		return nil, nil
 	case epoch > mb.epoch:
-		return nil, mb.stale("Received member epoch %d is newer than current member epoch %d.", epoch, mb.epoch)
+		return nil, mb.staleEpochError("Received member epoch %d is newer than current member epoch %d.", epoch, mb.epoch)
 	}
 	return func(topic kafkaproto.TopicID, partition kafkaproto.PartitionID) error {
 		since, ok := mb.assigned.epochOf(topic, int32(partition))
@@ -92,23 +104,25 @@ func (mb *member) mayCommit(epoch int32) (check func(kafkaproto.TopicID, kafkapr
 		}
 		switch {
 		case !ok:
-			return mb.stale("Partition %d is not assigned or pending revocation for member.", partition)
+			return mb.staleEpochError("Partition %d is not assigned or pending revocation for member.", partition)
 		case epoch < since:
-			return mb.stale("Received member epoch %d is older than assignment epoch %d for partition %d.", epoch, since, partition)
+			return mb.staleEpochError("Received member epoch %d is older than assignment epoch %d for partition %d.", epoch, since, partition)
 		}
 		return nil
 	}, nil
 }
 
-// stale is the error for a member with another epoch. Classic members know epochs as generations.
-func (mb *member) stale(text string, args ...any) error {
+// staleEpochError returns STALE_MEMBER_EPOCH, or ILLEGAL_GENERATION for a classic member, which knows its epoch as the
+// generation.
+func (mb *member) staleEpochError(text string, args ...any) error {
 	if mb.classic != nil {
 		return kafkaproto.ErrIllegalGeneration.With(text, args...)
 	}
 	return kafkaproto.ErrStaleMemberEpoch.With(text, args...)
 }
 
-// MayFetch tells whether the caller may read committed offsets. Who names no member may.
+// MayFetch validates an OffsetFetch. A request without a member ID and epoch, as from an admin client, is always
+// allowed.
 func (g *membership) MayFetch(memberID *string, epoch int32) error {
 	if memberID == nil && epoch < 0 {
 		return nil
@@ -120,25 +134,25 @@ func (g *membership) MayFetch(memberID *string, epoch int32) error {
 	mb := g.members[id]
 	switch {
 	case mb == nil:
-		return g.unknown(id)
+		return g.unknownMemberError(id)
 	case mb.epoch != epoch:
-		return mb.stale("The received member epoch %d does not match the expected member epoch %d.", epoch, mb.epoch)
+		return mb.staleEpochError("The received member epoch %d does not match the expected member epoch %d.", epoch, mb.epoch)
 	}
 	return nil
 }
 
-// Subscribes tells whether members may use the topic's offsets.
+// Subscribes reports whether a member is subscribed to the topic, by name or by pattern.
 func (g *membership) Subscribes(topic string) bool { return g.subscribers[topic] > 0 }
 
-// UnusedSince is the time since which an offset of a topic without subscribers counts as unused, if it was committed at the given time.
+// UnusedSince returns the commit time, from which retention is measured for topics without subscribers.
 func (g *membership) UnusedSince(committed kafkaproto.Timestamp) (since kafkaproto.Timestamp, ok bool) {
 	return committed, true
 }
 
-// MayDeleteOffsets tells whether offsets may be deleted of topics that nobody is subscribed to.
+// MayDeleteOffsets allows every OffsetDelete. The caller checks each topic with Subscribes.
 func (g *membership) MayDeleteOffsets() error { return nil }
 
-// MayDelete tells whether an admin may delete the group.
+// MayDelete returns NON_EMPTY_GROUP if the group has members.
 func (g *membership) MayDelete() error {
 	if len(g.members) > 0 {
 		return kafkaproto.ErrNonEmptyGroup
@@ -146,10 +160,10 @@ func (g *membership) MayDelete() error {
 	return nil
 }
 
-// Unused tells whether the group has no members.
+// Unused reports whether the group has no members.
 func (g *membership) Unused() bool { return len(g.members) == 0 }
 
-// Delete writes what deletes the group's own records. There may be members: then the group is about to become a classic one. Kafka:
+// Delete writes the tombstones of the group's own records. The group has members only if it is being downgraded. Kafka:
 // ConsumerGroup.createGroupTombstoneRecords.
 func (g *Group) Delete(s *machine.Step) {
 	for _, version := range []int16{currentKey, targetMemberKey} {

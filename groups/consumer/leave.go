@@ -5,7 +5,8 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// leave removes a member that says so. A static one may say that it will be back: then its partitions wait for it until its session ends. Kafka:
+// leave handles a heartbeat with a negative epoch. With epoch -2, a static member leaves temporarily, and its
+// partitions stay reserved until its session expires. Otherwise the member is removed. Kafka:
 // GroupMetadataManager.consumerGroupLeave.
 func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	mb := g.members[in.MemberID]
@@ -16,30 +17,31 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 		}
 	}
 	if mb == nil {
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	}
-	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
+	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away && in.InstanceID != nil {
-		mb.rebalance.Stop(s) // it has given up all
-		g.writeCurrent(s, mb, mb.away())
-		return answer, nil
+		mb.rebalance.Stop(s) // it has revoked all partitions
+		g.writeCurrent(s, mb, mb.temporarilyLeft())
+		return resp, nil
 	}
 	g.remove(s, mb)
-	return answer, nil
+	return resp, nil
 }
 
-// away is a static member that will be back under another id. From then on its old id can't commit offsets.
-func (mb *member) away() *current {
+// temporarilyLeft returns the state of a static member that will rejoin with a new member ID. Its epoch of -2 fences
+// commits with the old ID. The assignment epochs are reset to 0, the epoch with which its replacement starts.
+func (mb *member) temporarilyLeft() *current {
 	x := mb.current
-	x.epoch, x.revoking, x.assigned = epochs.Away, nil, make(holding, len(mb.assigned))
+	x.epoch, x.revoking, x.assigned = epochs.Away, nil, make(assignment, len(mb.assigned))
 	for i, t := range mb.assigned {
-		x.assigned[i] = held{topic: t.topic, partitions: t.partitions, epochs: make([]int32, len(t.epochs))}
+		x.assigned[i] = topicAssignment{topic: t.topic, partitions: t.partitions, epochs: make([]int32, len(t.epochs))}
 	}
 	return &x
 }
 
-// remove removes members. Their partitions are free, and the others get them with the group's next epoch. Kafka:
-// GroupMetadataManager.consumerGroupFenceMembers.
+// remove fences members, which frees their partitions immediately. It bumps the group epoch, so that the next target
+// assignment distributes them. Kafka: GroupMetadataManager.consumerGroupFenceMembers.
 func (g *Group) remove(s *machine.Step, members ...*member) {
 	if len(members) == 0 {
 		return
@@ -59,10 +61,11 @@ func (g *Group) remove(s *machine.Step, members ...*member) {
 		for _, r := range tombstones {
 			s.Record(r)
 		}
-		g.lostMembers = true // the classic group begins a rebalance
+		g.lostMembers = true // makes the classic group rebalance
 		return
 	}
-	// The epoch comes first: if there are so many members that the log loses the last records, the group makes another assignment all the same.
+	// The epoch is written first. If the tombstones need several batches and a crash loses the last ones, the group
+	// still computes a new assignment.
 	g.writeEpoch(s, g.epoch+1, g.topicsHash())
 	for _, r := range tombstones {
 		s.Record(r)

@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// findOrAdd returns a member, which the first of its records adds.
+// findOrAdd returns the member with the ID, and adds it if necessary. Any of a member's records may be the first to be
+// replayed.
 func (g *membership) findOrAdd(id string) *member {
 	if mb := g.members[id]; mb != nil {
 		return mb
@@ -71,16 +72,16 @@ func (g *membership) setCurrent(id string, x *current, exists bool) {
 	}
 	mb := g.findOrAdd(id)
 	g.release(mb)
-	mb.current, mb.quiet = *x, nil
+	mb.current, mb.cachedResponse = *x, nil
 	g.claim(mb, x.assigned)
 	if !planted.Is(planted.FreeTooEarly) {
 		g.claim(mb, x.revoking)
 	}
 }
 
-// release forgets that a member has partitions. Others may have got some of them meanwhile.
+// release removes a member's partitions from owners, except those that another member has claimed in the meantime.
 func (g *membership) release(mb *member) {
-	for _, h := range []holding{mb.assigned, mb.revoking} {
+	for _, h := range []assignment{mb.assigned, mb.revoking} {
 		for i := range h {
 			owners := g.owners[h[i].topic]
 			for _, p := range h[i].partitions {
@@ -95,7 +96,8 @@ func (g *membership) release(mb *member) {
 	}
 }
 
-func (g *membership) claim(mb *member, h holding) {
+// claim records the member as the owner of the partitions.
+func (g *membership) claim(mb *member, h assignment) {
 	for i := range h {
 		owners := g.owners[h[i].topic]
 		if owners == nil {
@@ -108,7 +110,8 @@ func (g *membership) claim(mb *member, h holding) {
 	}
 }
 
-// isFree tells whether a member may be given a partition: nobody has it, or only the member itself, which was to give it up.
+// isFree reports whether a partition may be assigned to a member: it has no owner, or that member itself owns it,
+// pending revocation.
 func (g *membership) isFree(topic kafkaproto.TopicID, partition int32, to *member) bool {
 	owner := g.owners[topic][partition]
 	return owner == nil || owner == to || planted.Is(planted.OwnerByEpoch) && owner.epoch < g.targetEpoch

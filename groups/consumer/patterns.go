@@ -11,28 +11,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Members may subscribe to all topics whose whole names match a regular expression, in RE2's syntax, which is Go's. Going through all topics of a
-// large cluster takes long. So it is done in steps; and when topics are created, only those are looked at.
+// Members may subscribe to all topics whose full names match a regular expression, in RE2 syntax, which is also Go's.
+// Matching all topics of a large cluster takes too long for one step, so a search is spread over several. After topics
+// are created, only the new ones are matched.
 const (
-	// matchesPerStep is how often a name is compared with an expression in one step. Each takes 0.1 to 2 µs.
+	// matchesPerStep limits the topic names that one step matches. Each takes 0.1 to 2 µs.
 	matchesPerStep = 5_000
 	// costPerStep ends a step earlier if the expression is large; see regex.Pattern.Cost.
 	costPerStep = 10_000_000
-	// leastRefresh is the pause before new topics are looked at, so that many new ones make few rebalances. Kafka has the same.
-	leastRefresh = 10 * time.Second
+	// minRefreshInterval is the minimum time between two refreshes for new topics, so that a burst of creations causes
+	// few rebalances. Kafka uses the same value.
+	minRefreshInterval = 10 * time.Second
 )
 
-// pattern is a regular expression that members are subscribed to.
+// pattern is the state of a subscribed regular expression.
 type pattern struct {
 	members int
-	matches *matches // nil: the topics were not looked at yet
+	matches *matches // nil until the expression is resolved
 
-	seen      int64     // version of the topics that were looked at
-	seenAt    time.Time // when
-	seenAllAt time.Time // when all topics were looked at, not only new ones
+	refreshedVersion int64     // version of the topic metadata at the last refresh
+	refreshedAt      time.Time // time of the last refresh
+	fullRefreshAt    time.Time // time of the last refresh that matched all topics, not only new ones
 }
 
-// search is the search for the topics of an expression, which may take several steps.
+// search is the resolution of a regular expression to topics, which may take several steps.
 type search struct {
 	pattern  string
 	compiled regex.Pattern // much larger than the text, so it is kept only during a search
@@ -40,10 +42,10 @@ type search struct {
 	next     func() (string, bool)
 	version  int64
 	allowed  func(topic string) bool
-	at       time.Time // when it goes on
+	at       time.Time // when the next step is due
 }
 
-// pattern returns what is known of an expression, and notes it if it is new.
+// pattern returns the state of an expression, and creates it if necessary.
 func (g *membership) pattern(text string) *pattern {
 	p := g.patterns[text]
 	if p == nil {
@@ -53,7 +55,7 @@ func (g *membership) pattern(text string) *pattern {
 	return p
 }
 
-// dropUnused forgets an expression that nobody is subscribed to, and of which the log has no record.
+// dropUnused removes an expression that has neither subscribers nor a record in the log.
 func (g *membership) dropUnused(text string) {
 	if p := g.patterns[text]; p != nil && p.members <= 0 && p.matches == nil {
 		delete(g.patterns, text)
@@ -73,14 +75,14 @@ func (g *membership) setMatches(text string, x *matches, exists bool) {
 		g.dropUnused(text)
 		return
 	}
-	p.matches, p.seen, p.seenAt = x, x.version, time.UnixMilli(x.at)
-	if p.seenAllAt.IsZero() {
-		p.seenAllAt = p.seenAt
+	p.matches, p.refreshedVersion, p.refreshedAt = x, x.version, time.UnixMilli(x.at)
+	if p.fullRefreshAt.IsZero() {
+		p.fullRefreshAt = p.refreshedAt
 	}
 	g.subscribers.Add(x.topics, 1)
 }
 
-// compile returns the expression for whole names, or the error for the client.
+// compile compiles an expression that must match a full topic name. The error is suitable for the client.
 func compile(text string) (regex.Pattern, error) {
 	p, err := regex.Names.CompileWhole(text)
 	if err != nil {
@@ -93,37 +95,39 @@ func compile(text string) (regex.Pattern, error) {
 	return p, nil
 }
 
-// refreshDue tells whether the topics of an expression must be looked up: all of them for a new expression and after
-// group.consumer.regex.refresh.interval.ms, otherwise those that have changed. A clock that was set back does not postpone it.
+// refreshDue reports whether an expression must be resolved. full is set if all topics must be matched, as for a new
+// expression and after group.consumer.regex.refresh.interval.ms; otherwise the new topics suffice. A clock that was set
+// back does not postpone the refresh.
 func (g *Group) refreshDue(now time.Time, text string) (due, full bool) {
 	p := g.patterns[text]
 	if p == nil || g.search != nil {
 		return false, false
 	}
 	version := g.cluster.Topics.Version()
-	full = p.matches == nil || p.seen > version || now.Sub(p.seenAllAt).Abs() > g.cluster.RegexRefresh
-	return full || p.seen < version && now.Sub(p.seenAt).Abs() > leastRefresh, full
+	full = p.matches == nil || p.refreshedVersion > version || now.Sub(p.fullRefreshAt).Abs() > g.cluster.RegexRefresh
+	return full || p.refreshedVersion < version && now.Sub(p.refreshedAt).Abs() > minRefreshInterval, full
 }
 
-// refreshPattern looks up the topics of a member's expression if that is due, and returns true if they have changed. allowed tells whether the
-// member may describe a topic. Only a subscriber's heartbeat refreshes an expression, because other members may have other ACLs.
+// refreshPattern resolves a member's expression if a refresh is due, and reports whether its topics have changed.
+// allowed reports whether the member may describe a topic. Only a subscriber's heartbeat refreshes an expression,
+// because other members may have different ACLs.
 func (g *Group) refreshPattern(s *machine.Step, text string, allowed func(string) bool) (changed bool) {
 	due, full := g.refreshDue(s.Now, text)
 	if !due {
 		return false
 	}
 	x := &search{pattern: text, version: g.cluster.Topics.Version(), allowed: allowed}
-	x.compiled, _ = compile(text) // see matches
-	if names, ok := g.cluster.Topics.CreatedSince(g.patterns[text].seen); ok && !full && x.fitsStep(names) {
+	x.compiled, _ = compile(text) // membership.matches handles a failure
+	if names, ok := g.cluster.Topics.CreatedSince(g.patterns[text].refreshedVersion); ok && !full && x.fitsStep(names) {
 		return g.addNewTopics(s, x, names)
 	}
 	x.next = g.cluster.Topics.Names()
 	g.search = x
-	return g.goOnSearching(s)
+	return g.continueSearch(s)
 }
 
-// goOnSearching is one step of a search. The last one writes what was found.
-func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
+// continueSearch runs one step of the search. The last step writes the result, and reports whether it has changed.
+func (g *Group) continueSearch(s *machine.Step) (changed bool) {
 	x := g.search
 	for n, cost := 0, 0; n < matchesPerStep && cost < costPerStep; n++ {
 		name, ok := x.next()
@@ -131,7 +135,7 @@ func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
 			g.search = nil
 			if p := g.patterns[x.pattern]; p != nil && p.members > 0 {
 				changed = g.writeMatches(s, x.pattern, x.found, x.version)
-				p.seenAllAt = s.Now
+				p.fullRefreshAt = s.Now
 			}
 			return changed
 		}
@@ -162,7 +166,7 @@ func (x *search) fitsStep(names []string) bool {
 	return cost <= costPerStep
 }
 
-// addNewTopics looks at new topics only. Those that matched before stay, if they still exist.
+// addNewTopics matches only the given new topics. Previous matches are kept if their topics still exist.
 func (g *Group) addNewTopics(s *machine.Step, x *search, names []string) (changed bool) {
 	text := x.pattern
 	var found []string
@@ -177,7 +181,7 @@ func (g *Group) addNewTopics(s *machine.Step, x *search, names []string) (change
 	return g.writeMatches(s, text, slices.Compact(found), g.cluster.Topics.Version())
 }
 
-// isMatch tells whether a topic was found for an expression.
+// isMatch reports whether a topic is among the resolved topics of an expression.
 func (g *membership) isMatch(text, name string) bool {
 	p := g.patterns[text]
 	if p == nil || p.matches == nil {
@@ -187,7 +191,7 @@ func (g *membership) isMatch(text, name string) bool {
 	return ok
 }
 
-// writeMatches writes the topics of an expression, unless the log has the same.
+// writeMatches writes the resolved topics of an expression if they have changed, and reports whether they have.
 func (g *Group) writeMatches(s *machine.Step, text string, names []string, version int64) (changed bool) {
 	p := g.patterns[text]
 	if changed = p.matches == nil || !slices.Equal(p.matches.topics, names); changed {
@@ -195,11 +199,11 @@ func (g *Group) writeMatches(s *machine.Step, text string, names []string, versi
 		s.Record(machine.Record{Key: format.Key(patternKey, g.id, text), Value: format.Value(x.fields)})
 		g.setMatches(text, &x, true)
 	}
-	p.seen, p.seenAt = version, s.Now
+	p.refreshedVersion, p.refreshedAt = version, s.Now
 	return changed
 }
 
-// deleteMatches writes that the topics of an expression are not needed any more.
+// deleteMatches writes the tombstone of an expression's resolved topics.
 func (g *Group) deleteMatches(s *machine.Step, text string) {
 	if p := g.patterns[text]; p != nil && p.matches != nil {
 		s.Record(g.log.Tombstone(patternKey, text))

@@ -8,31 +8,63 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Reconciliation moves a member towards its target assignment, one step per heartbeat, like Kafka's CurrentAssignmentBuilder.
+// This file implements reconciliation (KIP-848; Kafka: CurrentAssignmentBuilder). There is no group-wide barrier. The
+// coordinator computes a target assignment, and each member converges on its part independently, by at most one
+// transition per heartbeat. Members keep consuming the partitions that do not move.
 //
-//	stable      it has its target's partitions, and the target's epoch
-//	unrevoked   it still has partitions that it must revoke. Until it confirms the revocation, it keeps its epoch
-//	unreleased  it has the target's epoch, but others still have some of its partitions
+// Three epochs are involved, with member epoch <= assignment epoch <= group epoch:
 //
-// A partition therefore never has two owners: it is reassigned only after its owner has revoked it or been removed.
+//   - The group epoch (membership.epoch) is the version of the assignor's input: members, subscriptions and topics.
+//   - The assignment epoch (targetEpoch) is the group epoch for which the target assignment was computed.
+//   - The member epoch (current.epoch) is the assignment epoch that the member has reached. The member sends it with
+//     heartbeats and offset commits, so it also serves as a fencing token.
+//
+// A member is in one of three states (Kafka: MemberState):
+//
+//	stable      It owns exactly its target partitions for its member epoch.
+//	unrevoked   It must revoke partitions. It keeps its epoch, and gets no new partitions, until it confirms that.
+//	unreleased  It has reached the assignment epoch, but other members still own some of its target partitions.
+//
+// The invariant is that a partition never has two owners. Sending each member its target directly would violate it,
+// because the new owner could start before the old one has stopped and committed. A partition therefore stays in
+// membership.owners while it is pending revocation, and is free only after its owner has sent a heartbeat that omits
+// it, or has been removed. A member that does not confirm within its rebalance timeout is removed, so it cannot block
+// the others indefinitely.
+//
+// For example, A owns partitions 0 and 1 at epoch 5, and B joins:
+//
+//	Heartbeat               Effect                                  Response
+//	B: epoch 0              group epoch 6; target is A {0}, B {1}   epoch 6, {}    B is unreleased
+//	A: epoch 5              partition 1 is pending revocation       epoch 5, {0}   A is unrevoked
+//	(A stops consuming partition 1, and commits its offset with epoch 5)
+//	A: epoch 5, owns {0}    partition 1 is free                     epoch 6        A is stable
+//	B: epoch 6              B owns partition 1                      epoch 6, {1}   B is stable
+//
+// If the target changes again in the meantime, a member first completes its pending revocation, and then moves straight
+// to the latest target, skipping epochs.
+//
+// Every transition is written to the log, and the response is sent only after the record is committed. A new
+// coordinator therefore continues the reconciliation where the old one stopped. epochs.Check handles lost responses,
+// and member.mayCommit handles commits with an older epoch.
 
-// isReconciledTo tells whether the member has all that the target of an epoch gives it.
+// isReconciledTo reports whether the member is stable at the given assignment epoch.
 func (x *current) isReconciledTo(epoch int32) bool { return x.state == stable && x.epoch == epoch }
 
-// reconcile takes a member one step towards its target. changed tells that it is subscribed to other topics now: then it loses partitions of the
-// others at once. owned is what it says that it has; tells is false if it says nothing.
-func (g *Group) reconcile(s *machine.Step, mb *member, changed bool, owned assign.Partitions, tells bool) {
+// reconcile moves a member one transition towards its target assignment. changed is set if the member's subscription
+// has just changed; it then loses the partitions of unsubscribed topics immediately, without waiting for a new target.
+// owned lists the partitions that the member reports, and is only valid if reportsOwned is set.
+func (g *Group) reconcile(s *machine.Step, mb *member, changed bool, owned assign.Partitions, reportsOwned bool) {
 	if !changed && mb.isReconciledTo(g.targetEpoch) {
 		return
 	}
-	x := &step{Group: g, mb: mb, owned: owned, tells: tells}
+	x := &reconciler{Group: g, mb: mb, owned: owned, reportsOwned: reportsOwned}
 	next := x.next(changed)
 	if next == nil || next.equal(&mb.current) {
 		return
 	}
 	g.writeCurrent(s, mb, next)
 	switch {
-	case mb.classic != nil: // it has other timers
+	case mb.classic != nil: // the JoinGroup and SyncGroup timeouts apply instead
 	case next.state == unrevoked:
 		g.extend(s, &mb.rebalance, rebalanceTimer, mb, mb.rebalanceTime())
 	default:
@@ -44,23 +76,25 @@ func (x *current) equal(y *current) bool {
 	return x.epoch == y.epoch && x.previous == y.previous && x.state == y.state && x.assigned.equal(y.assigned) && x.revoking.equal(y.revoking)
 }
 
-// step is one step of a member.
-type step struct {
+// reconciler computes one transition of one member.
+type reconciler struct {
 	*Group
-	mb    *member
-	owned assign.Partitions
-	tells bool
+	mb           *member
+	owned        assign.Partitions
+	reportsOwned bool
 }
 
-// next returns what the member is to be now; nil if it has to stay as it is.
-func (x *step) next(changed bool) *current {
+// next returns the member's next state, or nil if it cannot advance. changed is as for reconcile.
+func (x *reconciler) next(changed bool) *current {
 	mb := x.mb
 	switch mb.state {
 	case stable:
+		// The target is unchanged, so only a subscription change has led here.
 		if mb.epoch == x.targetEpoch {
 			return x.withoutUnsubscribed()
 		}
 	case unrevoked:
+		// Until the member confirms its revocation, it can only lose further partitions.
 		if x.owns(mb.revoking) {
 			if changed {
 				return x.withoutUnsubscribed()
@@ -68,15 +102,16 @@ func (x *step) next(changed bool) *current {
 			return nil
 		}
 	case unreleased:
-	default: // a state of a later version of Kafka; the member has nothing
-		return x.towardsTarget(x.targetEpoch)
+	default: // a state from a later Kafka version; checkEpoch has ensured that the member owns nothing
+		return x.computeNextAssignment(x.targetEpoch)
 	}
-	return x.towardsTarget(mb.epoch)
+	return x.computeNextAssignment(mb.epoch)
 }
 
-// owns tells whether the member may still have one of these partitions.
-func (x *step) owns(revoking holding) bool {
-	if !x.tells {
+// owns reports whether the member may still own any of the partitions. A heartbeat without owned partitions means that
+// they are unchanged, so it does not confirm a revocation.
+func (x *reconciler) owns(revoking assignment) bool {
+	if !x.reportsOwned {
 		return true
 	}
 	for _, t := range x.owned {
@@ -88,8 +123,8 @@ func (x *step) owns(revoking holding) bool {
 	return false
 }
 
-// isSubscribed tells whether the member is subscribed to a topic that exists.
-func (x *step) isSubscribed(id kafkaproto.TopicID) bool {
+// isSubscribed reports whether the topic exists and the member is subscribed to it.
+func (x *reconciler) isSubscribed(id kafkaproto.TopicID) bool {
 	topic, ok := x.cluster.Topics.TopicByID(id)
 	if !ok {
 		return false
@@ -98,8 +133,9 @@ func (x *step) isSubscribed(id kafkaproto.TopicID) bool {
 	return named || x.mb.pattern != "" && x.isMatch(x.mb.pattern, topic.Name)
 }
 
-// withoutUnsubscribed takes away the topics that the member is not subscribed to any more.
-func (x *step) withoutUnsubscribed() *current {
+// withoutUnsubscribed revokes the partitions of topics to which the member is no longer subscribed, without changing
+// its epoch. It returns nil if there are none.
+func (x *reconciler) withoutUnsubscribed() *current {
 	mb := x.mb
 	next := current{epoch: mb.epoch, previous: mb.previous, state: mb.state, revoking: mb.revoking}
 	for _, t := range mb.assigned {
@@ -115,100 +151,107 @@ func (x *step) withoutUnsubscribed() *current {
 	case x.owns(next.revoking):
 		next.state = unrevoked
 	default:
-		next.revoking = mb.revoking // it does not have them any more
+		next.revoking = mb.revoking // the member has already released them
 	}
 	return &next
 }
 
-// union adds a topic, or partitions of one that is there.
-func (h holding) union(t held) holding {
-	i, ok := slices.BinarySearchFunc(h, t.topic, func(a held, id kafkaproto.TopicID) int { return assign.Compare(a.topic, id) })
+// union returns a copy of the assignment with the partitions of t added.
+func (h assignment) union(t topicAssignment) assignment {
+	i, ok := slices.BinarySearchFunc(h, t.topic, func(a topicAssignment, id kafkaproto.TopicID) int { return assign.Compare(a.topic, id) })
 	if !ok {
 		return slices.Insert(slices.Clone(h), i, t)
 	}
 	out := slices.Clone(h)
-	out[i] = held{topic: t.topic, partitions: slices.Concat(h[i].partitions, t.partitions), epochs: slices.Concat(h[i].epochs, t.epochs)}
+	out[i] = topicAssignment{topic: t.topic, partitions: slices.Concat(h[i].partitions, t.partitions), epochs: slices.Concat(h[i].epochs, t.epochs)}
 	out[i : i+1].sort()
 	return out
 }
 
-// towardsTarget compares what the member has with its target. epoch is that of the member, which it keeps as long as it has to give up partitions.
-func (x *step) towardsTarget(epoch int32) *current {
+// computeNextAssignment compares the member's assignment with its target. If the member must revoke partitions that it
+// may still own, it becomes unrevoked at the given epoch. Otherwise it advances to the assignment epoch and receives
+// its free target partitions; it is unreleased if some are not free yet.
+func (x *reconciler) computeNextAssignment(epoch int32) *current {
 	d := x.difference()
 	if len(d.revoking) > 0 && x.owns(d.revoking) {
-		return &current{epoch: epoch, previous: x.mb.before(epoch), state: unrevoked, assigned: d.kept, revoking: d.revoking}
+		return &current{epoch: epoch, previous: x.mb.previousEpochAt(epoch), state: unrevoked, assigned: d.kept, revoking: d.revoking}
 	}
-	next := &current{epoch: x.targetEpoch, previous: x.mb.before(x.targetEpoch), state: stable, assigned: d.all}
-	if d.waits {
+	next := &current{epoch: x.targetEpoch, previous: x.mb.previousEpochAt(x.targetEpoch), state: stable, assigned: d.all}
+	if d.hasUnreleased {
 		next.state = unreleased
 	}
 	return next
 }
 
-// before returns the epoch that the member had before it gets to another one.
-func (x *current) before(epoch int32) int32 {
+// previousEpochAt returns the value of previous once the member is at the given epoch. It is kept if the epoch does not
+// change, so that a member that missed the response with its current epoch is not fenced.
+func (x *current) previousEpochAt(epoch int32) int32 {
 	if epoch == x.epoch {
 		return x.previous
 	}
 	return x.epoch
 }
 
-// difference is what a member's target changes for it.
+// difference is the result of comparing a member's assignment with its target.
 type difference struct {
-	kept     holding // has, and is to have
-	all      holding // the same, and what of the target is free
-	revoking holding // has, and is not to have
-	waits    bool    // others have some of the target
+	kept          assignment // assigned, and in the target
+	all           assignment // kept, plus the free partitions of the target
+	revoking      assignment // assigned, but not in the target
+	hasUnreleased bool       // other members own partitions of the target
 }
 
-func (x *step) difference() (d difference) {
-	has, target := x.mb.assigned, x.mb.target
-	for len(has) > 0 || len(target) > 0 {
-		var had held
-		var wanted []int32
+// difference merges the member's assignment with its target, both of which are sorted by topic. Target partitions of
+// unsubscribed or deleted topics are ignored.
+func (x *reconciler) difference() (d difference) {
+	assigned, target := x.mb.assigned, x.mb.target
+	for len(assigned) > 0 || len(target) > 0 {
+		var owned topicAssignment
+		var targetPartitions []int32
 		order := 0
 		switch {
-		case len(has) == 0:
+		case len(assigned) == 0:
 			order = 1
 		case len(target) == 0:
 			order = -1
 		default:
-			order = assign.Compare(has[0].topic, target[0].Topic)
+			order = assign.Compare(assigned[0].topic, target[0].Topic)
 		}
 		if order <= 0 {
-			had, has = has[0], has[1:]
+			owned, assigned = assigned[0], assigned[1:]
 		}
 		if order >= 0 {
-			had.topic, wanted, target = target[0].Topic, target[0].Partitions, target[1:]
+			owned.topic, targetPartitions, target = target[0].Topic, target[0].Partitions, target[1:]
 		}
-		if !x.isSubscribed(had.topic) {
-			wanted = nil
+		if !x.isSubscribed(owned.topic) {
+			targetPartitions = nil
 		}
-		d.addTopic(x, had, wanted)
+		d.addTopic(x, owned, targetPartitions)
 	}
 	return d
 }
 
-func (d *difference) addTopic(x *step, had held, wanted []int32) {
-	kept, all, revoking := held{topic: had.topic}, held{topic: had.topic}, held{topic: had.topic}
+// addTopic classifies the partitions of one topic. Kept partitions retain the epoch in which they were assigned, and
+// new ones get the assignment epoch.
+func (d *difference) addTopic(x *reconciler, owned topicAssignment, targetPartitions []int32) {
+	kept, all, revoking := topicAssignment{topic: owned.topic}, topicAssignment{topic: owned.topic}, topicAssignment{topic: owned.topic}
 	i := 0
-	for _, p := range wanted {
-		for ; i < len(had.partitions) && had.partitions[i] < p; i++ {
-			revoking.add(had.partitions[i], had.epochs[i])
+	for _, p := range targetPartitions {
+		for ; i < len(owned.partitions) && owned.partitions[i] < p; i++ {
+			revoking.add(owned.partitions[i], owned.epochs[i])
 		}
 		switch {
-		case i < len(had.partitions) && had.partitions[i] == p:
-			kept.add(p, had.epochs[i])
-			all.add(p, had.epochs[i])
+		case i < len(owned.partitions) && owned.partitions[i] == p:
+			kept.add(p, owned.epochs[i])
+			all.add(p, owned.epochs[i])
 			i++
-		case x.isFree(had.topic, p, x.mb):
+		case x.isFree(owned.topic, p, x.mb):
 			all.add(p, x.targetEpoch)
 		default:
-			d.waits = true
+			d.hasUnreleased = true
 		}
 	}
-	for ; i < len(had.partitions); i++ {
-		revoking.add(had.partitions[i], had.epochs[i])
+	for ; i < len(owned.partitions); i++ {
+		revoking.add(owned.partitions[i], owned.epochs[i])
 	}
 	d.kept, d.all, d.revoking = d.kept.with(kept), d.all.with(all), d.revoking.with(revoking)
 }

@@ -12,31 +12,31 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Versions of the records' keys, which tell what a record is.
+// Key versions, which identify the record types. The comments name Kafka's records.
 const (
-	GroupKey             = 3 // the group's epoch; its tombstone deletes the group
-	partitionMetadataKey = 4 // what Kafka wrote before 4.1; only deleted here
-	subscriptionKey      = 5 // of a member
-	targetKey            = 6 // the epoch of the target assignment
-	targetMemberKey      = 7 // what a member is to have
-	currentKey           = 8 // what a member has
+	GroupKey             = 3 // ConsumerGroupMetadata; its tombstone deletes the group
+	partitionMetadataKey = 4 // ConsumerGroupPartitionMetadata, written before Kafka 4.1; only ever deleted
+	subscriptionKey      = 5 // ConsumerGroupMemberMetadata
+	targetKey            = 6 // ConsumerGroupTargetAssignmentMetadata
+	targetMemberKey      = 7 // ConsumerGroupTargetAssignmentMember
+	currentKey           = 8 // ConsumerGroupCurrentMemberAssignment
 	patternKey           = 16
 )
 
-// subscription is a member as it describes itself.
+// subscription is the metadata that a member reports about itself.
 type subscription struct {
 	instance         *string
 	rack             *string
 	clientID         string
 	clientHost       string
 	topics           []string // sorted
-	pattern          string   // a regular expression for more topics; empty: none
+	pattern          string   // regular expression for additional topics; empty if none
 	rebalanceTimeout int32    // in milliseconds
 	assignor         *string
-	classic          *classicMember // nil: it speaks the consumer protocol
+	classic          *classicMember // nil if it uses the consumer protocol
 }
 
-// classicMember is what only members have that speak the classic protocol.
+// classicMember is the additional metadata of a member that uses the classic protocol.
 type classicMember struct {
 	sessionTimeout int32 // in milliseconds
 	protocols      []classicProtocol
@@ -53,7 +53,7 @@ func (x *subscription) fields(c *format.Coder) {
 	c.String(&x.clientID)
 	c.String(&x.clientHost)
 	format.Array(c, &x.topics, (*format.Coder).String)
-	pattern := &x.pattern // null is the same as empty
+	pattern := &x.pattern // null is equivalent to empty
 	if c.NullableString(&pattern); pattern != nil {
 		x.pattern = *pattern
 	}
@@ -62,7 +62,8 @@ func (x *subscription) fields(c *format.Coder) {
 	c.Tags(format.Tag{Number: 0, Set: true, Fields: x.classicFields})
 }
 
-// classicFields are those of a classic member. For others the field says that there are none: its default is a classic member without anything.
+// classicFields codes the tagged field ClassicMemberMetadata. Its default is an empty struct, not null, so members with
+// the consumer protocol must write an explicit null.
 func (x *subscription) classicFields(c *format.Coder) {
 	exists := x.classic != nil
 	if c.Exists(&exists); !exists {
@@ -81,10 +82,10 @@ func (x *subscription) classicFields(c *format.Coder) {
 	c.Tags()
 }
 
-// equal tells whether two records would be the same.
+// equal reports whether two subscriptions would produce the same record.
 func (x *subscription) equal(y *subscription) bool {
-	return same(x.instance, y.instance) && same(x.rack, y.rack) && x.clientID == y.clientID && x.clientHost == y.clientHost &&
-		slices.Equal(x.topics, y.topics) && x.pattern == y.pattern && x.rebalanceTimeout == y.rebalanceTimeout && same(x.assignor, y.assignor) &&
+	return equalPtr(x.instance, y.instance) && equalPtr(x.rack, y.rack) && x.clientID == y.clientID && x.clientHost == y.clientHost &&
+		slices.Equal(x.topics, y.topics) && x.pattern == y.pattern && x.rebalanceTimeout == y.rebalanceTimeout && equalPtr(x.assignor, y.assignor) &&
 		x.classic.equal(y.classic)
 }
 
@@ -97,29 +98,29 @@ func (x *classicMember) equal(y *classicMember) bool {
 	})
 }
 
-func same(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
+func equalPtr(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 
 func cloneString(s *string) *string {
 	c := strings.Clone(*s)
 	return &c
 }
 
-// current is what a member has now, and which step towards its target it has taken.
+// current is a member's current assignment and reconciliation state.
 type current struct {
 	epoch    int32
-	previous int32 // the epoch before
+	previous int32 // the previous member epoch
 	state    memberState
-	assigned holding
-	revoking holding // it has these, and was told to give them up
+	assigned assignment
+	revoking assignment // pending revocation: still owned by the member
 }
 
-// memberState is the state of a member. Other numbers than these come from later versions of Kafka.
+// memberState is a member's reconciliation state (see reconcile.go). Other values come from later Kafka versions.
 type memberState int8
 
 const (
 	stable     memberState = 0
-	unrevoked  memberState = 1 // it has partitions to give up before it gets to the next epoch
-	unreleased memberState = 2 // it waits for partitions that others still have
+	unrevoked  memberState = 1 // it must revoke partitions before its epoch advances
+	unreleased memberState = 2 // it waits for other members to release partitions
 )
 
 func (x *current) fields(c *format.Coder) {
@@ -131,18 +132,19 @@ func (x *current) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// holding are partitions that a member has, sorted like assign.Partitions, each with the epoch in which the member got it.
-type holding []held
+// assignment is a set of partitions, sorted like assign.Partitions, each with the epoch in which it was assigned to the
+// member.
+type assignment []topicAssignment
 
-type held struct {
+type topicAssignment struct {
 	topic      kafkaproto.TopicID
 	partitions []int32
 	epochs     []int32
 }
 
-// fields names the fields of a holding. Older records have no epochs: that of the member stands for them.
-func (h *holding) fields(c *format.Coder, memberEpoch int32) {
-	format.Array(c, (*[]held)(h), func(c *format.Coder, t *held) {
+// fields codes an assignment. Older records have no assignment epochs, so the member epoch is used instead.
+func (h *assignment) fields(c *format.Coder, memberEpoch int32) {
+	format.Array(c, (*[]topicAssignment)(h), func(c *format.Coder, t *topicAssignment) {
 		c.ID((*[16]byte)(&t.topic))
 		format.Array(c, &t.partitions, (*format.Coder).Int32)
 		c.Tags(format.Tag{Number: 0, Set: true, Fields: func(c *format.Coder) { format.Array(c, &t.epochs, (*format.Coder).Int32) }})
@@ -155,11 +157,11 @@ func (h *holding) fields(c *format.Coder, memberEpoch int32) {
 	})
 }
 
-// matches are the topics that a regular expression stands for.
+// matches is the set of topics to which a regular expression resolved. Kafka: ConsumerGroupRegularExpression.
 type matches struct {
 	topics  []string // sorted
-	version int64    // of the topics among which they were found
-	at      int64    // when, in milliseconds
+	version int64    // version of the topic metadata that was searched
+	at      int64    // time of the search, in Unix milliseconds
 }
 
 func (x *matches) fields(c *format.Coder) {
@@ -169,13 +171,13 @@ func (x *matches) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// Owns tells whether a key's version is that of a record of consumer groups.
+// Owns reports whether a key version belongs to a consumer group record.
 func Owns(version int16) bool {
 	return version >= GroupKey && version <= currentKey || version == patternKey
 }
 
-// replay reads a record and applies it. In whatever order they come, and whichever of them are missing, it is no error: the log may be in the
-// middle of a compaction.
+// replay decodes and applies a record. It tolerates any order of records, and missing ones, because the log may be
+// partly compacted.
 func (g *membership) replay(r machine.Record) error {
 	e, err := epochs.Open(r)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/groups/format"
 )
 
-// A schema encodes random values as one of Kafka's schemas says (ConsumerGroup*Value.json in its group coordinator). Arrays of n elements get the same
-// n where a field says so.
+// A schema encodes random values according to one of Kafka's schemas (ConsumerGroup*Value.json in its group
+// coordinator). Arrays that must be parallel get the same length.
 type schema func(r *rand.Rand, b []byte) []byte
 
 func all(fields ...schema) schema {
@@ -73,7 +73,7 @@ func always(number uint32, of schema) schema {
 	}
 }
 
-// epochsOfPartitions are two lists of the same length, of which the second is tagged.
+// epochsOfPartitions encodes two lists of equal length, the second as a tagged field.
 func epochsOfPartitions(r *rand.Rand, b []byte) []byte {
 	n := r.IntN(20)
 	partitions, epochs := kbin.AppendCompactArrayLen(nil, n), kbin.AppendCompactArrayLen(nil, n)
@@ -129,7 +129,7 @@ func TestRecordsHaveTheLayoutOfKafkasSchemas(t *testing.T) {
 	}
 }
 
-// What newer versions of Kafka may add to a record is skipped.
+// Fields that newer Kafka versions may add to a record are skipped.
 func TestUnknownTaggedFieldsAreSkipped(t *testing.T) {
 	value := []byte{0, 0, 0, 0, 0, 7, 2, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 5, 3, 1, 2, 3}
 	var x epochs.Epoch

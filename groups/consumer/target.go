@@ -10,17 +10,18 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// updateTarget makes a target assignment for the group's epoch, unless there is one. Between two there is a pause, so that many members that join one
-// after the other do not have partitions moved each time (KIP-1263). Kafka: GroupMetadataManager.maybeUpdateTargetAssignment.
+// updateTarget computes a target assignment if the group epoch is ahead of the assignment epoch. Assignments are at
+// least the assignment interval apart, so that a burst of joining members does not move partitions for each of them
+// (KIP-1263). Kafka: GroupMetadataManager.maybeUpdateTargetAssignment.
 //
-// Only members whose target changes get a record, and the epoch's record comes last. If the log loses some of them, the group is still at the old
-// epoch, and makes its target anew.
+// Only members whose target changes get a record, and the assignment epoch is written last. If a crash loses some of
+// the records, the group still has the old assignment epoch, and computes the target again.
 func (g *Group) updateTarget(s *machine.Step) {
 	if g.targetEpoch >= g.epoch || epochs.Pause(s.Now, g.targetAt, g.times().AssignmentInterval) > 0 {
 		return
 	}
 	if s.Size() > s.BatchBytes/2 {
-		return // a large classic group was taken over, which must be written all or none; the target can wait for the next heartbeat
+		return // the step holds the upgrade of a large group, which must fit one batch; the next heartbeat assigns
 	}
 	all, members := g.assignorInput()
 	assignor, ok := assign.ByName(g.preferredAssignor())
@@ -35,7 +36,7 @@ func (g *Group) updateTarget(s *machine.Step) {
 	g.writeTargetEpoch(s, g.epoch, s.Now.UnixMilli())
 }
 
-// assignorInput is what an assignor asks for: the topics that members are subscribed to, and the members in the order of g.order.
+// assignorInput returns the arguments of an assignor: the subscribed topics, and the members in the order of g.order.
 func (g *Group) assignorInput() ([]assign.Topic, []assign.Member) {
 	var all []topics.Topic
 	for name := range g.subscribers {
@@ -53,7 +54,7 @@ func (g *Group) assignorInput() ([]assign.Topic, []assign.Member) {
 	for i, mb := range g.order {
 		members[i] = assign.Member{ID: mb.id, Instance: mb.instance, Has: mb.target}
 		if i > 0 && slices.Equal(mb.topics, g.order[i-1].topics) && mb.pattern == g.order[i-1].pattern {
-			members[i].Topics = members[i-1].Topics // most members are subscribed to the same
+			members[i].Topics = members[i-1].Topics // most members have the same subscription
 			continue
 		}
 		members[i].Topics = g.topicIndexes(mb, index)
@@ -77,12 +78,13 @@ func (g *membership) topicIndexes(mb *member, index map[string]int32) (out []int
 	return slices.Compact(out)
 }
 
-// topicsHash changes with the topics that members are subscribed to, their partitions and racks.
+// topicsHash returns the metadata hash of the subscribed topics, which covers their partition counts and racks.
 func (g *Group) topicsHash() uint64 {
 	return topics.HashOf(g.cluster.Topics, slices.Sorted(maps.Keys(g.subscribers)))
 }
 
-// preferredAssignor is the assignor that most members ask for. Where two have as many votes, it is the one that the configuration names first.
+// preferredAssignor returns the assignor that the most members request. In a tie, the one that is configured first
+// wins.
 func (g *Group) preferredAssignor() string {
 	var votes map[string]int
 	for _, mb := range g.order {

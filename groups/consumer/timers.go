@@ -6,19 +6,19 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Keys of timers: "heartbeat 5:group member", "search group".
+// Prefixes of timer keys, as in "heartbeat 5:group member" and "search group".
 const (
-	heartbeatTimer = "heartbeat " // a member must be heard of
-	rebalanceTimer = "rebalance " // a member must have given up its partitions
-	joinTimer      = "rejoin "    // a classic member must have joined again
-	syncTimer      = "resync "    // a classic member must have asked for its assignment
-	searchTimer    = "search "    // a search for topics goes on
+	heartbeatTimer = "heartbeat " // session timeout
+	rebalanceTimer = "rebalance " // timeout for revoking partitions
+	joinTimer      = "rejoin "    // a classic member's timeout for JoinGroup
+	syncTimer      = "resync "    // a classic member's timeout for SyncGroup
+	searchTimer    = "search "    // next step of a topic search
 )
 
-// Timers are the kinds of a consumer group's timers.
+// Timers lists the timer kinds of a consumer group.
 var Timers = machine.TimerKinds{OfGroup: []string{searchTimer}, OfMember: []string{heartbeatTimer, rebalanceTimer, joinTimer, syncTimer}}
 
-// extend sets one of a member's timers.
+// extend sets one of a member's timers to expire after d.
 func (g *Group) extend(s *machine.Step, x *machine.Session, kind string, mb *member, d time.Duration) {
 	if x.Key == "" {
 		x.Key = machine.MemberTimer(kind, g.id, mb.id)
@@ -26,7 +26,7 @@ func (g *Group) extend(s *machine.Step, x *machine.Session, kind string, mb *mem
 	x.Extend(s, d)
 }
 
-// extendSession begins the time in which the member must be heard of again.
+// extendSession restarts the member's session timeout.
 func (g *Group) extendSession(s *machine.Step, mb *member) {
 	d := g.times().SessionTimeout
 	if mb.classic != nil {
@@ -41,12 +41,13 @@ func (mb *member) stopTimers(s *machine.Step) {
 	}
 }
 
-// TimerFired handles a timer of this group. One of a member removes it: it was not heard of in time, or did not do its part of a rebalance.
+// TimerFired handles a timer of this group. Any expired member timer removes the member, which has missed either its
+// heartbeats or its part of a rebalance.
 func (g *Group) TimerFired(s *machine.Step, key string) {
 	kind, _, id, _ := Timers.Parse(key)
 	if kind == searchTimer {
-		if g.search != nil && g.goOnSearching(s) {
-			g.raiseEpoch(s, true)
+		if g.search != nil && g.continueSearch(s) {
+			g.maybeBumpEpoch(s, true)
 		}
 		return
 	}
@@ -54,17 +55,17 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	if mb == nil {
 		return
 	}
-	x, why := &mb.session, "session timed out"
+	x, reason := &mb.session, "session timed out"
 	switch kind {
 	case rebalanceTimer:
-		x, why = &mb.rebalance, "partition revocation timed out"
+		x, reason = &mb.rebalance, "partition revocation timed out"
 	case joinTimer:
-		x, why = &mb.join, "member did not rejoin in time"
+		x, reason = &mb.join, "member did not rejoin in time"
 	case syncTimer:
-		x, why = &mb.sync, "member did not send SyncGroup in time"
+		x, reason = &mb.sync, "member did not send SyncGroup in time"
 	}
 	if x.HasEnded(s) {
-		s.Note("removing a member from a consumer group", "group", g.id, "member", mb.id, "reason", why)
+		s.Note("removing a member from a consumer group", "group", g.id, "member", mb.id, "reason", reason)
 		g.remove(s, mb)
 	}
 }

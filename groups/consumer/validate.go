@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Check refuses a request that no group accepts. assignors are those that there are. Kafka: GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid.
+// Check rejects a request that is invalid for any group. assignors are the configured assignor names. Kafka:
+// GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid.
 func (in *Heartbeat) Check(assignors []string) error {
 	invalid := kafkaproto.ErrInvalidRequest.With
 	switch {
@@ -38,7 +39,7 @@ func (in *Heartbeat) Check(assignors []string) error {
 	return in.checkLengths()
 }
 
-// checkLengths refuses what a record can't hold. Kafka finds that out when it writes the record.
+// checkLengths rejects strings that a record cannot store. Kafka only detects them when it writes the record.
 func (in *Heartbeat) checkLengths() error {
 	longest := max(len(in.Group), len(in.MemberID), len(in.ClientID), len(in.ClientHost))
 	for _, s := range [...]*string{in.InstanceID, in.Rack, in.Pattern, in.Assignor} {
@@ -55,14 +56,14 @@ func (in *Heartbeat) checkLengths() error {
 	return nil
 }
 
-// MayJoin tells whether a group without members takes the one that asks.
+// MayJoin validates the heartbeat that would create the group, without changing anything.
 func (g *Group) MayJoin(in *Heartbeat) error {
 	_, err := g.validate(in)
 	return err
 }
 
-// validate finds the member that a heartbeat is from; nil if it is a new one. A static member may be found under another id: then the new one is to
-// take its place.
+// validate returns the member that sent a heartbeat, or nil for a new member. For a returning static member, it returns
+// the member with the old ID, which the caller must replace.
 func (g *Group) validate(in *Heartbeat) (*member, error) {
 	mb := g.members[in.MemberID]
 	if mb == nil && len(g.members) >= g.cluster.MaxSize && (in.InstanceID == nil || g.static[*in.InstanceID] == nil) {
@@ -75,7 +76,7 @@ func (g *Group) validate(in *Heartbeat) (*member, error) {
 		}
 	}
 	if mb == nil && in.Epoch > 0 {
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	}
 	if mb != nil && in.Epoch > 0 {
 		if err := mb.checkEpoch(in); err != nil {
@@ -90,9 +91,12 @@ func (g *Group) validate(in *Heartbeat) (*member, error) {
 	return mb, nil
 }
 
-func (g *membership) unknown(memberID string) error { return epochs.UnknownMember(g.id, memberID) }
+func (g *membership) unknownMemberError(memberID string) error {
+	return epochs.UnknownMember(g.id, memberID)
+}
 
-// validateStatic finds the member with an instance id. Another one may take its place when it has left, or if it speaks the classic protocol.
+// validateStatic returns the member with the request's instance ID. A new member may only replace it if it has left
+// temporarily, or uses the classic protocol.
 func (g *Group) validateStatic(in *Heartbeat) (*member, error) {
 	mb := g.static[*in.InstanceID]
 	claim := epochs.Static{Instance: *in.InstanceID, MemberID: in.MemberID, Epoch: in.Epoch}
@@ -108,7 +112,7 @@ func (g *Group) validateStatic(in *Heartbeat) (*member, error) {
 	return mb, nil
 }
 
-// checkEpoch refuses a member that is not where the group thinks it is.
+// checkEpoch fences a member whose epoch is invalid (see epochs.Check), or that may own partitions in an unknown state.
 func (mb *member) checkEpoch(in *Heartbeat) error {
 	if err := epochs.Check("consumer", in.Epoch, mb.epoch, mb.previous, func() bool { return in.TellsOwned && mb.assigned.contains(in.Owned) }); err != nil {
 		return err
@@ -119,19 +123,20 @@ func (mb *member) checkEpoch(in *Heartbeat) error {
 	return nil
 }
 
-// replaceStatic gives the place of a static member to the one that came back under another id. Kafka: GroupMetadataManager.replaceMember.
+// replaceStatic transfers a static member's subscription and assignments to its new member ID. Kafka:
+// GroupMetadataManager.replaceMember.
 func (g *Group) replaceStatic(s *machine.Step, old *member, id string) *member {
-	subscription, target, now := old.subscription, old.target, old.current
-	now.epoch, now.previous = 0, 0
+	subscription, target, assignment := old.subscription, old.target, old.current
+	assignment.epoch, assignment.previous = 0, 0
 	g.writeRemoval(s, old)
 	mb := g.writeSubscription(s, id, &subscription)
 	g.writeTarget(s, mb, target)
-	g.writeCurrent(s, mb, &now)
+	g.writeCurrent(s, mb, &assignment)
 	return mb
 }
 
-// contains tells whether all these partitions are in h.
-func (h holding) contains(ps assign.Partitions) bool {
+// contains reports whether the assignment includes all partitions of ps.
+func (h assignment) contains(ps assign.Partitions) bool {
 	for _, t := range ps {
 		for _, p := range t.Partitions {
 			if _, ok := h.epochOf(t.Topic, p); !ok {

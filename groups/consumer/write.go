@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Each of these functions writes a record and applies it at once.
+// Each write function in this file writes a record, and applies it immediately.
 
 func (g *Group) writeSubscription(s *machine.Step, id string, x *subscription) *member {
 	g.log.Write(s, subscriptionKey, x.fields, id)
@@ -28,7 +28,8 @@ func (g *Group) writeTarget(s *machine.Step, mb *member, target assign.Partition
 	g.setTarget(mb.id, target, true)
 }
 
-// writeTargetEpoch ends a new target assignment. at is when it was made, 0 for one that nobody has made.
+// writeTargetEpoch writes the record that completes a new target assignment. at is the time of the assignment in Unix
+// milliseconds, or 0 if no assignor ran.
 func (g *Group) writeTargetEpoch(s *machine.Step, epoch int32, at int64) {
 	g.targetEpoch, g.targetAt = epoch, at
 	x := epochs.Epoch{Epoch: epoch, Number: at}
@@ -40,7 +41,7 @@ func (g *Group) writeCurrent(s *machine.Step, mb *member, x *current) {
 	g.setCurrent(mb.id, x, true)
 }
 
-// writeRemoval removes a member, with its timers.
+// writeRemoval removes a member, and stops its timers.
 func (g *Group) writeRemoval(s *machine.Step, mb *member) {
 	mb.stopTimers(s)
 	for _, r := range g.memberTombstones(mb) {
@@ -53,7 +54,7 @@ func (g *membership) memberTombstones(mb *member) []machine.Record {
 	return []machine.Record{g.log.Tombstone(currentKey, mb.id), g.log.Tombstone(targetMemberKey, mb.id), g.log.Tombstone(subscriptionKey, mb.id)}
 }
 
-// Records are all that the log has of the group after compaction, in the order in which Kafka writes them.
+// Records returns the records that remain of the group after compaction, in the order in which Kafka writes them.
 func (g *membership) Records() []machine.Record {
 	var s machine.Step
 	for _, mb := range g.order {

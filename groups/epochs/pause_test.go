@@ -8,10 +8,10 @@ import (
 func TestPauseBetweenAssignments(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	for _, x := range []struct {
-		name     string
-		madeAt   int64
-		interval time.Duration
-		want     time.Duration
+		name       string
+		assignedAt int64
+		interval   time.Duration
+		want       time.Duration
 	}{
 		{"just made", now.UnixMilli(), time.Second, time.Second},
 		{"half over", now.UnixMilli() - 500, time.Second, 500 * time.Millisecond},
@@ -20,7 +20,7 @@ func TestPauseBetweenAssignments(t *testing.T) {
 		{"no interval", now.UnixMilli(), 0, 0},
 		{"the clock was set back by an hour", now.UnixMilli() + 3_600_000, time.Second, 0},
 	} {
-		if got := Pause(now, x.madeAt, x.interval); got != x.want {
+		if got := Pause(now, x.assignedAt, x.interval); got != x.want {
 			t.Errorf("%s: %v, want %v", x.name, got, x.want)
 		}
 	}

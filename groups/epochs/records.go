@@ -1,6 +1,8 @@
-// Package epochs has the stateless code that consumer, share and streams groups share: member epochs and target assignments.
+// Package epochs has the stateless code that consumer, share and streams groups have in common, for member epochs and
+// target assignments.
 //
-// Read records.go for the common records, static.go and check.go for member validation, and texts.go for error messages.
+// Read records.go for the common records, static.go and check.go for member validation, and strings.go for string
+// helpers.
 package epochs
 
 import (
@@ -11,35 +13,37 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// None is the epoch of what there is not.
+// None is the value of an epoch that is not set.
 const None int32 = -1
 
-// Log makes the records of the group with this id.
+// Log is a group ID, with methods that create the group's records.
 type Log string
 
-// Write writes a record. more is what its key names beside the group, such as a member.
+// Write adds a record to the step. more is the remainder of the key after the group ID, such as a member ID.
 func (id Log) Write(s *machine.Step, version int16, fields func(*format.Coder), more ...string) {
 	s.Record(machine.Record{Key: format.Key(version, string(id), more...), Value: format.Value(fields)})
 }
 
-// Tombstone deletes a record.
+// Tombstone returns the tombstone for a key.
 func (id Log) Tombstone(version int16, more ...string) machine.Record {
 	return machine.Record{Key: format.Key(version, string(id), more...)}
 }
 
-// Epoch is a record that has an epoch, and a tagged number whose default is 0. With a target assignment it is when that was made, in milliseconds.
+// Epoch is the value of a record that consists of an epoch and a tagged int64 with default 0. In a consumer group's
+// metadata record, Number is the metadata hash. For a target assignment, it is the time of the assignment in Unix
+// milliseconds.
 type Epoch struct {
 	Epoch  int32
 	Number int64
 }
 
-// Fields are those of the record.
+// Fields codes the record's value.
 func (x *Epoch) Fields(c *format.Coder) {
 	c.Int32(&x.Epoch)
 	c.Tags(format.Tag{Number: 0, Set: x.Number != 0, Fields: func(c *format.Coder) { c.Int64(&x.Number) }})
 }
 
-// PartitionFields are a list of partitions that ends a record.
+// PartitionFields returns the function that codes a list of partitions as the last field of a record.
 func PartitionFields(p *assign.Partitions) func(*format.Coder) {
 	return func(c *format.Coder) {
 		format.Array(c, (*[]assign.TopicPartitions)(p), func(c *format.Coder, t *assign.TopicPartitions) {
@@ -51,15 +55,15 @@ func PartitionFields(p *assign.Partitions) func(*format.Coder) {
 	}
 }
 
-// Entry is a record that is being read.
+// Entry is a record that is being decoded.
 type Entry struct {
 	Version int16
-	Name    string // what the key names beside the group, such as a member
-	Err     error  // of the value
+	Name    string // the remainder of the key after the group ID, such as a member ID
+	Err     error  // error from decoding the value
 	value   []byte
 }
 
-// Open reads a record's key.
+// Open decodes a record's key.
 func Open(r machine.Record) (Entry, error) {
 	version, _, name, err := format.ReadKey(r.Key)
 	if err != nil {
@@ -68,7 +72,8 @@ func Open(r machine.Record) (Entry, error) {
 	return Entry{Version: version, Name: name, value: r.Value}, nil
 }
 
-// Read fills in the fields of the value, unless the record has none because it deletes another one. It returns false if the value is damaged.
+// Read decodes the value into fields. For a tombstone, the fields keep their defaults. It returns false, and sets Err,
+// if the value is corrupt.
 func (e *Entry) Read(fields func(*format.Coder)) bool {
 	if e.value != nil {
 		e.Err = format.ReadValue(e.value, fields)

@@ -2,22 +2,23 @@ package epochs
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// Epochs that a member says when it goes.
+// Member epochs with which a heartbeat leaves the group.
 const (
-	Left int32 = -1 // for good
-	Away int32 = -2 // a static member that will be back
+	Left int32 = -1 // permanently
+	Away int32 = -2 // temporarily, for a static member
 )
 
-// Static is a request that names an instance id, and the member that has it.
+// Static describes a request with an instance ID, and the member that currently has that instance ID.
 type Static struct {
 	Instance    string
-	MemberID    string // who asks
+	MemberID    string // from the request
 	Epoch       int32
-	Owner       string // empty: no member has the instance id
-	Replaceable bool   // another member may take the owner's place
+	Owner       string // member ID of the current holder; empty if none
+	Replaceable bool   // a joining member may replace the owner
 }
 
-// Check refuses a request of a member that is not the one with the instance id, unless it may become that one.
+// Check rejects the request unless it comes from the owner of the instance ID, or from a joining member that may become
+// the owner.
 func (x *Static) Check() error {
 	switch {
 	case x.Epoch != 0 && x.Owner == "":
@@ -33,7 +34,7 @@ func (x *Static) Check() error {
 	return nil
 }
 
-// UnknownMember is the error for a member that the group doesn't have.
+// UnknownMember returns the UNKNOWN_MEMBER_ID error for a member.
 func UnknownMember(group, memberID string) error {
 	return kafkaproto.ErrUnknownMemberID.With("Member %s is not a member of group %s.", memberID, group)
 }

@@ -1,7 +1,9 @@
-// Package format reads and writes the records that Kafka's newer kinds of groups have in __consumer_offsets and __share_group_state. kmsg has no
-// types for them. A value begins with its version, and then has the protocol's flexible format: compact strings and arrays, and tagged fields at the end.
+// Package format encodes and decodes the records of consumer, share and streams groups in __consumer_offsets and
+// __share_group_state, for which kmsg has no types. A value is a version followed by Kafka's flexible encoding: compact
+// strings and arrays, and tagged fields at the end.
 //
-// Each record has one function that names its fields in order. It fills them when the record is read, and encodes them when it is written.
+// Each record type has a single function that passes its fields, in order, to a Coder. The same function decodes and
+// encodes the record.
 package format
 
 import (
@@ -11,21 +13,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// Coder is handed to the function that names a record's fields.
+// Coder encodes or decodes the fields that are passed to its methods.
 type Coder struct {
 	out   []byte
 	in    kbin.Reader
 	reads bool
 }
 
-// Value encodes the value of a record in version 0, the only one that any of them has.
+// Value encodes a record value with version 0, the only version that these records have.
 func Value(fields func(*Coder)) []byte {
 	c := Coder{out: make([]byte, 2, 64)}
 	fields(&c)
 	return c.out
 }
 
-// ReadValue decodes the value of a record. What it fills in is copied.
+// ReadValue decodes a record value. The decoded fields do not point into value.
 func ReadValue(value []byte, fields func(*Coder)) error {
 	if len(value) < 2 {
 		return fmt.Errorf("value too short: %d bytes", len(value))
@@ -38,7 +40,7 @@ func ReadValue(value []byte, fields func(*Coder)) error {
 	return c.in.Complete()
 }
 
-// Key encodes the key of a record: its version, which tells the type of the record, the group's id, and what else names the record.
+// Key encodes a record key: the version, which identifies the record type, the group ID, and any further strings.
 func Key(version int16, group string, more ...string) []byte {
 	size := 4 + len(group)
 	for _, s := range more {
@@ -51,7 +53,7 @@ func Key(version int16, group string, more ...string) []byte {
 	return b
 }
 
-// ReadKey returns a key's version and the strings that follow, which point into key. Those that the key does not have are empty.
+// ReadKey decodes a key's version and up to two strings, which point into key. more is empty if the key has only one.
 func ReadKey(key []byte) (version int16, group, more string, err error) {
 	b := kbin.Reader{Src: key}
 	version, group = b.Int16(), b.UnsafeString()
@@ -61,7 +63,7 @@ func ReadKey(key []byte) (version int16, group, more string, err error) {
 	return version, group, more, b.Complete()
 }
 
-// Reads tells whether fields are filled in, and not encoded.
+// Reads reports whether the Coder decodes rather than encodes.
 func (c *Coder) Reads() bool { return c.reads }
 
 func (c *Coder) Int8(v *int8) {
@@ -96,7 +98,7 @@ func (c *Coder) Int64(v *int64) {
 	c.out = kbin.AppendInt64(c.out, *v)
 }
 
-// ID is 16 bytes, such as a topic's id.
+// ID codes a UUID, such as a topic ID.
 func (c *Coder) ID(v *[16]byte) {
 	if c.reads {
 		*v = c.in.Uuid()
@@ -129,7 +131,7 @@ func (c *Coder) Bytes(v *[]byte) {
 	c.out = kbin.AppendCompactBytes(c.out, *v)
 }
 
-// Array is a list whose elements have the given fields. Null is read as an empty one.
+// Array codes a compact array, calling fields for each element. Null is decoded as empty.
 func Array[T any](c *Coder, v *[]T, fields func(*Coder, *T)) {
 	if !c.reads {
 		c.out = kbin.AppendCompactArrayLen(c.out, len(*v))
@@ -146,7 +148,7 @@ func Array[T any](c *Coder, v *[]T, fields func(*Coder, *T)) {
 	}
 }
 
-// Exists begins a structure that may be null, in a tagged field.
+// Exists codes the presence marker of a nullable struct in a tagged field.
 func (c *Coder) Exists(v *bool) {
 	if c.reads {
 		*v = c.in.Uvarint() > 0
@@ -155,7 +157,7 @@ func (c *Coder) Exists(v *bool) {
 	c.out = kbin.AppendBool(c.out, *v)
 }
 
-// Present begins a structure that may be null, and is no tagged field.
+// Present codes the presence marker of a nullable struct in an untagged field.
 func (c *Coder) Present(v *bool) {
 	if c.reads {
 		*v = c.in.Int8() > 0
@@ -168,14 +170,15 @@ func (c *Coder) Present(v *bool) {
 	c.out = kbin.AppendInt8(c.out, flag)
 }
 
-// Tag is a tagged field. It is written if Set says so, which is where its value is not the default.
+// Tag is a tagged field. It is only encoded if Set is true, which normally means that its value is not the default.
 type Tag struct {
 	Number uint32
 	Set    bool
 	Fields func(*Coder)
 }
 
-// Tags end a structure. Those of numbers that are not given are skipped. Whoever reads has set the defaults before.
+// Tags codes the tagged fields that end a struct. Decoding skips unknown tags, and leaves absent fields unchanged, so
+// the caller must set their defaults first.
 func (c *Coder) Tags(tags ...Tag) {
 	if c.reads {
 		c.readTags(tags)
@@ -206,7 +209,7 @@ func (c *Coder) readTags(tags []Tag) {
 				continue
 			}
 			if t.Fields(&body); !body.in.Ok() {
-				c.in.Span(-1) // what is in the field is broken
+				c.in.Span(-1) // the field is malformed, so fail the outer reader too
 			}
 		}
 	}

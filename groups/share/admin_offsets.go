@@ -7,7 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// AlterOffsets has the group go on somewhere else. It may be a group that no record tells of yet. Kafka: GroupMetadataManager.alterShareGroupOffsets.
+// AlterOffsets resets the start offsets of an empty group by initializing its share partitions again. The group may be
+// new, and have no records yet. Kafka: GroupMetadataManager.alterShareGroupOffsets.
 func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets) {
 	if err := g.MayDelete(); err != nil {
 		s.Answer(t, nil, err)
@@ -31,12 +32,12 @@ func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets
 		}
 		if len(known) > 0 {
 			next.initializing, next.deleting = next.initializing.with(topic.ID, topic.Name, known...), next.deleting.without(topic.ID)
-			g.underWay = g.underWay.with(topic.ID, topic.Name, known...)
+			g.inFlight = g.inFlight.with(topic.ID, topic.Name, known...)
 		}
 	}
 	g.updateStates(s, next)
-	g.tell(s, messages, func(s *machine.Step, outcomes []changed) {
-		failed := map[StateChange]error{} // by topic and partition: a request may name a topic more than once
+	g.sendChanges(s, messages, func(s *machine.Step, outcomes []changeResult) {
+		failed := map[StateChange]error{} // keyed by topic and partition, as a request may repeat a topic
 		for _, o := range outcomes {
 			if o.err != nil {
 				failed[StateChange{Topic: o.Topic, Partition: o.Partition}] = o.err
@@ -49,16 +50,17 @@ func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets
 				}
 			}
 		}
-		g.begun(s, outcomes, func(o *changed) bool { return o.err == nil })
+		g.finishInitialization(s, outcomes, func(o *changeResult) bool { return o.err == nil })
 		s.Answer(t, out, nil)
-		g.goOn(s)
+		g.resumeInitialization(s)
 	})
 }
 
-// Begins tells whether there is anything that a record has to tell of.
+// Begins reports whether a new group has any state to persist, so that the machine must keep it.
 func (g *membership) Begins() bool { return len(g.members) > 0 || !g.states.equal(&states{}) }
 
-// DeleteOffsets forgets where the group stands in topics. Kafka: GroupCoordinatorShard.initiateDeleteShareGroupOffsets.
+// DeleteOffsets deletes an empty group's share partition state for the given topics. Kafka:
+// GroupCoordinatorShard.initiateDeleteShareGroupOffsets.
 func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffsets) {
 	if err := g.MayDelete(); err != nil {
 		s.Answer(t, nil, err)
@@ -79,7 +81,7 @@ func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffse
 		case len(partitions) == 0 && !deleting:
 			out[i].Err = kafkaproto.ErrUnknownTopicOrPartition.With("There is no offset information to delete.")
 			continue
-		case len(partitions) == 0: // an earlier request has not come to its end
+		case len(partitions) == 0: // an earlier deletion did not complete
 			partitions = allPartitions(topic.Partitions)
 		}
 		out[i].ID = topic.ID
@@ -87,7 +89,7 @@ func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffse
 		messages = append(messages, g.deletionOf(topic.ID, partitions)...)
 	}
 	g.updateStates(s, next)
-	g.tell(s, messages, func(s *machine.Step, outcomes []changed) {
+	g.sendChanges(s, messages, func(s *machine.Step, outcomes []changeResult) {
 		for _, o := range outcomes {
 			if i := slices.IndexFunc(out, func(t DeletedTopic) bool { return t.ID == o.Topic }); o.err != nil {
 				out[i].Err = o.err
@@ -101,12 +103,13 @@ func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffse
 		}
 		g.updateStates(s, next)
 		s.Answer(t, out, nil)
-		g.goOn(s)
+		g.resumeInitialization(s)
 	})
 }
 
-// goOn is called when an admin's change is done: members may have joined meanwhile.
-func (g *Group) goOn(s *machine.Step) {
+// resumeInitialization is called when an administrative change completes, because members may have joined in the
+// meantime.
+func (g *Group) resumeInitialization(s *machine.Step) {
 	if len(g.members) > 0 {
 		g.initialize(s)
 	}
@@ -128,8 +131,9 @@ func allPartitions(n int32) []int32 {
 	return out
 }
 
-// DeleteStates has all share coordinators forget the group, which has no members. then is called when they have, or with the reason of one that has not.
-// Kafka: GroupMetadataManager.shareGroupBuildPartitionDeleteRequest.
+// DeleteStates deletes the state of all share partitions of an empty group. It calls then when all share coordinators
+// have responded, with one of their errors if any failed. Kafka:
+// GroupMetadataManager.shareGroupBuildPartitionDeleteRequest.
 func (g *Group) DeleteStates(s *machine.Step, then func(*machine.Step, error)) {
 	var next states
 	var messages []StateChange
@@ -137,14 +141,14 @@ func (g *Group) DeleteStates(s *machine.Step, then func(*machine.Step, error)) {
 		next.deleting = next.deleting.with(t.id, t.name)
 		messages = append(messages, g.deletionOf(t.id, t.partitions)...)
 	}
-	for _, t := range g.states.deleting { // by an earlier request that has not come to its end
+	for _, t := range g.states.deleting { // left by an earlier deletion that did not complete
 		if topic, ok := g.cluster.Topics.TopicByID(t.id); ok {
 			next.deleting = next.deleting.with(t.id, t.name)
 			messages = append(messages, g.deletionOf(t.id, allPartitions(topic.Partitions))...)
 		}
 	}
 	g.updateStates(s, next)
-	g.tell(s, messages, func(s *machine.Step, outcomes []changed) {
+	g.sendChanges(s, messages, func(s *machine.Step, outcomes []changeResult) {
 		var err error
 		for _, o := range outcomes {
 			if o.err != nil {
@@ -152,6 +156,6 @@ func (g *Group) DeleteStates(s *machine.Step, then func(*machine.Step, error)) {
 			}
 		}
 		then(s, err)
-		g.goOn(s)
+		g.resumeInitialization(s)
 	})
 }

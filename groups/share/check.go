@@ -8,7 +8,7 @@ import (
 
 // Invariant checks and helpers for tests.
 
-// Check returns what is wrong in what the group knows, and tells each timer that it waits for.
+// Check verifies the group's invariants, and calls timer for each timer that the group expects.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
 	timer(retryTimer+g.id, g.retryAt)
 	timer(waitTimer+g.id, g.wakeAt)

@@ -11,33 +11,33 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// assignorName is the only assignor that share groups have.
+// assignorName is the name of the only assignor for share groups.
 const assignorName = "simple"
 
-// Group is a share group.
+// Group is a share group. Kafka: ShareGroup.
 type Group struct {
 	membership
 	cluster *Cluster
 
-	// What no record tells.
-	topicsSeen int64 // version of the topics that hash was compared with
-	settled    bool  // all partitions are ready and have a member; false: not known
-	deleted    bool
+	// The remaining fields are not persisted.
+	topicsVersion int64 // version of the topic metadata when hash was last checked
+	settled       bool  // all partitions are known to be initialized and assigned
+	deleted       bool
 	initializing
 }
 
-// membership is what the log tells of a group, and what follows from that. It changes by the set functions alone: a step that writes a record calls them
-// at once, and a load calls them for each record that it reads.
+// membership is the persistent state of a group, and the indexes derived from it. A step applies each record as soon as
+// it writes it (see write.go). Loading applies the records through the same setters.
 type membership struct {
 	id          string
 	log         epochs.Log
-	epoch       int32  // rises with each change of members, subscriptions, topics or ready partitions
-	hash        uint64 // of the topics that members are subscribed to
-	targetEpoch int32  // the epoch that the target assignment is for
-	targetAt    int64  // when it was made, in milliseconds; 0: not known
+	epoch       int32  // group epoch; increases when members, subscriptions, topics or ready partitions change
+	hash        uint64 // metadata hash of the subscribed topics
+	targetEpoch int32  // assignment epoch: the group epoch of the target assignment
+	targetAt    int64  // when the target was computed, in Unix milliseconds; 0 if unknown
 	members     map[string]*member
-	order       []*member     // by id
-	subscribers topics.Counts // by topic: how many members name it
+	order       []*member     // sorted by ID
+	subscribers topics.Counts // number of subscribed members of each topic
 	states      states
 }
 
@@ -46,27 +46,28 @@ type member struct {
 	subscription
 	current
 	target    assign.Partitions
-	hasTarget bool // the log has a record of target
+	hasTarget bool // the log has a record for target
 
-	session machine.Session
-	quiet   *HeartbeatAnswer // the answer to a heartbeat that changes nothing
+	session        machine.Session
+	cachedResponse *HeartbeatAnswer // reused for heartbeats that change nothing
 }
 
-// Cluster is what groups are told of the cluster. The machine may change it between steps.
+// Cluster is the configuration and topic metadata that all share groups use. The machine may change it between steps.
 type Cluster struct {
 	Options
 	Topics topics.Snapshot
 }
 
-// New makes a group without members, of which no record tells.
+// New returns an empty group, and writes no record.
 func New(id string, c *Cluster) *Group {
 	id = strings.Clone(id)
-	return &Group{cluster: c, topicsSeen: -1, membership: membership{
+	return &Group{cluster: c, topicsVersion: -1, membership: membership{
 		id: id, log: epochs.Log(id), epoch: 1, targetEpoch: epochs.None, members: map[string]*member{}, subscribers: topics.Counts{},
 	}}
 }
 
-// findOrAdd returns a member, which the first of its records adds.
+// findOrAdd returns the member with the ID, and adds it if necessary. Any of a member's records may be the first to be
+// replayed.
 func (g *membership) findOrAdd(id string) *member {
 	if mb := g.members[id]; mb != nil {
 		return mb
@@ -103,6 +104,6 @@ func (g *membership) setTarget(id string, x assign.Partitions, exists bool) {
 func (g *membership) setCurrent(id string, x *current, exists bool) {
 	if exists || g.members[id] != nil {
 		mb := g.findOrAdd(id)
-		mb.current, mb.quiet = *x, nil
+		mb.current, mb.cachedResponse = *x, nil
 	}
 }

@@ -13,12 +13,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ShareHeartbeat takes note of what a member says, has partitions initialized that nobody has used yet, makes a target assignment if one is due, and tells
-// the member what it has. Kafka: GroupMetadataManager.shareGroupHeartbeat.
+// ShareHeartbeat handles a ShareGroupHeartbeat. It stores the member's subscription, starts the initialization of new
+// share partitions, computes a target assignment if one is due, and responds with the member's assignment. The response
+// to a joining member may be delayed: see joinDelay. Kafka: GroupMetadataManager.shareGroupHeartbeat.
 func (g *Group) ShareHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch == epochs.Left {
-		answer, err := g.leave(s, in)
-		s.Answer(t, answer, err)
+		resp, err := g.leave(s, in)
+		s.Answer(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
@@ -26,60 +27,61 @@ func (g *Group) ShareHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat)
 		s.Answer(t, nil, err)
 		return
 	}
-	if mb != nil && in.saysNothing(mb) && g.isQuiet(mb) {
+	if mb != nil && in.isKeepAlive(mb) && g.isSteady(mb) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.quiet, nil)
+		s.Answer(t, mb.cachedResponse, nil)
 		return
 	}
 	var old subscription
-	w := waitingMember{ticket: t, id: in.MemberID, wantsAll: in.Epoch == 0 || in.Topics != nil}
+	w := delayedHeartbeat{requestID: t, id: in.MemberID, wantsAssignment: in.Epoch == 0 || in.Topics != nil}
 	if mb != nil {
-		old, w.had = mb.subscription, mb.assigned
+		old, w.previous = mb.subscription, mb.assigned
 	}
 	next := in.applyTo(&old)
 	if mb == nil || !next.equal(&old) {
 		mb = g.writeSubscription(s, in.MemberID, next)
 	}
-	g.raiseEpoch(s, !slices.Equal(old.topics, next.topics) || g.targetEpoch >= g.epoch && g.hasUnassigned())
+	g.maybeBumpEpoch(s, !slices.Equal(old.topics, next.topics) || g.targetEpoch >= g.epoch && g.hasUnassigned())
 	g.extendSession(s, mb)
 	g.initialize(s)
-	if timeout := g.timeout(s, mb); in.Epoch == 0 && timeout > 0 {
-		w.until = s.Now.Add(timeout)
+	if delay := g.joinDelay(s, mb); in.Epoch == 0 && delay > 0 {
+		w.deadline = s.Now.Add(delay)
 		g.waiting = append(g.waiting, w)
 		g.setWakeTimer(s)
 		return
 	}
-	g.answer(s, mb, w)
+	g.completeHeartbeat(s, mb, w)
 }
 
-// answer is the end of a heartbeat.
-func (g *Group) answer(s *machine.Step, mb *member, w waitingMember) {
+// completeHeartbeat updates the target assignment, reconciles the member, and responds to its heartbeat.
+func (g *Group) completeHeartbeat(s *machine.Step, mb *member, w delayedHeartbeat) {
 	g.updateTarget(s)
 	g.reconcile(s, mb)
 	s.AllowParts()
 	g.settled = !g.hasUnassigned() && len(g.toInitialize()) == 0
-	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
-	mb.quiet = answer
-	if w.wantsAll || !w.had.Equal(mb.assigned) {
-		with := *answer
-		with.Assigned, with.IsAssigned = mb.assigned, true
-		answer = &with
+	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
+	mb.cachedResponse = resp
+	if w.wantsAssignment || !w.previous.Equal(mb.assigned) {
+		withAssignment := *resp
+		withAssignment.Assigned, withAssignment.IsAssigned = mb.assigned, true
+		resp = &withAssignment
 	}
-	s.Answer(w.ticket, answer, nil)
+	s.Answer(w.requestID, resp, nil)
 }
 
-// saysNothing tells whether the member says no more than that it is there.
-func (in *Heartbeat) saysNothing(mb *member) bool {
+// isKeepAlive reports whether the request has the member's current epoch and no new information.
+func (in *Heartbeat) isKeepAlive(mb *member) bool {
 	return in.Epoch == mb.epoch && in.Topics == nil && in.Rack == nil && in.ClientID == mb.clientID && in.ClientHost == mb.clientHost
 }
 
-// isQuiet tells whether a heartbeat of the member changes nothing.
-func (g *Group) isQuiet(mb *member) bool {
-	return mb.quiet != nil && mb.quiet.Interval == g.times().HeartbeatInterval && mb.epoch == g.targetEpoch && g.epoch <= g.targetEpoch &&
-		g.topicsSeen == g.cluster.Topics.Version() && g.settled
+// isSteady reports whether a keep-alive heartbeat of the member would change nothing, so that its cached response is
+// valid.
+func (g *Group) isSteady(mb *member) bool {
+	return mb.cachedResponse != nil && mb.cachedResponse.Interval == g.times().HeartbeatInterval && mb.epoch == g.targetEpoch && g.epoch <= g.targetEpoch &&
+		g.topicsVersion == g.cluster.Topics.Version() && g.settled
 }
 
-// applyTo returns the subscription that a member has after the request. It keeps nothing of the request's memory.
+// applyTo returns the member's subscription after the request. It does not retain the request's memory.
 func (in *Heartbeat) applyTo(old *subscription) *subscription {
 	next := *old
 	if in.Rack != nil {
@@ -93,20 +95,21 @@ func (in *Heartbeat) applyTo(old *subscription) *subscription {
 	return &next
 }
 
-// raiseEpoch begins another epoch if the members are subscribed to other topics, or if the topics are not what they were.
-func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
+// maybeBumpEpoch increments the group epoch if changed is set, or if the metadata hash of the subscribed topics has
+// changed.
+func (g *Group) maybeBumpEpoch(s *machine.Step, changed bool) {
 	version := g.cluster.Topics.Version()
-	if !changed && g.topicsSeen == version {
+	if !changed && g.topicsVersion == version {
 		return
 	}
-	g.topicsSeen = version
+	g.topicsVersion = version
 	if hash := g.topicsHash(); changed || hash != g.hash {
 		g.writeEpoch(s, g.epoch+1, hash)
 	}
 }
 
-// updateTarget makes a target assignment for the group's epoch, unless there is one. Between two there is a pause (KIP-1263). Kafka:
-// GroupMetadataManager.maybeUpdateTargetAssignment.
+// updateTarget computes a target assignment if the group epoch is ahead of the assignment epoch, and the assignment
+// interval has passed (KIP-1263). Kafka: GroupMetadataManager.maybeUpdateTargetAssignment.
 func (g *Group) updateTarget(s *machine.Step) {
 	if g.targetEpoch >= g.epoch || g.assignmentPause(s.Now) > 0 {
 		return
@@ -120,12 +123,12 @@ func (g *Group) updateTarget(s *machine.Step) {
 	g.writeTargetEpoch(s, g.epoch, s.Now.UnixMilli())
 }
 
-// assignmentPause is how long it is until the next assignment may be made.
+// assignmentPause returns the time until the next target assignment may be computed.
 func (g *Group) assignmentPause(now time.Time) time.Duration {
 	return epochs.Pause(now, g.targetAt, g.times().AssignmentInterval)
 }
 
-// assignorInput is what the assignor asks for: the topics that members are subscribed to, and the members in the order of g.order.
+// assignorInput returns the arguments of the assignor: the subscribed topics, and the members in the order of g.order.
 func (g *Group) assignorInput() ([]assign.Topic, []assign.Member) {
 	var all []topics.Topic
 	for name := range g.subscribers {
@@ -150,7 +153,8 @@ func (g *Group) assignorInput() ([]assign.Topic, []assign.Member) {
 	return out, members
 }
 
-// reconcile gives a member its target, but for topics that it is not subscribed to. Kafka: ShareGroupAssignmentBuilder.
+// reconcile moves a member directly to its target assignment, omitting topics to which it is no longer subscribed.
+// Kafka: ShareGroupAssignmentBuilder.
 func (g *Group) reconcile(s *machine.Step, mb *member) {
 	next := current{epoch: mb.epoch, previous: mb.previous}
 	if mb.epoch != g.targetEpoch {
@@ -168,7 +172,7 @@ func (g *Group) reconcile(s *machine.Step, mb *member) {
 	}
 }
 
-// validate finds the member that a heartbeat is from; nil if it is a new one.
+// validate returns the member that sent a heartbeat, or nil for a new member.
 func (g *Group) validate(in *Heartbeat) (*member, error) {
 	mb := g.members[in.MemberID]
 	fenced := kafkaproto.ErrFencedMemberEpoch.With
@@ -176,7 +180,7 @@ func (g *Group) validate(in *Heartbeat) (*member, error) {
 	case mb == nil && len(g.members) >= g.cluster.MaxSize:
 		return nil, kafkaproto.ErrGroupMaxSizeReached.With("The share group has reached its maximum capacity of %d members.", g.cluster.MaxSize)
 	case mb == nil && in.Epoch > 0:
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	case mb == nil, in.Epoch == 0:
 	case in.Epoch > mb.epoch:
 		return nil, fenced("The share group member has a greater member epoch (%d) than the one known by the group coordinator (%d). "+
@@ -188,15 +192,18 @@ func (g *Group) validate(in *Heartbeat) (*member, error) {
 	return mb, nil
 }
 
-// MayJoin tells whether a group without members takes the one that asks.
+// MayJoin validates the heartbeat that would create the group, without changing anything.
 func (g *Group) MayJoin(in *Heartbeat) error {
 	_, err := g.validate(in)
 	return err
 }
 
-func (g *membership) unknown(memberID string) error { return epochs.UnknownMember(g.id, memberID) }
+func (g *membership) unknownMemberError(memberID string) error {
+	return epochs.UnknownMember(g.id, memberID)
+}
 
-// Check refuses a request that no group accepts. Kafka: GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid.
+// Check rejects a request that is invalid for any group. Kafka:
+// GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid.
 func (in *Heartbeat) Check() error {
 	invalid := kafkaproto.ErrInvalidRequest.With
 	switch {
@@ -224,17 +231,18 @@ func (in *Heartbeat) Check() error {
 	return nil
 }
 
-// leave removes a member that says so. Kafka: GroupMetadataManager.shareGroupLeave.
+// leave handles a heartbeat with epoch -1 by removing the member. Kafka: GroupMetadataManager.shareGroupLeave.
 func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	mb := g.members[in.MemberID]
 	if mb == nil {
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	}
 	g.remove(s, mb)
 	return &HeartbeatAnswer{MemberID: in.MemberID, Epoch: in.Epoch}, nil
 }
 
-// remove removes a member. The others get its partitions with the group's next epoch. Kafka: GroupMetadataManager.shareGroupFenceMember.
+// remove removes a member. It bumps the group epoch, so that the next target assignment distributes the member's
+// partitions. Kafka: GroupMetadataManager.shareGroupFenceMember.
 func (g *Group) remove(s *machine.Step, mb *member) {
 	mb.session.Stop(s)
 	for _, version := range []int16{currentKey, targetMemberKey, subscriptionKey} {
@@ -245,20 +253,20 @@ func (g *Group) remove(s *machine.Step, mb *member) {
 	if len(g.members) == 0 {
 		g.writeTargetEpoch(s, g.epoch, 0) // there is nothing to assign
 	}
-	g.wakeWaiting(s, false) // the member's first heartbeat may be among them
+	g.wakeWaiting(s, false) // the member's first heartbeat may still be delayed
 }
 
-// Keys of timers: "share-session 5:group member", "share-retry group".
+// Prefixes of timer keys, as in "share-session 5:group member" and "share-retry group".
 const (
-	sessionTimer = "share-session "  // a member must be heard of
-	retryTimer   = "share-retry "    // share coordinators that have refused are asked again
-	waitTimer    = "share-patience " // members that have joined wait no longer for their first partitions
+	sessionTimer = "share-session "  // session timeout
+	retryTimer   = "share-retry "    // retry of failed initializations
+	waitTimer    = "share-patience " // deadline of the earliest delayed heartbeat
 )
 
-// Timers are the kinds of a share group's timers.
+// Timers lists the timer kinds of a share group.
 var Timers = machine.TimerKinds{OfGroup: []string{retryTimer, waitTimer}, OfMember: []string{sessionTimer}}
 
-// extendSession begins the time in which the member must be heard of again.
+// extendSession restarts the member's session timeout.
 func (g *Group) extendSession(s *machine.Step, mb *member) {
 	if mb.session.Key == "" {
 		mb.session.Key = machine.MemberTimer(sessionTimer, g.id, mb.id)
@@ -285,7 +293,7 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	}
 }
 
-// topicsHash changes with the topics that members are subscribed to, their partitions and racks.
+// topicsHash returns the metadata hash of the subscribed topics, which covers their partition counts and racks.
 func (g *Group) topicsHash() uint64 {
 	return topics.HashOf(g.cluster.Topics, slices.Sorted(maps.Keys(g.subscribers)))
 }

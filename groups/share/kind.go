@@ -7,15 +7,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The methods that package groups requires of every group type, other than TimerFired.
+// This file has the methods that package groups requires of every group type, except TimerFired.
 
-// Type is the type as ListGroups has it.
+// Type returns the group type that ListGroups reports.
 func (g *membership) Type() string { return "share" }
 
-// ProtocolType is the same.
+// ProtocolType returns the protocol type that ListGroups reports.
 func (g *membership) ProtocolType() string { return "share" }
 
-// State is the state as ListGroups has it.
+// State returns the state that ListGroups reports.
 func (g *membership) State() string {
 	if len(g.members) == 0 {
 		return "Empty"
@@ -23,10 +23,11 @@ func (g *membership) State() string {
 	return "Stable"
 }
 
-// MemberCount is the number of members.
+// MemberCount returns the number of members.
 func (g *membership) MemberCount() int { return len(g.members) }
 
-// Replay applies a record of the log. Those that a step has just written were applied by it.
+// Replay applies a record while the log is being loaded. It ignores live records, which the step that wrote them has
+// already applied.
 func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	if live {
 		return nil
@@ -34,7 +35,7 @@ func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	return g.replay(r)
 }
 
-// Loaded is called when this node begins to lead. All members get new sessions. What share coordinators were being told is sent again.
+// Loaded restarts all sessions when this node becomes the coordinator, and resends unfinished initializations.
 func (g *Group) Loaded(s *machine.Step) {
 	for _, mb := range g.order {
 		g.extendSession(s, mb)
@@ -42,35 +43,35 @@ func (g *Group) Loaded(s *machine.Step) {
 	g.initialize(s)
 }
 
-func (g *membership) notForConsumers() error {
+func (g *membership) notConsumerGroupError() error {
 	return kafkaproto.ErrGroupIDNotFound.With("Group %s is not a consumer group.", g.id)
 }
 
-// MayCommit refuses all: members acknowledge records, and don't commit offsets.
+// MayCommit rejects every OffsetCommit. Members of a share group acknowledge records instead of committing offsets.
 func (g *membership) MayCommit(*machine.Step, string, *string, int32, bool) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
-	return nil, g.notForConsumers()
+	return nil, g.notConsumerGroupError()
 }
 
-// MayCommitInTransaction refuses all.
+// MayCommitInTransaction rejects every TxnOffsetCommit.
 func (g *membership) MayCommitInTransaction(string, *string, int32) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
-	return nil, g.notForConsumers()
+	return nil, g.notConsumerGroupError()
 }
 
-// MayFetch lets everybody see that there are no committed offsets.
+// MayFetch allows every OffsetFetch, which finds no committed offsets.
 func (g *membership) MayFetch(*string, int32) error { return nil }
 
-// Subscribes tells whether members are subscribed to the topic.
+// Subscribes reports whether a member is subscribed to the topic.
 func (g *membership) Subscribes(topic string) bool { return g.subscribers[topic] > 0 }
 
-// UnusedSince is about committed offsets, of which there are none.
+// UnusedSince returns false, because a share group has no committed offsets that could expire.
 func (g *membership) UnusedSince(committed kafkaproto.Timestamp) (since kafkaproto.Timestamp, ok bool) {
 	return committed, false
 }
 
-// MayDeleteOffsets refuses to delete committed offsets.
-func (g *membership) MayDeleteOffsets() error { return g.notForConsumers() }
+// MayDeleteOffsets rejects every OffsetDelete.
+func (g *membership) MayDeleteOffsets() error { return g.notConsumerGroupError() }
 
-// MayDelete tells whether an admin may delete the group.
+// MayDelete returns NON_EMPTY_GROUP if the group has members.
 func (g *membership) MayDelete() error {
 	if len(g.members) > 0 {
 		return kafkaproto.ErrNonEmptyGroup
@@ -78,10 +79,10 @@ func (g *membership) MayDelete() error {
 	return nil
 }
 
-// Unused is false: a share group stays until an admin deletes it, and never becomes one of another kind.
+// Unused returns false, because a share group neither expires nor changes its type. It exists until it is deleted.
 func (g *membership) Unused() bool { return false }
 
-// Delete writes what deletes the group's own records. Kafka: ShareGroup.createGroupTombstoneRecords.
+// Delete writes the tombstones of the group's own records. Kafka: ShareGroup.createGroupTombstoneRecords.
 func (g *Group) Delete(s *machine.Step) {
 	g.deleted = true
 	for _, version := range []int16{currentKey, targetMemberKey} {
@@ -101,7 +102,7 @@ func (g *Group) Delete(s *machine.Step) {
 	s.Record(g.log.Tombstone(GroupKey))
 }
 
-// Describe tells what the group is like now. Kafka: ShareGroup.asDescribedGroup.
+// Describe returns the current state of the group. Kafka: ShareGroup.asDescribedGroup.
 func (g *Group) Describe() DescribedGroup {
 	out := DescribedGroup{State: g.State(), Epoch: g.epoch, TargetEpoch: g.targetEpoch, Assignor: assignorName, Members: make([]DescribedMember, len(g.order))}
 	for i, mb := range g.order {
@@ -117,7 +118,7 @@ func (g *Group) Describe() DescribedGroup {
 	return out
 }
 
-// Partitions are those with a place where the group stands.
+// Partitions returns the initialized partitions of existing topics.
 func (g *Group) Partitions() []NamedPartitions {
 	out := []NamedPartitions{}
 	for _, t := range g.states.ready {

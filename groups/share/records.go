@@ -10,21 +10,21 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Versions of the records' keys, which tell what a record is.
+// Key versions, which identify the record types. The comments name Kafka's records.
 const (
-	subscriptionKey = 10 // of a member
-	GroupKey        = 11 // the group's epoch; its tombstone deletes the group
-	targetKey       = 12 // the epoch of the target assignment
-	targetMemberKey = 13 // what a member is to have
-	currentKey      = 14 // what a member has
-	statesKey       = 15 // which partitions have their state with a share coordinator
+	subscriptionKey = 10 // ShareGroupMemberMetadata
+	GroupKey        = 11 // ShareGroupMetadata; its tombstone deletes the group
+	targetKey       = 12 // ShareGroupTargetAssignmentMetadata
+	targetMemberKey = 13 // ShareGroupTargetAssignmentMember
+	currentKey      = 14 // ShareGroupCurrentMemberAssignment
+	statesKey       = 15 // ShareGroupStatePartitionMetadata
 
 )
 
-// Owns tells whether a key's version is that of a record of share groups.
+// Owns reports whether a key version belongs to a share group record.
 func Owns(version int16) bool { return version >= subscriptionKey && version <= statesKey }
 
-// subscription is a member as it describes itself.
+// subscription is the metadata that a member reports about itself.
 type subscription struct {
 	rack       *string
 	clientID   string
@@ -40,17 +40,17 @@ func (x *subscription) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// equal tells whether two records would be the same.
+// equal reports whether two subscriptions would produce the same record.
 func (x *subscription) equal(y *subscription) bool {
 	sameRack := x.rack == y.rack || x.rack != nil && y.rack != nil && *x.rack == *y.rack
 	return sameRack && x.clientID == y.clientID && x.clientHost == y.clientHost && slices.Equal(x.topics, y.topics)
 }
 
-// current is what a member has now.
+// current is a member's current assignment.
 type current struct {
 	epoch    int32
-	previous int32 // the epoch before
-	state    int8  // always 0: a member of a share group has no steps to take
+	previous int32 // the previous member epoch
+	state    int8  // always 0 (stable), because share groups have no revocation
 	assigned assign.Partitions
 }
 
@@ -61,7 +61,7 @@ func (x *current) fields(c *format.Coder) {
 	epochs.PartitionFields(&x.assigned)(c)
 }
 
-// groupEpoch is the group's epoch with the hash of its topics.
+// groupEpoch is the value of the group metadata record: the group epoch and the metadata hash.
 type groupEpoch struct {
 	epoch int32
 	hash  int64
@@ -73,11 +73,11 @@ func (x *groupEpoch) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// states says which partitions have their state with a share coordinator.
+// states tracks which partitions have state in a share coordinator.
 type states struct {
-	initializing topicList // whose coordinators have been told where the group begins, and have not answered
-	ready        topicList // which members may be given
-	deleting     topicList // of which the state is being deleted; without partitions
+	initializing topicList // initialization was requested, but has not succeeded yet
+	ready        topicList // initialized, and therefore assignable
+	deleting     topicList // topics whose state is being deleted, without partitions
 }
 
 func (x *states) fields(c *format.Coder) {
@@ -97,8 +97,8 @@ func (x *states) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// replay reads a record and applies it. In whatever order they come, and whichever of them are missing, it is no error: the log may be in the
-// middle of a compaction.
+// replay decodes and applies a record. It tolerates any order of records, and missing ones, because the log may be
+// partly compacted.
 func (g *membership) replay(r machine.Record) error {
 	e, err := epochs.Open(r)
 	if err != nil {

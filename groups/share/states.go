@@ -12,52 +12,53 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A partition can be assigned once its share coordinator has stored the group's start offset. initialize sends requests for the
-// uninitialized partitions of subscribed topics, and initialized records the responses. In-flight requests are not persisted: the next
-// coordinator resends them, which is harmless for an unused partition.
+// A partition can be assigned once its share coordinator has stored the group's start offset. initialize sends requests
+// for the uninitialized partitions of subscribed topics, and initialized handles the responses. In-flight requests are
+// not persisted: the next coordinator resends them, which is harmless for an unused partition.
 
 const (
-	// firstRetry is the pause after a first refusal. A share coordinator may just be about to load.
-	firstRetry = 20 * time.Millisecond
-	// longestWait is how long a member that joins waits for its first partitions.
-	longestWait = 3 * time.Second
+	// initialBackoff is the delay before the first retry. It is short, because the share coordinator may be about to
+	// finish loading.
+	initialBackoff = 20 * time.Millisecond
+	// maxJoinDelay limits how long a joining member waits for its first partitions to be initialized.
+	maxJoinDelay = 3 * time.Second
 )
 
-// initializing is what a group does until its partitions are ready.
+// initializing is the in-memory state of a group's requests to share coordinators.
 type initializing struct {
-	underWay topicList // share coordinators have been asked to begin with these
-	retries  int       // how often some have refused in a row
-	retryAt  time.Time // zero: none has refused
-	waiting  []waitingMember
-	wakeAt   time.Time // when the first of them waits no longer; zero: nobody waits
-	// deletions counts the changes that delete something and are under way.
+	inFlight topicList // partitions with an initialization request in flight
+	retries  int       // consecutive failed attempts
+	retryAt  time.Time // zero if no retry is scheduled
+	waiting  []delayedHeartbeat
+	wakeAt   time.Time // earliest deadline in waiting; zero if it is empty
+	// deletions counts the deletions in flight.
 	deletions int
 }
 
-// waitingMember is a heartbeat that is not answered yet.
-type waitingMember struct {
-	ticket   machine.Ticket
-	id       string
-	had      assign.Partitions
-	wantsAll bool // the answer has all of the member's partitions
-	until    time.Time
+// delayedHeartbeat is a heartbeat whose response has not been sent yet.
+type delayedHeartbeat struct {
+	requestID       machine.Ticket
+	id              string
+	previous        assign.Partitions
+	wantsAssignment bool // include the assignment even if it is unchanged
+	deadline        time.Time
 }
 
-// change is what some messages to share coordinators are for.
+// change tracks the messages that one operation has sent to share coordinators.
 type change struct {
-	missing  int // messages without an outcome
-	outcomes []changed
-	finish   func(*machine.Step, []changed)
+	pending  int // messages without an outcome
+	outcomes []changeResult
+	finish   func(*machine.Step, []changeResult)
 }
 
-// changed is a message with its outcome.
-type changed struct {
+// changeResult is a message with its outcome.
+type changeResult struct {
 	StateChange
 	err error
 }
 
-// tell sends messages to share coordinators. finish is called when all have their outcome.
-func (g *Group) tell(s *machine.Step, messages []StateChange, finish func(*machine.Step, []changed)) {
+// sendChanges sends messages to their share coordinators, and calls finish when all outcomes have arrived.
+func (g *Group) sendChanges(s *machine.Step, messages []StateChange, finish func(*machine.Step, []changeResult)) {
 	if len(messages) == 0 {
 		finish(s, nil)
 		return
@@ -65,23 +66,24 @@ func (g *Group) tell(s *machine.Step, messages []StateChange, finish func(*machi
 	if messages[0].Delete {
 		g.deletions++
 	}
-	c := &change{missing: len(messages), finish: finish}
-	places := int32(0)
+	c := &change{pending: len(messages), finish: finish}
+	numPartitions := int32(0)
 	if t, ok := g.cluster.Topics.Topic(kafkaproto.ShareGroupsTopic); ok {
-		places = t.Partitions
+		numPartitions = t.Partitions
 	}
 	for _, m := range messages {
 		m.from, m.change = g, c
 		key := kafkaproto.ShareKey(m.Group, m.Topic, m.Partition)
-		s.Send(machine.Place{Topic: kafkaproto.ShareGroupsTopic, Partition: kafkaproto.CoordinatorPartition(key, places)}, m)
+		s.Send(machine.Place{Topic: kafkaproto.ShareGroupsTopic, Partition: kafkaproto.CoordinatorPartition(key, numPartitions)}, m)
 	}
 }
 
-// Returned is called with the outcome of the message. The group may have been deleted meanwhile: then it writes nothing, but whoever waits is answered.
+// Returned handles the outcome of the message. If the group has been deleted in the meantime, no records are written,
+// but a waiting request is still completed.
 func (m StateChange) Returned(s *machine.Step, err error) {
 	c := m.change
-	c.outcomes = append(c.outcomes, changed{m, err})
-	if c.missing--; c.missing > 0 {
+	c.outcomes = append(c.outcomes, changeResult{m, err})
+	if c.pending--; c.pending > 0 {
 		return
 	}
 	if m.Delete {
@@ -90,48 +92,49 @@ func (m StateChange) Returned(s *machine.Step, err error) {
 	c.finish(s, c.outcomes)
 }
 
-// toInitialize finds the topics with partitions that are neither ready nor under way.
+// toInitialize returns the subscribed topics with partitions that are neither initialized nor in flight.
 func (g *Group) toInitialize() (out []topics.Topic) {
 	for _, name := range slices.Sorted(maps.Keys(g.subscribers)) {
 		t, ok := g.cluster.Topics.Topic(name)
-		if ok && len(g.states.ready.of(t.ID))+len(g.underWay.of(t.ID)) < int(t.Partitions) {
+		if ok && len(g.states.ready.of(t.ID))+len(g.inFlight.of(t.ID)) < int(t.Partitions) {
 			out = append(out, t)
 		}
 	}
 	return out
 }
 
-// initialize has share coordinators told of partitions that no member can be given yet. Kafka: GroupMetadataManager.subscribedTopicsChangeMap.
+// initialize requests the initialization of all subscribed partitions that need it. Kafka:
+// GroupMetadataManager.subscribedTopicsChangeMap.
 func (g *Group) initialize(s *machine.Step) {
 	if !g.retryAt.IsZero() || g.deletions > 0 || g.deleted {
-		return // it is called again then
+		return // the retry timer or the end of the deletion calls it again
 	}
 	next := g.states
 	var messages []StateChange
 	for _, t := range g.toInitialize() {
-		ready, underWay := g.states.ready.of(t.ID), g.underWay.of(t.ID)
+		ready, inFlight := g.states.ready.of(t.ID), g.inFlight.of(t.ID)
 		start := kafkaproto.NoOffset
 		if len(ready) > 0 {
-			start = 0 // the topic has grown: nobody has missed the first records of the new partition
+			start = 0 // partitions were added: start at 0, so that their first records are not skipped
 		}
 		var missing []int32
 		for p := range t.Partitions {
-			if !slices.Contains(ready, p) && !slices.Contains(underWay, p) {
+			if !slices.Contains(ready, p) && !slices.Contains(inFlight, p) {
 				missing = append(missing, p)
 				messages = append(messages, StateChange{Group: g.id, Topic: t.ID, Partition: p, StateEpoch: g.epoch, Start: start})
 			}
 		}
 		next.initializing, next.deleting = next.initializing.with(t.ID, t.Name, missing...), next.deleting.without(t.ID)
-		g.underWay = g.underWay.with(t.ID, t.Name, missing...)
+		g.inFlight = g.inFlight.with(t.ID, t.Name, missing...)
 	}
 	if len(messages) == 0 {
 		return
 	}
 	g.updateStates(s, next)
-	g.tell(s, messages, g.initialized)
+	g.sendChanges(s, messages, g.initialized)
 }
 
-// updateStates writes the states if they have changed.
+// updateStates writes next if it differs from the current states.
 func (g *Group) updateStates(s *machine.Step, next states) {
 	if !next.equal(&g.states) && !g.deleted {
 		g.writeStates(s, next)
@@ -139,21 +142,22 @@ func (g *Group) updateStates(s *machine.Step, next states) {
 	}
 }
 
-// initialized takes note of partitions that are ready. Those of a topic become ready together, so that later ones are known to be new.
-func (g *Group) initialized(s *machine.Step, outcomes []changed) {
-	refused := map[kafkaproto.TopicID]error{}
+// initialized handles the outcomes of initialize. A topic's partitions become ready all together or not at all, so that
+// any partition that is initialized later is known to have been added to the topic.
+func (g *Group) initialized(s *machine.Step, outcomes []changeResult) {
+	failed := map[kafkaproto.TopicID]error{}
 	for _, o := range outcomes {
 		if o.err != nil {
-			refused[o.Topic] = o.err
+			failed[o.Topic] = o.err
 		}
 	}
-	g.begun(s, outcomes, func(o *changed) bool { return refused[o.Topic] == nil })
-	if len(refused) > 0 {
+	g.finishInitialization(s, outcomes, func(o *changeResult) bool { return failed[o.Topic] == nil })
+	if len(failed) > 0 {
 		g.retryLater(s, outcomes)
 	} else {
 		g.retries = 0
 	}
-	if len(refused) < len(outcomes) && !slices.ContainsFunc(g.waiting, func(w waitingMember) bool {
+	if len(failed) < len(outcomes) && !slices.ContainsFunc(g.waiting, func(w delayedHeartbeat) bool {
 		mb := g.members[w.id]
 		return mb != nil && g.awaitsFirstPartition(mb)
 	}) {
@@ -161,18 +165,19 @@ func (g *Group) initialized(s *machine.Step, outcomes []changed) {
 	}
 }
 
-// begun ends what was under way. Some of the partitions are ready now. There may be many, so each topic is changed once.
-func (g *Group) begun(s *machine.Step, outcomes []changed, isReady func(*changed) bool) {
-	told, ready := map[kafkaproto.TopicID][]int32{}, map[kafkaproto.TopicID][]int32{}
+// finishInitialization removes the partitions from inFlight, and marks those for which isReady returns true as ready.
+// There may be many, so it updates each topic only once.
+func (g *Group) finishInitialization(s *machine.Step, outcomes []changeResult, isReady func(*changeResult) bool) {
+	requested, ready := map[kafkaproto.TopicID][]int32{}, map[kafkaproto.TopicID][]int32{}
 	for i := range outcomes {
 		o := &outcomes[i]
-		told[o.Topic] = append(told[o.Topic], o.Partition)
+		requested[o.Topic] = append(requested[o.Topic], o.Partition)
 		if isReady(o) {
 			ready[o.Topic] = append(ready[o.Topic], o.Partition)
 		}
 	}
-	for id, partitions := range told {
-		g.underWay = g.underWay.without(id, partitions...)
+	for id, partitions := range requested {
+		g.inFlight = g.inFlight.without(id, partitions...)
 	}
 	next := g.states
 	for id, partitions := range ready {
@@ -181,36 +186,37 @@ func (g *Group) begun(s *machine.Step, outcomes []changed, isReady func(*changed
 	g.updateStates(s, next)
 }
 
-// withReady has partitions that were being initialized among those that are ready. Those that are not known any more were deleted meanwhile.
+// withReady moves partitions from initializing to ready. It skips those that are no longer initializing, because they
+// were deleted in the meantime.
 func (x states) withReady(id kafkaproto.TopicID, partitions []int32) states {
 	i, ok := x.initializing.find(id)
 	if !ok {
 		return x
 	}
-	rest := x.initializing.without(id, partitions...)
-	if ready := without(x.initializing[i].partitions, rest.of(id)); len(ready) > 0 {
-		x.ready, x.initializing = x.ready.with(id, x.initializing[i].name, ready...), rest
+	remaining := x.initializing.without(id, partitions...)
+	if ready := without(x.initializing[i].partitions, remaining.of(id)); len(ready) > 0 {
+		x.ready, x.initializing = x.ready.with(id, x.initializing[i].name, ready...), remaining
 	}
 	return x
 }
 
-// retryLater asks again those who have refused.
-func (g *Group) retryLater(s *machine.Step, outcomes []changed) {
+// retryLater schedules a retry of the failed initializations, with exponential backoff.
+func (g *Group) retryLater(s *machine.Step, outcomes []changeResult) {
 	g.settled = false
-	pause := max(backoff.Delay(firstRetry, g.cluster.InitializeRetry, g.retries), firstRetry)
-	if g.retries++; pause >= time.Second {
-		i := slices.IndexFunc(outcomes, func(o changed) bool { return o.err != nil })
-		s.Note("cannot initialize share group partitions, retrying", "group", g.id, "reason", outcomes[i].err.Error(), "backoff", pause)
+	delay := max(backoff.Delay(initialBackoff, g.cluster.InitializeRetry, g.retries), initialBackoff)
+	if g.retries++; delay >= time.Second {
+		i := slices.IndexFunc(outcomes, func(o changeResult) bool { return o.err != nil })
+		s.Note("cannot initialize share group partitions, retrying", "group", g.id, "reason", outcomes[i].err.Error(), "backoff", delay)
 	}
-	g.retryAt = s.Now.Add(pause)
+	g.retryAt = s.Now.Add(delay)
 	s.Timer(retryTimer+g.id, g.retryAt)
 }
 
-// timeout is how long a member that joins is to wait for its answer, because it could be given nothing yet, but soon. Else it would have nothing until its
-// next heartbeat.
-func (g *Group) timeout(s *machine.Step, mb *member) time.Duration {
+// joinDelay returns how long to delay the response to a joining member whose assignment would be empty now, but is
+// expected soon. Without the delay, the member would be idle until its next heartbeat.
+func (g *Group) joinDelay(s *machine.Step, mb *member) time.Duration {
 	if g.awaitsFirstPartition(mb) {
-		return longestWait
+		return maxJoinDelay
 	}
 	if g.targetEpoch < g.epoch {
 		return g.assignmentPause(s.Now)
@@ -218,7 +224,8 @@ func (g *Group) timeout(s *machine.Step, mb *member) time.Duration {
 	return 0
 }
 
-// awaitsFirstPartition tells whether all partitions that a member is subscribed to are being initialized.
+// awaitsFirstPartition reports whether the member's subscribed topics have partitions, but none of them is initialized
+// yet.
 func (g *Group) awaitsFirstPartition(mb *member) bool {
 	soon := false
 	for _, name := range mb.topics {
@@ -234,12 +241,12 @@ func (g *Group) awaitsFirstPartition(mb *member) bool {
 	return soon
 }
 
-// setWakeTimer has wakeWaiting called when the first waiting member has waited long enough.
+// setWakeTimer schedules wakeWaiting for the earliest deadline of a delayed heartbeat.
 func (g *Group) setWakeTimer(s *machine.Step) {
 	at := time.Time{}
 	for _, w := range g.waiting {
-		if at.IsZero() || w.until.Before(at) {
-			at = w.until
+		if at.IsZero() || w.deadline.Before(at) {
+			at = w.deadline
 		}
 	}
 	if !at.Equal(g.wakeAt) {
@@ -248,32 +255,34 @@ func (g *Group) setWakeTimer(s *machine.Step) {
 	}
 }
 
-// wakeWaiting answers the members that have waited for partitions: all, or those whose patience is at its end, and those that are members no more.
+// wakeWaiting completes delayed heartbeats: all of them if all is set, and otherwise those whose deadline has passed or
+// whose member was removed.
 func (g *Group) wakeWaiting(s *machine.Step, all bool) {
-	var due, rest []waitingMember
+	var due, remaining []delayedHeartbeat
 	for _, w := range g.waiting {
-		if all || !s.Now.Before(w.until) || g.members[w.id] == nil {
+		if all || !s.Now.Before(w.deadline) || g.members[w.id] == nil {
 			due = append(due, w)
 		} else {
-			rest = append(rest, w)
+			remaining = append(remaining, w)
 		}
 	}
-	g.waiting = rest
+	g.waiting = remaining
 	g.setWakeTimer(s)
 	if len(due) > 0 {
-		g.raiseEpoch(s, g.targetEpoch >= g.epoch && g.hasUnassigned())
+		g.maybeBumpEpoch(s, g.targetEpoch >= g.epoch && g.hasUnassigned())
 	}
 	for _, w := range due {
 		if mb := g.members[w.id]; mb != nil {
-			g.answer(s, mb, w)
+			g.completeHeartbeat(s, mb, w)
 		} else {
-			s.Answer(w.ticket, nil, g.unknown(w.id))
+			s.Answer(w.requestID, nil, g.unknownMemberError(w.id))
 		}
 	}
 }
 
-// hasUnassigned tells whether a partition that is ready has no member. Topics that were deleted don't count: a coordinator that was not there then still has
-// them among those that are ready. Kafka: GroupMetadataManager.initializedAssignmentPending.
+// hasUnassigned reports whether an initialized partition of a subscribed topic is missing from the target assignment.
+// It ignores deleted topics, which remain in ready if the coordinator was not loaded when they were deleted. Kafka:
+// GroupMetadataManager.initializedAssignmentPending.
 func (g *Group) hasUnassigned() bool {
 	for _, t := range g.states.ready {
 		if _, exists := g.cluster.Topics.TopicByID(t.id); !exists || g.subscribers[t.name] == 0 {
@@ -292,7 +301,8 @@ func (g *Group) hasUnassigned() bool {
 	return false
 }
 
-// TopicsDeleted forgets topics. Their share coordinators do so by themselves.
+// TopicsDeleted removes deleted topics from the group's states. Share coordinators delete their state for those topics
+// independently.
 func (g *Group) TopicsDeleted(s *machine.Step, ids []kafkaproto.TopicID) {
 	next := g.states
 	for _, id := range ids {

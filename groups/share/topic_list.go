@@ -14,7 +14,7 @@ type topicState struct {
 	partitions []int32
 }
 
-// topicList has topics in the order of their ids. Its functions return another list, and leave this one as it is.
+// topicList is a list of topics, sorted by ID. Its with and without methods leave the receiver unchanged.
 type topicList []topicState
 
 func (l topicList) find(id kafkaproto.TopicID) (int, bool) {
@@ -28,7 +28,7 @@ func (l topicList) of(id kafkaproto.TopicID) []int32 {
 	return nil
 }
 
-// with has more partitions of a topic.
+// with returns the list with partitions added to a topic.
 func (l topicList) with(id kafkaproto.TopicID, name string, partitions ...int32) topicList {
 	l = slices.Clone(l)
 	i, ok := l.find(id)
@@ -41,7 +41,7 @@ func (l topicList) with(id kafkaproto.TopicID, name string, partitions ...int32)
 	return l
 }
 
-// without has less partitions of a topic, and not the topic if none is left.
+// without returns the list with partitions removed from a topic. A topic without partitions is removed too.
 func (l topicList) without(id kafkaproto.TopicID, partitions ...int32) topicList {
 	i, ok := l.find(id)
 	if !ok {
@@ -55,16 +55,16 @@ func (l topicList) without(id kafkaproto.TopicID, partitions ...int32) topicList
 	return l
 }
 
-// without returns those partitions that are not among others. It leaves both lists as they are.
+// without returns the partitions that are not in others. It modifies neither argument.
 func without(partitions, others []int32) []int32 {
-	gone := make(map[int32]struct{}, len(others))
+	excluded := make(map[int32]struct{}, len(others))
 	for _, p := range others {
-		gone[p] = struct{}{}
+		excluded[p] = struct{}{}
 	}
-	return slices.DeleteFunc(slices.Clone(partitions), func(p int32) bool { _, ok := gone[p]; return ok })
+	return slices.DeleteFunc(slices.Clone(partitions), func(p int32) bool { _, ok := excluded[p]; return ok })
 }
 
-// sort brings what another program has written into the order that all here rely on.
+// sort establishes the order that the other methods require. It is needed for records that Kafka has written.
 func (l topicList) sort() {
 	for i := range l {
 		slices.Sort(l[i].partitions)

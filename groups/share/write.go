@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Each of these functions writes a record and applies it at once.
+// Each write function in this file writes a record, and applies it immediately.
 
 func (g *Group) writeSubscription(s *machine.Step, id string, x *subscription) *member {
 	g.log.Write(s, subscriptionKey, x.fields, id)
@@ -25,7 +25,8 @@ func (g *Group) writeTarget(s *machine.Step, mb *member, target assign.Partition
 	g.setTarget(mb.id, target, true)
 }
 
-// writeTargetEpoch ends a new target assignment. at is when it was made, 0 for one that nobody has made.
+// writeTargetEpoch writes the record that completes a new target assignment. at is the time of the assignment in Unix
+// milliseconds, or 0 if no assignor ran.
 func (g *Group) writeTargetEpoch(s *machine.Step, epoch int32, at int64) {
 	g.targetEpoch, g.targetAt = epoch, at
 	x := epochs.Epoch{Epoch: epoch, Number: at}
@@ -42,7 +43,7 @@ func (g *Group) writeStates(s *machine.Step, x states) {
 	g.states = x
 }
 
-// Records are all that the log has of the group after compaction, in the order in which Kafka writes them.
+// Records returns the records that remain of the group after compaction, in the order in which Kafka writes them.
 func (g *membership) Records() []machine.Record {
 	var s machine.Step
 	for _, mb := range g.order {

@@ -11,9 +11,9 @@ import (
 
 // Invariant checks and helpers for tests.
 
-// Check returns what is wrong in what the group knows, and tells each timer that it waits for.
+// Check verifies the group's invariants, and calls timer for each timer that the group expects.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
-	timer(beginTimer+g.id, g.beginAt)
+	timer(initialDelayTimer+g.id, g.initialDelayEnd)
 	static, owned := 0, 0
 	for i, mb := range g.order {
 		timer(mb.session.Key, mb.session.TimerAt)
@@ -33,7 +33,7 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 			return fmt.Errorf("member %s: state %d is inconsistent with the pending revocations %v", mb.id, mb.state, mb.revoking)
 		}
 		for _, t := range slices.Concat(mb.assigned.Active, mb.revoking.Active) {
-			if _, ok := mb.since[t]; !ok || g.owners[t] != mb {
+			if _, ok := mb.assignedEpochs[t]; !ok || g.owners[t] != mb {
 				return fmt.Errorf("member %s: task %v is recorded as owned by %v", mb.id, t, g.owners[t])
 			}
 		}
@@ -45,7 +45,7 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 	return g.checkProcesses()
 }
 
-// checkProcesses looks for processes that have two copies of a task's state.
+// checkProcesses verifies that no two members of a process have the same task.
 func (g *Group) checkProcesses() error {
 	type copied struct {
 		process string

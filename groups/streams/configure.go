@@ -10,20 +10,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// configuration is what follows from a topology and the topics that there are. Kafka: InternalTopicManager.
+// configuration is the result of resolving a topology against the existing topics. Kafka: ConfiguredTopology, from
+// InternalTopicManager.
 type configuration struct {
-	// subtopologies are sorted by their ids, and their internal topics have their numbers of partitions. There are none if trouble says that topics are missing
-	// or have the wrong number of partitions.
+	// subtopologies is sorted by ID, and has the partition counts of internal topics filled in. It is empty if source
+	// topics are missing, or if a topic has the wrong partition count.
 	subtopologies []Subtopology
-	tasks         []assign.Subtopology // of the same subtopologies
-	missing       []InternalTopic      // internal topics to be created, in order
-	problem       *Status              // nil: members can be given tasks
+	tasks         []assign.Subtopology // parallel to subtopologies
+	missing       []InternalTopic      // internal topics to create, sorted by name
+	problem       *Status              // nil if tasks can be assigned
 }
 
-// configure makes the configuration anew if topics of the topology have changed.
+// configure recomputes the configuration if the topology's topics have changed.
 func (g *Group) configure(t *Topology) error {
 	version := g.cluster.Topics.Version()
-	if g.configuration != nil && g.topicsSeen == version {
+	if g.configuration != nil && g.topicsVersion == version {
 		return nil
 	}
 	hash := topics.HashOf(g.cluster.Topics, t.required())
@@ -34,13 +35,14 @@ func (g *Group) configure(t *Topology) error {
 		}
 		g.configuration, g.topicsHash = c, hash
 	}
-	g.topicsSeen = version
+	g.topicsVersion = version
 	return nil
 }
 
-// configure finds out how many tasks there are, and how many partitions each internal topic has. The error is for a topology that can't work.
+// configure computes the number of tasks, and the partition count of each internal topic. It returns an error if the
+// topology is invalid. Problems that a change of topics can resolve are reported in the configuration instead.
 func configure(t *Topology, all topics.Snapshot) (*configuration, error) {
-	c := &configurer{all: all, subtopologies: t.inOrder(), decided: map[string]int32{}}
+	c := &configurer{all: all, subtopologies: t.sortedSubtopologies(), decided: map[string]int32{}}
 	missing := c.missingSources()
 	if len(missing) > 0 {
 		return &configuration{problem: &Status{MissingSourceTopics, "Source topics " + summary(missing) + " are missing."}}, nil
@@ -56,11 +58,11 @@ func configure(t *Topology, all topics.Snapshot) (*configuration, error) {
 	return c.finish(t.required())
 }
 
-// configurer is one run of configure.
+// configurer is the state of one call of configure.
 type configurer struct {
 	all           topics.Snapshot
 	subtopologies []Subtopology
-	decided       map[string]int32 // how many partitions internal topics are to have
+	decided       map[string]int32 // required partition counts of internal topics
 	tasks         []assign.Subtopology
 	problem       *Status
 }
@@ -77,7 +79,7 @@ func (c *configurer) missingSources() (names []string) {
 	return slices.Compact(names)
 }
 
-// partitions returns how many partitions a topic has, or is to have.
+// partitions returns a topic's actual partition count, or the required one if the topic does not exist yet.
 func (c *configurer) partitions(name string) (int32, bool) {
 	if t, ok := c.all.Topic(name); ok {
 		return t.Partitions, true
@@ -86,8 +88,9 @@ func (c *configurer) partitions(name string) (int32, bool) {
 	return n, ok
 }
 
-// decideRepartition gives repartition topics as many partitions as the largest input of the subtopology that writes them, unless the application has said how
-// many. That input may itself be a repartition topic. Kafka: RepartitionTopics.
+// decideRepartition sets the partition count of each repartition topic to that of the largest input of the subtopology
+// that writes it, unless the application has specified a count. That input may itself be a repartition topic, so it
+// iterates until all counts are known. Kafka: RepartitionTopics.
 func (c *configurer) decideRepartition() error {
 	counts := map[string]int32{}
 	for i := range c.subtopologies {
@@ -97,8 +100,8 @@ func (c *configurer) decideRepartition() error {
 			}
 		}
 	}
-	for open := true; open; {
-		open = false
+	for unresolved := true; unresolved; {
+		unresolved = false
 		progress := false
 		for i := range c.subtopologies {
 			for _, sink := range c.subtopologies[i].RepartitionSinks {
@@ -107,13 +110,13 @@ func (c *configurer) decideRepartition() error {
 				}
 				n := c.largestInput(&c.subtopologies[i], counts)
 				if n == 0 {
-					open = true
+					unresolved = true
 					continue
 				}
 				counts[sink], progress = n, true
 			}
 		}
-		if open && !progress {
+		if unresolved && !progress {
 			return kafkaproto.ErrStreamsInvalidTopology.With("Failed to compute number of partitions for all repartition topics. " +
 				"There may be loops in the topology that cannot be resolved.")
 		}
@@ -130,19 +133,20 @@ func (c *configurer) decideRepartition() error {
 	return nil
 }
 
-// largestInput returns the most partitions that an input of a subtopology is known to have; 0 if none is known.
-func (c *configurer) largestInput(s *Subtopology, counts map[string]int32) (most int32) {
+// largestInput returns the highest known partition count among a subtopology's inputs, or 0 if none is known.
+func (c *configurer) largestInput(s *Subtopology, counts map[string]int32) (maxPartitions int32) {
 	for _, t := range s.RepartitionSources {
-		most = max(most, counts[t.Name])
+		maxPartitions = max(maxPartitions, counts[t.Name])
 	}
 	for _, name := range s.Sources {
 		n, _ := c.partitions(name)
-		most = max(most, n)
+		maxPartitions = max(maxPartitions, n)
 	}
-	return most
+	return maxPartitions
 }
 
-// alignCopartitioned gives repartition topics the same number of partitions as the topics that they are joined with. Kafka: CopartitionedTopicsEnforcer.
+// alignCopartitioned gives repartition topics the same partition count as the topics with which they are joined. Kafka:
+// CopartitionedTopicsEnforcer.
 func (c *configurer) alignCopartitioned() error {
 	fixed, repartition := map[string]bool{}, map[string]bool{}
 	for i := range c.subtopologies {
@@ -164,7 +168,7 @@ func (c *configurer) alignCopartitioned() error {
 	return nil
 }
 
-// copartitioned returns the names of the topics of a group, each once, in order.
+// copartitioned returns the topic names of a copartition group, sorted and without duplicates.
 func (s *Subtopology) copartitioned(group Copartitioned) (names []string, err error) {
 	for _, list := range []struct {
 		indexes []int16
@@ -185,7 +189,8 @@ func (c *configurer) alignGroup(names []string, repartition, fixed map[string]bo
 	if len(names) == 0 {
 		return
 	}
-	// Topics that nobody can change decide: those of others, or else repartition topics with a fixed number.
+	// Topics whose partition count cannot be chosen determine it: external topics, or failing that, repartition topics
+	// with a fixed count.
 	deciding := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return repartition[name] })
 	onlyRepartition := len(deciding) == 0
 	if onlyRepartition {
@@ -221,7 +226,7 @@ func (c *configurer) alignGroup(names []string, repartition, fixed map[string]bo
 	}
 }
 
-// sizes prints how many partitions topics have, as Java prints a map.
+// sizes formats the partition counts of topics as Java prints a map.
 func (c *configurer) sizes(names []string) string {
 	out := "{"
 	for i, name := range names {
@@ -234,7 +239,8 @@ func (c *configurer) sizes(names []string) string {
 	return out + "}"
 }
 
-// decideChangelogs counts the tasks of each subtopology, and gives its changelogs one partition for each. Kafka: ChangelogTopics.
+// decideChangelogs computes the task count of each subtopology, and gives its changelog topics one partition per task.
+// Kafka: ChangelogTopics.
 func (c *configurer) decideChangelogs() error {
 	for i := range c.subtopologies {
 		s := &c.subtopologies[i]
@@ -254,7 +260,7 @@ func (c *configurer) decideChangelogs() error {
 	return nil
 }
 
-// finish fills in the numbers of partitions, and compares them with those of the internal topics that there are.
+// finish fills in the partition counts of internal topics, and compares them with the existing topics.
 func (c *configurer) finish(required []string) (*configuration, error) {
 	expected := map[string]InternalTopic{}
 	fill := func(of []InternalTopic) []InternalTopic {
@@ -292,7 +298,7 @@ func (c *configurer) finish(required []string) (*configuration, error) {
 	return out, nil
 }
 
-// tasksOf returns how many tasks a subtopology has; false if there is none with this id.
+// tasksOf returns the task count of a subtopology, or false if the subtopology does not exist.
 func (c *configuration) tasksOf(subtopology string) (int32, bool) {
 	for _, s := range c.tasks {
 		if s.ID == subtopology {

@@ -6,7 +6,8 @@ import (
 	"github.com/streambus/streambus/groups/assign"
 )
 
-// endpoints lists the endpoints of all members, with the partitions from which the state behind them comes. Kafka: EndpointToPartitionsManager.
+// endpoints returns the Interactive Queries endpoint of each member, with the input partitions of its tasks. Kafka:
+// EndpointToPartitionsManager.
 func (g *Group) endpoints() []EndpointPartitions {
 	out := []EndpointPartitions{}
 	for _, mb := range g.order {
@@ -18,7 +19,7 @@ func (g *Group) endpoints() []EndpointPartitions {
 	return out
 }
 
-// inputsOf are the partitions that tasks read.
+// inputsOf returns the partitions that the tasks read.
 func (g *Group) inputsOf(tasks assign.Tasks) []TopicPartitions {
 	out := []TopicPartitions{}
 	for _, of := range bySubtopology(tasks) {
@@ -33,7 +34,7 @@ func (g *Group) inputsOf(tasks assign.Tasks) []TopicPartitions {
 	return out
 }
 
-// inputsOf are the topics that a subtopology reads, each once, in order.
+// inputsOf returns the topics that a subtopology reads, sorted and without duplicates.
 func (t *Topology) inputsOf(subtopology string) (names []string) {
 	for i := range t.Subtopologies {
 		if t.Subtopologies[i].ID == subtopology {

@@ -11,12 +11,13 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// StreamsHeartbeat takes a member one step further: what it says of itself, the topology and the topics that it needs, the group's epoch, the target
-// assignment, and then what the member is to do to get there. Kafka: GroupMetadataManager.streamsGroupHeartbeat.
+// StreamsHeartbeat handles a StreamsGroupHeartbeat. It validates the request and the topology, stores the member's
+// metadata, updates the group epoch and the target assignment, and reconciles the member. Kafka:
+// GroupMetadataManager.streamsGroupHeartbeat.
 func (g *Group) StreamsHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch < 0 {
-		answer, err := g.leave(s, in)
-		s.Answer(t, answer, err)
+		resp, err := g.leave(s, in)
+		s.Answer(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
@@ -24,9 +25,9 @@ func (g *Group) StreamsHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbea
 		s.Answer(t, nil, err)
 		return
 	}
-	if mb != nil && mb.id == in.MemberID && in.saysNothing(mb) && g.isQuiet(mb, in) {
+	if mb != nil && mb.id == in.MemberID && in.isKeepAlive(mb) && g.isSteady(mb, in) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.quiet, nil)
+		s.Answer(t, mb.cachedResponse, nil)
 		return
 	}
 	if g.topology == nil {
@@ -41,9 +42,9 @@ func (g *Group) StreamsHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbea
 	s.Answer(t, g.advance(s, mb, in), nil)
 }
 
-// advance is StreamsHeartbeat for a member that may have changed, or has something to do. mb is nil for a new one.
+// advance handles a validated heartbeat for which the cached response is not sufficient. mb is nil for a new member.
 func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatAnswer {
-	answer := &HeartbeatAnswer{MemberID: in.MemberID}
+	resp := &HeartbeatAnswer{MemberID: in.MemberID}
 	var before member
 	if mb != nil {
 		before = *mb
@@ -54,65 +55,65 @@ func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatAn
 	}
 	mb, changed := g.update(s, mb, in)
 	if mb.topologyEpoch < g.topology.Epoch {
-		answer.tell(StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.", mb.topologyEpoch, g.topology.Epoch)
+		resp.addStatus(StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.", mb.topologyEpoch, g.topology.Epoch)
 	}
-	g.raiseEpoch(s, changed)
+	g.maybeBumpEpoch(s, changed)
 	if wait > 0 {
-		g.beginAt = s.Now.Add(wait)
-		s.Timer(beginTimer+g.id, g.beginAt)
+		g.initialDelayEnd = s.Now.Add(wait)
+		s.Timer(initialDelayTimer+g.id, g.initialDelayEnd)
 	}
 	if delayed := g.updateTarget(s); delayed != "" {
-		answer.tell(AssignmentDelayed, "Assignment delayed due to the configured %s.", delayed)
+		resp.addStatus(AssignmentDelayed, "Assignment delayed due to the configured %s.", delayed)
 	}
-	owned, tells := in.owned()
-	g.reconcile(s, mb, &owned, tells)
+	owned, reportsOwned := in.owned()
+	g.reconcile(s, mb, &owned, reportsOwned)
 	s.AllowParts()
 	g.extendSession(s, mb)
 	if in.ShutDown && g.shutDownBy == "" {
 		g.shutDownBy = mb.id
 	}
 	moved := !before.assigned.equal(&mb.assigned)
-	if !same(before.endpoint, mb.endpoint) || moved && mb.endpoint != nil {
+	if !equalPtr(before.endpoint, mb.endpoint) || moved && mb.endpoint != nil {
 		g.endpointEpoch++
 	}
-	g.complete(answer, mb, in.KnowsTags)
-	if len(answer.Statuses) == 0 {
-		quiet := *answer
-		mb.quiet, mb.quietUnder = &quiet, g.settings()
+	g.complete(resp, mb, in.KnowsTags)
+	if len(resp.Statuses) == 0 {
+		cached := *resp
+		mb.cachedResponse, mb.cachedSettings = &cached, g.settings()
 	}
-	if in.Epoch == 0 || moved || tells && !owned.equal(&mb.assigned) { // else it has not heard of it
-		answer.IsAssigned, answer.Active, answer.Standby, answer.Warmup = true, mb.assigned.Active, mb.assigned.Standby, mb.assigned.Warmup
+	if in.Epoch == 0 || moved || reportsOwned && !owned.equal(&mb.assigned) { // the last case covers a lost response
+		resp.IsAssigned, resp.Active, resp.Standby, resp.Warmup = true, mb.assigned.Active, mb.assigned.Standby, mb.assigned.Warmup
 	}
 	if in.EndpointEpoch != g.endpointEpoch {
-		answer.TellsEndpoints, answer.Endpoints = true, g.endpoints()
+		resp.TellsEndpoints, resp.Endpoints = true, g.endpoints()
 	}
-	return answer
+	return resp
 }
 
-// tell adds a status.
-func (a *HeartbeatAnswer) tell(code StatusCode, text string, args ...any) {
+// addStatus adds a status to the response.
+func (a *HeartbeatAnswer) addStatus(code StatusCode, text string, args ...any) {
 	a.Statuses = append(a.Statuses, Status{code, fmt.Sprintf(text, args...)})
 }
 
-// complete fills in what a member is told each time.
-func (g *Group) complete(answer *HeartbeatAnswer, mb *member, knowsTags bool) {
+// complete fills in the fields that every response carries.
+func (g *Group) complete(resp *HeartbeatAnswer, mb *member, knowsTags bool) {
 	o := g.settings()
-	answer.Epoch, answer.Interval, answer.OffsetInterval, answer.RecoveryLag = mb.epoch, o.HeartbeatInterval, o.OffsetInterval, o.RecoveryLag
-	answer.EndpointEpoch = g.endpointEpoch
+	resp.Epoch, resp.Interval, resp.OffsetInterval, resp.RecoveryLag = mb.epoch, o.HeartbeatInterval, o.OffsetInterval, o.RecoveryLag
+	resp.EndpointEpoch = g.endpointEpoch
 	if problem := g.configuration.problem; problem != nil {
-		answer.Statuses = append(answer.Statuses, *problem)
-		answer.MissingTopics = g.configuration.missing
+		resp.Statuses = append(resp.Statuses, *problem)
+		resp.MissingTopics = g.configuration.missing
 	}
 	if g.shutDownBy != "" {
-		answer.tell(ShutdownApplication, "Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", g.shutDownBy)
+		resp.addStatus(ShutdownApplication, "Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", g.shutDownBy)
 	}
 	if missing := g.missingTags(mb); knowsTags && len(missing) > 0 {
-		answer.tell(MissingClientTags, "Missing required client tags for rack-aware standby assignment: [%s]. "+
+		resp.addStatus(MissingClientTags, "Missing required client tags for rack-aware standby assignment: [%s]. "+
 			"Configure them via 'client.tag.<tagKey>' in your Streams config.", strings.Join(missing, ", "))
 	}
 }
 
-// missingTags returns the tags that a member must have and has not.
+// missingTags returns the required client tags that the member lacks.
 func (g *Group) missingTags(mb *member) (missing []string) {
 	if g.settings().RequiredTags == "" {
 		return nil
@@ -125,19 +126,21 @@ func (g *Group) missingTags(mb *member) (missing []string) {
 	return missing
 }
 
-// saysNothing tells whether the member says no more than that it is there.
-func (in *Heartbeat) saysNothing(mb *member) bool {
+// isKeepAlive reports whether the request has the member's current epoch and no new information.
+func (in *Heartbeat) isKeepAlive(mb *member) bool {
 	return in.Epoch == mb.epoch && in.RebalanceTimeout < 0 && in.Rack == nil && in.Process == nil && in.Endpoint == nil && in.Tags == nil && in.Active == nil &&
 		in.Offsets == nil && in.Ends == nil && !in.ShutDown && in.ClientID == mb.clientID && in.ClientHost == mb.clientHost
 }
 
-// isQuiet tells whether such a heartbeat changes nothing. validate has looked at the topics.
-func (g *Group) isQuiet(mb *member, in *Heartbeat) bool {
-	return mb.quiet != nil && mb.quietUnder == g.settings() && mb.isReconciledTo(g.targetEpoch) && g.epoch <= g.targetEpoch && g.topicsHash == g.hash &&
-		in.EndpointEpoch == g.endpointEpoch && mb.quiet.EndpointEpoch == g.endpointEpoch && g.shutDownBy == "" && g.beginAt.IsZero()
+// isSteady reports whether a keep-alive heartbeat of the member would change nothing, so that its cached response is
+// valid. validate has already refreshed topicsHash.
+func (g *Group) isSteady(mb *member, in *Heartbeat) bool {
+	return mb.cachedResponse != nil && mb.cachedSettings == g.settings() && mb.isReconciledTo(g.targetEpoch) && g.epoch <= g.targetEpoch && g.topicsHash == g.hash &&
+		in.EndpointEpoch == g.endpointEpoch && mb.cachedResponse.EndpointEpoch == g.endpointEpoch && g.shutDownBy == "" && g.initialDelayEnd.IsZero()
 }
 
-// update writes what the member says of itself, if that has changed. changed tells whether the assignment may depend on it. mb is nil for a new member.
+// update writes the member's metadata if the request changes it. mb is nil for a new member. changed reports whether
+// the change may affect the assignment.
 func (g *Group) update(s *machine.Step, mb *member, in *Heartbeat) (_ *member, changed bool) {
 	old := description{topologyEpoch: epochs.None, rebalanceTimeout: -1}
 	if mb != nil {
@@ -146,7 +149,7 @@ func (g *Group) update(s *machine.Step, mb *member, in *Heartbeat) (_ *member, c
 	next := in.applyTo(&old)
 	if mb == nil || !next.equal(&old) {
 		mb = g.writeDescription(s, in.MemberID, next)
-		changed = in.InstanceID == nil || !next.runsAs(&old)
+		changed = in.InstanceID == nil || !next.equalForAssignment(&old)
 	}
 	if in.Offsets != nil {
 		mb.offsets = cloneOffsets(in.Offsets)
@@ -157,12 +160,12 @@ func (g *Group) update(s *machine.Step, mb *member, in *Heartbeat) (_ *member, c
 	return mb, changed
 }
 
-// applyTo returns the description that a member has after the request. It keeps nothing of the request's memory.
+// applyTo returns the member's metadata after the request. It does not retain the request's memory.
 func (in *Heartbeat) applyTo(old *description) *description {
 	next := *old
-	update := func(to **string, said *string) {
-		if said != nil {
-			copied := strings.Clone(*said)
+	update := func(to **string, value *string) {
+		if value != nil {
+			copied := strings.Clone(*value)
 			*to = &copied
 		}
 	}
@@ -203,8 +206,9 @@ func cloneOffsets(offsets []assign.TaskOffset) []assign.TaskOffset {
 	return out
 }
 
-// raiseEpoch begins another epoch if a member, the topics or the properties of the assignment are not what they were.
-func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
+// maybeBumpEpoch increments the group epoch if changed is set, or if the topics, the validity of the topology or the
+// assignment configs have changed.
+func (g *Group) maybeBumpEpoch(s *machine.Step, changed bool) {
 	next := g.groupEpoch
 	next.hash, next.configs, next.validated = g.topicsHash, g.settings().configs(), epochs.None
 	if g.configuration.problem == nil {
@@ -216,7 +220,7 @@ func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
 	}
 }
 
-// configs are the properties that assignments depend on, with Kafka's names.
+// configs returns the settings on which assignments depend, under Kafka's names.
 func (o Settings) configs() []Pair {
 	out := []Pair{{"num.standby.replicas", fmt.Sprint(o.Standbys)}}
 	if o.RequiredTags != "" {
@@ -225,13 +229,14 @@ func (o Settings) configs() []Pair {
 	return out
 }
 
-// replaceStatic gives the place of a static member to the one that came back under another id. Kafka: GroupMetadataManager.replaceStreamsMember.
+// replaceStatic transfers a static member's metadata and assignments to its new member ID. Kafka:
+// GroupMetadataManager.replaceStreamsMember.
 func (g *Group) replaceStatic(s *machine.Step, old *member, id string) *member {
-	description, target, now := old.description, old.target, old.current
-	now.epoch, now.previous = 0, 0
+	description, target, assignment := old.description, old.target, old.current
+	assignment.epoch, assignment.previous = 0, 0
 	g.writeRemoval(s, old)
 	mb := g.writeDescription(s, id, &description)
 	g.writeTarget(s, mb, target)
-	g.writeCurrent(s, mb, &now)
+	g.writeCurrent(s, mb, &assignment)
 	return mb
 }

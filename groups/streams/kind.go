@@ -8,15 +8,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The methods that package groups requires of every group type, other than TimerFired.
+// This file has the methods that package groups requires of every group type, except TimerFired.
 
-// Type is the type as ListGroups has it.
+// Type returns the group type that ListGroups reports.
 func (g *membership) Type() string { return "streams" }
 
-// ProtocolType is the same.
+// ProtocolType returns the protocol type that ListGroups reports.
 func (g *membership) ProtocolType() string { return "streams" }
 
-// State is the state as ListGroups has it.
+// State returns the state that ListGroups reports. It is derived from the epochs, and not stored.
 func (g *membership) State() string {
 	switch {
 	case len(g.members) == 0:
@@ -31,10 +31,11 @@ func (g *membership) State() string {
 	return "Stable"
 }
 
-// MemberCount is the number of members.
+// MemberCount returns the number of members.
 func (g *membership) MemberCount() int { return len(g.members) }
 
-// Replay applies a record of the log. Those that a step has just written were applied by it.
+// Replay applies a record while the log is being loaded. It ignores live records, which the step that wrote them has
+// already applied.
 func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	if live {
 		return nil
@@ -42,18 +43,19 @@ func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	return g.replay(r)
 }
 
-// Loaded is called when this node begins to lead. All members get new sessions.
+// Loaded restarts all sessions and revocation timeouts when this node becomes the coordinator.
 func (g *Group) Loaded(s *machine.Step) {
 	for _, mb := range g.order {
 		g.extendSession(s, mb)
 		if mb.state == unrevoked {
-			g.beginRebalance(s, mb)
+			g.startRevocationTimer(s, mb)
 		}
 	}
 }
 
-// MayCommit tells whether the caller may commit offsets. Without members anybody may who names no epoch. A member with an older epoch may commit those
-// of tasks that it had then (KIP-1251): check refuses the others.
+// MayCommit validates an OffsetCommit. An empty group accepts any commit without an epoch. A member may commit with an
+// older epoch for the tasks that it has owned since that epoch (KIP-1251). In that case check is not nil, and the
+// caller must call it for each partition.
 func (g *Group) MayCommit(_ *machine.Step, memberID string, _ *string, epoch int32, knowsEpochs bool) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
 	if epoch < 0 && len(g.members) == 0 {
 		return nil, nil
@@ -61,21 +63,22 @@ func (g *Group) MayCommit(_ *machine.Step, memberID string, _ *string, epoch int
 	mb := g.members[memberID]
 	switch {
 	case mb == nil:
-		return nil, g.unknown(memberID)
+		return nil, g.unknownMemberError(memberID)
 	case !knowsEpochs:
 		return nil, kafkaproto.ErrUnsupportedVersion.With("OffsetCommit version 9 or above must be used by members using the streams group protocol")
 	}
 	return g.mayCommit(mb, epoch)
 }
 
-// MayCommitInTransaction is MayCommit for offsets that are part of a transaction. Producers need not say anything of their group.
+// MayCommitInTransaction is MayCommit for a TxnOffsetCommit. A request without a member ID, instance ID or epoch is not
+// validated.
 func (g *Group) MayCommitInTransaction(memberID string, instance *string, epoch int32) (check func(kafkaproto.TopicID, kafkaproto.PartitionID) error, err error) {
 	if epoch < 0 && (len(g.members) == 0 || memberID == "" && instance == nil) {
 		return nil, nil
 	}
 	mb := g.members[memberID]
 	if mb == nil {
-		return nil, g.unknown(memberID)
+		return nil, g.unknownMemberError(memberID)
 	}
 	return g.mayCommit(mb, epoch)
 }
@@ -94,7 +97,7 @@ func (g *Group) mayCommit(mb *member, epoch int32) (check func(kafkaproto.TopicI
 		if !ok {
 			return stale("Topic %s is not in the topology.", topic.Name)
 		}
-		since, ok := mb.since[assign.Task{Subtopology: subtopology, Partition: int32(partition)}]
+		since, ok := mb.assignedEpochs[assign.Task{Subtopology: subtopology, Partition: int32(partition)}]
 		switch {
 		case !ok:
 			return stale("Task %s-%d is not assigned or pending revocation for member.", subtopology, partition)
@@ -105,7 +108,8 @@ func (g *Group) mayCommit(mb *member, epoch int32) (check func(kafkaproto.TopicI
 	}, nil
 }
 
-// MayFetch tells whether the caller may read committed offsets. Who names no member may.
+// MayFetch validates an OffsetFetch. A request without a member ID and epoch, as from an admin client, is always
+// allowed.
 func (g *membership) MayFetch(memberID *string, epoch int32) error {
 	if memberID == nil && epoch < 0 {
 		return nil
@@ -117,28 +121,28 @@ func (g *membership) MayFetch(memberID *string, epoch int32) error {
 	mb := g.members[id]
 	switch {
 	case mb == nil:
-		return g.unknown(id)
+		return g.unknownMemberError(id)
 	case mb.epoch != epoch:
 		return kafkaproto.ErrStaleMemberEpoch.With("The received member epoch %d does not match the expected member epoch %d.", epoch, mb.epoch)
 	}
 	return nil
 }
 
-// Subscribes tells whether members may use the topic's offsets.
+// Subscribes reports whether the group has members, and its topology reads the topic.
 func (g *membership) Subscribes(topic string) bool {
 	_, ok := g.inputs[topic]
 	return ok && len(g.members) > 0
 }
 
-// UnusedSince is the time since which an offset of a topic that is not read counts as unused, if it was committed at the given time.
+// UnusedSince returns the commit time, from which retention is measured for topics that the group does not read.
 func (g *membership) UnusedSince(committed kafkaproto.Timestamp) (since kafkaproto.Timestamp, ok bool) {
 	return committed, true
 }
 
-// MayDeleteOffsets tells whether offsets may be deleted of topics that the topology does not read.
+// MayDeleteOffsets allows every OffsetDelete. The caller checks each topic with Subscribes.
 func (g *membership) MayDeleteOffsets() error { return nil }
 
-// MayDelete tells whether an admin may delete the group.
+// MayDelete returns NON_EMPTY_GROUP if the group has members.
 func (g *membership) MayDelete() error {
 	if len(g.members) > 0 {
 		return kafkaproto.ErrNonEmptyGroup
@@ -146,10 +150,10 @@ func (g *membership) MayDelete() error {
 	return nil
 }
 
-// Unused tells whether the group has no members.
+// Unused reports whether the group has no members.
 func (g *membership) Unused() bool { return len(g.members) == 0 }
 
-// Delete writes what deletes the group's own records. Kafka: StreamsGroup.createGroupTombstoneRecords.
+// Delete writes the tombstones of the group's own records. Kafka: StreamsGroup.createGroupTombstoneRecords.
 func (g *Group) Delete(s *machine.Step) {
 	for _, version := range []int16{currentKey, targetMemberKey} {
 		for _, mb := range g.order {
@@ -161,16 +165,16 @@ func (g *Group) Delete(s *machine.Step) {
 		s.Record(g.log.Tombstone(descriptionKey, mb.id))
 		mb.stopTimers(s)
 	}
-	g.stopWaiting(s)
+	g.cancelInitialDelay(s)
 	s.Record(g.log.Tombstone(GroupKey))
 	s.Record(g.log.Tombstone(topologyKey))
 }
 
-// Describe tells what the group is like now. Kafka: StreamsGroup.asDescribedGroup.
+// Describe returns the current state of the group. Kafka: StreamsGroup.asDescribedGroup.
 func (g *Group) Describe() DescribedGroup {
 	out := DescribedGroup{State: g.State(), Epoch: g.epoch, TargetEpoch: g.targetEpoch, Assignor: assignorName, Members: make([]DescribedMember, len(g.order))}
 	if g.topology != nil {
-		out.Topology = Topology{Epoch: g.topology.Epoch, Subtopologies: g.topology.inOrder()}
+		out.Topology = Topology{Epoch: g.topology.Epoch, Subtopologies: g.topology.sortedSubtopologies()}
 	}
 	if c := g.configuration; c != nil && c.problem == nil {
 		out.Topology.Subtopologies = c.subtopologies

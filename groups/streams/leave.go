@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// leave removes a member that says so. A static one may say that it will be back: then its tasks wait for it until its session ends. Kafka:
+// leave handles a heartbeat with a negative epoch. With epoch -2, a static member leaves temporarily, and its tasks
+// stay reserved until its session expires. Otherwise the member is removed. Kafka:
 // GroupMetadataManager.streamsGroupLeave.
 func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	mb := g.members[in.MemberID]
@@ -19,32 +20,34 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 		}
 	}
 	if mb == nil {
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	}
 	if in.ShutDown && g.shutDownBy == "" {
 		g.shutDownBy = mb.id
 	}
-	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
+	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away {
-		mb.rebalance.Stop(s) // it has given up all
-		g.writeCurrent(s, mb, mb.away())
-		return answer, nil
+		mb.rebalance.Stop(s) // it has revoked all tasks
+		g.writeCurrent(s, mb, mb.temporarilyLeft())
+		return resp, nil
 	}
 	g.remove(s, mb)
-	return answer, nil
+	return resp, nil
 }
 
-// away is a static member that will be back under another id. From then on its old id can't commit offsets.
-func (mb *member) away() *current {
+// temporarilyLeft returns the state of a static member that will rejoin with a new member ID. Its epoch of -2 fences
+// commits with the old ID. The assignment epochs are reset to 0, the epoch with which its replacement starts.
+func (mb *member) temporarilyLeft() *current {
 	x := mb.current
-	x.epoch, x.revoking, x.since = epochs.Away, Tasks{}, map[assign.Task]int32{}
+	x.epoch, x.revoking, x.assignedEpochs = epochs.Away, Tasks{}, map[assign.Task]int32{}
 	for _, t := range x.assigned.Active {
-		x.since[t] = 0
+		x.assignedEpochs[t] = 0
 	}
 	return &x
 }
 
-// remove removes a member. Its tasks are free, and the others get them with the group's next epoch. Kafka: GroupMetadataManager.streamsGroupFenceMember.
+// remove fences a member, which frees its tasks immediately. It bumps the group epoch, so that the next target
+// assignment distributes them. Kafka: GroupMetadataManager.streamsGroupFenceMember.
 func (g *Group) remove(s *machine.Step, mb *member) {
 	g.writeRemoval(s, mb)
 	next := g.groupEpoch
@@ -53,14 +56,14 @@ func (g *Group) remove(s *machine.Step, mb *member) {
 	if len(g.members) == 0 {
 		g.writeTargetEpoch(s, g.epoch, 0) // there is nothing to assign
 		g.shutDownBy = ""
-		g.stopWaiting(s)
+		g.cancelInitialDelay(s)
 	}
 }
 
-// stopWaiting ends the time in which a new group waits for more members.
-func (g *Group) stopWaiting(s *machine.Step) {
-	if !g.beginAt.IsZero() {
-		s.Timer(beginTimer+g.id, time.Time{})
-		g.beginAt = time.Time{}
+// cancelInitialDelay cancels the initial rebalance delay.
+func (g *Group) cancelInitialDelay(s *machine.Step) {
+	if !g.initialDelayEnd.IsZero() {
+		s.Timer(initialDelayTimer+g.id, time.Time{})
+		g.initialDelayEnd = time.Time{}
 	}
 }

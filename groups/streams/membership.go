@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/groups/epochs"
 )
 
-// findOrAdd returns a member, which the first of its records adds.
+// findOrAdd returns the member with the ID, and adds it if necessary. Any of a member's records may be the first to be
+// replayed.
 func (g *membership) findOrAdd(id string) *member {
 	if mb := g.members[id]; mb != nil {
 		return mb
@@ -34,7 +35,7 @@ func (g *membership) removeMember(id string) {
 func (g *membership) setDescription(id string, x *description) {
 	mb := g.findOrAdd(id)
 	g.forgetInstance(mb)
-	if mb.description, mb.quiet = *x, nil; x.instance != nil {
+	if mb.description, mb.cachedResponse = *x, nil; x.instance != nil {
 		g.static[*x.instance] = mb
 	}
 }
@@ -58,7 +59,7 @@ func (g *membership) setCurrent(id string, x *current, exists bool) {
 	}
 	mb := g.findOrAdd(id)
 	g.release(mb)
-	mb.current, mb.quiet = *x, nil
+	mb.current, mb.cachedResponse = *x, nil
 	for _, ts := range []assign.Tasks{x.assigned.Active, x.revoking.Active} {
 		for _, t := range ts {
 			g.owners[t] = mb
@@ -66,7 +67,7 @@ func (g *membership) setCurrent(id string, x *current, exists bool) {
 	}
 }
 
-// release forgets that a member has active tasks. Others may have got some of them meanwhile.
+// release removes a member's active tasks from owners, except those that another member has claimed in the meantime.
 func (g *membership) release(mb *member) {
 	for _, ts := range []assign.Tasks{mb.assigned.Active, mb.revoking.Active} {
 		for _, t := range ts {

@@ -7,171 +7,185 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Reconciliation moves a member towards its target assignment, one step per heartbeat, like Kafka's CurrentAssignmentBuilder.
+// This file implements reconciliation, which moves a member towards its target assignment by at most one transition per
+// heartbeat (Kafka: CurrentAssignmentBuilder). The epochs and states are those that reconcile.go in package consumer
+// explains:
 //
-//	stable      it has its target's tasks, and the target's epoch
-//	unrevoked   it still runs tasks that it must revoke. Until it confirms the revocation, it keeps its epoch
-//	unreleased  it has the target's epoch, but others still run some of its tasks
+//	stable      It owns exactly its target tasks for its member epoch.
+//	unrevoked   It must revoke tasks. It does not reach the assignment epoch, or get new tasks, until it confirms that.
+//	unreleased  It has reached the assignment epoch, but other members still own some of its target tasks.
 //
-// So an active task never has two members, and no process has two copies of a task's state. Where a member has a standby task that is to be active, or the other
-// way round, it changes in one step, so that the state can stay where it is.
+// There are two invariants: an active task never has two owners, and no two members of a process have the same task in
+// any role. If a task only changes its role on the same member, such as from standby to active, it does so without
+// being revoked first, so that its state can stay in place.
 
-// isReconciledTo tells whether the member has all that the target of an epoch gives it.
+// isReconciledTo reports whether the member is stable at the given assignment epoch.
 func (x *current) isReconciledTo(epoch int32) bool { return x.state == stable && x.epoch == epoch }
 
-// reconcile takes a member one step towards its target. owned is what it says that it runs; tells is false if it says nothing.
-func (g *Group) reconcile(s *machine.Step, mb *member, owned *Tasks, tells bool) {
+// reconcile moves a member one transition towards its target assignment. owned lists the tasks that the member reports,
+// and is only valid if reportsOwned is set.
+func (g *Group) reconcile(s *machine.Step, mb *member, owned *Tasks, reportsOwned bool) {
 	if mb.isReconciledTo(g.targetEpoch) {
 		return
 	}
-	x := &step{Group: g, mb: mb, owned: owned, tells: tells}
+	x := &reconciler{Group: g, mb: mb, owned: owned, reportsOwned: reportsOwned}
 	next := x.next()
 	if next == nil || next.equal(&mb.current) {
 		return
 	}
 	g.writeCurrent(s, mb, next)
 	if next.state == unrevoked {
-		g.beginRebalance(s, mb)
+		g.startRevocationTimer(s, mb)
 	} else {
 		mb.rebalance.Stop(s)
 	}
 }
 
-// step is one step of a member.
-type step struct {
+// reconciler computes one transition of one member.
+type reconciler struct {
 	*Group
-	mb    *member
-	owned *Tasks
-	tells bool
-	peers []*member // other threads of its process
+	mb           *member
+	owned        *Tasks
+	reportsOwned bool
+	peers        []*member // the other members in the same process
 }
 
-// next returns what the member is to be now; nil if it has to stay as it is.
-func (x *step) next() *current {
+// next returns the member's next state, or nil if it cannot advance.
+func (x *reconciler) next() *current {
 	switch epoch := x.mb.epoch; x.mb.state {
 	case stable, unreleased:
-		return x.towardsTarget(epoch)
+		return x.computeNextAssignment(epoch)
 	case unrevoked:
-		if x.runs(&x.mb.revoking) {
+		if x.ownsAny(&x.mb.revoking) {
 			return nil
 		}
-		return x.towardsTarget(epoch + 1)
+		return x.computeNextAssignment(epoch + 1)
 	}
-	return x.towardsTarget(x.targetEpoch) // a state of a later version of Kafka; the member has nothing
+	return x.computeNextAssignment(x.targetEpoch) // a state from a later Kafka version; the member owns nothing
 }
 
-// runs tells whether the member may still run one of these tasks.
-func (x *step) runs(tasks *Tasks) bool { return !tasks.isEmpty() && (!x.tells || x.owned.meets(tasks)) }
+// ownsAny reports whether the member may still own any of the tasks. A heartbeat without owned tasks does not confirm a
+// revocation.
+func (x *reconciler) ownsAny(tasks *Tasks) bool {
+	return !tasks.isEmpty() && (!x.reportsOwned || x.owned.intersects(tasks))
+}
 
-// towardsTarget compares what the member runs with its target. epoch is that of the member as long as it has to give up tasks.
-func (x *step) towardsTarget(epoch int32) *current {
-	has, target := &x.mb.assigned, &x.mb.target
+// computeNextAssignment compares the member's assignment with its target. If the member must revoke tasks that it may
+// still own, it becomes unrevoked at the given epoch. Otherwise it advances to the assignment epoch, and receives its
+// free target tasks.
+func (x *reconciler) computeNextAssignment(epoch int32) *current {
+	assigned, target := &x.mb.assigned, &x.mb.target
 	for _, mb := range x.order {
 		if mb != x.mb && mb.process == x.mb.process {
 			x.peers = append(x.peers, mb)
 		}
 	}
-	active, standby, warmup := split(has.Active, target.Active), split(has.Standby, target.Standby), split(has.Warmup, target.Warmup)
-	waits := active.wait(x.isActiveTaken)
-	waits = standby.wait(x.isStandbyTaken) || waits
-	waits = warmup.wait(x.isWarmupTaken) || waits
+	active, standby, warmup := split(assigned.Active, target.Active), split(assigned.Standby, target.Standby), split(assigned.Warmup, target.Warmup)
+	hasUnreleased := active.withhold(x.isActiveTaken)
+	hasUnreleased = standby.withhold(x.isStandbyTaken) || hasUnreleased
+	hasUnreleased = warmup.withhold(x.isWarmupTaken) || hasUnreleased
 
-	// What changes its role on this member is not given up before. A copy that is to become active stays one until it can.
-	standby.keep(has.Active)
-	warmup.take(&standby, has.Standby)
-	standby.take(&warmup, has.Warmup)
-	_, standby.gone = standby.gone.Split(target.Active)
-	_, warmup.gone = warmup.gone.Split(target.Active)
-	revoking := Tasks{active.gone, standby.gone, warmup.gone}
-	mustRevoke := x.runs(&revoking)
+	// A task that changes its role on this member is not revoked first. A standby or warm-up task that is to become
+	// active keeps its role until the active task is free.
+	standby.keep(assigned.Active)
+	warmup.convertFrom(&standby, assigned.Standby)
+	standby.convertFrom(&warmup, assigned.Warmup)
+	_, standby.revoked = standby.revoked.Split(target.Active)
+	_, warmup.revoked = warmup.revoked.Split(target.Active)
+	revoking := Tasks{active.revoked, standby.revoked, warmup.revoked}
+	mustRevoke := x.ownsAny(&revoking)
 	becomesActive := func(t assign.Task) bool { return !mustRevoke && active.free.Has(t) }
-	standby.promote(has.Standby, target.Active, becomesActive)
-	warmup.promote(has.Warmup, target.Active, becomesActive)
+	standby.keepUntilPromoted(assigned.Standby, target.Active, becomesActive)
+	warmup.keepUntilPromoted(assigned.Warmup, target.Active, becomesActive)
 
 	if mustRevoke {
-		return x.with(epoch, unrevoked, Tasks{active.kept, standby.kept, warmup.kept}, revoking)
+		return x.newState(epoch, unrevoked, Tasks{active.kept, standby.kept, warmup.kept}, revoking)
 	}
 	state := stable
-	if waits {
+	if hasUnreleased {
 		state = unreleased
 	}
-	return x.with(x.targetEpoch, state, Tasks{active.all(), standby.all(), warmup.all()}, Tasks{})
+	return x.newState(x.targetEpoch, state, Tasks{active.all(), standby.all(), warmup.all()}, Tasks{})
 }
 
-// with returns the member's next state.
-func (x *step) with(epoch int32, state memberState, assigned, revoking Tasks) *current {
-	next := &current{epoch: epoch, previous: x.mb.epoch, state: state, assigned: assigned, revoking: revoking, since: map[assign.Task]int32{}}
+// newState builds the member's next state. Active tasks that it already had retain the epoch in which they were
+// assigned.
+func (x *reconciler) newState(epoch int32, state memberState, assigned, revoking Tasks) *current {
+	next := &current{epoch: epoch, previous: x.mb.epoch, state: state, assigned: assigned, revoking: revoking, assignedEpochs: map[assign.Task]int32{}}
 	if epoch == x.mb.epoch {
 		next.previous = x.mb.previous
 	}
 	for _, t := range slices.Concat(assigned.Active, revoking.Active) {
-		if next.since[t] = x.targetEpoch; x.mb.assigned.Active.Has(t) {
-			next.since[t] = x.mb.since[t]
+		if next.assignedEpochs[t] = x.targetEpoch; x.mb.assigned.Active.Has(t) {
+			next.assignedEpochs[t] = x.mb.assignedEpochs[t]
 		}
 	}
 	return next
 }
 
-// isActiveTaken tells whether somebody has yet to give up a task before the member can run it.
-func (x *step) isActiveTaken(t assign.Task) bool {
+// isActiveTaken reports whether another member must release the task before this member can run it as an active task.
+func (x *reconciler) isActiveTaken(t assign.Task) bool {
 	owner := x.owners[t]
-	return owner != nil && owner != x.mb || x.hasCopyNearby(t)
+	return owner != nil && owner != x.mb || x.peerHasReplica(t)
 }
 
-func (x *step) isStandbyTaken(t assign.Task) bool {
+// isStandbyTaken reports whether another member of the same process has the task in any role.
+func (x *reconciler) isStandbyTaken(t assign.Task) bool {
 	owner := x.owners[t]
-	return owner != nil && owner != x.mb && owner.process == x.mb.process || x.hasCopyNearby(t)
+	return owner != nil && owner != x.mb && owner.process == x.mb.process || x.peerHasReplica(t)
 }
 
-func (x *step) isWarmupTaken(t assign.Task) bool {
+// isWarmupTaken is like isStandbyTaken, but also reports true if this member itself has the active task.
+func (x *reconciler) isWarmupTaken(t assign.Task) bool {
 	owner := x.owners[t]
-	return owner != nil && owner.process == x.mb.process || x.hasCopyNearby(t)
+	return owner != nil && owner.process == x.mb.process || x.peerHasReplica(t)
 }
 
-// hasCopyNearby tells whether another thread of the process has a copy of the task's state.
-func (x *step) hasCopyNearby(t assign.Task) bool {
-	return slices.ContainsFunc(x.peers, func(mb *member) bool { return mb.assigned.copies(t) || mb.revoking.copies(t) })
+// peerHasReplica reports whether another member of the same process has the task as a standby or warm-up task.
+func (x *reconciler) peerHasReplica(t assign.Task) bool {
+	return slices.ContainsFunc(x.peers, func(mb *member) bool { return mb.assigned.hasReplica(t) || mb.revoking.hasReplica(t) })
 }
 
-// difference is what the target changes for one role.
+// difference is the result of comparing a member's tasks in one role with its target.
 type difference struct {
-	kept assign.Tasks // has, and is to have
-	gone assign.Tasks // has, and is not to have
-	free assign.Tasks // is to have, and can have now
+	kept    assign.Tasks // assigned, and in the target
+	revoked assign.Tasks // assigned, but not in the target
+	free    assign.Tasks // in the target, and not assigned yet
 }
 
-func split(has, target assign.Tasks) (d difference) {
-	d.kept, d.gone = has.Split(target)
-	_, d.free = target.Split(has)
+func split(assigned, target assign.Tasks) (d difference) {
+	d.kept, d.revoked = assigned.Split(target)
+	_, d.free = target.Split(assigned)
 	return d
 }
 
-// all are the tasks that the member has if it need not give up any.
+// all returns the tasks that the member gets if it has nothing to revoke.
 func (d *difference) all() assign.Tasks { return assign.NewTasks(slices.Concat(d.kept, d.free)) }
 
-// wait leaves out the tasks that others still have, and tells whether there are any.
-func (d *difference) wait(isTaken func(assign.Task) bool) bool {
+// withhold removes the tasks that other members still have from free, and reports whether there were any.
+func (d *difference) withhold(isTaken func(assign.Task) bool) bool {
 	n := len(d.free)
 	d.free = slices.DeleteFunc(d.free, isTaken)
 	return len(d.free) < n
 }
 
-// keep gives the member those of the tasks at once that it is to have.
+// keep moves those of the tasks that are in free to kept, so that they are assigned even during a revocation.
 func (d *difference) keep(tasks assign.Tasks) {
-	var now assign.Tasks
-	now, d.free = d.free.Split(tasks)
-	d.kept = assign.NewTasks(slices.Concat(d.kept, now))
+	var moved assign.Tasks
+	moved, d.free = d.free.Split(tasks)
+	d.kept = assign.NewTasks(slices.Concat(d.kept, moved))
 }
 
-// take is keep for tasks that the member has in another role, which then need not be given up.
-func (d *difference) take(from *difference, tasks assign.Tasks) {
-	now, _ := d.free.Split(tasks)
-	_, from.gone = from.gone.Split(now)
+// convertFrom is like keep for tasks that the member has in another role, and also cancels their revocation in that
+// role.
+func (d *difference) convertFrom(from *difference, tasks assign.Tasks) {
+	moved, _ := d.free.Split(tasks)
+	_, from.revoked = from.revoked.Split(moved)
 	d.keep(tasks)
 }
 
-// promote keeps the copies that are to become active, but for those that do so now.
-func (d *difference) promote(tasks, active assign.Tasks, now func(assign.Task) bool) {
+// keepUntilPromoted keeps the tasks that are to become active, except those that are promoted in this transition.
+func (d *difference) keepUntilPromoted(tasks, active assign.Tasks, promoted func(assign.Task) bool) {
 	tasks, _ = tasks.Split(active)
-	d.kept = assign.NewTasks(slices.Concat(d.kept, slices.DeleteFunc(tasks, now)))
+	d.kept = assign.NewTasks(slices.Concat(d.kept, slices.DeleteFunc(tasks, promoted)))
 }

@@ -11,28 +11,29 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Versions of the records' keys, which tell what a record is.
+// Key versions, which identify the record types. The comments name Kafka's records.
 const (
-	GroupKey        = 17 // the group's epoch; its tombstone deletes the group
-	descriptionKey  = 19 // of a member
-	targetKey       = 20 // the epoch of the target assignment
-	targetMemberKey = 21 // what a member is to run
-	currentKey      = 22 // what a member runs
+	GroupKey        = 17 // StreamsGroupMetadata; its tombstone deletes the group
+	descriptionKey  = 19 // StreamsGroupMemberMetadata
+	targetKey       = 20 // StreamsGroupTargetAssignmentMetadata
+	targetMemberKey = 21 // StreamsGroupTargetAssignmentMember
+	currentKey      = 22 // StreamsGroupCurrentMemberAssignment
 	topologyKey     = 23
 )
 
-// Owns tells whether a key's version is that of a record of streams groups.
+// Owns reports whether a key version belongs to a streams group record.
 func Owns(version int16) bool {
 	return version == GroupKey || version >= descriptionKey && version <= topologyKey
 }
 
-// groupEpoch is the group's own record.
+// groupEpoch is the value of the group metadata record.
 type groupEpoch struct {
-	epoch     int32  // rises with each change of members, topology, topics or configs
-	hash      uint64 // of the topics that the topology needs
-	validated int32  // epoch of the topology for which all topics are there; -1: they are not
-	configs   []Pair // under which tasks were assigned, sorted
-	// described and undescribed are epochs of topologies whose texts a plugin of Kafka's has, and did not take.
+	epoch     int32  // increases when members, the topology, topics or configs change
+	hash      uint64 // metadata hash of the required topics
+	validated int32  // the topology epoch if all its topics are valid, otherwise -1
+	configs   []Pair // assignment configs, sorted
+	// described and undescribed are the topology epochs whose descriptions a Kafka plugin has stored and rejected,
+	// respectively. This package only preserves them.
 	described, undescribed int32
 }
 
@@ -53,7 +54,7 @@ func (x *groupEpoch) fields(c *format.Coder) {
 		epoch(2, &x.described), epoch(3, &x.undescribed))
 }
 
-// description is a member as it describes itself.
+// description is the metadata that a member reports about itself.
 type description struct {
 	instance         *string
 	rack             *string
@@ -89,41 +90,41 @@ func (x *description) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// equal tells whether two records would be the same.
+// equal reports whether two descriptions would produce the same record.
 func (x *description) equal(y *description) bool {
-	return x.runsAs(y) && same(x.instance, y.instance) && x.clientID == y.clientID && x.clientHost == y.clientHost && x.rebalanceTimeout == y.rebalanceTimeout &&
-		same(x.endpoint, y.endpoint)
+	return x.equalForAssignment(y) && equalPtr(x.instance, y.instance) && x.clientID == y.clientID && x.clientHost == y.clientHost && x.rebalanceTimeout == y.rebalanceTimeout &&
+		equalPtr(x.endpoint, y.endpoint)
 }
 
-// runsAs compares what the assignment of tasks may depend on.
-func (x *description) runsAs(y *description) bool {
-	return x.topologyEpoch == y.topologyEpoch && same(x.rack, y.rack) && slices.Equal(x.tags, y.tags) && x.process == y.process
+// equalForAssignment reports whether the fields on which an assignment may depend are equal.
+func (x *description) equalForAssignment(y *description) bool {
+	return x.topologyEpoch == y.topologyEpoch && equalPtr(x.rack, y.rack) && slices.Equal(x.tags, y.tags) && x.process == y.process
 }
 
-func same[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
+func equalPtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// current is what a member runs now, and which step towards its target it has taken.
+// current is a member's current assignment and reconciliation state.
 type current struct {
-	epoch    int32
-	previous int32 // the epoch before
-	state    memberState
-	assigned Tasks
-	revoking Tasks                 // it runs these, and was told to give them up
-	since    map[assign.Task]int32 // in which epoch it got each of its active tasks
+	epoch          int32
+	previous       int32 // the previous member epoch
+	state          memberState
+	assigned       Tasks
+	revoking       Tasks                 // pending revocation: still owned by the member
+	assignedEpochs map[assign.Task]int32 // epoch in which each active task was assigned
 }
 
-// memberState is the state of a member. Other numbers than these come from later versions of Kafka.
+// memberState is a member's reconciliation state (see reconcile.go). Other values come from later Kafka versions.
 type memberState int8
 
 const (
 	stable     memberState = 0
-	unrevoked  memberState = 1 // it has tasks to give up before it gets to the next epoch
-	unreleased memberState = 2 // it waits for tasks that others still have
+	unrevoked  memberState = 1 // it must revoke tasks before it reaches the assignment epoch
+	unreleased memberState = 2 // it waits for other members to release tasks
 )
 
 func (x *current) equal(y *current) bool {
 	return x.epoch == y.epoch && x.previous == y.previous && x.state == y.state && x.assigned.equal(&y.assigned) && x.revoking.equal(&y.revoking) &&
-		maps.Equal(x.since, y.since)
+		maps.Equal(x.assignedEpochs, y.assignedEpochs)
 }
 
 func (x *current) fields(c *format.Coder) {
@@ -131,7 +132,7 @@ func (x *current) fields(c *format.Coder) {
 	c.Int32(&x.previous)
 	c.Int8((*int8)(&x.state))
 	if c.Reads() {
-		x.since = map[assign.Task]int32{}
+		x.assignedEpochs = map[assign.Task]int32{}
 	}
 	for _, ts := range []*Tasks{&x.assigned, &x.revoking} {
 		x.activeFields(c, &ts.Active)
@@ -141,7 +142,7 @@ func (x *current) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// subtopologyTasks are the tasks of one subtopology, as records have them.
+// subtopologyTasks is the form in which records store the tasks of one subtopology.
 type subtopologyTasks struct {
 	subtopology string
 	partitions  []int32
@@ -167,11 +168,11 @@ func taskFields(c *format.Coder, ts *assign.Tasks) {
 		c.Tags()
 	})
 	if c.Reads() {
-		*ts = joined(list)
+		*ts = flattenTasks(list)
 	}
 }
 
-func joined(list []subtopologyTasks) assign.Tasks {
+func flattenTasks(list []subtopologyTasks) assign.Tasks {
 	var ts []assign.Task
 	for _, x := range list {
 		for _, p := range x.partitions {
@@ -181,12 +182,13 @@ func joined(list []subtopologyTasks) assign.Tasks {
 	return assign.NewTasks(ts)
 }
 
-// activeFields is taskFields with the epochs in which the member got the tasks. Older records have none: that of the member stands for them.
+// activeFields is like taskFields, but also codes the epoch in which each task was assigned. Older records have none,
+// so the member epoch is used instead.
 func (x *current) activeFields(c *format.Coder, ts *assign.Tasks) {
 	list := bySubtopology(*ts)
 	for i := range list {
 		for _, p := range list[i].partitions {
-			list[i].epochs = append(list[i].epochs, x.since[assign.Task{Subtopology: list[i].subtopology, Partition: p}])
+			list[i].epochs = append(list[i].epochs, x.assignedEpochs[assign.Task{Subtopology: list[i].subtopology, Partition: p}])
 		}
 	}
 	format.Array(c, &list, func(c *format.Coder, t *subtopologyTasks) {
@@ -197,14 +199,14 @@ func (x *current) activeFields(c *format.Coder, ts *assign.Tasks) {
 	if !c.Reads() {
 		return
 	}
-	*ts = joined(list)
+	*ts = flattenTasks(list)
 	for _, t := range list {
 		for i, p := range t.partitions {
 			epoch := max(x.epoch, 0)
 			if len(t.epochs) == len(t.partitions) {
 				epoch = t.epochs[i]
 			}
-			x.since[assign.Task{Subtopology: t.subtopology, Partition: p}] = epoch
+			x.assignedEpochs[assign.Task{Subtopology: t.subtopology, Partition: p}] = epoch
 		}
 	}
 }
@@ -216,8 +218,8 @@ func (t *Tasks) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// replay reads a record and applies it. In whatever order they come, and whichever of them are missing, it is no error: the log may be in the
-// middle of a compaction.
+// replay decodes and applies a record. It tolerates any order of records, and missing ones, because the log may be
+// partly compacted.
 func (g *membership) replay(r machine.Record) error {
 	e, err := epochs.Open(r)
 	if err != nil {

@@ -6,14 +6,15 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// updateTarget makes a target assignment for the group's epoch, unless there is one. If it has to wait, it tells for what: a new group waits for more members,
-// and between two assignments there is a pause. Kafka: GroupMetadataManager.maybeUpdateStreamsTargetAssignment.
+// updateTarget computes a target assignment if the group epoch is ahead of the assignment epoch. If the initial
+// rebalance delay or the assignment interval postpones it, the result names that setting. Kafka:
+// GroupMetadataManager.maybeUpdateStreamsTargetAssignment.
 //
-// Only members whose target changes get a record, and the epoch's record comes last. If the log loses some of them, the group is still at the old
-// epoch, and makes its target anew.
+// Only members whose target changes get a record, and the assignment epoch is written last. If a crash loses some of
+// the records, the group still has the old assignment epoch, and computes the target again.
 func (g *Group) updateTarget(s *machine.Step) (delayed string) {
 	switch {
-	case !g.beginAt.IsZero():
+	case !g.initialDelayEnd.IsZero():
 		return "initial rebalance delay"
 	case g.targetEpoch >= g.epoch:
 		return ""
@@ -33,7 +34,7 @@ func (g *Group) updateTarget(s *machine.Step) (delayed string) {
 	return ""
 }
 
-// workers are the members as the assignor wants them, in the order of g.order.
+// workers returns the members as input for the assignor, in the order of g.order.
 func (g *Group) workers() []assign.Worker {
 	out := make([]assign.Worker, len(g.order))
 	for i, mb := range g.order {

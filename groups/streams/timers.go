@@ -6,15 +6,15 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Keys of timers: "streams-heartbeat 5:group member", "streams-begin group".
+// Prefixes of timer keys, as in "streams-heartbeat 5:group member" and "streams-begin group".
 const (
-	heartbeatTimer = "streams-heartbeat " // a member must be heard of
-	rebalanceTimer = "streams-rebalance " // a member must have given up its tasks
-	beginTimer     = "streams-begin "     // a new group has waited for more members
+	heartbeatTimer    = "streams-heartbeat " // session timeout
+	rebalanceTimer    = "streams-rebalance " // timeout for revoking tasks
+	initialDelayTimer = "streams-begin "     // initial rebalance delay
 )
 
-// Timers are the kinds of a streams group's timers.
-var Timers = machine.TimerKinds{OfGroup: []string{beginTimer}, OfMember: []string{heartbeatTimer, rebalanceTimer}}
+// Timers lists the timer kinds of a streams group.
+var Timers = machine.TimerKinds{OfGroup: []string{initialDelayTimer}, OfMember: []string{heartbeatTimer, rebalanceTimer}}
 
 func (g *Group) extendSession(s *machine.Step, mb *member) {
 	if mb.session.Key == "" {
@@ -23,8 +23,8 @@ func (g *Group) extendSession(s *machine.Step, mb *member) {
 	mb.session.Extend(s, g.settings().SessionTimeout)
 }
 
-// beginRebalance begins the time in which the member must give up its tasks.
-func (g *Group) beginRebalance(s *machine.Step, mb *member) {
+// startRevocationTimer starts the timeout within which the member must revoke its tasks.
+func (g *Group) startRevocationTimer(s *machine.Step, mb *member) {
 	if mb.rebalance.Key == "" {
 		mb.rebalance.Key = machine.MemberTimer(rebalanceTimer, g.id, mb.id)
 	}
@@ -36,11 +36,12 @@ func (mb *member) stopTimers(s *machine.Step) {
 	mb.rebalance.Stop(s)
 }
 
-// TimerFired handles a timer of this group. One of a member removes it: it was not heard of in time, or has not given up its tasks.
+// TimerFired handles a timer of this group. An expired member timer removes the member, which has missed its heartbeats
+// or has not revoked its tasks in time.
 func (g *Group) TimerFired(s *machine.Step, key string) {
 	kind, _, id, _ := Timers.Parse(key)
-	if kind == beginTimer {
-		g.beginAt = time.Time{}
+	if kind == initialDelayTimer {
+		g.initialDelayEnd = time.Time{}
 		if len(g.members) > 0 && g.configuration != nil {
 			g.updateTarget(s)
 			s.AllowParts()
@@ -51,12 +52,12 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	if mb == nil {
 		return
 	}
-	x, why := &mb.session, "session timed out"
+	x, reason := &mb.session, "session timed out"
 	if kind == rebalanceTimer {
-		x, why = &mb.rebalance, "task revocation timed out"
+		x, reason = &mb.rebalance, "task revocation timed out"
 	}
 	if x.HasEnded(s) {
-		s.Note("removing a member from a streams group", "group", g.id, "member", mb.id, "reason", why)
+		s.Note("removing a member from a streams group", "group", g.id, "member", mb.id, "reason", reason)
 		g.remove(s, mb)
 	}
 }

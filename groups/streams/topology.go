@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/groups/format"
 )
 
-// Topology is what an application reads and writes. Its subtopologies run on their own: each reads its topics by tasks, one for each partition number.
+// Topology describes the topics that an application reads and writes. Its subtopologies run independently, each with
+// one task per partition number of its input topics.
 type Topology struct {
 	Epoch         int32
 	Subtopologies []Subtopology
@@ -18,38 +19,38 @@ type Topology struct {
 // Subtopology is a part of a topology.
 type Subtopology struct {
 	ID                 string
-	Sources            []string // topics that the application has not made itself
+	Sources            []string // external input topics
 	SourcePatterns     []string // regular expressions, which are not supported
 	Changelogs         []InternalTopic
 	RepartitionSinks   []string
 	RepartitionSources []InternalTopic
-	Copartitioned      []Copartitioned // topics that must have the same number of partitions
+	Copartitioned      []Copartitioned // groups of topics that must have the same partition count
 }
 
-// Copartitioned are topics of a subtopology, as indexes of its fields.
+// Copartitioned is a copartition group, as indexes into the Subtopology fields with the same names.
 type Copartitioned struct {
 	Sources, SourcePatterns, RepartitionSources []int16
 }
 
-// InternalTopic is a topic that an application has for itself.
+// InternalTopic is a repartition or changelog topic of an application.
 type InternalTopic struct {
 	Name       string
-	Partitions int32 // 0: follows from the topology
-	Replicas   int16 // 0: the default
+	Partitions int32 // 0 to derive it from the topology
+	Replicas   int16 // 0 for the default replication factor
 	Configs    []Pair
 }
 
-// Pair is a text with a name.
+// Pair is a key-value pair, such as a config or a client tag.
 type Pair struct{ Key, Value string }
 
-// inOrder returns the subtopologies sorted by their ids.
-func (t *Topology) inOrder() []Subtopology {
+// sortedSubtopologies returns the subtopologies sorted by ID.
+func (t *Topology) sortedSubtopologies() []Subtopology {
 	return slices.SortedFunc(slices.Values(t.Subtopologies), func(a, b Subtopology) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// equal tells whether two topologies are the same, in whatever order their subtopologies are.
+// equal reports whether two topologies are equal, regardless of the order of their subtopologies.
 func (t *Topology) equal(u *Topology) bool {
-	return t.Epoch == u.Epoch && slices.EqualFunc(t.inOrder(), u.inOrder(), func(a, b Subtopology) bool {
+	return t.Epoch == u.Epoch && slices.EqualFunc(t.sortedSubtopologies(), u.sortedSubtopologies(), func(a, b Subtopology) bool {
 		return a.ID == b.ID && slices.Equal(a.Sources, b.Sources) && slices.Equal(a.SourcePatterns, b.SourcePatterns) &&
 			slices.EqualFunc(a.Changelogs, b.Changelogs, InternalTopic.equal) && slices.Equal(a.RepartitionSinks, b.RepartitionSinks) &&
 			slices.EqualFunc(a.RepartitionSources, b.RepartitionSources, InternalTopic.equal) && slices.EqualFunc(a.Copartitioned, b.Copartitioned, Copartitioned.equal)
@@ -64,7 +65,7 @@ func (c Copartitioned) equal(d Copartitioned) bool {
 	return slices.Equal(c.Sources, d.Sources) && slices.Equal(c.SourcePatterns, d.SourcePatterns) && slices.Equal(c.RepartitionSources, d.RepartitionSources)
 }
 
-// inputs are the names of the topics that the subtopology reads.
+// inputs returns the names of the topics that the subtopology reads.
 func (s *Subtopology) inputs() []string {
 	return append(slices.Clone(s.Sources), topicNames(s.RepartitionSources)...)
 }
@@ -77,7 +78,7 @@ func topicNames(topics []InternalTopic) []string {
 	return names
 }
 
-// Topics are the names of all topics that the topology has, each once, in order.
+// Topics returns the names of all topics in the topology, sorted and without duplicates.
 func (t *Topology) Topics() []string {
 	names := t.required()
 	for i := range t.Subtopologies {
@@ -87,7 +88,7 @@ func (t *Topology) Topics() []string {
 	return slices.Compact(names)
 }
 
-// required are the topics that must exist, each once, in order.
+// required returns the names of the topics that must exist, sorted and without duplicates.
 func (t *Topology) required() (names []string) {
 	for i := range t.Subtopologies {
 		names = append(append(names, t.Subtopologies[i].inputs()...), topicNames(t.Subtopologies[i].Changelogs)...)
@@ -130,11 +131,11 @@ func pairFields(c *format.Coder, p *Pair) {
 	c.Tags()
 }
 
-// summary names up to three of some topics, which are in order.
+// summary formats a sorted list of topics for a status, naming at most three.
 func summary(names []string) string {
-	const most = 3
-	if len(names) <= most {
+	const maxNames = 3
+	if len(names) <= maxNames {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d additional topics", strings.Join(names[:most], ", "), len(names)-most)
+	return fmt.Sprintf("%s and %d additional topics", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Check refuses a request that no group accepts. Kafka: GroupCoordinatorService.throwIfStreamsGroupHeartbeatRequestIsInvalid.
+// Check rejects a request that is invalid for any group. Kafka:
+// GroupCoordinatorService.throwIfStreamsGroupHeartbeatRequestIsInvalid.
 func (in *Heartbeat) Check() error {
 	invalid := kafkaproto.ErrInvalidRequest.With
-	tells := [...]bool{in.Active != nil, in.Standby != nil, in.Warmup != nil}
+	present := [...]bool{in.Active != nil, in.Standby != nil, in.Warmup != nil}
 	switch {
 	case in.Topology != nil && slices.ContainsFunc(in.Topology.Subtopologies, func(s Subtopology) bool { return len(s.SourcePatterns) > 0 }):
 		return invalid("Regular expressions for source topics are not supported yet.")
@@ -33,7 +34,7 @@ func (in *Heartbeat) Check() error {
 		return invalid("MemberEpoch is %d, but must be greater than or equal to -2.", in.Epoch)
 	}
 	switch {
-	case tells != [3]bool{} && tells != [3]bool{true, true, true}:
+	case present != [3]bool{} && present != [3]bool{true, true, true}:
 		return invalid("If one task-type is non-null, all must be non-null.")
 	case in.Epoch != 0 && in.Topology != nil:
 		return invalid("Topology can only be provided when (re-)joining.")
@@ -45,15 +46,15 @@ func (in *Heartbeat) Check() error {
 
 func (in *Heartbeat) checkJoin() error {
 	invalid := kafkaproto.ErrInvalidRequest.With
-	some := func(ts *assign.Tasks) bool { return ts == nil || len(*ts) > 0 }
+	notEmptyList := func(ts *assign.Tasks) bool { return ts == nil || len(*ts) > 0 }
 	switch {
 	case in.RebalanceTimeout < 0:
 		return invalid("RebalanceTimeoutMs must be provided in first request.")
-	case some(in.Active):
+	case notEmptyList(in.Active):
 		return invalid("ActiveTasks must be empty when (re-)joining.")
-	case some(in.Standby):
+	case notEmptyList(in.Standby):
 		return invalid("StandbyTasks must be empty when (re-)joining.")
-	case some(in.Warmup):
+	case notEmptyList(in.Warmup):
 		return invalid("WarmupTasks must be empty when (re-)joining.")
 	case in.Topology == nil:
 		return invalid("Topology must be non-null when (re-)joining.")
@@ -75,7 +76,7 @@ func (in *Heartbeat) checkJoin() error {
 	return nil
 }
 
-// longest returns the length of the longest text, which a record must hold.
+// longest returns the length of the longest string that a record would have to store.
 func (in *Heartbeat) longest() (n int) {
 	add := func(texts ...string) {
 		for _, s := range texts {
@@ -111,22 +112,23 @@ func (in *Heartbeat) longest() (n int) {
 	return n
 }
 
-// owned are the tasks that the member says it has; false if it says nothing.
-func (in *Heartbeat) owned() (ts Tasks, tells bool) {
+// owned returns the tasks that the member reports, or false if the request omits them.
+func (in *Heartbeat) owned() (ts Tasks, reportsOwned bool) {
 	if in.Active == nil {
 		return ts, false
 	}
 	return Tasks{*in.Active, *in.Standby, *in.Warmup}, true
 }
 
-// MayJoin tells whether a group without members takes the one that asks.
+// MayJoin validates the heartbeat that would create the group, without writing records.
 func (g *Group) MayJoin(in *Heartbeat) error {
 	_, err := g.validate(in)
 	return err
 }
 
-// validate finds the member that a heartbeat is from; nil if it is a new one. A static member may be found under another id: then the new one is to
-// take its place. Whatever can be wrong with the request is found here, before the first record is written.
+// validate returns the member that sent a heartbeat, or nil for a new member. For a returning static member, it returns
+// the member with the old ID, which the caller must replace. It detects every error in the request before the first
+// record is written.
 func (g *Group) validate(in *Heartbeat) (*member, error) {
 	mb, err := g.findMember(in)
 	if err != nil {
@@ -165,14 +167,17 @@ func (g *Group) findMember(in *Heartbeat) (*member, error) {
 		return mb, nil
 	}
 	if mb == nil {
-		return nil, g.unknown(in.MemberID)
+		return nil, g.unknownMemberError(in.MemberID)
 	}
 	return mb, mb.checkEpoch(in)
 }
 
-func (g *membership) unknown(memberID string) error { return epochs.UnknownMember(g.id, memberID) }
+func (g *membership) unknownMemberError(memberID string) error {
+	return epochs.UnknownMember(g.id, memberID)
+}
 
-// findStatic finds the member with an instance id. Another one may take its place when it has left.
+// findStatic returns the member with the request's instance ID. A new member may only replace it if it has left
+// temporarily.
 func (g *Group) findStatic(in *Heartbeat) (*member, error) {
 	mb := g.static[*in.InstanceID]
 	claim := epochs.Static{Instance: *in.InstanceID, MemberID: in.MemberID, Epoch: in.Epoch}
@@ -188,19 +193,19 @@ func (g *Group) findStatic(in *Heartbeat) (*member, error) {
 	return mb, nil
 }
 
-// checkEpoch refuses a member that is not where the group thinks it is.
+// checkEpoch fences a member whose epoch is invalid (see epochs.Check), or that may own tasks in an unknown state.
 func (mb *member) checkEpoch(in *Heartbeat) error {
-	owned, tells := in.owned()
-	if err := epochs.Check("streams", in.Epoch, mb.epoch, mb.previous, func() bool { return tells && mb.assigned.contains(&owned) }); err != nil {
+	owned, reportsOwned := in.owned()
+	if err := epochs.Check("streams", in.Epoch, mb.epoch, mb.previous, func() bool { return reportsOwned && mb.assigned.contains(&owned) }); err != nil {
 		return err
 	}
-	if mb.state > unreleased && (!tells || !owned.isEmpty()) {
+	if mb.state > unreleased && (!reportsOwned || !owned.isEmpty()) {
 		return kafkaproto.ErrFencedMemberEpoch.With("The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.")
 	}
 	return nil
 }
 
-// validateTasks refuses tasks that the topology does not have.
+// validateTasks rejects owned tasks that are not in the topology.
 func (c *configuration) validateTasks(in *Heartbeat) error {
 	if c.problem != nil {
 		return nil

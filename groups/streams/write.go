@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// Each of these functions writes a record and applies it at once.
+// Each write function in this file writes a record, and applies it immediately.
 
 func (g *Group) writeDescription(s *machine.Step, id string, x *description) *member {
 	g.log.Write(s, descriptionKey, x.fields, id)
@@ -14,7 +14,7 @@ func (g *Group) writeDescription(s *machine.Step, id string, x *description) *me
 	return g.members[id]
 }
 
-// writeTopology keeps a copy of a topology that points into a request.
+// writeTopology writes a topology. t points into a request, so the group keeps a copy that is decoded from the record.
 func (g *Group) writeTopology(s *machine.Step, t *Topology) error {
 	value := format.Value(t.fields)
 	var kept Topology
@@ -36,7 +36,8 @@ func (g *Group) writeTarget(s *machine.Step, mb *member, target Tasks) {
 	g.setTarget(mb.id, target, true)
 }
 
-// writeTargetEpoch ends a new target assignment. at is when it was made, 0 for one that nobody has made.
+// writeTargetEpoch writes the record that completes a new target assignment. at is the time of the assignment in Unix
+// milliseconds, or 0 if no assignor ran.
 func (g *Group) writeTargetEpoch(s *machine.Step, epoch int32, at int64) {
 	g.targetEpoch, g.targetAt = epoch, at
 	x := epochs.Epoch{Epoch: epoch, Number: at}
@@ -48,7 +49,7 @@ func (g *Group) writeCurrent(s *machine.Step, mb *member, x *current) {
 	g.setCurrent(mb.id, x, true)
 }
 
-// writeRemoval removes a member, with its timers.
+// writeRemoval removes a member, and stops its timers.
 func (g *Group) writeRemoval(s *machine.Step, mb *member) {
 	mb.stopTimers(s)
 	for _, version := range []int16{currentKey, targetMemberKey, descriptionKey} {
@@ -57,7 +58,7 @@ func (g *Group) writeRemoval(s *machine.Step, mb *member) {
 	g.removeMember(mb.id)
 }
 
-// Records are all that the log has of the group after compaction, in the order in which Kafka writes them.
+// Records returns the records that remain of the group after compaction, in the order in which Kafka writes them.
 func (g *membership) Records() []machine.Record {
 	var s machine.Step
 	for _, mb := range g.order {

@@ -11,30 +11,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Snapshot is the topics of a cluster at one moment. It never changes: when a topic does, there is another Snapshot.
+// Snapshot is an immutable view of a cluster's topics. Each change of a topic produces a new Snapshot.
 type Snapshot interface {
-	// Version rises with each change that a Snapshot tells of. It is the same on all nodes.
+	// Version increases with each change that is visible in a Snapshot. It is the same on all nodes.
 	Version() int64
 	Topic(name string) (Topic, bool)
 	TopicByID(id kafkaproto.TopicID) (Topic, bool)
-	// Hash is the Hash of a topic that there is.
+	// Hash returns the result of the package's Hash function for an existing topic.
 	Hash(t Topic) uint64
-	// Names returns a function that returns the next name, in order, until there is none.
+	// Names returns an iterator over the topic names in sorted order.
 	Names() func() (string, bool)
-	// CreatedSince lists the topics that were created after a version, of which some may be gone; false if that is not known any more,
-	// or if ACLs have changed since.
+	// CreatedSince lists the topics that were created after a version, some of which may have been deleted again. It
+	// returns false if that history is no longer available, or if ACLs have changed since.
 	CreatedSince(version int64) ([]string, bool)
 }
 
-// Topic is what an assignment depends on.
+// Topic is the topic metadata on which an assignment depends.
 type Topic struct {
 	Name       string
 	ID         kafkaproto.TopicID
 	Partitions int32
 }
 
-// Hash is the number that Kafka has for a topic in the records of groups. It changes with the topic's id and name, its number of partitions and the racks
-// that they are on, sorted.
+// Hash computes the topic hash that Kafka uses in group records (KIP-1101). It covers the topic's ID, name and
+// partition count, and the racks of each partition, which racks must return sorted.
 func Hash(t Topic, racks func(partition int32) []string) uint64 {
 	b := append(make([]byte, 0, 256), hashVersion)
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[:8]))
@@ -51,10 +51,10 @@ func Hash(t Topic, racks func(partition int32) []string) uint64 {
 	return xxh3.Hash(b)
 }
 
-// hashVersion is Kafka's version of the function.
+// hashVersion is the version of Kafka's topic hash.
 const hashVersion = 0
 
-// appendText appends a text as Kafka's hash function takes it: in UTF-16, the number of its units behind it.
+// appendText appends a string as Kafka's hash function consumes it: UTF-16 code units, followed by their count.
 func appendText(b []byte, s string) []byte {
 	units := utf16.Encode([]rune(s))
 	for _, u := range units {
@@ -63,7 +63,8 @@ func appendText(b []byte, s string) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(len(units)))
 }
 
-// HashOf is Kafka's hash of all topics of a group that exist; 0 if there are none. names are sorted.
+// HashOf computes Kafka's metadata hash of a group from the named topics that exist. It is 0 if none does. names must
+// be sorted.
 func HashOf(all Snapshot, names []string) uint64 {
 	var b []byte
 	for _, name := range names {
@@ -87,10 +88,10 @@ func (None) Hash(Topic) uint64                          { return 0 }
 func (None) Names() func() (string, bool)               { return func() (string, bool) { return "", false } }
 func (None) CreatedSince(int64) ([]string, bool)        { return nil, true }
 
-// Counts says of topics, by name, how many are subscribed to them.
+// Counts maps topic names to their number of subscriptions.
 type Counts map[string]int
 
-// Add adds n for each of the topics.
+// Add adds n to the count of each topic, and removes counts that reach zero.
 func (c Counts) Add(names []string, n int) {
 	for _, name := range names {
 		if c[name] += n; c[name] == 0 {

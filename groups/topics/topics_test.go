@@ -25,7 +25,7 @@ func topic(t *testing.T, id, name string, partitions int32) (of Topic) {
 	return Topic{Name: name, ID: kafkaproto.TopicID(b), Partitions: partitions}
 }
 
-// The first number is in a record that Kafka has written (groups/testdata), the others are what its class Utils returns.
+// The first hash is from a record that Kafka wrote (groups/testdata). The others are from Kafka's class Utils.
 func TestTopicsHaveKafkasHash(t *testing.T) {
 	a := topic(t, "297da15547d44e9d8743608c2dd39557", "topic-a", 2)
 	for _, c := range []struct {

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// LongestString is what fits into a string of a record.
+// LongestString is the maximum length of a string in a record, in bytes.
 const LongestString = 1<<15 - 1
 
-// IsBlank tells whether a text is there, and nothing is in it but white space.
+// IsBlank reports whether s is non-nil and contains only white space.
 func IsBlank(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 
-// SortedNames copies names, each once.
+// SortedNames returns a sorted deep copy of names without duplicates.
 func SortedNames(names []string) []string {
 	out := make([]string, len(names))
 	for i, name := range names {
