@@ -9,8 +9,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// merge adds batches to a list. Where two of them tell of the same record, the later state counts: that with more deliveries, or else the one that is
-// further on. What is below start is left out. Kafka: PersisterStateBatchCombiner.
+// merge returns a new list that combines list and more, without the offsets below start. Where batches overlap, the
+// more advanced state wins (see compareProgress), so the result does not depend on the order in which writes arrive.
+// Kafka: PersisterStateBatchCombiner.
 func merge(list, more []Batch, start kafkaproto.Offset) []Batch {
 	out := make([]Batch, 0, len(list)+len(more))
 	for _, b := range list {
@@ -26,22 +27,24 @@ func merge(list, more []Batch, start kafkaproto.Offset) []Batch {
 	return out
 }
 
-// overlay adds one batch to a list, which it changes.
+// overlay merges one batch into a sorted list without overlaps, in place. It splits the batches that b overlaps, and
+// joins adjacent batches with the same state and count.
 func overlay(list []Batch, b Batch) []Batch {
-	from := sort.Search(len(list), func(i int) bool { return list[i].Last >= b.First-1 }) // with the neighbour, with which b may be one
+	// Include an adjacent preceding batch, which b may extend.
+	from := sort.Search(len(list), func(i int) bool { return list[i].Last >= b.First-1 })
 	to := from
 	var parts []Batch
-	add := func(first, last kafkaproto.Offset, of Batch) {
+	add := func(first, last kafkaproto.Offset, source Batch) {
 		n := len(parts)
 		switch {
 		case first > last:
-		case n > 0 && parts[n-1].Last == first-1 && later(parts[n-1], of) == 0:
+		case n > 0 && parts[n-1].Last == first-1 && compareProgress(parts[n-1], source) == 0:
 			parts[n-1].Last = last
 		default:
-			parts = append(parts, Batch{First: first, Last: last, State: of.State, Count: of.Count})
+			parts = append(parts, Batch{First: first, Last: last, State: source.State, Count: source.Count})
 		}
 	}
-	next := b.First // what is before it of b is in parts
+	next := b.First // first offset of b that is not in parts yet
 	for ; to < len(list) && list[to].First <= b.Last+1; to++ {
 		old := list[to]
 		first, last := max(old.First, b.First), min(old.Last, b.Last)
@@ -51,11 +54,11 @@ func overlay(list []Batch, b Batch) []Batch {
 			next = min(old.First-1, b.Last) + 1
 		}
 		if first <= last {
-			both := old
-			if later(b, old) > 0 {
-				both = b
+			winner := old
+			if compareProgress(b, old) > 0 {
+				winner = b
 			}
-			add(first, last, both)
+			add(first, last, winner)
 			next = last + 1
 		}
 		add(max(old.First, b.Last+1), old.Last, old)
@@ -64,7 +67,7 @@ func overlay(list []Batch, b Batch) []Batch {
 	return slices.Replace(list, from, to, parts...)
 }
 
-// countDone counts the records that the group does not need any more.
+// countDone returns the number of records in a terminal state.
 func countDone(list []Batch) int32 {
 	n := int64(0)
 	for _, b := range list {
@@ -75,7 +78,7 @@ func countDone(list []Batch) int32 {
 	return int32(min(n, math.MaxInt32))
 }
 
-// later compares what two batches say of a record that is in both.
-func later(a, b Batch) int {
+// compareProgress orders two batches by delivery count, and then by state.
+func compareProgress(a, b Batch) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.State, b.State))
 }

@@ -8,38 +8,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, and the responses returned in Reply.Value. All refuse a partition that does not exist with
-// UNKNOWN_TOPIC_OR_PARTITION.
+// This file defines the inputs of Machine.Step, and the responses returned in Reply.Value. A request for a nonexistent
+// partition fails with UNKNOWN_TOPIC_OR_PARTITION.
 
-// Key is a partition in a share group.
+// Key identifies a share partition.
 type Key struct {
 	Group     string
 	Topic     kafkaproto.TopicID
 	Partition int32
 }
 
-// String is how FindCoordinator names it.
+// String returns the coordinator key that FindCoordinator uses.
 func (k Key) String() string { return kafkaproto.ShareKey(k.Group, k.Topic, k.Partition) }
 
-// Compare puts keys into an order that does not depend on chance.
+// Compare orders keys by group, topic ID and partition.
 func (k Key) Compare(other Key) int {
 	return cmp.Or(cmp.Compare(k.Group, other.Group), slices.Compare(k.Topic[:], other.Topic[:]), cmp.Compare(k.Partition, other.Partition))
 }
 
-// Initialize begins the state of a partition anew (key 83). Answered with nil.
+// Initialize creates or resets the state of a share partition (InitializeShareGroupState, API key 83). The response is
+// nil.
 type Initialize struct {
 	Key
 	StateEpoch int32
-	Start      kafkaproto.Offset // NoOffset: whoever reads the state decides
+	Start      kafkaproto.Offset // with NoOffset, the partition leader chooses the start offset
 }
 
-// Read asks for the state, and fences leaders of earlier epochs (key 84). Answered with State.
+// Read requests the state, and fences leaders with lower epochs (ReadShareGroupState, API key 84). The response is a
+// State.
 type Read struct {
 	Key
-	LeaderEpoch int32 // -1: of nobody who leads
+	LeaderEpoch int32 // -1 to read without fencing
 }
 
-// Write stores what has changed (key 85). Answered with nil.
+// Write persists a change of the state (WriteShareGroupState, API key 85). The response is nil.
 type Write struct {
 	Key
 	Change
@@ -47,49 +49,50 @@ type Write struct {
 	LeaderEpoch int32
 }
 
-// Change is what a leader has to store.
+// Change is a partition leader's update to the state of a share partition.
 type Change struct {
-	Start         kafkaproto.Offset // where the group stands: all before it is done; NoOffset: as it was
-	CompleteCount int32             // how many records from there on are done, too; -1: not known
+	Start         kafkaproto.Offset // share partition start offset; NoOffset if unchanged
+	CompleteCount int32             // number of completed records after Start; -1 if unknown
 	Batches       []Batch
 }
 
-// Delete forgets the state (key 86). Answered with nil, also if there is none.
+// Delete deletes the state (DeleteShareGroupState, API key 86). The response is nil, even if there was no state.
 type Delete struct{ Key }
 
-// Summarize asks where the group stands (key 87). Answered with Summary.
+// Summarize requests the state without its batches (ReadShareGroupStateSummary, API key 87). The response is a Summary.
 type Summarize struct{ Key }
 
-// State is what the next leader has to know.
+// State is the persistent state from which a partition leader resumes delivery.
 type State struct {
 	StateEpoch int32
 	Start      kafkaproto.Offset
-	Batches    []Batch // by offset, without overlaps
+	Batches    []Batch // sorted by offset, without overlaps
 }
 
-// Batch is a run of records of which the same is known.
+// Batch is a range of offsets with the same delivery state and count. It is unrelated to record batches in the log.
 type Batch struct {
 	First, Last kafkaproto.Offset
 	State       DeliveryState
-	Count       int16 // how often they were delivered
+	Count       int16 // delivery count
 }
 
-// DeliveryState is what has become of a record, with Kafka's numbers. Acquired is never stored.
+// DeliveryState is the state of a record, with Kafka's values (RecordState). Acquired is never persisted. Package
+// delivery explains the transitions.
 type DeliveryState int8
 
-// The states of a record.
+// The delivery states of a record.
 const (
 	Available    DeliveryState = 0
 	Acquired     DeliveryState = 1
 	Acknowledged DeliveryState = 2
-	Archiving    DeliveryState = 3 // a dead letter has to be written
+	Archiving    DeliveryState = 3 // waiting for its dead-letter record to be written
 	Archived     DeliveryState = 4
 )
 
-// Done tells whether the group does not need the record any more.
+// Done reports whether the state is terminal.
 func (s DeliveryState) Done() bool { return s == Acknowledged || s == Archived }
 
-// Summary is where a group stands in a partition. Without any state all epochs are 0, and the other fields -1.
+// Summary is the progress of a share partition. If it has no state, the epochs are 0 and the other fields are -1.
 type Summary struct {
 	StateEpoch    int32
 	LeaderEpoch   int32
@@ -97,30 +100,31 @@ type Summary struct {
 	CompleteCount int32
 }
 
-// TopicsDeleted tells that topics are gone. Not answered.
+// TopicsDeleted notifies the machine that topics were deleted. It has no response.
 type TopicsDeleted struct{ IDs []kafkaproto.TopicID }
 
-// Metadata is what the cluster is like from now on. Not answered.
+// Metadata replaces the machine's options and its view of the topics. It has no response.
 type Metadata struct {
 	Options
-	// Partitions counts the partitions of a topic; 0: it does not exist.
+	// Partitions returns the partition count of a topic, or 0 if the topic does not exist.
 	Partitions func(kafkaproto.TopicID) int32
 }
 
-// Options are the properties of share coordinators, with Kafka's names.
+// Options is the configuration of the share coordinator. The comments name Kafka's properties.
 type Options struct {
 	UpdatesPerSnapshot int           // share.coordinator.snapshot.update.records.per.snapshot
 	SnapshotInterval   time.Duration // share.coordinator.cold.partition.snapshot.interval.ms
 	PruneInterval      time.Duration // share.coordinator.state.topic.prune.interval.ms
 }
 
-// TimerFired is the input that a machine.Timer asked for. Not answered.
+// TimerFired notifies the machine that a machine.Timer has expired. It has no response.
 type TimerFired struct{ Key string }
 
-// Prune is the message of a machine.Send: the partition of __share_group_state that it goes to needs no records before an offset any more.
+// Prune is the message of a machine.Send. It requests the deletion of all records below an offset in the destination
+// partition of __share_group_state.
 type Prune struct{ Before kafkaproto.Offset }
 
-// Writes tells inputs that always lead to records when they succeed.
+// Writes reports whether the input is one that always writes records when it succeeds.
 func Writes(input any) bool {
 	switch input.(type) {
 	case Initialize, Write:

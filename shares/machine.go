@@ -10,52 +10,53 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Machine is the share coordinator of one partition of __share_group_state.
+// Machine is the share coordinator for one partition of __share_group_state. Kafka: ShareCoordinatorShard.
 type Machine struct {
-	index int32 // of that partition
-	o     Metadata
-	all   map[Key]*partition
-	live  bool              // Loaded was called
-	end   kafkaproto.Offset // of the log
-	// written tells whether the log has grown since the timer for snapshots fired last.
+	index        int32 // the partition number
+	o            Metadata
+	partitions   map[Key]*partition
+	live         bool              // Loaded was called
+	logEndOffset kafkaproto.Offset // log end offset
+	// written is set if the snapshot timer may have work: the log has grown, or the last run skipped some share
+	// partitions.
 	written bool
-	pruned  kafkaproto.Offset // what is before it was deleted
+	pruned  kafkaproto.Offset // records below this offset were deleted
 
 	step machine.Step
 }
 
-// partition is the state of a partition in a group.
+// partition is the state of one share partition.
 type partition struct {
 	key Key
 	snapshot
-	updates int               // since the snapshot
-	at      kafkaproto.Offset // of the snapshot's record
+	updates        int               // number of updates since the latest snapshot
+	snapshotOffset kafkaproto.Offset // log offset of the latest snapshot
 }
 
-// New makes a machine that knows of nothing. index is that of its partition of __share_group_state.
+// New returns an empty machine for partition index of __share_group_state.
 func New(index int32, o Metadata) *Machine {
-	return &Machine{index: index, o: o, all: map[Key]*partition{}, step: machine.Step{BatchBytes: batchBytes}}
+	return &Machine{index: index, o: o, partitions: map[Key]*partition{}, step: machine.Step{BatchBytes: batchBytes}}
 }
 
-// batchBytes is how large the records of a step may be that are written all or none.
+// batchBytes is the maximum size of the records that a step writes atomically.
 const batchBytes = 1_000_000
 
-// Step decides what an input leads to. If its Records can't be made durable, the machine is to be thrown away.
+// Step handles one input. The caller must discard the machine if the resulting Records cannot be written.
 func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Result[machine.Record] {
 	m.step.Begin(now)
 	switch in := input.(type) {
 	case Write:
-		m.step.Answer(t, nil, m.store(&in))
+		m.step.Answer(t, nil, m.writeState(&in))
 	case Read:
 		state, err := m.read(&in)
-		m.answer(t, state, err)
+		m.respond(t, state, err)
 	case Initialize:
 		m.step.Answer(t, nil, m.initialize(&in))
 	case Delete:
 		m.step.Answer(t, nil, m.delete(in.Key))
 	case Summarize:
 		summary, err := m.summarize(in.Key)
-		m.answer(t, summary, err)
+		m.respond(t, summary, err)
 	case Metadata:
 		m.o = in
 	case TopicsDeleted:
@@ -64,7 +65,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 		m.timerFired(in.Key)
 	case machine.Outcome:
 		if in.Err != nil {
-			m.pruned = 0 // the next timer tries again
+			m.pruned = 0 // pruning failed; the next timer retries it
 		}
 	default:
 		m.step.Answer(t, nil, fmt.Errorf("shares: unknown input %T", input))
@@ -72,14 +73,14 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 	return m.step.End()
 }
 
-func (m *Machine) answer(t machine.Ticket, value any, err error) {
+func (m *Machine) respond(t machine.Ticket, value any, err error) {
 	if err != nil {
 		value = nil
 	}
 	m.step.Answer(t, value, err)
 }
 
-// Loaded is called when the whole log was replayed and this node leads.
+// Loaded is called when the whole log has been replayed and this node leads the partition.
 func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 	m.live, m.written = true, true
 	m.step.Begin(now)
@@ -88,8 +89,8 @@ func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 	return m.step.End()
 }
 
-// exists refuses a partition that is not there.
-func (m *Machine) exists(k *Key) error {
+// checkExists returns an error if the topic partition does not exist.
+func (m *Machine) checkExists(k *Key) error {
 	switch {
 	case k.Partition < 0:
 		return kafkaproto.ErrInvalidRequest.With("The partition id cannot be a negative number.")
@@ -99,13 +100,13 @@ func (m *Machine) exists(k *Key) error {
 	return nil
 }
 
-// initialize begins a state anew. Kafka: ShareCoordinatorShard.initializeState.
+// initialize creates or resets the state of a share partition. Kafka: ShareCoordinatorShard.initializeState.
 func (m *Machine) initialize(in *Initialize) error {
-	p := m.all[in.Key]
+	p := m.partitions[in.Key]
 	if p != nil && in.StateEpoch != -1 && p.stateEpoch > in.StateEpoch {
 		return kafkaproto.ErrFencedStateEpoch
 	}
-	if err := m.exists(&in.Key); err != nil {
+	if err := m.checkExists(&in.Key); err != nil {
 		return err
 	}
 	now := m.step.Now.UnixMilli()
@@ -115,26 +116,29 @@ func (m *Machine) initialize(in *Initialize) error {
 	}
 	if p == nil {
 		p = &partition{key: in.Key}
-		m.all[in.Key] = p
+		m.partitions[in.Key] = p
 	} else {
-		x.epoch, x.leaderEpoch = p.epoch+1, p.leaderEpoch // earlier leaders stay out
+		x.epoch, x.leaderEpoch = p.epoch+1, p.leaderEpoch // earlier leaders stay fenced
 	}
-	m.snapshot(p, x)
+	m.writeSnapshot(p, x)
 	return nil
 }
 
-// snapshot writes a new snapshot.
-func (m *Machine) snapshot(p *partition, x snapshot) {
+// writeSnapshot replaces the state of p, and writes it as a snapshot.
+func (m *Machine) writeSnapshot(p *partition, x snapshot) {
 	p.snapshot, p.updates = x, 0
 	m.write(p, snapshotKey, p.snapshot.fields)
 }
 
-// store adds to a state. Kafka: ShareCoordinatorShard.writeState.
-func (m *Machine) store(in *Write) error {
-	p := m.all[in.Key]
+// writeState persists a leader's change. Kafka: ShareCoordinatorShard.writeState.
+//
+// Two epochs fence stale writers. The leader epoch rejects a deposed partition leader once its successor has read the
+// state. The state epoch rejects a leader that loaded the state before it was reset.
+func (m *Machine) writeState(in *Write) error {
+	p := m.partitions[in.Key]
 	switch {
 	case in.Partition < 0:
-		return m.exists(&in.Key)
+		return m.checkExists(&in.Key)
 	case p == nil:
 		return kafkaproto.ErrInvalidRequest.With("Write operation on uninitialized share partition not allowed.")
 	case in.LeaderEpoch != -1 && p.leaderEpoch > in.LeaderEpoch && !planted.Is(planted.ShareEpochsIgnored):
@@ -142,16 +146,21 @@ func (m *Machine) store(in *Write) error {
 	case in.StateEpoch != -1 && p.stateEpoch > in.StateEpoch:
 		return kafkaproto.ErrFencedStateEpoch
 	}
-	if err := m.exists(&in.Key); err != nil {
+	if err := m.checkExists(&in.Key); err != nil {
 		return err
 	}
-	m.add(p, &update{epoch: p.epoch, leaderEpoch: p.leaderEpoch, Change: p.forward(in.Change)})
+	m.writeUpdate(p, &update{epoch: p.epoch, leaderEpoch: p.leaderEpoch, Change: p.clampStart(in.Change)})
 	return nil
 }
 
-// forward keeps a change from moving the start back, which Kafka allows. Nothing is known any more of the records before the start, so those that were
-// accepted would come again. Such a change is one that arrives late, or that follows a write whose answer was lost.
-func (p *partition) forward(c Change) Change {
+// clampStart prevents a change from lowering the start offset, which Kafka allows. Such a change either arrives late,
+// or follows a write whose response was lost.
+//
+// The coordinator keeps no batches below the start offset, so lowering it would redeliver accepted records. For
+// example, offsets 1 to 4 are accepted, and then a write accepts offset 0 and moves the start to 5. If its response is
+// lost, the leader rolls back offset 0, and its next write has start 0. Storing that would make offsets 1 to 4
+// available to the next leader.
+func (p *partition) clampStart(c Change) Change {
 	if c.Start == kafkaproto.NoOffset || c.Start >= p.Start {
 		return c
 	}
@@ -162,23 +171,23 @@ func (p *partition) forward(c Change) Change {
 	return c
 }
 
-// add writes an update, or a snapshot if there have been enough updates.
-func (m *Machine) add(p *partition, x *update) {
+// writeUpdate applies an update and writes it. After UpdatesPerSnapshot updates, it writes a snapshot instead.
+func (m *Machine) writeUpdate(p *partition, x *update) {
 	if p.updates < m.o.UpdatesPerSnapshot {
 		x.Batches = merge(nil, x.Batches, x.Start)
 		m.write(p, updateKey, x.fields)
-		p.take(x)
+		p.applyUpdate(x)
 		return
 	}
-	p.take(x)
+	p.applyUpdate(x)
 	next := p.snapshot
 	next.epoch++
 	next.createdAt, next.writtenAt = m.step.Now.UnixMilli(), m.step.Now.UnixMilli()
-	m.snapshot(p, next)
+	m.writeSnapshot(p, next)
 }
 
-// take adds an update to what is known.
-func (p *partition) take(x *update) {
+// applyUpdate merges an update into the state.
+func (p *partition) applyUpdate(x *update) {
 	if x.Start != kafkaproto.NoOffset {
 		p.Start = x.Start
 	}
@@ -189,60 +198,60 @@ func (p *partition) take(x *update) {
 	p.updates++
 }
 
-// read tells a leader what to go on with. Its epoch is stored, so that no earlier leader can write any more. Kafka:
-// ShareCoordinatorShard.readStateAndMaybeUpdateLeaderEpoch.
+// read returns the state for a partition leader. It persists a higher leader epoch, so that earlier leaders can no
+// longer write. Kafka: ShareCoordinatorShard.readStateAndMaybeUpdateLeaderEpoch.
 func (m *Machine) read(in *Read) (State, error) {
-	p := m.all[in.Key]
+	p := m.partitions[in.Key]
 	switch {
 	case in.Partition < 0:
-		return State{}, m.exists(&in.Key)
+		return State{}, m.checkExists(&in.Key)
 	case p == nil:
 		return State{}, kafkaproto.ErrInvalidRequest.With("Read operation on uninitialized share partition not allowed.")
 	case in.LeaderEpoch != -1 && p.leaderEpoch > in.LeaderEpoch:
 		return State{}, kafkaproto.ErrFencedLeaderEpoch
 	}
-	if err := m.exists(&in.Key); err != nil {
+	if err := m.checkExists(&in.Key); err != nil {
 		return State{}, err
 	}
 	out := State{StateEpoch: p.stateEpoch, Start: p.Start, Batches: p.Batches}
 	if in.LeaderEpoch > p.leaderEpoch {
-		m.add(p, &update{epoch: p.epoch, leaderEpoch: in.LeaderEpoch, Change: Change{Start: p.Start, CompleteCount: p.CompleteCount}})
+		m.writeUpdate(p, &update{epoch: p.epoch, leaderEpoch: in.LeaderEpoch, Change: Change{Start: p.Start, CompleteCount: p.CompleteCount}})
 	}
 	return out, nil
 }
 
-// delete forgets a state. Kafka: ShareCoordinatorShard.deleteState.
+// delete deletes the state of a share partition. Kafka: ShareCoordinatorShard.deleteState.
 func (m *Machine) delete(k Key) error {
-	if err := m.exists(&k); err != nil {
+	if err := m.checkExists(&k); err != nil {
 		return err
 	}
-	m.forget(m.all[k])
+	m.writeTombstone(m.partitions[k])
 	return nil
 }
 
-func (m *Machine) forget(p *partition) {
+func (m *Machine) writeTombstone(p *partition) {
 	if p != nil {
-		delete(m.all, p.key)
+		delete(m.partitions, p.key)
 		m.step.Record(machine.Record{Key: recordKey(snapshotKey, &p.key)})
 		m.written = true
 	}
 }
 
-// summarize tells where a group stands. Kafka: ShareCoordinatorShard.readStateSummary.
+// summarize returns the progress of a share partition. Kafka: ShareCoordinatorShard.readStateSummary.
 func (m *Machine) summarize(k Key) (Summary, error) {
-	if err := m.exists(&k); err != nil {
+	if err := m.checkExists(&k); err != nil {
 		return Summary{}, err
 	}
-	if p := m.all[k]; p != nil {
+	if p := m.partitions[k]; p != nil {
 		return Summary{StateEpoch: p.stateEpoch, LeaderEpoch: p.leaderEpoch, Start: p.Start, CompleteCount: p.CompleteCount}, nil
 	}
 	return Summary{Start: kafkaproto.NoOffset, CompleteCount: -1}, nil
 }
 
-// sorted is for what must not hang on the order of a map.
-func (m *Machine) sorted(which func(*partition) bool) (out []*partition) {
-	for _, p := range m.all {
-		if which(p) {
+// sorted returns the share partitions that match a filter, sorted by key, so that steps are deterministic.
+func (m *Machine) sorted(filter func(*partition) bool) (out []*partition) {
+	for _, p := range m.partitions {
+		if filter(p) {
 			out = append(out, p)
 		}
 	}
@@ -252,12 +261,12 @@ func (m *Machine) sorted(which func(*partition) bool) (out []*partition) {
 
 func (m *Machine) topicsDeleted(ids []kafkaproto.TopicID) {
 	for _, p := range m.sorted(func(p *partition) bool { return slices.Contains(ids, p.key.Topic) }) {
-		m.forget(p)
+		m.writeTombstone(p)
 	}
 	m.step.Result.Loose = true
 }
 
-// Keys of timers.
+// Timer keys.
 const (
 	snapshotTimer = "snapshot"
 	pruneTimer    = "prune"
@@ -275,33 +284,33 @@ func (m *Machine) timerFired(key string) {
 		m.setTimer(pruneTimer, m.o.PruneInterval)
 		return
 	}
-	m.rewriteOld()
+	m.snapshotColdPartitions()
 	m.setTimer(snapshotTimer, m.o.SnapshotInterval)
 }
 
-// rewriteOld writes new snapshots of partitions that have had none for long. Else one that nobody uses would keep the whole log. Kafka:
-// ShareCoordinatorShard.snapshotColdPartitions.
-func (m *Machine) rewriteOld() {
+// snapshotColdPartitions writes new snapshots for the share partitions whose latest one is older than SnapshotInterval.
+// Otherwise one idle share partition would prevent all pruning. Kafka: ShareCoordinatorShard.snapshotColdPartitions.
+func (m *Machine) snapshotColdPartitions() {
 	if !m.written {
-		return // nothing is behind the last ones
+		return // the log has not grown since the last snapshots
 	}
 	now := m.step.Now.UnixMilli()
-	old := m.sorted(func(p *partition) bool { return now-p.writtenAt >= m.o.SnapshotInterval.Milliseconds() })
-	for _, p := range old {
+	cold := m.sorted(func(p *partition) bool { return now-p.writtenAt >= m.o.SnapshotInterval.Milliseconds() })
+	for _, p := range cold {
 		next := p.snapshot
 		next.epoch++
 		next.writtenAt = now
-		m.snapshot(p, next)
+		m.writeSnapshot(p, next)
 	}
-	m.written = len(old) < len(m.all) // the others will be old, too
+	m.written = len(cold) < len(m.partitions) // a later run must snapshot the others
 	m.step.Result.Loose = true
 }
 
-// prune has the records deleted that are older than all snapshots.
+// prune requests the deletion of the records that precede the latest snapshot of every share partition.
 func (m *Machine) prune() {
-	first := m.end
-	for _, p := range m.all {
-		first = min(first, p.at)
+	first := m.logEndOffset
+	for _, p := range m.partitions {
+		first = min(first, p.snapshotOffset)
 	}
 	if first > m.pruned {
 		m.pruned = first

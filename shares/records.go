@@ -12,10 +12,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Versions of the records' keys, which tell what a record is.
+// Key versions, which identify the record types.
 const (
-	snapshotKey = 0 // all that is known of a partition; its tombstone deletes the state
-	updateKey   = 1 // what has changed since
+	snapshotKey = 0 // ShareSnapshot: the full state; its tombstone deletes the state
+	updateKey   = 1 // ShareUpdate: a change since the snapshot
 )
 
 func recordKey(version int16, k *Key) []byte {
@@ -23,7 +23,7 @@ func recordKey(version int16, k *Key) []byte {
 	return kbin.AppendInt32(kbin.AppendUuid(b, k.Topic), k.Partition)
 }
 
-// readKey reads a record's key, whose group points into it.
+// readKey decodes a record's key. The returned group ID points into key.
 func readKey(key []byte) (version int16, k Key, err error) {
 	b := kbin.Reader{Src: key}
 	version = b.Int16()
@@ -31,13 +31,13 @@ func readKey(key []byte) (version int16, k Key, err error) {
 	return version, k, b.Complete()
 }
 
-// snapshot is all that is stored of a partition.
+// snapshot is the full persistent state of a share partition.
 type snapshot struct {
-	epoch       int32 // rises with each snapshot
+	epoch       int32 // snapshot epoch; increases with each snapshot
 	stateEpoch  int32
 	leaderEpoch int32
 	Change
-	createdAt int64 // in milliseconds
+	createdAt int64 // in Unix milliseconds
 	writtenAt int64
 }
 
@@ -51,9 +51,9 @@ func (x *snapshot) fields(c *format.Coder) {
 	x.changeFields(c)
 }
 
-// update is what a leader has stored since the snapshot.
+// update is an incremental change to the latest snapshot.
 type update struct {
-	epoch       int32 // of the snapshot
+	epoch       int32 // snapshot epoch
 	leaderEpoch int32
 	Change
 }
@@ -76,41 +76,43 @@ func (x *Change) changeFields(c *format.Coder) {
 	c.Tags(format.Tag{Number: 0, Set: x.CompleteCount != -1, Fields: func(c *format.Coder) { c.Int32(&x.CompleteCount) }})
 }
 
-// write writes a record and applies it at once.
+// write adds a record for p to the step. The caller applies the change to p.
 func (m *Machine) write(p *partition, version int16, fields func(*format.Coder)) {
 	m.step.Record(machine.Record{Key: recordKey(version, &p.key), Value: format.Value(fields)})
 	m.written = true
 }
 
-// Replay takes in a record that the log holds, before Loaded. What Step has written was applied by it, but for the record's offset.
+// Replay applies a record while the log is being loaded. After Loaded, Step has already applied its own records, and
+// Replay only notes their offsets.
 func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) error {
-	m.end = kafkaproto.Offset(offset) + 1
+	m.logEndOffset = kafkaproto.Offset(offset) + 1
 	if len(r.Key) < 2 {
 		return fmt.Errorf("shares: record %d has a truncated key of %d bytes", offset, len(r.Key))
 	}
 	if binary.BigEndian.Uint16(r.Key) > updateKey {
-		return nil // as in Kafka: of a later release that was tried here
+		return nil // as in Kafka, skip record types of a later release after a downgrade
 	}
 	version, key, err := readKey(r.Key)
 	if err != nil {
 		return fmt.Errorf("shares: key of record %d: %w", offset, err)
 	}
-	p := m.all[key]
+	p := m.partitions[key]
 	if !m.live {
 		if p, err = m.apply(p, version, key, r.Value); err != nil {
 			return fmt.Errorf("shares: value of record %d: %w", offset, err)
 		}
 	}
 	if p != nil && version == snapshotKey {
-		p.at = kafkaproto.Offset(offset)
+		p.snapshotOffset = kafkaproto.Offset(offset)
 	}
 	return nil
 }
 
-// apply applies a record of the log. An update without a snapshot is no error: the log may begin behind that.
+// apply applies a record while loading. An update without a preceding snapshot is valid, because that snapshot may have
+// been pruned.
 func (m *Machine) apply(p *partition, version int16, key Key, value []byte) (*partition, error) {
 	if value == nil {
-		delete(m.all, key)
+		delete(m.partitions, key)
 		return nil, nil
 	}
 	if p == nil {
@@ -128,11 +130,11 @@ func (m *Machine) apply(p *partition, version int16, key Key, value []byte) (*pa
 		if err := format.ReadValue(value, x.fields); err != nil {
 			return nil, err
 		}
-		p.take(&x)
+		p.applyUpdate(&x)
 	}
-	m.all[p.key] = p
+	m.partitions[p.key] = p
 	return p, nil
 }
 
-// ReplayMarker is for logs that are part of transactions. This one never is.
+// ReplayMarker does nothing, because __share_group_state is never written transactionally.
 func (m *Machine) ReplayMarker(int64, machine.Producer, bool) {}

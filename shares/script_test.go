@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The scripts in testdata drive a machine and print what it writes and answers. After each command the machine is compared with one that has only
-// replayed what was written.
+// The scripts in testdata drive a machine, and print its records and responses. After each command, the machine is
+// compared with a replay of its log.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &script{now: time.UnixMilli(1_700_000_000_000), partitions: map[string]int{"t": 2}}
@@ -150,7 +150,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 
 func (s *script) state(m *Machine) (out string) {
 	for _, p := range m.sorted(func(*partition) bool { return true }) {
-		out += fmt.Sprintf("%v %+v %d %d\n", p.key, p.snapshot, p.updates, p.at)
+		out += fmt.Sprintf("%v %+v %d %d\n", p.key, p.snapshot, p.updates, p.snapshotOffset)
 	}
 	return out
 }
@@ -173,7 +173,7 @@ func (s *script) advance(d time.Duration) {
 	}
 }
 
-// parseBatches reads "0-9:2/1", which is what became of the records 0 to 9, and how often they were delivered.
+// parseBatches parses "0-9:2/1": offsets 0 to 9, their state, and their delivery count.
 func parseBatches(text string) (out []Batch) {
 	for _, word := range strings.Fields(text) {
 		var b Batch
@@ -246,7 +246,7 @@ func TestBatchesAreMergedRecordByRecord(t *testing.T) {
 				b := Batch{first, first + kafkaproto.Offset(r.IntN(12)), []DeliveryState{Available, Acknowledged, Archived}[r.IntN(3)], int16(1 + r.IntN(3))}
 				more = append(more, b)
 				for o := b.First; o <= b.Last; o++ {
-					if old, ok := each[o]; !ok || later(b, old) > 0 {
+					if old, ok := each[o]; !ok || compareProgress(b, old) > 0 {
 						each[o] = b
 					}
 				}
@@ -256,7 +256,7 @@ func TestBatchesAreMergedRecordByRecord(t *testing.T) {
 		var want []Batch
 		for o := start; o < 60; o++ {
 			b, ok := each[o]
-			if n := len(want); ok && n > 0 && want[n-1].Last == o-1 && later(want[n-1], b) == 0 {
+			if n := len(want); ok && n > 0 && want[n-1].Last == o-1 && compareProgress(want[n-1], b) == 0 {
 				want[n-1].Last = o
 			} else if ok {
 				want = append(want, Batch{o, o, b.State, b.Count})

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// leader delivers the records 0 to 9 of a partition, and has a share coordinator keep its state.
+// leader delivers offsets 0 to 9 of a partition, and persists its state in a share coordinator.
 type leader struct {
 	t     *testing.T
 	m     *shares.Machine
@@ -23,26 +23,26 @@ var (
 	now = time.UnixMilli(1_700_000_000_000)
 )
 
-func ask(m *shares.Machine, input any) (any, error) {
+func step(m *shares.Machine, input any) (any, error) {
 	reply := m.Step(now, 1, input).Replies[0]
 	return reply.Value, reply.Err
 }
 
-// coordinator has a state that begins at 0.
+// coordinator returns a share coordinator with a share partition that starts at offset 0.
 func coordinator(t *testing.T) *shares.Machine {
 	m := shares.New(0, shares.Metadata{
 		Options: shares.Options{UpdatesPerSnapshot: 3}, Partitions: func(kafkaproto.TopicID) int32 { return 1 },
 	})
 	m.Loaded(now)
-	if _, err := ask(m, shares.Initialize{Key: key}); err != nil {
+	if _, err := step(m, shares.Initialize{Key: key}); err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// lead begins a leadership, which goes on with what the coordinator knows.
+// lead returns a new leader, which resumes from the coordinator's state.
 func lead(t *testing.T, m *shares.Machine, epoch int32) *leader {
-	state, err := ask(m, shares.Read{Key: key, LeaderEpoch: epoch})
+	state, err := step(m, shares.Read{Key: key, LeaderEpoch: epoch})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func lead(t *testing.T, m *shares.Machine, epoch int32) *leader {
 	return &leader{t, m, epoch, delivery.New(delivery.Options{MaxDeliveries: 5, MaxInFlight: 100, LockFor: time.Minute}, &read)}
 }
 
-// take gives a member all records that are free, and returns the first.
+// take acquires all available records for a member, and returns the first offset.
 func (l *leader) take(member string) kafkaproto.Offset {
 	l.t.Helper()
 	from, _ := l.d.Next()
@@ -61,27 +61,27 @@ func (l *leader) take(member string) kafkaproto.Offset {
 	return got[0].First
 }
 
-// say takes a member's answer for records, and returns the write that makes it count.
-func (l *leader) say(member string, what delivery.AckType, first, last kafkaproto.Offset) shares.Write {
+// acknowledge applies a member's acknowledgement, and returns the write that persists it.
+func (l *leader) acknowledge(member string, ackType delivery.AckType, first, last kafkaproto.Offset) shares.Write {
 	l.t.Helper()
-	if _, err := l.d.Acknowledge(now, member, []delivery.Ack{{First: first, Last: last, Types: []delivery.AckType{what}}}); err != nil {
+	if _, err := l.d.Acknowledge(now, member, []delivery.Ack{{First: first, Last: last, Types: []delivery.AckType{ackType}}}); err != nil {
 		l.t.Fatal(err)
 	}
 	change, _ := l.d.TakeWrite()
 	return shares.Write{Key: key, Change: change, LeaderEpoch: l.epoch}
 }
 
-// store has a write stored, and returns what the member is told.
+// store persists a write, and returns the member's result.
 func (l *leader) store(w shares.Write) error {
-	_, err := ask(l.m, w)
+	_, err := step(l.m, w)
 	l.d.Written(now, err == nil)
 	return err
 }
 
-// accept has a member accept records, and returns what it is told.
+// accept accepts records for a member, and returns its result.
 func (l *leader) accept(member string, first, last kafkaproto.Offset) error {
 	l.t.Helper()
-	return l.store(l.say(member, delivery.Accept, first, last))
+	return l.store(l.acknowledge(member, delivery.Accept, first, last))
 }
 
 func (l *leader) must(err error) {
@@ -91,9 +91,10 @@ func (l *leader) must(err error) {
 	}
 }
 
-// A leader that was replaced without hearing of it goes on with what it knew. If the coordinator stored that, its member would be told that 6 to 9 are done.
-// The next write of the new leader, which has given them to somebody else, takes that back, and the third leader gives them again.
-func TestAMemberOfAFormerLeaderIsNotToldThatItsRecordsAreDone(t *testing.T) {
+// A deposed leader continues with stale state. If the coordinator stored its write, its member would see offsets 6 to 9
+// as complete. The new leader has delivered them to another member, so its next write would undo that, and a third
+// leader would deliver them again.
+func TestDeposedLeaderCannotAcknowledge(t *testing.T) {
 	m := coordinator(t)
 	former := lead(t, m, 1)
 	former.take("a")
@@ -102,51 +103,52 @@ func TestAMemberOfAFormerLeaderIsNotToldThatItsRecordsAreDone(t *testing.T) {
 	if err := second.accept("b", 0, 4); err != nil {
 		t.Fatal(err)
 	}
-	told := former.accept("a", 0, 9)
+	result := former.accept("a", 0, 9)
 	if err := second.accept("b", 5, 5); err != nil {
 		t.Fatal(err)
 	}
-	if from := lead(t, m, 3).take("c"); from != 6 || !errors.Is(told, kafkaproto.ErrFencedLeaderEpoch) {
-		t.Errorf("the third leader goes on at %d, and the first one's member was told %v", from, told)
+	if from := lead(t, m, 3).take("c"); from != 6 || !errors.Is(result, kafkaproto.ErrFencedLeaderEpoch) {
+		t.Errorf("the third leader goes on at %d, and the first one's member was told %v", from, result)
 	}
 }
 
-// A write is stored, but its answer is lost. The leader takes it back, and so its next write begins earlier than the coordinator's state, which has forgotten
-// that 1 to 4 are done.
-func TestAWriteWhoseAnswerIsLostBringsNoAcceptedRecordBack(t *testing.T) {
+// A write is stored, but its response is lost. The leader rolls it back, so its next write has a lower start offset
+// than the coordinator, which no longer records that offsets 1 to 4 are complete.
+func TestLostWriteResponseDoesNotRedeliverAcceptedRecords(t *testing.T) {
 	m := coordinator(t)
 	l := lead(t, m, 1)
 	l.take("a")
 	l.must(l.accept("a", 1, 4))
-	_, err := ask(m, l.say("a", delivery.Accept, 0, 0))
+	_, err := step(m, l.acknowledge("a", delivery.Accept, 0, 0))
 	l.must(err)
 	l.d.Written(now, false)
 	l.must(l.accept("a", 7, 8))
 	if from := lead(t, m, 2).take("b"); from != 5 {
 		t.Errorf("the next leader goes on at %d", from)
 	}
-	if got, _ := ask(m, shares.Summarize{Key: key}); got.(shares.Summary).CompleteCount != 2 {
+	if got, _ := step(m, shares.Summarize{Key: key}); got.(shares.Summary).CompleteCount != 2 {
 		t.Errorf("7 and 8 are done behind the start, and the summary is %+v", got)
 	}
 }
 
-// A write is sent twice, and the first one arrives after later ones.
-func TestAWriteThatComesLateBringsNoAcceptedRecordBack(t *testing.T) {
+// A write is sent twice, and the first attempt arrives after later writes.
+func TestLateWriteDoesNotRedeliverAcceptedRecords(t *testing.T) {
 	m := coordinator(t)
 	l := lead(t, m, 1)
 	l.take("a")
-	late := l.say("a", delivery.Accept, 0, 1)
+	late := l.acknowledge("a", delivery.Accept, 0, 1)
 	l.must(l.store(late))
 	l.must(l.accept("a", 2, 5))
-	_, err := ask(m, late)
+	_, err := step(m, late)
 	l.must(err)
 	if from := lead(t, m, 2).take("b"); from != 6 {
 		t.Errorf("the next leader goes on at %d", from)
 	}
 }
 
-// Records are given up when their last lock ends. A member that accepts them late is told that they are done, but not before that is stored.
-func TestRecordsThatWereGivenUpAreNotCalledDoneBeforeThatIsStored(t *testing.T) {
+// Records are archived when the lock of their last delivery expires. A late acknowledgement of them succeeds, but only
+// after the archival is persisted.
+func TestLateAcknowledgementWaitsForArchivalToPersist(t *testing.T) {
 	m := coordinator(t)
 	l := lead(t, m, 1)
 	l.d.SetOptions(delivery.Options{MaxDeliveries: 1, MaxInFlight: 100, LockFor: time.Minute})

@@ -7,52 +7,57 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Ack tells what a member has done with records. Types has one entry for each, or one for all.
+// Ack acknowledges a range of offsets. Types has one entry per offset, or a single entry for all.
 type Ack struct {
 	First, Last kafkaproto.Offset
 	Types       []AckType
 }
 
-// AckType has Kafka's numbers.
+// AckType is an acknowledgement type, with Kafka's values (AcknowledgeType).
 type AckType = int8
 
-// What a member can say of a record.
+// The acknowledgement types.
 const (
-	Gap     AckType = 0 // there is none at this offset
+	Gap     AckType = 0 // there is no record at this offset
 	Accept  AckType = 1
-	Release AckType = 2 // somebody else may have it
-	Reject  AckType = 3 // nobody can use it
-	Renew   AckType = 4 // it needs more time
+	Release AckType = 2 // make the record available for redelivery
+	Reject  AckType = 3 // the record cannot be processed, and must not be redelivered
+	Renew   AckType = 4 // extend the acquisition lock
 )
 
-// Acknowledge takes a member's answers, all or none. They count when the write of the returned number is done; 0: at once. Kafka: SharePartition.acknowledge.
+// Acknowledge applies all of a member's acknowledgements, or none if any is invalid. They take effect when the write
+// with the returned number succeeds, and the caller must not respond before that. A number of 0 means that no write is
+// needed. Kafka: SharePartition.acknowledge.
 func (d *Delivery) Acknowledge(now time.Time, member string, acks []Ack) (write int64, err error) {
 	next := d.start
 	for i := range acks {
 		if next, err = d.check(member, &acks[i], next); err != nil {
-			d.tidy()
+			d.coalesce()
 			return 0, err
 		}
 	}
 	for i := range acks {
-		if max(acks[i].First, d.storedStart) <= min(acks[i].Last, d.start-1) { // given up, but the next leader would not know
-			d.unstored, write = true, d.round
+		// Offsets below start are complete, so acknowledging them succeeds. But start may be ahead of the persisted
+		// start offset, for example when an expired lock has archived records. The next leader would deliver those
+		// again, so the response waits for a write.
+		if max(acks[i].First, d.storedStart) <= min(acks[i].Last, d.start-1) {
+			d.dirty, write = true, d.nextWrite
 		}
 		for a := acks[i]; a.First <= a.Last; {
 			run := a.run()
 			if d.apply(now, run, a.Types[0]) {
-				write = d.round
+				write = d.nextWrite
 			}
 			if a.First = run.Last + 1; len(a.Types) > 1 {
 				a.Types = a.Types[run.Last-run.First+1:]
 			}
 		}
 	}
-	d.tidy()
+	d.coalesce()
 	return write, nil
 }
 
-// run returns the first records to which the same happened.
+// run returns the longest prefix of the range that has a single acknowledgement type.
 func (a *Ack) run() Taken {
 	r := Taken{First: a.First, Last: a.Last}
 	if len(a.Types) > 1 {
@@ -64,13 +69,15 @@ func (a *Ack) run() Taken {
 	return r
 }
 
-// check tells whether a member has the records of an Ack. next is the first that was not named yet.
+// check validates an Ack: the member must hold the acquisition lock on all its in-flight offsets, with no write
+// pending. next is the offset after the previous Ack of the request, which this one must not overlap. check returns its
+// new value.
 func (d *Delivery) check(member string, a *Ack, next kafkaproto.Offset) (kafkaproto.Offset, error) {
 	switch {
 	case a.First > a.Last || len(a.Types) == 0 || len(a.Types) > 1 && int64(len(a.Types)) != int64(a.Last-a.First)+1:
 		return next, kafkaproto.ErrInvalidRequest
 	case a.Last < d.start:
-		return next, nil // done already, or gone
+		return next, nil // already complete, or deleted from the log
 	case len(d.spans) == 0:
 		return next, kafkaproto.ErrInvalidRecordState.With("Batch record not found. The request batch offsets are not found in the cache.")
 	case a.First >= d.end:
@@ -90,7 +97,7 @@ func (d *Delivery) check(member string, a *Ack, next kafkaproto.Offset) (kafkapr
 	}
 	for _, s := range d.between(max(a.First, d.start), a.Last) {
 		switch {
-		case s.write != 0:
+		case s.pendingWrite != 0:
 			return next, kafkaproto.ErrInvalidRecordState.With("The record state is invalid. The acknowledgement of delivery could not be completed.")
 		case s.state != shares.Acquired:
 			return next, kafkaproto.ErrInvalidRecordState.With("The batch cannot be acknowledged. The batch is not in the acquired state.")
@@ -101,34 +108,35 @@ func (d *Delivery) check(member string, a *Ack, next kafkaproto.Offset) (kafkapr
 	return a.Last + 1, nil
 }
 
-// apply does what a member said. It tells whether that has to be stored.
+// apply applies one acknowledgement type to a range. It reports whether the change must be persisted.
 func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 	spans := d.between(max(r.First, d.start), r.Last)
 	for i := range spans {
 		switch s := &spans[i]; t {
 		case Renew:
-			s.until = now.Add(d.o.LockFor)
+			s.lockExpiry = now.Add(d.o.LockFor)
 			continue
 		case Accept:
-			d.settle(s, shares.Acknowledged, 0)
+			d.transition(s, shares.Acknowledged, 0)
 		case Release:
-			d.settle(s, shares.Available, 0)
+			d.transition(s, shares.Available, 0)
 		case Reject:
-			d.settle(s, shares.Archived, Rejected)
+			d.transition(s, shares.Archived, Rejected)
 		case Gap:
-			d.settle(s, shares.Archived, 0)
+			d.transition(s, shares.Archived, 0)
 		}
-		spans[i].write = d.round
+		spans[i].pendingWrite = d.nextWrite
 	}
 	return t != Renew && len(spans) > 0
 }
 
-// Release gives back all that a member has. It counts when the write of the returned number is done; 0: it had nothing.
+// Release releases all records that a member has acquired. That takes effect when the write with the returned number
+// succeeds. The number is 0 if the member had no records. Kafka: SharePartition.releaseAcquiredRecords.
 func (d *Delivery) Release(member string) (write int64) {
 	for i := range d.spans {
 		if s := &d.spans[i]; s.state == shares.Acquired && s.member == member {
-			d.settle(s, shares.Available, 0)
-			s.write, write = d.round, d.round
+			d.transition(s, shares.Available, 0)
+			s.pendingWrite, write = d.nextWrite, d.nextWrite
 		}
 	}
 	return write

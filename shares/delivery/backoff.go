@@ -8,21 +8,21 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// wait is the redelivery backoff of a span. Its end follows from the current options, so a config change applies to waiting records. It is
-// not persisted: the share state keeps Kafka's format.
-type wait struct {
-	since  time.Time // zero: the span does not wait
+// backoffState is the redelivery backoff of a span. Its end is computed from the current options, so a config change
+// applies to waiting records. It is not persisted, because the share state keeps Kafka's format.
+type backoffState struct {
+	since  time.Time // zero if the span is not in backoff
 	jitter uint8     // maxJitter lengthens the backoff by a fifth
 }
 
 const maxJitter = math.MaxUint8
 
-func (w wait) pending() bool { return !w.since.IsZero() }
+func (w backoffState) pending() bool { return !w.since.IsZero() }
 
 // beginBackoff delays a span if it has just become available. The jitter is a multiplicative hash of the time and the offset.
 func (d *Delivery) beginBackoff(now time.Time, s *span) {
 	if d.o.Backoff > 0 && s.state == shares.Available {
-		s.backoff = wait{since: now, jitter: uint8(uint64(now.UnixNano()+int64(s.first)) * 0x9e3779b97f4a7c15 >> 56)}
+		s.backoff = backoffState{since: now, jitter: uint8(uint64(now.UnixNano()+int64(s.first)) * 0x9e3779b97f4a7c15 >> 56)}
 	}
 }
 
@@ -43,20 +43,21 @@ func (d *Delivery) due(s *span) time.Time {
 	return s.backoff.since.Add(min(delay, d.o.MaxBackoff))
 }
 
-// ResumeBackoff follows New. previous is the Delivery that stored the state, whose backoffs continue. If it is nil, as after a failover, they
-// start over with the largest jitter, so that none ends earlier than it would have.
+// ResumeBackoff restores the backoffs after New. previous is the Delivery that stored the state, whose backoffs
+// continue. If it is nil, as after a failover, they restart with the largest jitter, so that none ends earlier than it
+// would have.
 func (d *Delivery) ResumeBackoff(now time.Time, previous *Delivery) {
 	if d.o.Backoff == 0 {
 		return
 	}
-	set := func(spans []span, w wait) {
+	set := func(spans []span, w backoffState) {
 		for i := range spans {
 			if spans[i].state == shares.Available {
 				spans[i].backoff = w
 			}
 		}
 	}
-	set(d.spans, wait{since: now, jitter: maxJitter})
+	set(d.spans, backoffState{since: now, jitter: maxJitter})
 	if previous == nil {
 		return
 	}

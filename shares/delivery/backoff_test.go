@@ -28,7 +28,7 @@ func TestBackoffDoublesUntilTheDeadLetter(t *testing.T) {
 	for _, expires := range []bool{false, true} {
 		d, now := New(backoffOptions, &shares.State{}), time.Unix(1000, 0)
 		acquireUpTo(d, now, 0)
-		for i, least := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second} {
+		for i, minBackoff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second} {
 			if expires {
 				now = d.NextExpiry()
 				d.Expire(now)
@@ -36,8 +36,8 @@ func TestBackoffDoublesUntilTheDeadLetter(t *testing.T) {
 				releaseAll(d, now)
 			}
 			due := d.NextExpiry()
-			if got := due.Sub(now); got < least || got > min(least*6/5, backoffOptions.MaxBackoff) {
-				t.Fatalf("backoff %d is %v, want %v plus jitter", i+1, got, least)
+			if got := due.Sub(now); got < minBackoff || got > min(minBackoff*6/5, backoffOptions.MaxBackoff) {
+				t.Fatalf("backoff %d is %v, want %v plus jitter", i+1, got, minBackoff)
 			}
 			if got := acquireUpTo(d, due.Add(-1), 0); len(got) > 0 {
 				t.Fatalf("delivered early: %v", got)
@@ -85,14 +85,14 @@ func TestBackoffIsJitteredAndNeverShorterAfterAReload(t *testing.T) {
 // The leader fails while a member has the record, so neither a release nor an expiry is stored.
 func TestAcquiredRecordBacksOffAfterAFailover(t *testing.T) {
 	d, now := New(backoffOptions, &shares.State{}), time.Unix(1000, 0)
-	for i, least := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second, 5 * time.Second, 5 * time.Second} {
+	for i, minBackoff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second, 5 * time.Second, 5 * time.Second} {
 		if got := acquireUpTo(d, now, 0); len(got) != 1 || int(got[0].Count) != min(i+1, backoffOptions.MaxDeliveries) {
 			t.Fatalf("delivery %d: %v", i+1, got)
 		}
 		stored, _ := d.TakeWrite()
 		d = New(backoffOptions, &shares.State{Batches: stored.Batches})
 		d.ResumeBackoff(now, nil)
-		if got := acquireUpTo(d, now.Add(least-1), 0); len(got) > 0 {
+		if got := acquireUpTo(d, now.Add(minBackoff-1), 0); len(got) > 0 {
 			t.Fatalf("delivered early after failover %d: %v", i+1, got)
 		}
 		now = d.NextExpiry()

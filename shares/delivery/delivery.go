@@ -9,101 +9,107 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Options are what the group's properties say. They may change at any time.
+// Options holds the group configs that govern delivery. They may change at any time.
 type Options struct {
 	MaxDeliveries int           // share.delivery.count.limit
 	MaxInFlight   int           // share.partition.max.record.locks
 	LockFor       time.Duration // share.record.lock.duration.ms
 	Renew         bool          // share.renew.acknowledge.enable
-	Letters       bool          // a record that is given up gets a dead letter first
-	Backoff       time.Duration // share.redelivery.backoff.ms; 0: none
+	Letters       bool          // write rejected and exhausted records to the dead-letter queue
+	Backoff       time.Duration // share.redelivery.backoff.ms; 0 disables the backoff
 	MaxBackoff    time.Duration // share.redelivery.backoff.max.ms
 }
 
-// Delivery is where a share group stands in a partition.
+// Delivery is the delivery state of one share partition. It is not safe for concurrent use. Kafka: SharePartition.
 type Delivery struct {
 	o          Options
 	start, end kafkaproto.Offset
-	spans      []span // from start to end, without gaps
+	spans      []span // the in-flight records: [start, end), without gaps
 
-	// What has to be stored.
-	unstored bool
-	batches  []shares.Batch
-	round    int64 // number of the write that they go with
-	writing  bool  // the one before is under way
-	// The start that the last write has, and that of the last one that was stored.
+	// The remaining fields track persistence. dirty is set if a write is needed, and batches holds its changes.
+	dirty     bool
+	batches   []shares.Batch
+	nextWrite int64 // number of the next write, starting at 1
+	writing   bool  // the previous write is in flight
+	// sentStart is the start offset in the latest write, and storedStart that in the latest successful write.
 	sentStart, storedStart kafkaproto.Offset
 }
 
-// span is a run of records.
+// span is a range of in-flight records with the same state. Kafka: InFlightBatch.
 type span struct {
-	first, last kafkaproto.Offset
-	state       shares.DeliveryState
-	count       int16  // deliveries
-	member      string // that has it
-	until       time.Time
-	together    int64 // how many records were delivered together when these were for the first time
-	write       int64 // the write that makes state true; until then, the member has it. 0: it is true
-	cause       Cause
-	sending     bool // its letter is on its way
-	backoff     wait // of available records
+	first, last       kafkaproto.Offset
+	state             shares.DeliveryState
+	count             int16  // delivery count
+	member            string // holder of the acquisition lock
+	lockExpiry        time.Time
+	firstDeliverySize int64 // size of the range in which the records were first delivered
+	pendingWrite      int64 // pending write that confirms state, or 0; until then, member keeps the records
+	cause             Cause
+	sending           bool         // its dead-letter records are being written
+	backoff           backoffState // only for available records
 }
 
-// New goes on from a state. Start must be known.
+// New returns a Delivery that resumes from a persisted state, whose Start must not be NoOffset. Kafka:
+// SharePartition.maybeInitialize.
 func New(o Options, state *shares.State) *Delivery {
-	d := &Delivery{o: o, start: state.Start, end: state.Start, round: 1, storedStart: state.Start}
+	d := &Delivery{o: o, start: state.Start, end: state.Start, nextWrite: 1, storedStart: state.Start}
 	for _, b := range state.Batches {
 		if b.First = max(b.First, d.end); b.First > b.Last {
 			continue
 		}
-		if b.First > d.end { // the last leader's members had them, but had not answered
-			d.spans = append(d.spans, span{first: d.end, last: b.First - 1, together: int64(b.First - d.end)})
+		if b.First > d.end { // a gap: acquired under the previous leader, but never acknowledged
+			d.spans = append(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)})
 		}
-		d.spans = append(d.spans, span{first: b.First, last: b.Last, state: b.State, count: b.Count, together: int64(b.Last-b.First) + 1})
+		d.spans = append(d.spans, span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1})
 		d.end = b.Last + 1
 	}
-	d.tidy()
+	d.coalesce()
 	return d
 }
 
-// StoreStart has the start stored, also if nothing else is: the group would begin elsewhere under the next leader.
-func (d *Delivery) StoreStart() { d.unstored = true }
+// StoreStart forces a write of the start offset. Without it, the next leader would apply share.auto.offset.reset again,
+// and could start elsewhere.
+func (d *Delivery) StoreStart() { d.dirty = true }
 
-// Settled tells whether all is stored, and no letter is on its way.
+// Settled reports whether all changes are persisted, and no dead-letter write is in progress.
 func (d *Delivery) Settled() bool {
-	return !d.unstored && !d.writing && !slices.ContainsFunc(d.spans, func(s span) bool { return s.sending })
+	return !d.dirty && !d.writing && !slices.ContainsFunc(d.spans, func(s span) bool { return s.sending })
 }
 
-// SetOptions is called before what they are to count for.
+// SetOptions sets the options for subsequent calls.
 func (d *Delivery) SetOptions(o Options) { d.o = o }
 
-// Start is the first record that is not done.
+// Start returns the share partition start offset (SPSO): the first record that is not complete.
 func (d *Delivery) Start() kafkaproto.Offset { return d.start }
 
-// End is the first offset that no member has had yet.
+// End returns the first offset after the in-flight records, which has never been acquired.
 func (d *Delivery) End() kafkaproto.Offset { return d.end }
 
-// Next tells from where to read for whoever wants records. False: as many as may be are in flight.
+// Next returns the offset from which to read the log for the next acquisition. It returns false if no in-flight record
+// is available, and MaxInFlight has been reached. Kafka: SharePartition.nextFetchOffset and canAcquireRecords.
 func (d *Delivery) Next() (kafkaproto.Offset, bool) {
 	for i := range d.spans {
-		if d.spans[i].free() {
+		if d.spans[i].acquirable() {
 			return d.spans[i].first, true
 		}
 	}
-	return d.end, d.room() > 0
+	return d.end, d.remainingCapacity() > 0
 }
 
-func (d *Delivery) room() int64 { return int64(d.o.MaxInFlight) - int64(d.end-d.start) }
+// remainingCapacity returns how many more records may be in flight. It is negative if a whole batch has exceeded the
+// limit.
+func (d *Delivery) remainingCapacity() int64 { return int64(d.o.MaxInFlight) - int64(d.end-d.start) }
 
-// free tells whether a member may get the records.
-func (s *span) free() bool {
-	return s.state == shares.Available && s.write == 0 && !s.backoff.pending()
+// acquirable reports whether the records are available, with neither a write nor a backoff pending.
+func (s *span) acquirable() bool {
+	return s.state == shares.Available && s.pendingWrite == 0 && !s.backoff.pending()
 }
 
-func (s *span) done() bool { return s.state.Done() && s.write == 0 }
+// done reports whether the records are in a terminal state that a failed write cannot roll back.
+func (s *span) done() bool { return s.state.Done() && s.pendingWrite == 0 }
 
-// cut makes a span begin at an offset, and returns its index.
-func (d *Delivery) cut(at kafkaproto.Offset) int {
+// splitAt splits the span that contains an offset, so that a span starts there, and returns that span's index.
+func (d *Delivery) splitAt(at kafkaproto.Offset) int {
 	i := sort.Search(len(d.spans), func(i int) bool { return d.spans[i].last >= at })
 	if i < len(d.spans) && d.spans[i].first < at {
 		d.spans = slices.Insert(d.spans, i, d.spans[i])
@@ -113,23 +119,24 @@ func (d *Delivery) cut(at kafkaproto.Offset) int {
 	return i
 }
 
-// between returns the spans from first to last, cut to fit.
+// between returns the spans that cover first to last inclusive, splitting them at both ends. The result aliases
+// d.spans.
 func (d *Delivery) between(first, last kafkaproto.Offset) []span {
 	if first > last {
 		return nil
 	}
-	from := d.cut(first)
-	return d.spans[from:d.cut(last+1)]
+	from := d.splitAt(first)
+	return d.spans[from:d.splitAt(last+1)]
 }
 
-// tidy puts spans together of which the same is true, and moves start to the first record that is not done.
-func (d *Delivery) tidy() {
+// coalesce merges adjacent equivalent spans, and advances start past the completed records.
+func (d *Delivery) coalesce() {
 	kept := d.spans[:0]
 	for _, s := range d.spans {
 		switch n := len(kept); {
 		case n == 0 && s.done():
 			d.start = s.last + 1
-		case n > 0 && kept[n-1].same(&s):
+		case n > 0 && kept[n-1].canMerge(&s):
 			kept[n-1].last = s.last
 		default:
 			kept = append(kept, s)
@@ -139,7 +146,7 @@ func (d *Delivery) tidy() {
 	d.spans = kept
 }
 
-func (s *span) same(next *span) bool {
+func (s *span) canMerge(next *span) bool {
 	if s.done() && next.done() {
 		return true
 	}
@@ -148,43 +155,44 @@ func (s *span) same(next *span) bool {
 	return a == b
 }
 
-// Expire takes records back from members that had them for too long, and ends the backoffs that are over. It reports whether it did either.
+// Expire releases the records whose acquisition locks have expired, and ends the backoffs that are due. It reports
+// whether it did either.
 func (d *Delivery) Expire(now time.Time) bool {
 	changed := false
 	for i := range d.spans {
-		if s := &d.spans[i]; s.state == shares.Acquired && !s.until.After(now) {
-			d.settle(s, shares.Available, 0) // takes effect even if it cannot be stored
-			s.member, s.until = "", time.Time{}
+		if s := &d.spans[i]; s.state == shares.Acquired && !s.lockExpiry.After(now) {
+			d.transition(s, shares.Available, 0) // takes effect even if it cannot be stored
+			s.member, s.lockExpiry = "", time.Time{}
 			d.beginBackoff(now, s)
 			changed = true
 		} else if s.backoff.pending() && !d.due(s).After(now) {
-			s.backoff = wait{}
+			s.backoff = backoffState{}
 			changed = true
 		}
 	}
 	if changed {
-		d.tidy()
+		d.coalesce()
 	}
 	return changed
 }
 
-// NextExpiry is when Expire has to be called; zero: no record is acquired or in backoff.
+// NextExpiry returns when Expire must be called next, or zero if no record is acquired or in backoff.
 func (d *Delivery) NextExpiry() (at time.Time) {
 	_, at = d.Waiting(time.Time{})
 	for i := range d.spans {
-		if u := d.spans[i].until; !u.IsZero() && d.spans[i].state == shares.Acquired && (at.IsZero() || u.Before(at)) {
+		if u := d.spans[i].lockExpiry; !u.IsZero() && d.spans[i].state == shares.Acquired && (at.IsZero() || u.Before(at)) {
 			at = u
 		}
 	}
 	return at
 }
 
-// StartMoved tells that the log begins later.
+// StartMoved advances the start offset to a new log start offset, and drops the in-flight records below it.
 func (d *Delivery) StartMoved(to kafkaproto.Offset) {
 	if to <= d.start {
 		return
 	}
-	d.spans = slices.Delete(d.spans, 0, d.cut(to))
-	d.start, d.end, d.unstored = to, max(d.end, to), true
-	d.tidy()
+	d.spans = slices.Delete(d.spans, 0, d.splitAt(to))
+	d.start, d.end, d.dirty = to, max(d.end, to), true
+	d.coalesce()
 }

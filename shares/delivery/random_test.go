@@ -10,14 +10,15 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// TestNoRecordIsLostOrGivenTwice lets members take and answer at random, while writes fail and leaders change, and keeps account of each record.
+// TestNoRecordIsLostOrGivenTwice acquires and acknowledges records at random while writes fail and leaders change, and
+// tracks each record.
 func TestNoRecordIsLostOrGivenTwice(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		const records = 60
 		now := time.UnixMilli(1_700_000_000_000)
 		o := Options{MaxDeliveries: 2 + r.IntN(4), MaxInFlight: 10 + r.IntN(30), LockFor: 10 * time.Second, Renew: true, Letters: r.IntN(2) == 0}
-		stored := shares.State{} // what a next leader would read, record by record
+		stored := shares.State{} // the state that the next leader would read
 		each := map[kafkaproto.Offset]shares.Batch{}
 		d := New(o, &stored)
 		owner := map[kafkaproto.Offset]string{}
@@ -55,7 +56,7 @@ func TestNoRecordIsLostOrGivenTwice(t *testing.T) {
 			if step > 100_000 {
 				fail("the group does not come to the end")
 			}
-			late := step > 500 // from then on all goes well
+			late := step > 500 // no more failures are injected
 			member := string(rune('a' + r.IntN(3)))
 			switch r.IntN(9) {
 			case 0, 1:
@@ -128,7 +129,7 @@ func TestNoRecordIsLostOrGivenTwice(t *testing.T) {
 				for o := s.first; o <= s.last; o++ {
 					if s.state == shares.Acquired {
 						owner[o] = s.member
-					} else if s.write != 0 {
+					} else if s.pendingWrite != 0 {
 						owner[o] = "?"
 					}
 				}

@@ -13,7 +13,8 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// The scripts in testdata give records to members and print what they get, what has to be stored, and what is in flight after each command.
+// The scripts in testdata acquire and acknowledge records. After each command, they print the result, the next write
+// and the in-flight records.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &script{now: time.UnixMilli(1_700_000_000_000)}
@@ -155,10 +156,10 @@ func (s *script) show() string {
 	for _, p := range s.d.spans {
 		out += fmt.Sprintf(" [%d-%d %s/%d", p.first, p.last, []string{"free", "taken", "accepted", "archiving", "archived"}[p.state], p.count)
 		if p.member != "" {
-			out += fmt.Sprintf(" %s %v", p.member, p.until.Sub(s.now))
+			out += fmt.Sprintf(" %s %v", p.member, p.lockExpiry.Sub(s.now))
 		}
-		if p.write != 0 {
-			out += fmt.Sprintf(" write %d", p.write)
+		if p.pendingWrite != 0 {
+			out += fmt.Sprintf(" write %d", p.pendingWrite)
 		}
 		out += "]"
 	}

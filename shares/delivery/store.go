@@ -8,8 +8,10 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// settle gives records a new state, which has to be stored.
-func (d *Delivery) settle(s *span, state shares.DeliveryState, cause Cause) {
+// transition changes the state of a span, and queues the change for the next write. A span that would become Available
+// at the delivery limit is archived instead. If there is a cause and the group has a dead-letter queue, it first passes
+// through Archiving.
+func (d *Delivery) transition(s *span, state shares.DeliveryState, cause Cause) {
 	if state == shares.Available && int(s.count) >= d.o.MaxDeliveries {
 		state, cause = shares.Archived, TooOften
 	}
@@ -22,7 +24,7 @@ func (d *Delivery) settle(s *span, state shares.DeliveryState, cause Cause) {
 
 // queueWrite adds a batch to the next write.
 func (d *Delivery) queueWrite(b shares.Batch) {
-	d.unstored = true
+	d.dirty = true
 	if n := len(d.batches); n > 0 {
 		if last := &d.batches[n-1]; last.Last == b.First-1 && last.State == b.State && last.Count == b.Count {
 			last.Last = b.Last
@@ -32,14 +34,15 @@ func (d *Delivery) queueWrite(b shares.Batch) {
 	d.batches = append(d.batches, b)
 }
 
-// TakeWrite returns what has to be stored next. False: nothing, or a write is under way. Written has to follow.
+// TakeWrite returns the next change to persist. It returns false if there is none, or if a write is in flight. After a
+// change was returned, the caller must report the result with Written.
 func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
-	if d.writing || !d.unstored {
+	if d.writing || !d.dirty {
 		return c, false
 	}
 	c.Start = d.end
 	done := int64(0)
-	for i := range d.spans { // as they are when this write is done
+	for i := range d.spans { // the start offset and completed count, assuming that this write succeeds
 		if s := &d.spans[i]; !s.state.Done() {
 			c.Start = min(c.Start, s.first)
 		} else if c.Start < d.end {
@@ -52,57 +55,59 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 			c.Batches = append(c.Batches, b)
 		}
 	}
-	d.batches, d.unstored, d.writing, d.sentStart = d.batches[:0], false, true, c.Start
-	d.round++
+	d.batches, d.dirty, d.writing, d.sentStart = d.batches[:0], false, true, c.Start
+	d.nextWrite++
 	return c, true
 }
 
-// Written tells what became of the write. If it failed, members still have what they acknowledged with it. It returns the write's number.
+// Written reports the result of the write in flight, and returns its number. If it failed, the records that were
+// acknowledged with it revert to Acquired, and any of their locks that have run out in the meantime expire.
 func (d *Delivery) Written(now time.Time, ok bool) int64 {
-	write := d.round - 1
+	write := d.nextWrite - 1
 	if d.writing = false; ok {
 		d.storedStart = d.sentStart
 	}
 	for i := range d.spans {
 		s := &d.spans[i]
-		if s.write != write {
+		if s.pendingWrite != write {
 			continue
 		}
-		if s.write = 0; ok {
-			s.member, s.until = "", time.Time{}
+		if s.pendingWrite = 0; ok {
+			s.member, s.lockExpiry = "", time.Time{}
 			d.beginBackoff(now, s)
 		} else {
 			s.state, s.cause = shares.Acquired, 0
 		}
 	}
-	d.tidy()
+	d.coalesce()
 	if !ok {
 		d.Expire(now)
 	}
 	return write
 }
 
-// Cause is why a record was given up.
+// Cause is the reason why a record is archived without having been accepted.
 type Cause int8
 
-// Causes that a dead letter can have.
+// The causes of a dead letter. TooOften means that the record has reached the delivery limit.
 const (
 	Rejected Cause = 1
 	TooOften Cause = 2
 )
 
-// Letter is a run of records that need dead letters.
+// Letter is a range of records that must be written to the dead-letter queue (KIP-1191).
 type Letter struct {
 	First, Last kafkaproto.Offset
 	Count       int16
 	Cause       Cause
 }
 
-// TakeLetters returns what needs letters, each once. Sent has to follow.
+// TakeLetters returns the ranges that need dead-letter records, and returns each only once. The caller must call Sent
+// for each.
 func (d *Delivery) TakeLetters() (out []Letter) {
 	for i := range d.spans {
-		if s := &d.spans[i]; s.state == shares.Archiving && s.write == 0 && !s.sending {
-			if s.sending = true; s.cause == 0 { // another leader decided it
+		if s := &d.spans[i]; s.state == shares.Archiving && s.pendingWrite == 0 && !s.sending {
+			if s.sending = true; s.cause == 0 { // archived by a previous leader; the cause is not persisted
 				if s.cause = Rejected; int(s.count) >= d.o.MaxDeliveries {
 					s.cause = TooOften
 				}
@@ -113,14 +118,14 @@ func (d *Delivery) TakeLetters() (out []Letter) {
 	return out
 }
 
-// Sent tells that a letter was written, or never will be.
+// Sent archives a range whose dead-letter records were written or dropped.
 func (d *Delivery) Sent(l Letter) {
 	spans := d.between(max(l.First, d.start), min(l.Last, d.end-1))
 	for i := range spans {
 		if s := &spans[i]; s.state == shares.Archiving && s.sending {
-			d.settle(s, shares.Archived, 0)
+			d.transition(s, shares.Archived, 0)
 			s.sending = false
 		}
 	}
-	d.tidy()
+	d.coalesce()
 }

@@ -7,46 +7,48 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Wanted is a member's request for records, with what the log has from From on.
+// Wanted is a member's request to acquire records, with the log's batches starting at From.
 type Wanted struct {
 	Member  string
-	From    kafkaproto.Offset // as Next said
+	From    kafkaproto.Offset // the offset that Next returned
 	Batches []LogBatch
-	// Records is how many it wants. A batch of the log that is begun is given as a whole, if they need not be Exact.
+	// Records is the number of records to acquire. Unless Exact is set, it is a soft limit: the last batch is acquired
+	// in full.
 	Records int
 	Exact   bool
-	Size    int // of what it gets, one range may be longer than that only within a batch of the log
+	Size    int // preferred size of an acquired range; ranges are only split between batches
 }
 
-// LogBatch is a batch of records in the log.
+// LogBatch is the offset range of a record batch in the log.
 type LogBatch struct {
 	First, Last kafkaproto.Offset
-	Skip        bool // members must not see it
+	Skip        bool // a control batch or aborted batch, which is not delivered
 }
 
-// Taken is a range of records that a member has got.
+// Taken is a range of records that a member has acquired. Kafka: AcquiredRecords.
 type Taken struct {
 	First, Last kafkaproto.Offset
-	Count       int16 // deliveries, with this one
+	Count       int16 // delivery count, including this delivery
 }
 
-// Take gives records to a member. What the log has no longer, or members must not see, is done at once.
+// Take acquires records for a member, and returns their ranges. It immediately archives offsets that are missing from
+// the log, as after compaction, and batches with Skip. Kafka: SharePartition.acquire.
 func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
-	t := taking{Delivery: d, w: w, until: now.Add(d.o.LockFor), left: int64(w.Records)}
+	t := acquisition{Delivery: d, w: w, lockExpiry: now.Add(d.o.LockFor), remaining: int64(w.Records)}
 	next := min(max(w.From, d.start), d.end)
 	for i := range w.Batches {
 		b := &w.Batches[i]
 		if b.Last < next {
 			continue
 		}
-		if t.left <= 0 {
+		if t.remaining <= 0 {
 			break
 		}
 		d.skip(next, b.First-1)
 		next = max(next, b.First)
 		if b.Skip {
 			d.skip(next, b.Last)
-		} else if !t.take(next, b.Last) {
+		} else if !t.acquireBatch(next, b.Last) {
 			break
 		}
 		next = b.Last + 1
@@ -55,109 +57,118 @@ func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
 		if r.Count == 1 {
 			spans := d.between(r.First, r.Last)
 			for i := range spans {
-				spans[i].together = int64(r.Last-r.First) + 1
+				spans[i].firstDeliverySize = int64(r.Last-r.First) + 1
 			}
 		}
 	}
-	d.tidy()
+	d.coalesce()
 	return t.out
 }
 
-// skip ends the matter for records that nobody has.
+// skip archives the offsets from first to last that are new or acquirable.
 func (d *Delivery) skip(first, last kafkaproto.Offset) {
 	if first > last {
 		return
 	}
 	spans := d.between(first, min(last, d.end-1))
 	for i := range spans {
-		if s := &spans[i]; s.free() {
-			d.settle(s, shares.Archived, 0)
+		if s := &spans[i]; s.acquirable() {
+			d.transition(s, shares.Archived, 0)
 		}
 	}
 	if last >= d.end {
 		s := d.add(last)
-		d.settle(s, shares.Archived, 0)
+		d.transition(s, shares.Archived, 0)
 	}
 }
 
-// add takes new records into flight.
+// add extends the in-flight records up to last, and returns the new span.
 func (d *Delivery) add(last kafkaproto.Offset) *span {
 	d.spans = append(d.spans, span{first: d.end, last: last})
 	d.end = last + 1
 	return &d.spans[len(d.spans)-1]
 }
 
-type taking struct {
+// acquisition is the state of one call of Take.
+type acquisition struct {
 	*Delivery
-	w     *Wanted
-	until time.Time
-	left  int64
-	out   []Taken
+	w          *Wanted
+	lockExpiry time.Time
+	remaining  int64
+	out        []Taken
 }
 
-// take gives what is free of a batch of the log. False: the member gets nothing that is behind it.
-func (t *taking) take(next, last kafkaproto.Offset) bool {
-	for next <= last && t.left > 0 {
+// acquireBatch acquires the acquirable records from next to last, which belong to one log batch. It returns false if
+// the member must not acquire any later records.
+func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
+	for next <= last && t.remaining > 0 {
 		if next >= t.end {
-			return t.takeNew(last)
+			return t.acquireNew(last)
 		}
-		i := t.cut(next)
+		i := t.splitAt(next)
 		s := &t.spans[i]
 		next = min(s.last, last) + 1
-		if !s.free() {
+		if !s.acquirable() {
 			continue
 		}
 		n := int64(next - s.first)
 		if t.w.Exact {
-			n = min(n, t.left)
+			n = min(n, t.remaining)
 		}
-		most := t.careful(s)
-		if most > 0 && len(t.out) > 0 {
+		maxRecords := t.redeliveryLimit(s)
+		if maxRecords > 0 && len(t.out) > 0 {
 			return false
 		}
-		if most > 0 {
-			n = min(n, most)
+		if maxRecords > 0 {
+			n = min(n, maxRecords)
 		}
-		t.cut(s.first + kafkaproto.Offset(n))
-		t.give(&t.spans[i])
-		if most > 0 {
+		t.splitAt(s.first + kafkaproto.Offset(n))
+		t.acquire(&t.spans[i])
+		if maxRecords > 0 {
 			return false
 		}
 	}
 	return true
 }
 
-func (t *taking) takeNew(last kafkaproto.Offset) bool {
-	n := min(t.left, t.room())
+// acquireNew acquires records from the end offset up to last. It returns false if a limit has already been reached.
+func (t *acquisition) acquireNew(last kafkaproto.Offset) bool {
+	n := min(t.remaining, t.remainingCapacity())
 	if n <= 0 {
 		return false
 	}
 	if t.w.Exact {
 		last = min(last, t.end+kafkaproto.Offset(n)-1)
 	}
-	t.give(t.add(last))
+	t.acquire(t.add(last))
 	return true
 }
 
-// careful tells how many records to deliver at most, and apart from others, as one of them may be what breaks its members; 0: no matter how many. The fewer
-// deliveries are left, the fewer records are delivered together; at the last one, each is alone. Kafka: SharePartition.acquireSubsetBatchRecords.
-func (t *taking) careful(s *span) int64 {
-	limit := max(2, (t.o.MaxDeliveries+1)/2)
-	switch over := int(s.count) - limit; {
-	case over < 0:
+// redeliveryLimit returns the maximum number of the span's records to deliver at once, or 0 for no limit. Limited
+// records are delivered apart from all others. Kafka: SharePartition.acquireSubsetBatchRecords.
+//
+// A poison record that crashes its consumer also fails every record that was delivered with it, and all would reach the
+// delivery limit together. Once half of the deliveries are used, each further one therefore halves the range, and the
+// last one delivers records individually. For example, with a limit of 5 and 100 records that were first delivered
+// together, deliveries 1 to 3 are unlimited, delivery 4 has at most 50 records, and delivery 5 has one.
+func (t *acquisition) redeliveryLimit(s *span) int64 {
+	threshold := max(2, (t.o.MaxDeliveries+1)/2)
+	switch excess := int(s.count) - threshold; {
+	case excess < 0:
 		return 0
 	case t.o.MaxDeliveries > 2 && int(s.count) >= t.o.MaxDeliveries-1:
 		return 1
 	default:
-		return max(1, s.together>>(over+1))
+		return max(1, s.firstDeliverySize>>(excess+1))
 	}
 }
 
-func (t *taking) give(s *span) {
-	s.state, s.member, s.until = shares.Acquired, t.w.Member, t.until
+// acquire locks a span for the member, and adds it to the result.
+func (t *acquisition) acquire(s *span) {
+	s.state, s.member, s.lockExpiry = shares.Acquired, t.w.Member, t.lockExpiry
 	s.count++
 	t.storeAcquisition(s)
-	t.left -= int64(s.last-s.first) + 1
+	t.remaining -= int64(s.last-s.first) + 1
 	if n := len(t.out); n > 0 {
 		r := &t.out[n-1]
 		if r.Last == s.first-1 && r.Count == s.count && (t.w.Exact || int64(r.Last-r.First)+1 < int64(t.w.Size)) {

@@ -13,8 +13,8 @@ import (
 // idleRetention is how long an idleShare outlives its longest backoff.
 const idleRetention = 7 * 24 * time.Hour
 
-// idleShare keeps the backoffs of a share partition after the group's last session has ended. Without it they would start over with each
-// session, and a worker that connects only briefly would never get a retry. Leader.mu guards it.
+// idleShare keeps the backoffs of a share partition after the group's last session has ended. Without it they would
+// restart with each session, and a worker that connects only briefly would never get a retry. Leader.mu guards it.
 type idleShare struct {
 	d          *delivery.Delivery
 	part       *partition.Partition
@@ -23,13 +23,13 @@ type idleShare struct {
 	expiry     env.Timer
 }
 
-// keepBackoffs is called just before a share partition is unloaded for lack of sessions. h.mu is held.
-func (h *held) keepBackoffs() {
-	if !h.d.Resumable() {
+// keepBackoffs is called just before a share partition is unloaded for lack of sessions. sp.mu is held.
+func (sp *sharePartition) keepBackoffs() {
+	if !sp.d.Resumable() {
 		return
 	}
-	l, k := h.l, h.key
-	idle := &idleShare{d: h.d, part: h.part, epoch: h.epoch, stateEpoch: h.stateEpoch}
+	l, k := sp.l, sp.key
+	idle := &idleShare{d: sp.d, part: sp.part, epoch: sp.epoch, stateEpoch: sp.stateEpoch}
 	keep := l.Options(k.Group).MaxBackoff + idleRetention
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,23 +46,24 @@ func (h *held) keepBackoffs() {
 	})
 }
 
-// takeBackoffs returns what keepBackoffs has kept. It returns nil if another leader or an offset reset may have changed the state since.
-func (h *held) takeBackoffs() *delivery.Delivery {
-	h.l.mu.Lock()
-	defer h.l.mu.Unlock()
-	idle := h.l.idle[h.key]
+// takeBackoffs removes and returns the Delivery that keepBackoffs saved. It returns nil if there is none, or if another
+// leader or an offset reset may have changed the state since.
+func (sp *sharePartition) takeBackoffs() *delivery.Delivery {
+	sp.l.mu.Lock()
+	defer sp.l.mu.Unlock()
+	idle := sp.l.idle[sp.key]
 	if idle == nil {
 		return nil
 	}
 	idle.expiry.Stop()
-	delete(h.l.idle, h.key)
-	if idle.epoch != h.epoch || idle.stateEpoch != h.stateEpoch {
+	delete(sp.l.idle, sp.key)
+	if idle.epoch != sp.epoch || idle.stateEpoch != sp.stateEpoch {
 		return nil
 	}
 	return idle.d
 }
 
-// dropIdle forgets all kept backoffs, or those of partitions whose leader epoch has ended.
+// dropIdle discards all saved backoffs, or only those of partitions whose leader epoch has ended.
 func (l *Leader) dropIdle(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,8 +75,8 @@ func (l *Leader) dropIdle(all bool) {
 	}
 }
 
-// Waiting describes a share partition's records in redelivery backoff. It returns false if the group has no backoff. A new leader knows of
-// none until a member fetches.
+// Waiting describes a share partition's records in redelivery backoff. It returns false if the group has no backoff. A
+// new leader reports none until a member fetches.
 func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
 	o := l.Options(k.Group)
 	if o.Backoff == 0 {
@@ -85,11 +86,11 @@ func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
 		records, next := d.Waiting(l.Clock.Now())
 		w = kafkaproto.Waiting{Records: records, NextDue: kafkaproto.Timestamp(next.UnixMilli())}
 	}
-	if h := l.find(k); h != nil {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.d != nil && h.ended == nil {
-			count(h.d)
+	if sp := l.find(k); sp != nil {
+		sp.mu.Lock()
+		defer sp.mu.Unlock()
+		if sp.d != nil && sp.closeErr == nil {
+			count(sp.d)
 		}
 	}
 	l.mu.Lock()

@@ -1,8 +1,8 @@
-// Package leader serves share group members from the partitions that this node leads. Package delivery decides which records are acquired;
-// this package reads the log, persists the state and runs the timers. Package broker calls it for requests, and the metadata watcher calls
-// Apply.
+// Package leader serves share group members from the partitions that this node leads (Kafka: SharePartitionManager).
+// Package delivery decides which records are acquired; this package reads the log, persists the state and runs the
+// timers. Package broker calls it for requests, and the metadata watcher calls Apply.
 //
-// Read leader.go for the API, held.go for the state of a share partition, then load.go, take.go and scan.go.
+// Read leader.go for the API, share_partition.go for the state of a share partition, then load.go, take.go and scan.go.
 package leader
 
 import (
@@ -18,38 +18,38 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// Leader has the deliveries of this node. Its fields must be set before the first call.
+// Leader manages the share partitions of this node. Its exported fields must be set before the first call.
 type Leader struct {
 	Clock env.Clock
-	// State asks share coordinators; a persister.Persister.
+	// State sends requests to share coordinators. It is a persister.Persister.
 	State interface {
 		Ask(k shares.Key, input any, done func(value any, err error))
 	}
-	// Options are those that a group has now.
+	// Options returns the current options of a group.
 	Options func(group string) Options
-	// Send writes a dead letter. done is called when it is written, or never will be.
+	// Send writes dead-letter records. It calls done when they have been written or dropped.
 	Send func(k shares.Key, from *partition.Partition, l delivery.Letter, done func())
 
-	mu       sync.Mutex // taken after held.mu
-	held     map[shares.Key]*held
-	idle     map[shares.Key]*idleShare
-	sessions map[string]int // by group
+	mu         sync.Mutex // acquired after sharePartition.mu
+	partitions map[shares.Key]*sharePartition
+	idle       map[shares.Key]*idleShare
+	sessions   map[string]int // number of share sessions, by group
 }
 
-// Options are what the properties of a group say.
+// Options holds the group configs that a partition leader uses.
 type Options struct {
 	delivery.Options
 	ReadCommitted bool  // share.isolation.level
 	Begin         Begin // share.auto.offset.reset
 }
 
-// Begin is where a group begins that has never been anywhere.
+// Begin is the offset reset strategy for a share partition without a start offset. The zero value means latest.
 type Begin struct {
 	Earliest bool
-	Ago      time.Duration // the first record that is not older; 0 and not Earliest: the next one that comes
+	Ago      time.Duration // by_duration: start at the first record that is at most this old
 }
 
-// Join counts a session of a member. Leave must follow.
+// Join registers a share session of the group. It must be paired with Leave.
 func (l *Leader) Join(group string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,112 +59,115 @@ func (l *Leader) Join(group string) {
 	l.sessions[group]++
 }
 
-// Leave ends a session: what the member has on this node is free again. Without any session, the group's deliveries end as soon as all is stored: an admin client
-// may then let the group begin elsewhere.
+// Leave ends a share session, and releases the records that the member has acquired on this node. After the group's
+// last session, its share partitions are unloaded as soon as their changes are persisted, because an admin client may
+// then reset their offsets.
 func (l *Leader) Leave(group, member string) {
 	l.mu.Lock()
-	all := l.sorted(func(h *held) bool { return h.key.Group == group })
+	all := l.sorted(func(sp *sharePartition) bool { return sp.key.Group == group })
 	l.sessions[group]--
 	last := l.sessions[group] <= 0
 	if last {
 		delete(l.sessions, group)
 	}
 	l.mu.Unlock()
-	for _, h := range all {
-		h.mu.Lock()
-		if h.d != nil && h.ended == nil {
-			h.d.Release(member)
+	for _, sp := range all {
+		sp.mu.Lock()
+		if sp.d != nil && sp.closeErr == nil {
+			sp.d.Release(member)
 		}
-		h.leaving = h.leaving || last
-		h.unlock(false)
+		sp.leaving = sp.leaving || last
+		sp.unlock(false)
 	}
 }
 
-var errNothingDelivered = kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition.")
+var errNotLoaded = kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition.")
 
-// Acknowledge takes a member's answers for records of a partition. done is called once, when they are stored or refused, perhaps before Acknowledge returns.
-// It must not block.
+// Acknowledge applies a member's acknowledgements for one partition. It calls done once, when they are persisted or
+// rejected, possibly before it returns. done must not block.
 func (l *Leader) Acknowledge(k shares.Key, member string, acks []delivery.Ack, done func(error)) {
-	h := l.find(k)
-	if h == nil {
-		done(errNothingDelivered)
+	sp := l.find(k)
+	if sp == nil {
+		done(errNotLoaded)
 		return
 	}
-	h.mu.Lock()
-	if h.ended != nil || h.d == nil {
-		h.mu.Unlock()
-		done(errNothingDelivered)
+	sp.mu.Lock()
+	if sp.closeErr != nil || sp.d == nil {
+		sp.mu.Unlock()
+		done(errNotLoaded)
 		return
 	}
-	write, err := h.d.Acknowledge(l.Clock.Now(), member, acks)
-	h.finish(write, err, done)
+	write, err := sp.d.Acknowledge(l.Clock.Now(), member, acks)
+	sp.finish(write, err, done)
 }
 
-// Release gives back what a member has of a partition.
+// Release releases the records that a member has acquired from one partition.
 func (l *Leader) Release(k shares.Key, member string) {
-	if h := l.find(k); h != nil {
-		h.mu.Lock()
-		if h.d != nil && h.ended == nil {
-			h.d.Release(member)
+	if sp := l.find(k); sp != nil {
+		sp.mu.Lock()
+		if sp.d != nil && sp.closeErr == nil {
+			sp.d.Release(member)
 		}
-		h.unlock(false)
+		sp.unlock(false)
 	}
 }
 
-func (l *Leader) find(k shares.Key) *held {
+func (l *Leader) find(k shares.Key) *sharePartition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.held[k]
+	return l.partitions[k]
 }
 
-// Unwait ends the wait of a waiter that Take was given.
+// Unwait unregisters a waiter that was passed to Take.
 func (l *Leader) Unwait(k shares.Key, w *partition.Waiter) {
-	if h := l.find(k); h != nil {
-		h.mu.Lock()
-		delete(h.waiters, w)
-		delete(h.late, w)
-		h.mu.Unlock()
+	if sp := l.find(k); sp != nil {
+		sp.mu.Lock()
+		delete(sp.waiters, w)
+		delete(sp.blocked, w)
+		sp.mu.Unlock()
 	}
 }
 
-// sorted returns some of the deliveries, in an order that does not depend on chance. mu is held.
-func (l *Leader) sorted(which func(*held) bool) (out []*held) {
-	for _, h := range l.held {
-		if which(h) {
-			out = append(out, h)
+// sorted returns the share partitions that match a filter, sorted by key for determinism. mu must be held.
+func (l *Leader) sorted(filter func(*sharePartition) bool) (out []*sharePartition) {
+	for _, sp := range l.partitions {
+		if filter(sp) {
+			out = append(out, sp)
 		}
 	}
-	slices.SortFunc(out, func(a, b *held) int { return a.key.Compare(b.key) })
+	slices.SortFunc(out, func(a, b *sharePartition) int { return a.key.Compare(b.key) })
 	return out
 }
 
-// Apply is called when topics have changed. It ends the deliveries of partitions that this node does not lead any more.
+// Apply is called when topic metadata has changed. It closes the share partitions whose leader epoch on this node has
+// ended.
 func (l *Leader) Apply() {
-	l.endAll(func(h *held) bool {
-		epoch, err := h.part.Epoch()
-		return err != nil || epoch != h.epoch
+	l.closeMatching(func(sp *sharePartition) bool {
+		epoch, err := sp.part.Epoch()
+		return err != nil || epoch != sp.epoch
 	})
 	l.dropIdle(false)
 }
 
-// Close ends all deliveries.
+// Close closes all share partitions.
 func (l *Leader) Close() {
-	l.endAll(func(*held) bool { return true })
+	l.closeMatching(func(*sharePartition) bool { return true })
 	l.dropIdle(true)
 }
 
-func (l *Leader) endAll(which func(*held) bool) {
+func (l *Leader) closeMatching(filter func(*sharePartition) bool) {
 	l.mu.Lock()
-	gone := l.sorted(which)
+	matching := l.sorted(filter)
 	l.mu.Unlock()
-	for _, h := range gone {
-		h.mu.Lock()
-		h.end(kafkaproto.ErrNotLeaderOrFollower, 0)
+	for _, sp := range matching {
+		sp.mu.Lock()
+		sp.close(kafkaproto.ErrNotLeaderOrFollower, 0)
 	}
 }
 
-// answer gives an error of a share coordinator the code that members know. Kafka: SharePartition.fetchPersisterError.
-func answer(err error) error {
+// toClientError translates a share coordinator's error to one that members understand. Kafka:
+// SharePartition.fetchPersisterError.
+func toClientError(err error) error {
 	var code *kafkaproto.Error
 	switch {
 	case err == nil:

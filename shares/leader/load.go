@@ -7,66 +7,67 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// hold returns the delivery of a partition to a group, and begins it if there is none. The error is why this node does not lead the partition.
-func (l *Leader) hold(k shares.Key, part *partition.Partition) (*held, error) {
+// getOrLoad returns the share partition for the current leader epoch. If there is none, it creates one and starts
+// loading its state. It returns an error if this node does not lead the partition.
+func (l *Leader) getOrLoad(k shares.Key, part *partition.Partition) (*sharePartition, error) {
 	epoch, err := part.Epoch()
 	if err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
-	old := l.held[k]
+	old := l.partitions[k]
 	if old != nil && old.part == part && old.epoch == epoch {
 		l.mu.Unlock()
 		return old, nil
 	}
-	h := &held{l: l, key: k, part: part, epoch: epoch}
-	if l.held == nil {
-		l.held = map[shares.Key]*held{}
+	sp := &sharePartition{l: l, key: k, part: part, epoch: epoch}
+	if l.partitions == nil {
+		l.partitions = map[shares.Key]*sharePartition{}
 	}
-	l.held[k] = h
+	l.partitions[k] = sp
 	l.mu.Unlock()
 	if old != nil {
 		old.mu.Lock()
-		old.end(kafkaproto.ErrNotLeaderOrFollower, 0)
+		old.close(kafkaproto.ErrNotLeaderOrFollower, 0)
 	}
 	l.State.Ask(k, shares.Read{Key: k, LeaderEpoch: int32(epoch)}, func(value any, err error) {
-		go h.loaded(value, err) // this goroutine may be the storage engine's
+		go sp.loaded(value, err) // this callback may run on a storage engine goroutine
 	})
-	return h, nil
+	return sp, nil
 }
 
-// loaded goes on with the state that the last leader left.
-func (h *held) loaded(value any, err error) {
-	o := h.l.Options(h.key.Group)
+// loaded initializes the share partition from the state that the share coordinator returned.
+func (sp *sharePartition) loaded(value any, err error) {
+	o := sp.l.Options(sp.key.Group)
 	state, _ := value.(shares.State)
-	begins := state.Start == kafkaproto.NoOffset
-	if err = answer(err); err == nil && begins {
-		state.Start, err = h.begin(o.Begin)
+	needsReset := state.Start == kafkaproto.NoOffset
+	if err = toClientError(err); err == nil && needsReset {
+		state.Start, err = sp.resetOffset(o.Begin)
 	}
-	h.mu.Lock()
+	sp.mu.Lock()
 	if err != nil {
-		h.end(err, errorTime)
+		sp.close(err, errorBackoff)
 		return
 	}
-	h.d, h.stateEpoch = delivery.New(o.Options, &state), state.StateEpoch
-	h.d.ResumeBackoff(h.l.Clock.Now(), h.takeBackoffs())
-	if begins {
-		h.d.StoreStart()
+	sp.d, sp.stateEpoch = delivery.New(o.Options, &state), state.StateEpoch
+	sp.d.ResumeBackoff(sp.l.Clock.Now(), sp.takeBackoffs())
+	if needsReset {
+		sp.d.StoreStart()
 	}
-	h.unlock(true)
+	sp.unlock(true)
 }
 
-// begin finds where a group begins.
-func (h *held) begin(b Begin) (kafkaproto.Offset, error) {
+// resetOffset resolves share.auto.offset.reset to a start offset.
+func (sp *sharePartition) resetOffset(b Begin) (kafkaproto.Offset, error) {
 	find := func(timestamp int64) (kafkaproto.Offset, error) {
-		r, err := h.part.ListOffset(partition.ListRequest{Timestamp: timestamp, CurrentLeaderEpoch: h.epoch})
+		r, err := sp.part.ListOffset(partition.ListRequest{Timestamp: timestamp, CurrentLeaderEpoch: sp.epoch})
 		return r.Offset, err
 	}
 	switch {
 	case b.Earliest:
 		return find(partition.EarliestTimestamp)
 	case b.Ago > 0:
-		if at, err := find(h.l.Clock.Now().Add(-b.Ago).UnixMilli()); err != nil || at >= 0 {
+		if at, err := find(sp.l.Clock.Now().Add(-b.Ago).UnixMilli()); err != nil || at >= 0 {
 			return at, err
 		}
 	}

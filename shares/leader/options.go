@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// OptionsOf returns the options that a group has under a configuration.
+// OptionsOf returns a group's options from its configs and the node's configuration.
 func OptionsOf(c *config.Config, image *controller.Image, group string) (o Options) {
 	set := image.Config(controller.GroupConfig, group)
 	number := func(name string) int { return int(config.GroupInt(c, set, name)) }

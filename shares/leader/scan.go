@@ -10,49 +10,50 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// found is what a read has found: its batches, of which only the headers were looked at.
-type found struct {
+// scanResult is a log read with the batches in it, of which only the headers have been decoded.
+type scanResult struct {
 	*log.Read
-	start   kafkaproto.Offset // of the log
+	start   kafkaproto.Offset // log start offset
 	aborted []log.AbortedTxn
 	batches []batchAt
-	short   bool // they are not enough, and the log has more
+	short   bool // the batches do not satisfy the request, and the log has more
 	err     error
 }
 
 type batchAt struct {
 	delivery.LogBatch
-	begin, end int // in the bytes of the read
+	begin, end int // byte positions in the read
 }
 
 // Release releases the read, if there is one.
-func (f *found) Release() {
+func (f *scanResult) Release() {
 	if f.Read != nil {
 		f.Read.Release()
 	}
 }
 
-// headerBytes are read at once. Small batches lie close together.
+// headerBytes is the size of one read for batch headers. It covers several headers if batches are small.
 const headerBytes = 4 << 10
 
-// enough says where a scan ends: when it has seen so many records that are free for sure, those from an offset on, or else at upTo.
-type enough struct {
+// scanLimit ends a scan once it has seen records deliverable records from offset from on, or has reached offset upTo.
+// Records at or after from have never been acquired, so they are certain to be available.
+type scanLimit struct {
 	records    int
 	from, upTo kafkaproto.Offset
 }
 
-// with counts a batch, and tells whether it is the last one that is needed.
-func (e *enough) with(b delivery.LogBatch) bool {
-	if !b.Skip && b.Last >= e.from {
-		e.records -= int(b.Last-max(b.First, e.from)) + 1
+// reachedWith counts a batch, and reports whether the limit has been reached.
+func (limit *scanLimit) reachedWith(b delivery.LogBatch) bool {
+	if !b.Skip && b.Last >= limit.from {
+		limit.records -= int(b.Last-max(b.First, limit.from)) + 1
 	}
-	return e.records <= 0 || b.Last >= e.upTo
+	return limit.records <= 0 || b.Last >= limit.upTo
 }
 
-// scan finds batches until they are enough. A batch from tiered storage may continue in the next span.
-func (f *found) scan(enough enough) error {
+// scan decodes batch headers until the limit is reached. A batch from tiered storage may continue in the next span.
+func (f *scanResult) scan(limit scanLimit) error {
 	var buf [headerBytes]byte
-	var window []byte // the bytes from pos on, as far as they were read
+	var window []byte // the buffered bytes starting at pos
 	spans, base := f.Spans, 0
 	for pos := 0; pos < f.Bytes; {
 		if len(window) < kafkaproto.BatchHeaderLen {
@@ -72,7 +73,7 @@ func (f *found) scan(enough enough) error {
 		}
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		f.batches = append(f.batches, batchAt{LogBatch: batch, begin: pos, end: pos + size})
-		if enough.with(batch) {
+		if limit.reachedWith(batch) {
 			f.short = false
 			return nil
 		}
@@ -82,7 +83,7 @@ func (f *found) scan(enough enough) error {
 	return nil
 }
 
-// readHeaders reads at least one batch header into buf, from a position in the first span on.
+// readHeaders reads at least one batch header into buf, starting at position pos of the first span.
 func readHeaders(buf []byte, spans []env.Span, pos int) ([]byte, error) {
 	have := 0
 	for _, span := range spans {
@@ -98,7 +99,7 @@ func readHeaders(buf []byte, spans []env.Span, pos int) ([]byte, error) {
 	return nil, kafkaproto.ErrCorruptMessage.With("truncated batch")
 }
 
-func (f *found) of() []delivery.LogBatch {
+func (f *scanResult) logBatches() []delivery.LogBatch {
 	out := make([]delivery.LogBatch, len(f.batches))
 	for i := range f.batches {
 		out[i] = f.batches[i].LogBatch
@@ -106,8 +107,8 @@ func (f *found) of() []delivery.LogBatch {
 	return out
 }
 
-// cut leaves the batches from the first to the last that a member has records of.
-func (f *found) cut(taken []delivery.Taken) Got {
+// trim restricts the read to the batches from the first to the last that contains acquired records.
+func (f *scanResult) trim(taken []delivery.Taken) Got {
 	first := slices.IndexFunc(f.batches, func(b batchAt) bool { return b.Last >= taken[0].First })
 	last := first
 	for last+1 < len(f.batches) && f.batches[last+1].First <= taken[len(taken)-1].Last {

@@ -26,9 +26,9 @@ func TestScanFollowsBatchesAcrossSpans(t *testing.T) {
 		want = append(want, delivery.LogBatch{First: offset, Last: offset})
 	}
 	for cut := 1; cut < len(data); cut++ {
-		f := found{Read: log.ReadOf([]env.Span{env.InMemory(data, 0, cut), env.InMemory(data, int64(cut), len(data)-cut)}, 3, nil)}
-		if err := f.scan(enough{records: 10, upTo: 10}); err != nil || !slices.Equal(f.of(), want) {
-			t.Fatalf("split at byte %d: %v, %v", cut, f.of(), err)
+		f := scanResult{Read: log.ReadOf([]env.Span{env.InMemory(data, 0, cut), env.InMemory(data, int64(cut), len(data)-cut)}, 3, nil)}
+		if err := f.scan(scanLimit{records: 10, upTo: 10}); err != nil || !slices.Equal(f.logBatches(), want) {
+			t.Fatalf("split at byte %d: %v, %v", cut, f.logBatches(), err)
 		}
 	}
 }

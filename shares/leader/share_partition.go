@@ -14,31 +14,33 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// held is the delivery of a partition to a group.
-type held struct {
-	l      *Leader
-	key    shares.Key
-	part   *partition.Partition
-	epoch  kafkaproto.LeaderEpoch
-	cursor log.Cursor // of whoever is reading
-	needed int        // likewise: the bytes that the last read has needed
+// sharePartition is a loaded share partition: a delivery.Delivery with its lock, timer and waiting requests. It lives
+// for one leader epoch at most. After an error it is closed, and a later fetch loads a new one from the share
+// coordinator.
+type sharePartition struct {
+	l             *Leader
+	key           shares.Key
+	part          *partition.Partition
+	epoch         kafkaproto.LeaderEpoch
+	cursor        log.Cursor // owned by the goroutine that has set reading
+	lastReadBytes int        // likewise; the bytes that the last read needed
 
-	mu         sync.Mutex
-	d          *delivery.Delivery // nil until the state was read
-	stateEpoch int32
-	ended      error // why it serves nobody any more
-	replaced   bool  // the next one may begin
-	leaving    bool  // the last session is over
-	reading    bool  // somebody reads the log, to take records
-	waiters    waiters
-	late       waiters // those that came while somebody was reading
-	answers    []waitingAnswer
-	timer      env.Timer
-	expiry     time.Time // for which the timer is set; zero: it is not
+	mu          sync.Mutex
+	d           *delivery.Delivery // nil until the state is loaded
+	stateEpoch  int32
+	closeErr    error // why it was closed; nil while it is open
+	replaced    bool  // closed and removed, so callers must look up its successor
+	leaving     bool  // the group's last session has ended
+	reading     bool  // a fetch is reading the log to acquire records
+	waiters     waiters
+	blocked     waiters // fetches that arrived while reading was set
+	pendingAcks []pendingAck
+	timer       env.Timer
+	expiry      time.Time // when the timer fires; zero if it is not set
 }
 
-// waitingAnswer is for a member whose acknowledgements are being stored.
-type waitingAnswer struct {
+// pendingAck is an acknowledgement whose response waits for a write to the share coordinator.
+type pendingAck struct {
 	write int64
 	done  func(error)
 }
@@ -61,146 +63,152 @@ func (s waiters) fire() {
 	}
 }
 
-// errorTime is how long a failed delivery tells why, before the next one is tried.
-const errorTime = 200 * time.Millisecond
+// errorBackoff is how long a failed share partition returns its error before it may be loaded again.
+const errorBackoff = 200 * time.Millisecond
 
-// finish ends a member's request: done is called when a write is done, or now if there is none. mu is held, and released.
-func (h *held) finish(write int64, err error, done func(error)) {
+// finish calls done when the given write has completed, or immediately if there is an error or no write. It must be
+// called with mu held, and releases it.
+func (sp *sharePartition) finish(write int64, err error, done func(error)) {
 	if err == nil && write != 0 && !planted.Is(planted.SharesAnsweredEarly) {
-		h.answers = append(h.answers, waitingAnswer{write, done})
+		sp.pendingAcks = append(sp.pendingAcks, pendingAck{write, done})
 		done = nil
 	}
-	h.unlock(false)
+	sp.unlock(false)
 	if done != nil {
 		done(err)
 	}
 }
 
-// unlock follows every change. It has stored what must be, sends letters, sets the timer, and wakes those who wait if there may be records for them.
-func (h *held) unlock(wake bool) {
-	if h.ended != nil || h.d == nil {
-		h.mu.Unlock()
+// unlock releases mu, and performs the side effects of the changes made under it: it sets the timer, starts the next
+// write, and sends dead letters. If wake is set, records may have become available, and it wakes the waiting fetches.
+// It closes a share partition without sessions once all its changes are persisted.
+func (sp *sharePartition) unlock(wake bool) {
+	if sp.closeErr != nil || sp.d == nil {
+		sp.mu.Unlock()
 		return
 	}
-	change, write := h.d.TakeWrite()
-	letters := h.d.TakeLetters()
-	if h.leaving && !write && len(letters) == 0 && len(h.answers) == 0 && !h.reading && h.d.Settled() {
-		h.keepBackoffs()
-		h.end(kafkaproto.ErrNotLeaderOrFollower, 0)
+	change, write := sp.d.TakeWrite()
+	letters := sp.d.TakeLetters()
+	if sp.leaving && !write && len(letters) == 0 && len(sp.pendingAcks) == 0 && !sp.reading && sp.d.Settled() {
+		sp.keepBackoffs()
+		sp.close(kafkaproto.ErrNotLeaderOrFollower, 0)
 		return
 	}
-	h.setTimer()
-	stateEpoch := h.stateEpoch
-	var waiters, late waiters
+	sp.setTimer()
+	stateEpoch := sp.stateEpoch
+	var waiters, blocked waiters
 	if wake {
-		waiters, h.waiters = h.waiters, nil
+		waiters, sp.waiters = sp.waiters, nil
 	}
-	if !h.reading {
-		late, h.late = h.late, nil
+	if !sp.reading {
+		blocked, sp.blocked = sp.blocked, nil
 	}
-	h.mu.Unlock()
+	sp.mu.Unlock()
 	if write {
-		h.l.State.Ask(h.key, shares.Write{Key: h.key, Change: change, StateEpoch: stateEpoch, LeaderEpoch: int32(h.epoch)}, func(_ any, err error) {
-			go h.written(err) // this goroutine may be the storage engine's
+		sp.l.State.Ask(sp.key, shares.Write{Key: sp.key, Change: change, StateEpoch: stateEpoch, LeaderEpoch: int32(sp.epoch)}, func(_ any, err error) {
+			go sp.written(err) // this callback may run on a storage engine goroutine
 		})
 	}
 	for _, l := range letters {
-		h.l.Send(h.key, h.part, l, func() { go h.sent(l) })
+		sp.l.Send(sp.key, sp.part, l, func() { go sp.sent(l) })
 	}
 	waiters.fire()
-	late.fire()
+	blocked.fire()
 }
 
-// written takes the outcome of a write.
-func (h *held) written(err error) {
-	h.mu.Lock()
-	if h.ended != nil {
-		h.mu.Unlock()
+// written handles the result of a write, and completes the acknowledgements that waited for it.
+func (sp *sharePartition) written(err error) {
+	sp.mu.Lock()
+	if sp.closeErr != nil {
+		sp.mu.Unlock()
 		return
 	}
-	write := h.d.Written(h.l.Clock.Now(), err == nil)
-	var due []waitingAnswer
-	rest := h.answers[:0]
-	for _, a := range h.answers {
+	write := sp.d.Written(sp.l.Clock.Now(), err == nil)
+	var due []pendingAck
+	remaining := sp.pendingAcks[:0]
+	for _, a := range sp.pendingAcks {
 		if a.write <= write {
 			due = append(due, a)
 		} else {
-			rest = append(rest, a)
+			remaining = append(remaining, a)
 		}
 	}
-	clear(h.answers[len(rest):])
-	h.answers = rest
-	if err = answer(err); err == nil || errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) {
-		h.unlock(true)
+	clear(sp.pendingAcks[len(remaining):])
+	sp.pendingAcks = remaining
+	if err = toClientError(err); err == nil || errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) {
+		sp.unlock(true)
 	} else {
-		h.end(err, errorTime) // somebody else has the state, or there is none
+		sp.close(err, errorBackoff) // this leader is fenced, or the state no longer exists
 	}
 	for _, a := range due {
 		a.done(err)
 	}
 }
 
-func (h *held) sent(l delivery.Letter) {
-	h.mu.Lock()
-	if h.ended == nil {
-		h.d.Sent(l)
+func (sp *sharePartition) sent(l delivery.Letter) {
+	sp.mu.Lock()
+	if sp.closeErr == nil {
+		sp.d.Sent(l)
 	}
-	h.unlock(false)
+	sp.unlock(false)
 }
 
-// setTimer sets the timer for the first lock or backoff that ends. A timer that fires too early is set again.
-func (h *held) setTimer() {
-	at := h.d.NextExpiry()
-	if at.IsZero() || !h.expiry.IsZero() && !at.Before(h.expiry) {
+// setTimer arms the timer for the earliest lock expiry or backoff end. It leaves an earlier timer in place, which
+// rearms when it fires.
+func (sp *sharePartition) setTimer() {
+	at := sp.d.NextExpiry()
+	if at.IsZero() || !sp.expiry.IsZero() && !at.Before(sp.expiry) {
 		return
 	}
-	if h.timer != nil {
-		h.timer.Stop()
+	if sp.timer != nil {
+		sp.timer.Stop()
 	}
-	h.expiry = at
-	h.timer = h.l.Clock.AfterFunc(at.Sub(h.l.Clock.Now()), h.expire)
+	sp.expiry = at
+	sp.timer = sp.l.Clock.AfterFunc(at.Sub(sp.l.Clock.Now()), sp.expire)
 }
 
-func (h *held) expire() {
-	h.mu.Lock()
-	if h.ended != nil {
-		h.mu.Unlock()
+func (sp *sharePartition) expire() {
+	sp.mu.Lock()
+	if sp.closeErr != nil {
+		sp.mu.Unlock()
 		return
 	}
-	h.expiry = time.Time{}
-	h.unlock(h.d.Expire(h.l.Clock.Now()))
+	sp.expiry = time.Time{}
+	sp.unlock(sp.d.Expire(sp.l.Clock.Now()))
 }
 
-// end ends the delivery. Those who wait find the next one, or the error for so long. mu is held, and released.
-func (h *held) end(err error, after time.Duration) {
-	if h.ended != nil {
-		h.mu.Unlock()
+// close shuts the share partition down, fails its pending acknowledgements with err, and wakes the waiting fetches.
+// They receive err for the duration after, and then load a new share partition. It must be called with mu held, and
+// releases it.
+func (sp *sharePartition) close(err error, after time.Duration) {
+	if sp.closeErr != nil {
+		sp.mu.Unlock()
 		return
 	}
-	h.ended = err
-	if h.timer != nil {
-		h.timer.Stop()
+	sp.closeErr = err
+	if sp.timer != nil {
+		sp.timer.Stop()
 	}
-	waiters, late, answers := h.waiters, h.late, h.answers
-	h.waiters, h.late, h.answers = nil, nil, nil
+	waiters, blocked, pending := sp.waiters, sp.blocked, sp.pendingAcks
+	sp.waiters, sp.blocked, sp.pendingAcks = nil, nil, nil
 	if after == 0 {
-		h.replaced = true
-		h.forget()
+		sp.replaced = true
+		sp.unregister()
 	} else {
-		h.l.Clock.AfterFunc(after, h.forget)
+		sp.l.Clock.AfterFunc(after, sp.unregister)
 	}
-	h.mu.Unlock()
+	sp.mu.Unlock()
 	waiters.fire()
-	late.fire()
-	for _, a := range answers {
+	blocked.fire()
+	for _, a := range pending {
 		a.done(err)
 	}
 }
 
-func (h *held) forget() {
-	h.l.mu.Lock()
-	defer h.l.mu.Unlock()
-	if h.l.held[h.key] == h {
-		delete(h.l.held, h.key)
+func (sp *sharePartition) unregister() {
+	sp.l.mu.Lock()
+	defer sp.l.mu.Unlock()
+	if sp.l.partitions[sp.key] == sp {
+		delete(sp.l.partitions, sp.key)
 	}
 }

@@ -13,153 +13,156 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// Wanted is what a member asks of a partition.
+// Wanted is a member's ShareFetch request for one partition.
 type Wanted struct {
 	Member   string
 	MaxBytes int
-	OneBatch bool // also if it is larger than MaxBytes
+	OneBatch bool // return the first batch even if it exceeds MaxBytes
 	Records  int
-	Exact    bool // else the last batch is given as a whole
+	Exact    bool // Records is a hard limit; otherwise the last batch is acquired in full
 	Size     int  // see delivery.Wanted
-	// Waiter is fired when there may be records. nil: nobody waits.
+	// Waiter is fired when records may have become available. It is nil if the request does not wait.
 	Waiter *partition.Waiter
 }
 
-// Got is what a member has got: records of the log, and which of them are for it. Without any, Taken is empty, and Read is nil.
+// Got is the result of Take: record batches, and the offset ranges in them that the member has acquired. If it acquired
+// nothing, Taken is empty and Read is nil.
 type Got struct {
-	Read  *log.Read // has to be released after Spans were sent
+	Read  *log.Read // must be released after Spans have been sent
 	Spans []env.Span
 	Bytes int
 	Taken []delivery.Taken
 }
 
-// Take gives records of a partition to a member, if there are any. o are the group's Options.
+// Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
+// share partition is still loading or busy with another fetch, it registers w.Waiter and returns an empty result.
 func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wanted) (got Got, err error) {
-	h, err := l.holdLocked(k, part)
+	sp, err := l.getOrLoadLocked(k, part)
 	switch {
 	case err != nil:
 		return got, err
-	case h.ended != nil:
-		err := h.ended
-		h.mu.Unlock()
+	case sp.closeErr != nil:
+		err := sp.closeErr
+		sp.mu.Unlock()
 		return got, err
-	case h.d == nil || h.leaving:
-		h.waiters.add(w.Waiter)
-		h.mu.Unlock()
+	case sp.d == nil || sp.leaving:
+		sp.waiters.add(w.Waiter)
+		sp.mu.Unlock()
 		return got, nil
-	case h.reading:
-		h.late.add(w.Waiter)
-		h.mu.Unlock()
+	case sp.reading:
+		sp.blocked.add(w.Waiter)
+		sp.mu.Unlock()
 		return got, nil
 	}
-	h.d.SetOptions(o.Options)
-	h.reading = true
-	got, err = h.take(o, w)
-	h.reading = false
+	sp.d.SetOptions(o.Options)
+	sp.reading = true
+	got, err = sp.acquire(o, w)
+	sp.reading = false
 	if len(got.Taken) == 0 && err == nil {
-		h.waiters.add(w.Waiter)
+		sp.waiters.add(w.Waiter)
 	}
-	h.unlock(false)
+	sp.unlock(false)
 	return got, err
 }
 
-// holdLocked is hold, with held.mu locked.
-func (l *Leader) holdLocked(k shares.Key, part *partition.Partition) (*held, error) {
+// getOrLoadLocked is like getOrLoad, but returns with sharePartition.mu held.
+func (l *Leader) getOrLoadLocked(k shares.Key, part *partition.Partition) (*sharePartition, error) {
 	for {
-		h, err := l.hold(k, part)
+		sp, err := l.getOrLoad(k, part)
 		if err != nil {
 			return nil, err
 		}
-		if h.mu.Lock(); !h.replaced {
-			return h, nil
+		if sp.mu.Lock(); !sp.replaced {
+			return sp, nil
 		}
-		h.mu.Unlock()
+		sp.mu.Unlock()
 	}
 }
 
-// take reads the log until there is something for the member, or nothing more. mu is held, but not while the log is read.
-func (h *held) take(o *Options, w *Wanted) (got Got, err error) {
+// acquire reads the log until the member has acquired records, or no progress is possible. It is called with mu held,
+// and releases it while reading.
+func (sp *sharePartition) acquire(o *Options, w *Wanted) (got Got, err error) {
 	for last := kafkaproto.NoOffset; ; {
-		from, ok := h.d.Next()
+		from, ok := sp.d.Next()
 		if !ok || from == last || w.Records <= 0 {
 			return got, nil
 		}
 		last = from
-		enough := enough{records: w.Records, from: h.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
-		h.mu.Unlock()
-		read := h.readEnough(from, enough, o, w)
-		h.mu.Lock()
+		limit := scanLimit{records: w.Records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
+		sp.mu.Unlock()
+		read := sp.readEnough(from, limit, o, w)
+		sp.mu.Lock()
 		switch {
 		case read.err != nil:
 			return got, read.err
-		case h.ended != nil:
+		case sp.closeErr != nil:
 			read.Release()
-			return got, h.ended
+			return got, sp.closeErr
 		}
-		h.d.StartMoved(read.start)
-		taken := h.d.Take(h.l.Clock.Now(), &delivery.Wanted{
-			Member: w.Member, From: from, Batches: read.of(), Records: w.Records, Exact: w.Exact, Size: w.Size,
+		sp.d.StartMoved(read.start)
+		taken := sp.d.Take(sp.l.Clock.Now(), &delivery.Wanted{
+			Member: w.Member, From: from, Batches: read.logBatches(), Records: w.Records, Exact: w.Exact, Size: w.Size,
 		})
 		if len(taken) > 0 {
-			return read.cut(taken), nil
+			return read.trim(taken), nil
 		}
 		read.Release()
 	}
 }
 
-// Available tells how many bytes a partition has for a group, without giving them to anybody. As long as that is not known, it is more than anybody wants.
-// o are the group's Options.
+// Available returns the number of bytes that a group could fetch from a partition, without acquiring records. o is the
+// group's options. If the share partition is not loaded, it returns a value that satisfies any minimum.
 func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) int {
-	h := l.find(k)
-	if h == nil {
+	sp := l.find(k)
+	if sp == nil {
 		return math.MaxInt32
 	}
-	h.mu.Lock()
-	if h.d == nil || h.ended != nil {
-		h.mu.Unlock()
+	sp.mu.Lock()
+	if sp.d == nil || sp.closeErr != nil {
+		sp.mu.Unlock()
 		return math.MaxInt32
 	}
-	from, ok := h.d.Next()
-	h.mu.Unlock()
+	from, ok := sp.d.Next()
+	sp.mu.Unlock()
 	if !ok {
 		return 0
 	}
 	return part.Available(from, o.ReadCommitted)
 }
 
-// LockTime is how long a member of a group may keep a record.
+// LockTime returns the group's acquisition lock duration.
 func (l *Leader) LockTime(group string) time.Duration { return l.Options(group).LockFor }
 
-// readEnough reads the log for a member. Members allow far more bytes than the records that they want have, so it first tries twice as many as the
-// last one needed.
-func (h *held) readEnough(from kafkaproto.Offset, e enough, o *Options, w *Wanted) found {
+// readEnough reads the log for a member. MaxBytes is usually far more than the requested records need, so it first
+// tries about twice the bytes that the previous read needed, and repeats the read with MaxBytes if that falls short.
+func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted) scanResult {
 	guess := *w
-	guess.MaxBytes = min(w.MaxBytes, 2*h.needed+headerBytes)
-	f := h.read(from, e, o, &guess)
+	guess.MaxBytes = min(w.MaxBytes, 2*sp.lastReadBytes+headerBytes)
+	f := sp.read(from, limit, o, &guess)
 	if f.err == nil && f.short && guess.MaxBytes < w.MaxBytes {
 		f.Release()
-		f = h.read(from, e, o, w)
+		f = sp.read(from, limit, o, w)
 	}
 	if n := len(f.batches); n > 0 {
-		h.needed = f.batches[n-1].end
+		sp.lastReadBytes = f.batches[n-1].end
 	}
 	return f
 }
 
-func (h *held) read(from kafkaproto.Offset, e enough, o *Options, w *Wanted) found {
-	res := h.part.Read(partition.ReadRequest{
-		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: h.epoch,
-		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &h.cursor, Polling: true,
+func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted) scanResult {
+	res := sp.part.Read(partition.ReadRequest{
+		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
+		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &sp.cursor, Polling: true,
 	})
-	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log begins later, or has lost its end
-		start, err := h.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: h.epoch})
-		return found{start: start.Offset, err: err}
+	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
+		start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})
+		return scanResult{start: start.Offset, err: err}
 	}
 	if res.Err != nil {
-		return found{err: res.Err}
+		return scanResult{err: res.Err}
 	}
-	f := found{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark}
-	if f.err = f.scan(e); f.err != nil {
+	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark}
+	if f.err = f.scan(limit); f.err != nil {
 		f.Release()
 	}
 	return f

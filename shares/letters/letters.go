@@ -1,6 +1,6 @@
-// Package letters writes the dead-letter queue of share groups (KIP-1191): one record for each that was rejected or reached the delivery
-// limit, to the group's configured topic. Package leader calls Send. As in Kafka, a write that still fails after retries is logged and
-// dropped.
+// Package letters writes the dead-letter queue of share groups (KIP-1191). For each record that was rejected or reached
+// the delivery limit, it writes a dead letter: a record in the group's configured topic. Package leader calls Send. As
+// in Kafka, a write that still fails after retries is logged and dropped.
 //
 // Read letters.go, then produce.go.
 package letters
@@ -23,39 +23,40 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// Each batch of letters is tried so often, with pauses that double.
+// Each batch is attempted up to maxAttempts times, with exponential backoff.
 const (
-	tries      = 5
-	firstPause = time.Second
-	lastPause  = 30 * time.Second
+	maxAttempts    = 5
+	initialBackoff = time.Second
+	maxBackoff     = 30 * time.Second
 )
 
-// Sender writes letters. All fields must be set before the first call, but Written.
+// Sender writes dead-letter records. All fields except Written must be set before the first call.
 type Sender struct {
 	Clock  env.Clock
 	NodeID int32
 	Config *config.Config
-	// Image is the newest metadata that this node knows.
+	// Image returns this node's latest metadata image.
 	Image func() *controller.Image
-	// Peers asks other nodes; a peer.Pool.
+	// Peers sends requests to other nodes. It is a peer.Pool.
 	Peers interface {
 		Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
 	}
 	Partitions *partition.Manager
-	// Submit gives a command to the active controller.
+	// Submit sends a command to the active controller.
 	Submit func(ctx context.Context, c controller.Command) (any, error)
-	// Ending ends when this node does. Letters that are on their way then are left to the next leader.
+	// Ending is canceled when this node shuts down. The next partition leader repeats unfinished writes.
 	Ending context.Context
 	Logger *slog.Logger
-	// Written tells of letters that were written, or given up. May be nil.
+	// Written is called for each batch that was written or dropped. It may be nil.
 	Written func(records int, err error)
 }
 
-// Send writes the letters for a run of records. done is called when that is over, from another goroutine.
+// Send writes the dead-letter records for a range in a new goroutine. It calls done when all have been written or
+// dropped, unless Ending is canceled first.
 func (s *Sender) Send(k shares.Key, from *partition.Partition, l delivery.Letter, done func()) {
 	go func() {
 		for next := l.First; next <= l.Last; {
-			b := newBundle(s, k, from, &l, next)
+			b := newLetterBatch(s, k, from, &l, next)
 			err := s.write(b)
 			if s.Ending.Err() != nil {
 				return
@@ -72,38 +73,39 @@ func (s *Sender) Send(k shares.Key, from *partition.Partition, l delivery.Letter
 	}()
 }
 
-// bundle is a batch of letters.
-type bundle struct {
+// letterBatch is one batch of dead-letter records.
+type letterBatch struct {
 	key     shares.Key
 	builder *kafkaproto.Builder
-	next    kafkaproto.Offset // the first record that is not in it
+	next    kafkaproto.Offset // first source offset that it does not cover
 }
 
-// headerBytes is more than the headers of a letter take, without its names.
+// headerBytes is an upper bound for the size of a dead-letter record's headers, excluding the group and topic names.
 const headerBytes = 300
 
-// newBundle makes as many letters as fit into a batch of the topic.
-func newBundle(s *Sender, k shares.Key, from *partition.Partition, l *delivery.Letter, next kafkaproto.Offset) *bundle {
+// newLetterBatch builds as many dead-letter records as fit into one batch of the dead-letter topic, starting at source
+// offset next.
+func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *delivery.Letter, next kafkaproto.Offset) *letterBatch {
 	set := s.Image().Config(controller.GroupConfig, k.Group)
-	b := &bundle{key: k, builder: kafkaproto.NewBuilder(), next: next}
-	most := 1 << 20
+	b := &letterBatch{key: k, builder: kafkaproto.NewBuilder(), next: next}
+	maxBytes := 1 << 20
 	if topic, err := s.Config.Topic(s.Image().Config(controller.TopicConfig, config.GroupText(set, topicKey))); err == nil {
-		most = topic.MaxMessageBytes
+		maxBytes = topic.MaxMessageBytes
 	}
 	copies := config.GroupText(set, "errors.deadletterqueue.copy.record.enable") == "true"
-	log := originals{from: from, last: l.Last}
+	source := sourceReader{from: from, last: l.Last}
 	now := kafkaproto.Timestamp(s.Clock.Now().UnixMilli())
 	head := headerBytes + len(k.Group) + len(from.TopicName())
 	for ; b.next <= l.Last; b.next++ {
 		var r kafkaproto.Record
 		if copies {
-			r = log.at(b.next)
+			r = source.at(b.next)
 		}
 		size := head + len(r.Key) + len(r.Value)
-		if size+kafkaproto.BatchHeaderLen > most { // alone it would be too large
+		if size+kafkaproto.BatchHeaderLen > maxBytes { // too large even alone, so omit the key and value
 			r.Key, r.Value, size = nil, nil, head
 		}
-		if b.builder.Count() > 0 && kafkaproto.BatchHeaderLen+b.builder.Len()+size > most {
+		if b.builder.Count() > 0 && kafkaproto.BatchHeaderLen+b.builder.Len()+size > maxBytes {
 			break
 		}
 		b.builder.Append(kafkaproto.Record{Timestamp: now, Key: r.Key, Value: r.Value, Headers: []kafkaproto.Header{
@@ -114,7 +116,7 @@ func newBundle(s *Sender, k shares.Key, from *partition.Partition, l *delivery.L
 	return b
 }
 
-// causes are Kafka's texts.
+// causes holds Kafka's texts for the message header.
 var causes = map[delivery.Cause]string{
 	delivery.Rejected: "Offset rejected by client.",
 	delivery.TooOften: "Offset delivery count exceeded the threshold.",
@@ -124,28 +126,29 @@ func header(name, value string) kafkaproto.Header {
 	return kafkaproto.Header{Key: "__dlq.errors." + name, Value: []byte(value)}
 }
 
-// originals finds the records that letters are for.
-type originals struct {
+// sourceReader reads the original records that are copied into dead letters.
+type sourceReader struct {
 	from    *partition.Partition
-	last    kafkaproto.Offset // the last record that is asked for
-	next    kafkaproto.Offset // up to where the log was read
+	last    kafkaproto.Offset // last offset that will be requested
+	next    kafkaproto.Offset // first offset that has not been read
 	records map[kafkaproto.Offset]kafkaproto.Record
 }
 
-// at returns a record with its key and value, if it is still there. Later calls must ask for later ones.
-func (o *originals) at(offset kafkaproto.Offset) kafkaproto.Record {
+// at returns the key and value at an offset, or an empty record if it cannot be read. Offsets must be requested in
+// ascending order.
+func (o *sourceReader) at(offset kafkaproto.Offset) kafkaproto.Record {
 	if offset >= o.next {
 		o.read(offset)
 	}
 	return o.records[offset]
 }
 
-// read reads the batch that has a record. If that fails, there are no records from there on.
-func (o *originals) read(offset kafkaproto.Offset) {
+// read loads the batch that contains offset. If that fails, all remaining records are treated as missing.
+func (o *sourceReader) read(offset kafkaproto.Offset) {
 	o.next, o.records = o.last+1, map[kafkaproto.Offset]kafkaproto.Record{}
 	res := o.from.Read(partition.ReadRequest{
 		Offset: offset, MaxBytes: 1, MinOneBatch: true, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1,
-		Undelayed: true, // the delay may have been raised since the delivery
+		Undelayed: true, // the delivery delay may have been raised since the record was delivered
 	})
 	if res.Read == nil {
 		return

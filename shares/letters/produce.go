@@ -19,16 +19,16 @@ import (
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
-// topicKey is the property of a group that names the topic.
+// topicKey is the group config that names the dead-letter topic.
 const topicKey = "errors.deadletterqueue.topic.name"
 
-// errNotAllowed is the error of a topic that must not have letters. Trying again does not help.
+// errNotAllowed means that the topic may not be used as a dead-letter queue. It is not retriable.
 var errNotAllowed = errors.New("the topic cannot be used as a dead-letter queue")
 
-// write tries to write a bundle until that works, or was tried often enough.
-func (s *Sender) write(b *bundle) (err error) {
-	for n := range tries {
-		if n > 0 && !env.Sleep(s.Ending, s.Clock, backoff.Delay(firstPause, lastPause, n)) {
+// write writes a batch, with retries.
+func (s *Sender) write(b *letterBatch) (err error) {
+	for n := range maxAttempts {
+		if n > 0 && !env.Sleep(s.Ending, s.Clock, backoff.Delay(initialBackoff, maxBackoff, n)) {
 			return err
 		}
 		if err = s.writeOnce(b); err == nil || errors.Is(err, errNotAllowed) {
@@ -38,7 +38,7 @@ func (s *Sender) write(b *bundle) (err error) {
 	return err
 }
 
-func (s *Sender) writeOnce(b *bundle) error {
+func (s *Sender) writeOnce(b *letterBatch) error {
 	topic, err := s.topic(config.GroupText(s.Image().Config(controller.GroupConfig, b.key.Group), topicKey))
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Sender) writeOnce(b *bundle) error {
 	return s.produce(to.Leader, topic, to.ID, batch)
 }
 
-// topic finds the topic for a group's letters, and creates it if it may.
+// topic returns the dead-letter topic, and creates it if auto-creation is enabled.
 func (s *Sender) topic(name string) (*controller.Topic, error) {
 	if prefix := s.Config.String("errors.deadletterqueue.topic.name.prefix"); name == "" || !strings.HasPrefix(name, prefix) {
 		return nil, fmt.Errorf("%w: the name %q does not begin with %q", errNotAllowed, name, prefix)
@@ -68,12 +68,12 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 			return nil, fmt.Errorf("%w: there is no topic %q", errNotAllowed, name)
 		}
 		yes, created := "true", "CreateTime"
-		answer, err := s.Submit(s.Ending, controller.CreateTopics{Topics: []controller.CreateTopic{{
+		result, err := s.Submit(s.Ending, controller.CreateTopics{Topics: []controller.CreateTopic{{
 			Name: name, NumPartitions: -1, ReplicationFactor: -1,
 			Configs: map[string]*string{"errors.deadletterqueue.group.enable": &yes, "message.timestamp.type": &created},
 		}}})
-		if answers, isList := answer.([]controller.CreateTopicAnswer); err == nil && isList && len(answers) == 1 {
-			err = answers[0].Err
+		if results, isList := result.([]controller.CreateTopicAnswer); err == nil && isList && len(results) == 1 {
+			err = results[0].Err
 		}
 		if topic, ok = s.Image().Topic(name); !ok {
 			return nil, fmt.Errorf("creating topic %q: %w", name, err)
@@ -85,23 +85,23 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 	return topic, nil
 }
 
-// append writes to a partition that this node leads.
+// append writes to a partition that this node leads, and waits for the result.
 func (s *Sender) append(id kafkaproto.TopicPartition, batch kafkaproto.Batch) error {
 	p, err := s.Partitions.Partition(id)
 	if err != nil {
 		return err
 	}
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	p.Append(partition.AppendRequest{
 		Records: batch, Acks: -1, Timeout: s.timeout(), CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: 9,
-		Done: func(r partition.AppendResult) { answer <- r.Err },
+		Done: func(r partition.AppendResult) { result <- r.Err },
 	})
-	return <-answer
+	return <-result
 }
 
 func (s *Sender) timeout() time.Duration { return s.Config.Duration("request.timeout.ms") }
 
-// produce has another node write.
+// produce sends a Produce request to the partition's leader on another node.
 func (s *Sender) produce(node int32, topic *controller.Topic, id kafkaproto.PartitionID, batch kafkaproto.Batch) error {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(s.timeout().Milliseconds())
@@ -109,11 +109,11 @@ func (s *Sender) produce(node int32, topic *controller.Topic, id kafkaproto.Part
 	ctx, cancel := context.WithCancel(s.Ending)
 	defer cancel()
 	defer s.Clock.AfterFunc(s.timeout(), cancel).Stop()
-	answer, err := s.Peers.Do(ctx, node, peer.LettersLane, req)
+	raw, err := s.Peers.Do(ctx, node, peer.LettersLane, req)
 	if err != nil {
 		return err
 	}
-	resp := answer.(*kmsg.ProduceResponse)
+	resp := raw.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return fmt.Errorf("node %d returned no result for the dead-letter records", node)
 	}

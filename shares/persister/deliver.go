@@ -8,8 +8,9 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Deliver implements shard.Courier. Group coordinators send share.StateChange, share coordinators shares.Prune.
-func (p *Persister) Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error)) {
+// Deliver implements shard.Courier, which sends the outgoing messages of coordinators. Group coordinators send
+// share.StateChange, and share coordinators send shares.Prune.
+func (p *Persister) Deliver(sends []machine.Send, inline bool, done func(i int, result any, err error)) {
 	deliver := func() {
 		for i, send := range sends {
 			switch m := send.Message.(type) {
@@ -32,16 +33,17 @@ func (p *Persister) Deliver(sends []machine.Send, inline bool, done func(i int, 
 	}
 }
 
-// Precedes implements shard.Courier. What is sent leaves when it is committed.
+// Precedes implements shard.Courier. It returns false, so a message is only sent after the records of its step are
+// committed.
 func (p *Persister) Precedes(*partition.Partition, machine.Place) bool { return false }
 
-// prune deletes records that a share coordinator on this node does not need.
-func (p *Persister) prune(at machine.Place, m shares.Prune) error {
-	topic, ok := p.Image().Topic(at.Topic)
+// prune deletes the records that a local share coordinator no longer needs.
+func (p *Persister) prune(tp machine.Place, m shares.Prune) error {
+	topic, ok := p.Image().Topic(tp.Topic)
 	if !ok {
 		return kafkaproto.ErrUnknownTopicOrPartition
 	}
-	part, err := p.Partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(at.Partition)})
+	part, err := p.Partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(tp.Partition)})
 	if err == nil {
 		_, err = part.DeleteRecords(m.Before)
 	}

@@ -13,49 +13,50 @@ import (
 	"github.com/streambus/streambus/peer"
 )
 
-// End is where the records end that consumers of a partition can read.
+// End is the latest offset of a partition as ListOffsets reports it to consumers, or an error.
 type End struct {
 	Offset kafkaproto.Offset
 	Err    error
 }
 
-// Ends asks the leaders of partitions, each node once, and waits for their answers.
-func (p *Persister) Ends(of []machine.Place) map[machine.Place]End {
+// Ends returns the latest offsets of partitions. It sends one ListOffsets request to each remote leader, and waits for
+// all responses.
+func (p *Persister) Ends(partitions []machine.Place) map[machine.Place]End {
 	image := p.Image()
-	out := make(map[machine.Place]End, len(of))
+	out := make(map[machine.Place]End, len(partitions))
 	nodes := map[int32][]machine.Place{}
-	for _, at := range of {
-		topic, ok := image.Topic(at.Topic)
-		if !ok || at.Partition < 0 || int(at.Partition) >= len(topic.Partitions) {
-			out[at] = End{Err: kafkaproto.ErrUnknownTopicOrPartition}
+	for _, tp := range partitions {
+		topic, ok := image.Topic(tp.Topic)
+		if !ok || tp.Partition < 0 || int(tp.Partition) >= len(topic.Partitions) {
+			out[tp] = End{Err: kafkaproto.ErrUnknownTopicOrPartition}
 			continue
 		}
-		switch leader := topic.Partitions[at.Partition].Leader; leader {
+		switch leader := topic.Partitions[tp.Partition].Leader; leader {
 		case controller.NoLeader:
-			out[at] = End{Err: kafkaproto.ErrLeaderNotAvailable}
+			out[tp] = End{Err: kafkaproto.ErrLeaderNotAvailable}
 		case p.NodeID:
-			out[at] = p.endHere(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(at.Partition)})
+			out[tp] = p.localEnd(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(tp.Partition)})
 		default:
-			nodes[leader] = append(nodes[leader], at)
+			nodes[leader] = append(nodes[leader], tp)
 		}
 	}
 	var mu sync.Mutex
-	var all sync.WaitGroup
-	for node, places := range nodes {
-		all.Go(func() {
-			ends := p.endsAt(node, places)
+	var wg sync.WaitGroup
+	for node, partitions := range nodes {
+		wg.Go(func() {
+			ends := p.remoteEnds(node, partitions)
 			mu.Lock()
 			defer mu.Unlock()
-			for i, at := range places {
-				out[at] = ends[i]
+			for i, tp := range partitions {
+				out[tp] = ends[i]
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return out
 }
 
-func (p *Persister) endHere(id kafkaproto.TopicPartition) End {
+func (p *Persister) localEnd(id kafkaproto.TopicPartition) End {
 	part, err := p.Partitions.Partition(id)
 	if err != nil {
 		return End{Err: err}
@@ -64,32 +65,32 @@ func (p *Persister) endHere(id kafkaproto.TopicPartition) End {
 	return End{r.Offset, err}
 }
 
-func (p *Persister) endsAt(node int32, places []machine.Place) []End {
+func (p *Persister) remoteEnds(node int32, partitions []machine.Place) []End {
 	req := &kmsg.ListOffsetsRequest{ReplicaID: -1}
-	for _, at := range places {
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{
-			Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: partition.LatestTimestamp,
+	for _, tp := range partitions {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{
+			Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: partition.LatestTimestamp,
 		}}})
 	}
-	out := make([]End, len(places))
+	out := make([]End, len(partitions))
 	for i := range out {
 		out[i].Err = kafkaproto.ErrLeaderNotAvailable
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer p.Clock.AfterFunc(answerTime, cancel).Stop()
+	defer p.Clock.AfterFunc(requestTimeout, cancel).Stop()
 	resp, err := p.Peers.Do(ctx, node, peer.SharesLane, req)
 	if err != nil {
 		return out
 	}
-	answers := map[machine.Place]End{}
+	byPartition := map[machine.Place]End{}
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, r := range t.Partitions {
-			answers[machine.Place{Topic: t.Topic, Partition: r.Partition}] = End{kafkaproto.Offset(r.Offset), errorIn(r.ErrorCode, nil)}
+			byPartition[machine.Place{Topic: t.Topic, Partition: r.Partition}] = End{kafkaproto.Offset(r.Offset), errorOf(r.ErrorCode, nil)}
 		}
 	}
-	for i, at := range places {
-		if end, ok := answers[at]; ok {
+	for i, tp := range partitions {
+		if end, ok := byPartition[tp]; ok {
 			out[i] = end
 		}
 	}

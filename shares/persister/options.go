@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Metadata is what share coordinators are told of the cluster.
+// Metadata returns the configuration and topic metadata for share coordinators.
 func Metadata(c *config.Config, image *controller.Image) shares.Metadata {
 	return shares.Metadata{
 		Options: shares.Options{

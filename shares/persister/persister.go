@@ -1,9 +1,10 @@
-// Package persister routes requests to local or remote share coordinators. Its only state is the requests in flight.
+// Package persister routes requests to local or remote share coordinators (Kafka: DefaultStatePersister). Its only
+// state is the requests in flight.
 //
-// Partition leaders use it to persist delivery state (Ask), package shard for messages of group coordinators (Deliver), and package broker for
-// requests from other nodes (Serve).
+// Partition leaders use it to persist delivery state (Ask), package shard for the messages of group coordinators
+// (Deliver), and package broker for requests from other nodes (Serve).
 //
-// Read persister.go for routing and retries, wire.go for the inter-broker requests, then courier.go.
+// Read persister.go for routing and retries, wire.go for the inter-broker requests, then deliver.go.
 package persister
 
 import (
@@ -22,25 +23,26 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// A question is repeated while no coordinator can answer it.
+// Timeouts and backoffs for requests, which are retried while their coordinator is unavailable.
 const (
-	timeout      = 10 * time.Second // in all
-	answerTime   = 6 * time.Second  // a coordinator waits up to 5 s for its replicas
-	firstBackoff = 5 * time.Millisecond
-	lastBackoff  = 500 * time.Millisecond
+	timeout        = 10 * time.Second // across all attempts
+	requestTimeout = 6 * time.Second  // per remote attempt; a coordinator waits up to 5 s for replication
+	initialBackoff = 5 * time.Millisecond
+	maxBackoff     = 500 * time.Millisecond
 )
 
-// Persister is a shard.Courier. Its fields must be set before the first call.
+// Persister is the client of share coordinators, and implements shard.Courier. Its fields must be set before the first
+// call.
 type Persister struct {
 	Clock  env.Clock
 	NodeID int32
-	// Image is the newest metadata that this node knows.
+	// Image returns this node's latest metadata image.
 	Image func() *controller.Image
-	// Peers asks other nodes; a peer.Pool.
+	// Peers sends requests to other nodes. It is a peer.Pool.
 	Peers interface {
 		Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
 	}
-	// Shares are the share coordinators on this node; a shard.Host.
+	// Shares runs the share coordinators on this node. It is a shard.Host.
 	Shares interface {
 		Submit(partition int32, input any, done func(value any, err error))
 	}
@@ -49,7 +51,7 @@ type Persister struct {
 	Retrying func(operation string, err error, attrs ...any)
 }
 
-// coordinatorOf finds who keeps the state of a partition: a node, and the partition of __share_group_state.
+// coordinatorOf returns the coordinator of a share partition: its node, and its partition of __share_group_state.
 func (p *Persister) coordinatorOf(k shares.Key) (node, shard int32, err error) {
 	topic, ok := p.Image().Topic(kafkaproto.ShareGroupsTopic)
 	if !ok {
@@ -62,59 +64,63 @@ func (p *Persister) coordinatorOf(k shares.Key) (node, shard int32, err error) {
 	return node, shard, nil
 }
 
-// Ask has a share coordinator answer an input of package shares. While there is no coordinator, or it does not answer, the question is repeated for some time.
-// That does no harm, as all inputs can be repeated. done is called once, from any goroutine, perhaps before Ask returns. It must neither block nor ask anything.
+// Ask sends a request, which is an input of package shares, to the share coordinator of k. While the coordinator is
+// unavailable or does not respond, the request is retried until a timeout. That is safe because all inputs are
+// idempotent.
+//
+// done is called once, from any goroutine, possibly before Ask returns. It must neither block nor send another request.
 func (p *Persister) Ask(k shares.Key, input any, done func(value any, err error)) {
-	q := &question{p: p, key: k, input: input, done: done, until: p.Clock.Now().Add(timeout)}
-	q.ask()
+	c := &call{p: p, key: k, input: input, done: done, deadline: p.Clock.Now().Add(timeout)}
+	c.send()
 }
 
-type question struct {
-	p       *Persister
-	key     shares.Key
-	input   any
-	done    func(any, error)
-	until   time.Time
-	retries int
+// call is a request in progress, with its retry state.
+type call struct {
+	p        *Persister
+	key      shares.Key
+	input    any
+	done     func(any, error)
+	deadline time.Time
+	retries  int
 }
 
-func (q *question) ask() {
-	node, shard, err := q.p.coordinatorOf(q.key)
+func (c *call) send() {
+	node, shard, err := c.p.coordinatorOf(c.key)
 	switch {
 	case err != nil:
-		q.answered(nil, err)
-	case node == q.p.NodeID:
-		q.p.Shares.Submit(shard, q.input, q.answered)
+		c.handleResult(nil, err)
+	case node == c.p.NodeID:
+		c.p.Shares.Submit(shard, c.input, c.handleResult)
 	default:
-		go func() { q.answered(q.p.askNode(node, q.key, q.input)) }()
+		go func() { c.handleResult(c.p.sendRemote(node, c.key, c.input)) }()
 	}
 }
 
-func (q *question) answered(value any, err error) {
-	if !again(err) || !q.p.Clock.Now().Before(q.until) {
-		q.done(value, err)
+func (c *call) handleResult(value any, err error) {
+	if !isRetriable(err) || !c.p.Clock.Now().Before(c.deadline) {
+		c.done(value, err)
 		return
 	}
-	if report := q.p.Retrying; report != nil {
-		report("share_state", err, "key", q.key.String())
+	if report := c.p.Retrying; report != nil {
+		report("share_state", err, "key", c.key.String())
 	}
-	wait := backoff.Delay(firstBackoff, lastBackoff, q.retries)
-	q.retries++
-	q.p.Clock.AfterFunc(wait, q.ask) // q belongs to the timer from here on
+	wait := backoff.Delay(initialBackoff, maxBackoff, c.retries)
+	c.retries++
+	c.p.Clock.AfterFunc(wait, c.send) // the timer owns c from here on
 }
 
-func again(err error) bool {
+func isRetriable(err error) bool {
 	return errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) || errors.Is(err, kafkaproto.ErrNotCoordinator) || errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress)
 }
 
-// askNode asks another node, and waits for the answer.
-func (p *Persister) askNode(node int32, k shares.Key, input any) (any, error) {
+// sendRemote sends a request to another node, and waits for the response.
+func (p *Persister) sendRemote(node int32, k shares.Key, input any) (any, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer p.Clock.AfterFunc(answerTime, cancel).Stop()
+	defer p.Clock.AfterFunc(requestTimeout, cancel).Stop()
 	resp, err := p.Peers.Do(ctx, node, peer.SharesLane, request(k, input))
 	if err != nil {
 		return nil, kafkaproto.ErrCoordinatorNotAvailable.With("the share coordinator is unreachable: %w", err)
 	}
-	return answerIn(resp)
+	return resultOf(resp)
 }

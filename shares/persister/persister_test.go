@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// stateTopic is metadata with one partition of __share_group_state, which a node leads.
+// stateTopic returns metadata with one partition of __share_group_state and the given leader.
 func stateTopic(t *testing.T, leader int32) *controller.Image {
 	t.Helper()
 	id := kafkaproto.TopicID{1}
@@ -30,18 +30,18 @@ func stateTopic(t *testing.T, leader int32) *controller.Image {
 	return image
 }
 
-// coordinators note what they are asked, and answer as they are told.
+// coordinators records requests, and responds with preset results.
 type coordinators struct {
-	asked  []any
-	answer func(input any) (any, error)
+	requests []any
+	result   func(input any) (any, error)
 }
 
 func (c *coordinators) Submit(_ int32, input any, done func(any, error)) {
-	c.asked = append(c.asked, input)
-	done(c.answer(input))
+	c.requests = append(c.requests, input)
+	done(c.result(input))
 }
 
-// wire takes requests to another node's Persister, through their bytes.
+// wire passes requests to another node's Persister in encoded form.
 type wire struct{ to *Persister }
 
 func (w wire) Do(_ context.Context, _ int32, _ int, req kmsg.Request) (kmsg.Response, error) {
@@ -51,16 +51,16 @@ func (w wire) Do(_ context.Context, _ int32, _ int, req kmsg.Request) (kmsg.Resp
 	if err := copied.ReadFrom(req.AppendTo(nil)); err != nil {
 		return nil, err
 	}
-	answer := make(chan kmsg.Response, 1)
-	w.to.Serve(copied, func(resp kmsg.Response) { answer <- resp })
-	resp := <-answer
+	result := make(chan kmsg.Response, 1)
+	w.to.Serve(copied, func(resp kmsg.Response) { result <- resp })
+	resp := <-result
 	resp.SetVersion(req.GetVersion())
 	read := copied.ResponseKind()
 	read.SetVersion(req.GetVersion())
 	return read, read.ReadFrom(resp.AppendTo(nil))
 }
 
-func TestQuestionsAndAnswersAreTheSameOnAnotherNode(t *testing.T) {
+func TestRemoteRequestsMatchLocalOnes(t *testing.T) {
 	image := stateTopic(t, 2)
 	there := &coordinators{}
 	clock := env.NewFakeClock(time.Unix(0, 0))
@@ -68,7 +68,7 @@ func TestQuestionsAndAnswersAreTheSameOnAnotherNode(t *testing.T) {
 	first := &Persister{Clock: clock, NodeID: 1, Image: second.Image, Peers: wire{second}}
 	k := shares.Key{Group: "g", Topic: kafkaproto.TopicID{7}, Partition: 3}
 	batches := []shares.Batch{{First: 10, Last: 12, State: shares.Acknowledged, Count: 2}, {First: 13, Last: 1 << 33, State: shares.Archived, Count: 1}}
-	refused := kafkaproto.ErrFencedStateEpoch.With("no")
+	fenced := kafkaproto.ErrFencedStateEpoch.With("no")
 	for _, test := range []struct {
 		input, value any
 		err          error
@@ -76,20 +76,20 @@ func TestQuestionsAndAnswersAreTheSameOnAnotherNode(t *testing.T) {
 		{shares.Initialize{Key: k, StateEpoch: 4, Start: -1}, nil, nil},
 		{shares.Read{Key: k, LeaderEpoch: 5}, shares.State{StateEpoch: 4, Start: 9, Batches: batches}, nil},
 		{shares.Write{Key: k, StateEpoch: 4, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: 6, Batches: batches}}, nil, nil},
-		{shares.Write{Key: k, StateEpoch: 3, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: -1}}, nil, refused},
+		{shares.Write{Key: k, StateEpoch: 3, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: -1}}, nil, fenced},
 		{shares.Summarize{Key: k}, shares.Summary{StateEpoch: 4, LeaderEpoch: 5, Start: 10, CompleteCount: 6}, nil},
 		{shares.Delete{Key: k}, nil, nil},
 	} {
-		there.asked, there.answer = nil, func(any) (any, error) { return test.value, test.err }
-		answered := make(chan error, 1)
+		there.requests, there.result = nil, func(any) (any, error) { return test.value, test.err }
+		results := make(chan error, 1)
 		var value any
 		first.Ask(k, test.input, func(v any, err error) {
 			value = v
-			answered <- err
+			results <- err
 		})
-		err := <-answered
-		if len(there.asked) != 1 || !reflect.DeepEqual(there.asked[0], test.input) {
-			t.Errorf("asked %+v, got there as %+v", test.input, there.asked)
+		err := <-results
+		if len(there.requests) != 1 || !reflect.DeepEqual(there.requests[0], test.input) {
+			t.Errorf("asked %+v, got there as %+v", test.input, there.requests)
 		}
 		if kafkaproto.Code(err) != kafkaproto.Code(test.err) || test.err == nil && !reflect.DeepEqual(value, test.value) {
 			t.Errorf("%T: answered %+v %v, got %+v %v", test.input, test.value, test.err, value, err)
@@ -97,19 +97,19 @@ func TestQuestionsAndAnswersAreTheSameOnAnotherNode(t *testing.T) {
 	}
 }
 
-func TestAQuestionIsRepeatedUntilThereIsACoordinator(t *testing.T) {
+func TestRequestIsRetriedUntilCoordinatorIsAvailable(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(0, 0))
 	var leader atomic.Pointer[controller.Image]
 	leader.Store(controller.NewImage())
-	here := &coordinators{answer: func(any) (any, error) { return nil, kafkaproto.ErrCoordinatorLoadInProgress }}
+	here := &coordinators{result: func(any) (any, error) { return nil, kafkaproto.ErrCoordinatorLoadInProgress }}
 	p := &Persister{Clock: clock, NodeID: 1, Image: leader.Load, Shares: here}
 	k := shares.Key{Group: "g"}
-	answered := make(chan error, 1)
-	ask := func() { p.Ask(k, shares.Delete{Key: k}, func(_ any, err error) { answered <- err }) }
+	results := make(chan error, 1)
+	send := func() { p.Ask(k, shares.Delete{Key: k}, func(_ any, err error) { results <- err }) }
 	wait := func() error {
 		for range 10_000 {
 			select {
-			case err := <-answered:
+			case err := <-results:
 				return err
 			case <-time.After(time.Millisecond):
 				if clock.Pending() > 0 { // or a slow attempt would use up the timeout
@@ -119,25 +119,25 @@ func TestAQuestionIsRepeatedUntilThereIsACoordinator(t *testing.T) {
 		}
 		return errors.New("never answered")
 	}
-	ask()
+	send()
 	if err := wait(); !errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) {
 		t.Errorf("without a topic: %v", err)
 	}
 	leader.Store(stateTopic(t, 1))
 	n := 0
-	here.answer = func(any) (any, error) {
+	here.result = func(any) (any, error) {
 		if n++; n < 4 {
 			return nil, kafkaproto.ErrCoordinatorLoadInProgress
 		}
 		return nil, nil
 	}
-	ask()
+	send()
 	if err := wait(); err != nil || n != 4 {
 		t.Errorf("after %d questions: %v", n, err)
 	}
 }
 
-func TestARequestWithoutPartitionsIsAnsweredWithNothing(t *testing.T) {
+func TestRequestWithoutPartitionsGetsEmptyResponse(t *testing.T) {
 	p := &Persister{Image: func() *controller.Image { return stateTopic(t, 1) }, NodeID: 1}
 	for _, req := range []kmsg.Request{
 		&kmsg.ReadShareGroupStateRequest{GroupID: "g"},

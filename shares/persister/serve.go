@@ -9,8 +9,9 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// Serve answers a request of another node: one of the keys 83 to 87. done is called once, when all share coordinators have answered, perhaps before Serve returns.
-// A request without a group, or with a topic that has no partitions, has an empty answer, as in Kafka.
+// Serve handles a share state request from another node (API keys 83 to 87). It calls done once, when all share
+// coordinators have responded, possibly before it returns. As in Kafka, a request without a group ID, or with a topic
+// that has no partitions, gets an empty response.
 func (p *Persister) Serve(req kmsg.Request, done func(kmsg.Response)) {
 	resp := req.ResponseKind()
 	parts, ok := partsOf(req, resp)
@@ -18,10 +19,10 @@ func (p *Persister) Serve(req kmsg.Request, done func(kmsg.Response)) {
 		done(req.ResponseKind())
 		return
 	}
-	var missing atomic.Int64
-	missing.Store(int64(len(parts)) + 1)
-	answered := func() {
-		if missing.Add(-1) == 0 {
+	var pending atomic.Int64
+	pending.Store(int64(len(parts)) + 1)
+	partDone := func() {
+		if pending.Add(-1) == 0 {
 			done(resp)
 		}
 	}
@@ -32,25 +33,26 @@ func (p *Persister) Serve(req kmsg.Request, done func(kmsg.Response)) {
 		}
 		if err != nil {
 			part.fill(nil, err)
-			answered()
+			partDone()
 			continue
 		}
 		p.Shares.Submit(shard, part.input, func(value any, err error) {
 			part.fill(value, err)
-			answered()
+			partDone()
 		})
 	}
-	answered()
+	partDone()
 }
 
-// part is what a request asks of one partition.
+// part is the portion of a request for one partition.
 type part struct {
 	key   shares.Key
 	input any
-	fill  func(value any, err error) // puts the answer into the response
+	fill  func(value any, err error) // stores the result in the response
 }
 
-// partsOf lays out a response, and returns what fills it. False: the request lacks something.
+// partsOf splits a request by partition, and allocates the corresponding entries in resp. It returns false if the
+// request is incomplete.
 func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 	var group string
 	complete := true
@@ -92,7 +94,7 @@ func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 				p := &t.Partitions[j]
 				to, key := &out.Topics[i].Partitions[j], shares.Key{Group: r.GroupID, Topic: t.TopicID, Partition: p.Partition}
 				to.Partition = p.Partition
-				add(part{key, shares.Write{Key: key, StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, Change: changeIn(r.Version, p)}, func(_ any, err error) {
+				add(part{key, shares.Write{Key: key, StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, Change: changeOf(r.Version, p)}, func(_ any, err error) {
 					to.ErrorCode, to.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 				}})
 			}
@@ -131,7 +133,7 @@ func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 	return parts, group != "" && complete && len(parts) > 0
 }
 
-func changeIn(version int16, p *kmsg.WriteShareGroupStateRequestTopicPartition) shares.Change {
+func changeOf(version int16, p *kmsg.WriteShareGroupStateRequestTopicPartition) shares.Change {
 	c := shares.Change{Start: kafkaproto.Offset(p.StartOffset), CompleteCount: p.DeliveryCompleteCount}
 	if version == 0 {
 		c.CompleteCount = -1

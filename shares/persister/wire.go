@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// request puts an input into a request for another node.
+// request wraps an input in a Kafka request for another node.
 func request(k shares.Key, input any) kmsg.Request {
 	switch in := input.(type) {
 	case shares.Initialize:
@@ -45,20 +45,20 @@ func request(k shares.Key, input any) kmsg.Request {
 	}
 }
 
-// answerIn finds the answer for the one partition that was asked about.
-func answerIn(resp kmsg.Response) (any, error) {
+// resultOf extracts the result from the response to a request for a single partition.
+func resultOf(resp kmsg.Response) (any, error) {
 	switch r := resp.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
 		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
-			return nil, errorIn(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
+			return nil, errorOf(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
 		}
 	case *kmsg.WriteShareGroupStateResponse:
 		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
-			return nil, errorIn(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
+			return nil, errorOf(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
 		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
-			return nil, errorIn(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
+			return nil, errorOf(r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage)
 		}
 	case *kmsg.ReadShareGroupStateResponse:
 		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
@@ -69,20 +69,20 @@ func answerIn(resp kmsg.Response) (any, error) {
 					First: kafkaproto.Offset(b.FirstOffset), Last: kafkaproto.Offset(b.LastOffset), State: shares.DeliveryState(b.DeliveryState), Count: b.DeliveryCount,
 				})
 			}
-			return state, errorIn(p.ErrorCode, p.ErrorMessage)
+			return state, errorOf(p.ErrorCode, p.ErrorMessage)
 		}
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
 			p := &r.Topics[0].Partitions[0]
 			return shares.Summary{
 				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, Start: kafkaproto.Offset(p.StartOffset), CompleteCount: p.DeliveryCompleteCount,
-			}, errorIn(p.ErrorCode, p.ErrorMessage)
+			}, errorOf(p.ErrorCode, p.ErrorMessage)
 		}
 	}
 	return nil, fmt.Errorf("the share coordinator's response does not match the requested partitions")
 }
 
-func errorIn(code int16, text *string) error {
+func errorOf(code int16, text *string) error {
 	switch {
 	case code == 0:
 		return nil
