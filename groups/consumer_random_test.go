@@ -251,7 +251,7 @@ func (w *consumers) beat(c *consumerClient, lose bool) {
 	}
 	c.lose = lose
 	w.step(c.id, in)
-	w.note("%s beats with %d, has %v, subscribed to %v %q, loses the answer: %v", c.id, in.Epoch, c.has, in.Topics, c.pattern, lose)
+	w.note("%s beats with %d, has %v, subscribed to %v %q, drops the response: %v", c.id, in.Epoch, c.has, in.Topics, c.pattern, lose)
 }
 
 func (w *consumers) hear(name string, a machine.Reply) {
@@ -272,7 +272,7 @@ func (w *consumers) hear(name string, a machine.Reply) {
 		c.reported, c.full = false, true
 		return
 	}
-	w.note("%s is told %s", name, showReply(a))
+	w.note("%s receives %s", name, showReply(a))
 	resp, ok := a.Value.(*consumer.HeartbeatAnswer)
 	switch {
 	case ok:
@@ -309,7 +309,7 @@ func (w *consumers) anything() {
 	if epoch > 0 && w.r.Intn(2) == 0 {
 		in.Owned = assign.Partitions{{Topic: topicID("t"), Partitions: []int32{0, 1}}}
 	}
-	w.note("%s says %+v", id, in)
+	w.note("%s sends %+v", id, in)
 	w.step("anyone", in)
 	w.step("anyone", consumer.DescribeGroup{Group: "g"})
 	w.step("anyone", OffsetCommit{Group: "g", MemberID: id, Generation: epoch, KnowsEpochs: true, Retention: -1, Offsets: []CommitOffset{{Topic: "t", TopicID: topicID("t")}}})

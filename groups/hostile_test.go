@@ -124,7 +124,7 @@ func TestOversizedStaticMemberIsRejected(t *testing.T) {
 		t.Fatalf("%d records, %v", len(r.Records), a.Err)
 	}
 	if r = d.step(classic.Heartbeat{Group: "g", MemberID: "m1", InstanceID: &instance, Generation: 1}); r.Replies[0].Err != nil {
-		t.Errorf("the member that was there is told %v", r.Replies[0].Err)
+		t.Errorf("the existing member got %v", r.Replies[0].Err)
 	}
 	in.NewMemberID, in.Protocols = "m3", []classic.Protocol{{Name: "range"}}
 	r = d.step(in)

@@ -166,7 +166,7 @@ func TestPendingMembersAreLimited(t *testing.T) {
 func TestUnknownInputsAndTimersAreHarmless(t *testing.T) {
 	d := newDriver(Options{Classic: classic.Options{InitialRebalanceDelay: time.Minute}})
 	if r := d.step(struct{}{}); r.Replies[0].Err == nil {
-		t.Error("an unknown input is answered without error")
+		t.Error("an unknown input returned no error")
 	}
 	d.step(classic.JoinGroup{Group: "g", NewMemberID: "m", ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range"}}, SessionTimeout: time.Minute})
 	for _, key := range []string{"", "x", "join ", "join g", "sync g", "session ", "session x:g m", "session 1:g m", "session 9:g m", "session -1:g m"} {

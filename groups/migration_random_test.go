@@ -132,7 +132,7 @@ func (w *consumers) hearClassic(c *classicClient, a machine.Reply) {
 			}
 		}
 	}
-	w.note("%s is told %s, loses it: %v", c.name, showReply(a), c.lose)
+	w.note("%s receives %s, loses it: %v", c.name, showReply(a), c.lose)
 	if c.lose {
 		return
 	}

@@ -80,7 +80,7 @@ func (w *world) run(t *testing.T, steps int) uint64 {
 	check(t, w.m, w.timers)
 	compare(t, w.m, w.replayed())
 	if len(w.waiting) > 0 {
-		t.Fatalf("nobody has answered %v", w.waiting)
+		t.Fatalf("requests without a response: %v", w.waiting)
 	}
 	for _, g := range w.m.groups {
 		if members := len(w.m.classicGroup(g.id).Describe().Members); members > 0 || len(g.openTxns) == 0 {

@@ -128,7 +128,7 @@ func (s *script) take(r machine.Result[machine.Record]) {
 	for _, a := range r.Replies {
 		name, ok := s.waiting[a.Ticket]
 		if !ok {
-			panic(fmt.Sprintf("ticket %d was answered before", a.Ticket))
+			panic(fmt.Sprintf("request %d already has a response", a.Ticket))
 		}
 		delete(s.waiting, a.Ticket)
 		if s.heard != nil {

@@ -147,7 +147,7 @@ func (w *application) beat(c *streamThread, lose bool) {
 		in.Active, in.Standby, in.Warmup = &has.Active, &has.Standby, &has.Warmup
 	}
 	c.lose = lose
-	w.note("%s beats with %d, has %s, loses the answer: %v", c.id, in.Epoch, showRoles(&c.has), lose)
+	w.note("%s beats with %d, has %s, drops the response: %v", c.id, in.Epoch, showRoles(&c.has), lose)
 	w.step(c.id, in)
 }
 
@@ -168,7 +168,7 @@ func (w *application) hear(name string, a machine.Reply) {
 		c.reported = false
 		return
 	}
-	w.note("%s is told %s", name, showReply(a))
+	w.note("%s receives %s", name, showReply(a))
 	resp, ok := a.Value.(*streams.HeartbeatAnswer)
 	switch {
 	case ok:

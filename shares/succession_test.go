@@ -108,7 +108,7 @@ func TestDeposedLeaderCannotAcknowledge(t *testing.T) {
 		t.Fatal(err)
 	}
 	if from := lead(t, m, 3).take("c"); from != 6 || !errors.Is(result, kafkaproto.ErrFencedLeaderEpoch) {
-		t.Errorf("the third leader goes on at %d, and the first one's member was told %v", from, result)
+		t.Errorf("the third leader resumes at %d, and the first one's member got %v", from, result)
 	}
 }
 
@@ -158,11 +158,11 @@ func TestLateAcknowledgementWaitsForArchivalToPersist(t *testing.T) {
 	l.d.Written(now, false)
 	acks := []delivery.Ack{{First: 0, Last: 9, Types: []delivery.AckType{delivery.Accept}}}
 	if write, err := l.d.Acknowledge(now, "a", acks); write == 0 || err != nil {
-		t.Fatalf("the member waits for write %d, and is told %v", write, err)
+		t.Fatalf("the member waits for write %d, and gets %v", write, err)
 	}
 	change, _ := l.d.TakeWrite()
 	l.must(l.store(shares.Write{Key: key, Change: change, LeaderEpoch: l.epoch}))
 	if write, err := l.d.Acknowledge(now, "a", acks); change.Start != 10 || write != 0 || err != nil {
-		t.Errorf("the start %d is stored; the member then waits for write %d, and is told %v", change.Start, write, err)
+		t.Errorf("the start %d is stored; the member then waits for write %d, and gets %v", change.Start, write, err)
 	}
 }

@@ -22,11 +22,11 @@ import (
 //
 // For the tasks of streams groups, the flags are -write-task-groups, -tasks and -expected-tasks.
 var (
-	expectedFile = flag.String("answers", "testdata/kafka.tsv", "groups with what Kafka's assignors give to their members")
-	groupsFile   = flag.String("questions", "", "write random groups to this file")
+	expectedFile = flag.String("expected", "testdata/kafka.tsv", "groups with what Kafka's assignors give to their members")
+	groupsFile   = flag.String("write-groups", "", "write random groups to this file")
 
-	expectedTasksFile = flag.String("task-answers", "testdata/kafka_tasks.tsv", "streams groups with what Kafka's assignor gives to their members")
-	taskGroupsFile    = flag.String("task-questions", "", "write random streams groups to this file")
+	expectedTasksFile = flag.String("expected-tasks", "testdata/kafka_tasks.tsv", "streams groups with what Kafka's assignor gives to their members")
+	taskGroupsFile    = flag.String("write-task-groups", "", "write random streams groups to this file")
 
 	rounds = flag.Int("rounds", 150, "how many random groups")
 )

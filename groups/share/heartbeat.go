@@ -258,9 +258,9 @@ func (g *Group) remove(s *machine.Step, mb *member) {
 
 // Prefixes of timer keys, as in "share-session 5:group member" and "share-retry group".
 const (
-	sessionTimer = "share-session "  // session timeout
-	retryTimer   = "share-retry "    // retry of failed initializations
-	waitTimer    = "share-patience " // deadline of the earliest delayed heartbeat
+	sessionTimer = "share-session " // session timeout
+	retryTimer   = "share-retry "   // retry of failed initializations
+	waitTimer    = "share-delay "   // deadline of the earliest delayed heartbeat
 )
 
 // Timers lists the timer kinds of a share group.

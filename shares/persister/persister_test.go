@@ -89,10 +89,10 @@ func TestRemoteRequestsMatchLocalOnes(t *testing.T) {
 		})
 		err := <-results
 		if len(there.requests) != 1 || !reflect.DeepEqual(there.requests[0], test.input) {
-			t.Errorf("asked %+v, got there as %+v", test.input, there.requests)
+			t.Errorf("sent %+v, arrived as %+v", test.input, there.requests)
 		}
 		if kafkaproto.Code(err) != kafkaproto.Code(test.err) || test.err == nil && !reflect.DeepEqual(value, test.value) {
-			t.Errorf("%T: answered %+v %v, got %+v %v", test.input, test.value, test.err, value, err)
+			t.Errorf("%T: responded %+v %v, got %+v %v", test.input, test.value, test.err, value, err)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestRequestIsRetriedUntilCoordinatorIsAvailable(t *testing.T) {
 				}
 			}
 		}
-		return errors.New("never answered")
+		return errors.New("no response")
 	}
 	send()
 	if err := wait(); !errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) {
