@@ -17,7 +17,4 @@
 //   - persister: routes requests to share coordinators.
 //
 // Read inputs.go, machine.go and records.go. batches.go merges snapshots and updates.
-//
-// On a partition's leader, package leader drives the acquisition state of package delivery, and package letters writes
-// dead-letter queues.
 package shares
