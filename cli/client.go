@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ const DefaultBootstrap = "127.0.0.1:9092"
 
 // Target is the cluster a command works on.
 type Target struct {
-	Bootstrap []string      // host:port; at least one; a bare host means port 9092
+	Bootstrap []string      // host:port; at least one; a bare host means port 9092; see Addresses for prefixes
 	ClientID  string        // what the broker logs; "streambus" if empty
 	Timeout   time.Duration // of one administrative request, and of finding the first broker; 30 s if 0
 	TLS       TLS
@@ -142,9 +143,15 @@ func (t Target) adminClient(ctx context.Context) (*kadm.Client, *kgo.Client, fun
 	return admin, client, done, nil
 }
 
-// Addresses are the bootstrap addresses, each with its port. The error, if there is none, is a UsageError.
+// Addresses returns the bootstrap addresses as host:port. It removes a prefix such as SASL_SSL://, which must match the target's TLS
+// and SASL settings. The error is a UsageError.
 func (t Target) Addresses() ([]string, error) {
-	seeds, err := clientconfig.Addresses(t.Bootstrap)
+	protocol := clientconfig.ProtocolOf(t.TLS.wanted() || t.TLSForHost != nil, t.SASL != SASL{})
+	seeds, err := clientconfig.Addresses(t.Bootstrap, protocol)
+	var mismatch *clientconfig.ProtocolError
+	if errors.As(err, &mismatch) {
+		return nil, usagef("%w: make the TLS and SASL settings (--tls, --sasl-*, the profile or --command-config) match, or remove the prefix", err)
+	}
 	if err != nil {
 		return nil, &UsageError{err}
 	}

@@ -27,11 +27,16 @@ import (
 // listenerPrefix matches the part of an address such as PLAINTEXT://host:9092 that Kafka's clients skip.
 var listenerPrefix = regexp.MustCompile(`^[\w.%-]*://`)
 
+// classProperties name Java classes that a client would load.
+var classProperties = []string{
+	"sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class", "security.providers", "interceptor.classes",
+	"sasl.oauthbearer.jwt.retriever.class", "sasl.oauthbearer.jwt.validator.class",
+}
+
 // target returns the cluster, the credentials and the common options of a client. finish returns its errors.
 func (s *settings) target() cli.Target {
 	t := cli.Target{ClientID: s.text("client.id", ""), Timeout: time.Minute, Options: s.commonOptions()}
-	s.reject(noClasses, "sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class", "security.providers", "interceptor.classes",
-		"sasl.oauthbearer.jwt.retriever.class", "sasl.oauthbearer.jwt.validator.class")
+	s.reject(noClasses, classProperties...)
 	s.override("bootstrap.servers", "bootstrap-server")
 	for _, url := range s.list("bootstrap.servers") {
 		address := listenerPrefix.ReplaceAllString(url, "")
@@ -45,6 +50,24 @@ func (s *settings) target() cli.Target {
 	if d, ok := s.millis("default.api.timeout.ms", time.Millisecond, maxTimeout); ok {
 		t.Timeout = d
 	}
+	s.warnOfIgnoredPrefix(s.secure(&t))
+	return t
+}
+
+// warnOfIgnoredPrefix reports an address whose prefix promises TLS or SASL that the protocol lacks. Kafka's tools ignore it silently.
+func (s *settings) warnOfIgnoredPrefix(protocol string) {
+	for _, url := range s.list("bootstrap.servers") {
+		prefix := strings.ToUpper(listenerPrefix.FindString(url))
+		lacks := func(layer string) bool { return strings.Contains(prefix, layer) && !strings.Contains(protocol, layer) }
+		if lacks("SSL") || lacks("SASL") {
+			s.c.warn(s.c.tool.class, "The address prefix "+prefix+" has no effect: security.protocol is "+protocol)
+			return
+		}
+	}
+}
+
+// secure sets TLS and SASL of t, and returns the security protocol.
+func (s *settings) secure(t *cli.Target) string {
 	var err error
 	protocol := s.choice("security.protocol", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 	if strings.HasSuffix(protocol, "SSL") {
@@ -55,7 +78,7 @@ func (s *settings) target() cli.Target {
 		t.SASL, err = s.c.login(s)
 		s.fail(err)
 	}
-	return t
+	return protocol
 }
 
 // tlsProperties are those that certs.Client reads.

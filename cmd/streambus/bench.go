@@ -56,19 +56,30 @@ func (t *benchTarget) addCluster(a *app, c *cobra.Command) {
 	a.credentials(c)
 }
 
-// benchSecurity reads the flags that say how the connections of a load are encrypted and who logs in.
-func (a *app) benchSecurity(c *cobra.Command) (s bench.Security, err error) {
+// benchSecurity reads the flags that say how the connections of a load are encrypted and who logs in. It checks each list of
+// bootstrap addresses against them, and converts it to host:port.
+func (a *app) benchSecurity(c *cobra.Command, bootstrap ...*[]string) (s bench.Security, err error) {
 	t := cli.Target{TLS: a.connection.tls, SASL: a.connection.sasl}
 	a.connection.password(c, &t)
+	for _, list := range bootstrap {
+		if len(*list) == 0 {
+			continue
+		}
+		t.Bootstrap = *list
+		if *list, err = t.Addresses(); err != nil {
+			return s, err
+		}
+	}
 	if s.TLS, err = t.TLS.Config(); err == nil {
 		s.Login, err = t.SASL.Login()
 	}
 	return s, err
 }
 
-func (t *benchTarget) read(a *app, c *cobra.Command) (bench.Target, error) {
+// read completes the target. It checks and converts otherBootstrap together with its own addresses.
+func (t *benchTarget) read(a *app, c *cobra.Command, otherBootstrap ...*[]string) (bench.Target, error) {
 	var err error
-	if t.Security, err = a.benchSecurity(c); err != nil {
+	if t.Security, err = a.benchSecurity(c, append(otherBootstrap, &t.Bootstrap)...); err != nil {
 		return t.Target, err
 	}
 	t.Configs = map[string]string{}

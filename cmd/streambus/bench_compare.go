@@ -104,7 +104,7 @@ func (o *benchCompare) read(a *app, c *cobra.Command) error {
 	if !slices.Contains(bench.Workloads, o.Workload) {
 		return usage(c, fmt.Errorf("unknown workload %q (allowed: %s)", o.Workload, strings.Join(bench.Workloads, ", ")))
 	}
-	target, err := o.target.read(a, c)
+	target, err := o.target.read(a, c, &o.A.Bootstrap, &o.B.Bootstrap)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ the broker together.`,
 		if err != nil {
 			return err
 		}
-		if o.Security, err = a.benchSecurity(c); err != nil {
+		if o.Security, err = a.benchSecurity(c, &o.Bootstrap); err != nil {
 			return err
 		}
 		ctx, stop := interruptible()

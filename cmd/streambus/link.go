@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/clientconfig"
 )
 
 func newLink(a *app) *cobra.Command {
@@ -76,7 +78,12 @@ func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*cli.LinkA
 		} else if *profile == "" {
 			return nil, nil
 		}
-		return t.LinkAccess()
+		access, err := t.LinkAccess()
+		var mismatch *clientconfig.ProtocolError
+		if errors.As(err, &mismatch) { // --tls and --sasl-* would apply to -b
+			err = usage(c, fmt.Errorf("--%s: %w: name a profile with matching TLS and SASL settings in --%[1]s-profile, or remove the prefix", name, mismatch))
+		}
+		return access, err
 	}
 }
 

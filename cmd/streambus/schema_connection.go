@@ -48,19 +48,29 @@ func (r *registryFlags) variable(suffix string) string {
 // given reports whether any of the flags is set.
 func (r *registryFlags) given() bool { return *r != registryFlags{name: r.name} }
 
+// explicitURL returns the URL of the flag or the environment, if any.
+func (r *registryFlags) explicitURL() string { return cmp.Or(r.url, os.Getenv(r.variable(""))) }
+
 // address returns the URL and its TLS settings. The default URL is on a broker, so it uses TLS if the cluster does.
 func (r *registryFlags) address(cluster cli.Target) (string, cli.TLS) {
-	if address := cmp.Or(r.url, os.Getenv(r.variable(""))); address != "" || len(cluster.Bootstrap) == 0 {
+	if address := r.explicitURL(); address != "" || len(cluster.Bootstrap) == 0 {
 		return address, r.tls
 	}
 	host := net.JoinHostPort((&url.URL{Host: cluster.Bootstrap[0]}).Hostname(), defaultRegistryPort)
-	if settings := cmp.Or(r.tls, cluster.TLS); settings != (cli.TLS{}) {
+	if settings := cmp.Or(r.tls, cluster.TLS); settings != (cli.TLS{}) || cluster.TLSForHost != nil {
 		return "https://" + host, settings
 	}
 	return "http://" + host, cli.TLS{}
 }
 
 func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.Client, error) {
+	onBroker := r.explicitURL() == "" && len(cluster.Bootstrap) > 0
+	if onBroker {
+		var err error
+		if cluster.Bootstrap, err = cluster.Addresses(); err != nil {
+			return nil, err
+		}
+	}
 	address, settings := r.address(cluster)
 	u, err := url.Parse(address)
 	switch {
@@ -73,6 +83,9 @@ func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.C
 	config, err := settings.Config()
 	if err != nil {
 		return nil, err
+	}
+	if onBroker && config == nil && cluster.TLSForHost != nil {
+		config = cluster.TLSForHost(u.Hostname())
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}
 	registry := &client.Client{URLs: []string{address}, HTTP: &http.Client{Transport: transport, Timeout: cluster.Timeout}}

@@ -4,7 +4,6 @@ package clientconfig
 
 import (
 	"errors"
-	"net"
 	"strings"
 	"time"
 
@@ -16,26 +15,6 @@ import (
 
 // DialTimeout limits one attempt to connect.
 const DialTimeout = 5 * time.Second
-
-// Addresses splits comma-separated lists of bootstrap addresses, and adds the default port where it is missing.
-func Addresses(bootstrap []string) ([]string, error) {
-	var seeds []string
-	for _, list := range bootstrap {
-		for part := range strings.SplitSeq(list, ",") {
-			if part = strings.TrimSpace(part); part == "" {
-				continue
-			}
-			if _, _, err := net.SplitHostPort(part); err != nil {
-				part = net.JoinHostPort(strings.Trim(part, "[]"), "9092")
-			}
-			seeds = append(seeds, part)
-		}
-	}
-	if len(seeds) == 0 {
-		return nil, errors.New("no bootstrap address given")
-	}
-	return seeds, nil
-}
 
 // SASL names a mechanism and its user.
 type SASL struct {

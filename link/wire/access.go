@@ -41,7 +41,7 @@ type LinkKerberos struct {
 
 // Options returns those of a link's client. It reads no file.
 func (a *LinkAccess) Options() ([]kgo.Opt, error) {
-	seeds, err := clientconfig.Addresses(a.Bootstrap)
+	seeds, err := clientconfig.Addresses(a.Bootstrap, clientconfig.ProtocolOf(a.TLS, a.Mechanism != "" || a.User != ""))
 	if err != nil {
 		return nil, err
 	}
