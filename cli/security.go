@@ -174,6 +174,9 @@ func (t Target) securityOptions() ([]kgo.Opt, error) {
 func (t Target) explainSecurity(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) && t.TLS.CA == "" {
+		if t.TLSForHost != nil {
+			return fmt.Errorf("%w (add the CA certificate to the trust store, ssl.truststore.location)", err)
+		}
 		return fmt.Errorf("%w (specify the CA certificate with --tls-ca)", err)
 	}
 	return err

@@ -116,6 +116,9 @@ func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleAnswer,
 	if err != nil {
 		return nil, err
 	}
+	if t.TLSForHost != nil {
+		tls = t.TLSForHost(req.URL.Hostname())
+	}
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: tls, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {

@@ -62,6 +62,13 @@ func connect(ctx context.Context, t cli.Target, address string) (net.Conn, error
 	if err != nil {
 		return nil, err
 	}
+	if t.TLSForHost != nil {
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		config = t.TLSForHost(host)
+	}
 	dialer := &net.Dialer{Timeout: dialTimeout}
 	if config == nil {
 		return dialer.DialContext(ctx, "tcp", address)

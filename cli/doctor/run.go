@@ -22,6 +22,9 @@ type Options struct {
 	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error)
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	Now       func() time.Time
+
+	// TLSForHost replaces TLS if it is not nil. The doctor uses its certificates and protocol settings, and always verifies host names.
+	TLSForHost cli.TLSForHost
 }
 
 func (o Options) prober() (*prober, error) {
@@ -40,13 +43,22 @@ func (o Options) prober() (*prober, error) {
 	if p.now == nil {
 		p.now = time.Now
 	}
-	return p, p.become(o.TLS, o.SASL)
+	if err := p.become(o.TLS, o.SASL); err != nil {
+		return nil, err
+	}
+	if o.TLSForHost != nil {
+		p.tls = o.TLSForHost("").Clone()
+		p.tls.VerifyConnection = nil // session.certificate verifies, and reports each failure as a finding
+		p.client.TLS = true
+		p.client.Certificate = len(p.tls.Certificates) > 0
+	}
+	return p, nil
 }
 
 // Run examines the cluster and returns a report. Problems of the cluster are in the report. The error is a usage error, that of a file with
 // certificates or a password, or that of the context.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	addresses, err := cli.Target{Bootstrap: o.Bootstrap}.Addresses()
+	addresses, err := cli.Target{Bootstrap: o.Bootstrap, TLS: o.TLS, TLSForHost: o.TLSForHost, SASL: o.SASL}.Addresses()
 	if err != nil {
 		return nil, err
 	}

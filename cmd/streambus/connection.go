@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 // connection has the flags for addresses and credentials. A profile supplies what flags leave out.
 type connection struct {
 	file, profile string
+	properties    string // the file of --command-config
 	clientID      string
 	tls           cli.TLS
 	sasl          cli.SASL
@@ -40,8 +42,14 @@ func (a *app) profiles(c *cobra.Command) {
 	c.Flags().StringVar(&a.connection.file, "config-file", "", "profile file (STREAMBUS_CONFIG; default ~/.config/streambus/config.yaml)")
 }
 
-// security adds the flags for the client's name, TLS and SASL.
+// security adds the flags of clientSettings, and --command-config as their alternative.
 func (a *app) security(c *cobra.Command) {
+	a.clientSettings(c)
+	c.Flags().StringVar(&a.connection.properties, "command-config", "", "Kafka client properties file, instead of a profile, --tls-* and --sasl-*")
+}
+
+// clientSettings adds the flags for the client's name, TLS and SASL.
+func (a *app) clientSettings(c *cobra.Command) {
 	c.Flags().StringVar(&a.connection.clientID, "client-id", "", "client id sent to the broker; streambus if empty")
 	a.credentials(c)
 }
@@ -95,6 +103,9 @@ func (a *app) resolve(c *cobra.Command) error {
 	name := a.connection.profile
 	if name == "" {
 		name = os.Getenv("STREAMBUS_PROFILE")
+	}
+	if c.Flags().Changed("command-config") {
+		return a.resolveCommandConfig(c, cmp.Or(name, profiles.Current))
 	}
 	profile, err := profiles.Get(name)
 	if err != nil {

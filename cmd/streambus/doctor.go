@@ -37,7 +37,7 @@ problem. The command is read-only.`,
 		ctx, stop := interruptible()
 		defer stop()
 		t := a.target()
-		report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, SASL: t.SASL, Timeout: *timeout})
+		report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, TLSForHost: t.TLSForHost, SASL: t.SASL, Timeout: *timeout})
 		if err != nil {
 			return err
 		}

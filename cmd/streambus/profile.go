@@ -109,7 +109,7 @@ path is stored.`,
 	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	_ = c.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 	c.Flags().BoolVar(&replace, "replace", false, "replace an existing profile")
-	a.security(c)
+	a.clientSettings(c)
 	return a.changeProfiles(c, func(p *cli.Profiles, name string) error {
 		n := &a.connection
 		profile := cli.Profile{Bootstrap: a.bootstrap, ClientID: n.clientID, TLS: n.tls, SASL: n.sasl}

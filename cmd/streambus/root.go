@@ -46,6 +46,10 @@ var errSilent = errors.New("failed")
 // run executes the program and returns the exit code.
 func run(args []string, io stdio) int {
 	root := newRoot(&app{stdio: io, signals: make(chan os.Signal, 2)})
+	args, err := translateAliases(root, args)
+	if err != nil {
+		return exitCode(err, io.err)
+	}
 	root.SetArgs(args)
 	return exitCode(root.Execute(), io.err)
 }
@@ -103,7 +107,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, err) })
+	root.SetFlagErrorFunc(explainFlagError)
 	addSection(root, "server", "Server:", newServe(a), newEntrypoint(a))
 	addSection(root, "data", "Topics, records and consumers:", newTopic(a), newPartition(a), newProduce(a), newConsume(a), newGroup(a), newTxn(a), newSchema(a),
 		newIceberg(a.target, a.topicNames(true), a.answer))
@@ -119,6 +123,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	root.SetCompletionCommandGroupID("cli")
 	group(root)
 	addVersionFlag(a, root)
+	addCommandAliases(root)
 	rejectEmptyValues(root)
 	return root
 }
@@ -145,11 +150,7 @@ func group(c *cobra.Command) {
 		if len(args) == 0 {
 			return c.Help()
 		}
-		err := fmt.Errorf("unknown command %q", args[0])
-		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-			err = fmt.Errorf("%w, did you mean %s?", err, strings.Join(near, " or "))
-		}
-		return usage(c, err)
+		return unknownCommand(c, args[0])
 	}
 }
 

@@ -23,26 +23,30 @@ const drainTimeout = 30 * time.Second
 func newServe(a *app) *cobra.Command {
 	var src sourceFlags
 	c := &cobra.Command{
-		Use:   "serve",
+		Use:   "serve [FILE]",
 		Short: "Run a broker",
 		Long: `Runs a broker. By default it listens on 127.0.0.1:9092 and stores its data in ./data, which is created and formatted if
 necessary.
 
 Configuration sources, highest precedence first: flags, --set, the environment (KAFKA_NODE_ID sets node.id), the
---config file, defaults. "streambus config print" shows the result.
+properties file (FILE or --config), defaults. "streambus config print" shows the result.
 
 SIGTERM or SIGINT starts a graceful shutdown. A second signal exits immediately.`,
 		Example: `  streambus serve
   streambus serve --data-dir /var/lib/streambus --listen 0.0.0.0:9092 --advertise broker1.example.com:9092
   streambus serve --node-id 1 --quorum 1@a.example.com:9093,2@b.example.com:9093,3@c.example.com:9093 --listen a.example.com:9092 --cluster-listen a.example.com:9093
   streambus serve --node-id 4 --join a.example.com:9093 --listen d.example.com:9092 --cluster-listen d.example.com:9093
-  streambus serve --config server.properties --set num.partitions=12
+  streambus serve server.properties --set num.partitions=12
   KAFKA_LISTENERS=PLAINTEXT://:9092 streambus serve --log-format json`,
-		Args:              takes(0, 0),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		Args: takes(0, 1),
 	}
 	src.add(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			if err := src.useFile(c, args[0]); err != nil {
+				return err
+			}
+		}
 		cfg, warnings, err := src.load(c)
 		if err != nil {
 			return err

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,6 +54,21 @@ func (s *sourceFlags) add(c *cobra.Command) {
 	}
 	_ = c.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions([]string{"debug", "info", "warn", "error"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// useFile takes the properties file from an argument.
+func (s *sourceFlags) useFile(c *cobra.Command, name string) error {
+	if c.Flags().Changed("config") && filepath.Clean(s.file) != filepath.Clean(name) {
+		return usage(c, errors.New("FILE and --config name different files: give only one"))
+	}
+	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
+		if key, _, ok := strings.Cut(name, "="); ok { // the value may be a password
+			return usage(c, fmt.Errorf("the argument must be a properties file: to set a property, use --set %s=VALUE", key))
+		}
+		return usage(c, fmt.Errorf("no properties file %q", name))
+	}
+	s.file = name
+	return nil
 }
 
 // load reads all sources. A value that is not allowed is a usage error.

@@ -37,7 +37,7 @@ var (
 		"cli/kafkatools.Command":   128,
 		"cli/kafkatools.call":      128,
 		"cli/kafkatools.given":     139,
-		"cmd/streambus.app":        178,
+		"cmd/streambus.app":        180,
 		"controller/quorum.Quorum": 126,
 		"link.Service":             160,
 		"link.source":              120,
