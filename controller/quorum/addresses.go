@@ -9,44 +9,50 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft stores the members' addresses in its log, and only a leader can change them. When a majority moves at once, no leader can be
-// elected over the stored addresses. So a node without a leader probes its configured addresses, and dials each member where it has
-// found it. A join request also reveals the address of its sender. Once there is a leader, each node has its new address stored (join.go).
+// Address discovery.
+//
+// Raft stores the members' addresses in its log, and only a leader can change them. When a majority moves at once, no
+// leader can be elected over the stored addresses. A node without a leader therefore probes its configured addresses
+// every discoveryInterval, and dials each member at the address where it found it. A join request also reveals the
+// address of its sender. Once there is a leader, each node requests that its new address be stored (join.go).
 
 const discoveryInterval = 500 * time.Millisecond
 
-// addressBook has the addresses at which members were found. They take precedence over the stored ones until a connection fails.
+// addressBook holds the discovered addresses of members. A discovered address takes precedence over the stored one
+// until a connection to it fails.
 type addressBook struct {
 	mu    sync.Mutex
-	found map[string]string // by server id
+	found map[string]string // by server ID
 
-	unanswered map[raft.ServerID]unansweredProbes
+	timeouts map[raft.ServerID]timeoutSeries
 }
 
 // movedAfter is how long a member's stored address may accept connections without responding before another address replaces it. A
 // paused process does that, but so does a proxy or another service at an address that the member has left.
 const movedAfter = 15 * time.Second
 
-// unansweredProbes is an uninterrupted series of probes of such an address.
-type unansweredProbes struct{ first, last time.Time }
+// timeoutSeries is an uninterrupted series of probes whose connection was accepted but got no response.
+type timeoutSeries struct{ first, last time.Time }
 
-// recordProbe returns how long a member's stored address has been accepting connections without responding.
+// recordProbe records the result of a probe of a member's stored address. It returns how long that address has been
+// accepting connections without responding. Any other result, or a gap of more than movedAfter between two probes,
+// starts a new series.
 func (b *addressBook) recordProbe(id raft.ServerID, err error, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !isPaused(err) {
-		delete(b.unanswered, id)
+		delete(b.timeouts, id)
 		return 0
 	}
-	series := b.unanswered[id]
+	series := b.timeouts[id]
 	if now.Sub(series.last) > movedAfter {
 		series.first = now
 	}
 	series.last = now
-	if b.unanswered == nil {
-		b.unanswered = map[raft.ServerID]unansweredProbes{}
+	if b.timeouts == nil {
+		b.timeouts = map[raft.ServerID]timeoutSeries{}
 	}
-	b.unanswered[id] = series
+	b.timeouts[id] = series
 	return now.Sub(series.first)
 }
 
@@ -71,7 +77,7 @@ func (b *addressBook) forget(server string) {
 	delete(b.found, server)
 }
 
-// findMember returns the member with a server id.
+// findMember returns the member with the given server ID.
 func (q *Quorum) findMember(id raft.ServerID) (raft.Server, bool) {
 	for _, s := range q.servers() {
 		if s.ID == id {
@@ -81,7 +87,7 @@ func (q *Quorum) findMember(id raft.ServerID) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// storedMembers reads the members from the log or the newest snapshot, for use before raft has started.
+// storedMembers reads the members from the log or the newest snapshot, for use before Raft has started.
 func (q *Quorum) storedMembers() ([]raft.Server, error) {
 	snapshots, err := q.snapshots.List()
 	if err != nil {
@@ -91,7 +97,7 @@ func (q *Quorum) storedMembers() ([]raft.Server, error) {
 	if len(snapshots) > 0 {
 		newest = *snapshots[0]
 	}
-	last, _ := q.store.LastIndex() // it has no error
+	last, _ := q.store.LastIndex() // never fails
 	for index := last; index > newest.Index; index-- {
 		var entry raft.Log
 		if err := q.store.GetLog(index, &entry); err != nil {
@@ -104,8 +110,9 @@ func (q *Quorum) storedMembers() ([]raft.Server, error) {
 	return newest.Configuration.Servers, nil
 }
 
-// memberFoundAt notes the address of a member if it differs from the stored one, and the member no longer responds there.
-func (q *Quorum) memberFoundAt(server, address string) {
+// recordAddress records a discovered address of a member if it differs from the stored one, and if the member no longer
+// runs at the stored one (checkTakeover).
+func (q *Quorum) recordAddress(server, address string) {
 	s, member := q.findMember(raft.ServerID(server))
 	if !member || string(s.Address) == address || q.stream.addresses.lookup(server) == address {
 		return
@@ -121,33 +128,33 @@ func (q *Quorum) memberFoundAt(server, address string) {
 
 // discoverAddresses probes the configured addresses whenever this member has no leader, until the quorum closes.
 func (q *Quorum) discoverAddresses() {
-	var configured []founder
-	for _, address := range q.others() {
-		configured = append(configured, founder{-1, address})
+	var configured []probeTarget
+	for _, address := range q.seedAddresses() {
+		configured = append(configured, probeTarget{-1, address})
 	}
 	for len(configured) > 0 && q.stream.pause(discoveryInterval) {
-		if _, _, known := q.Leader(); known || !q.member() {
+		if _, _, known := q.Leader(); known || !q.hasRaftState() {
 			continue
 		}
-		for i, a := range q.founding.probe(configured) {
+		for i, a := range q.bootstrapper.probe(configured) {
 			if a.err == nil {
-				q.memberFoundAt(a.serverID(), configured[i].address)
+				q.recordAddress(a.serverID(), configured[i].address)
 			}
 		}
 	}
 }
 
-// storeOwnAddress updates the address of this node, which is the leader.
+// storeOwnAddress updates this node's address in the Raft configuration. The node must be the leader.
 func (q *Quorum) storeOwnAddress() error {
 	if !q.hasDiskSpace() {
-		return errFull
+		return errDiskFull
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	return q.addMember(ctx, q.id, raft.ServerAddress(q.options.Advertise), true, false)
 }
 
-// storeAddress sets the address of a member, and adds it as a non-voter if it is none.
+// storeAddress sets the address of a member. If the node is not a member yet, it adds it as a non-voter.
 func (c *memberChange) storeAddress(id raft.ServerID, address raft.ServerAddress) error {
 	if err := c.releaseAddress(id, address); err != nil {
 		return err
@@ -155,15 +162,16 @@ func (c *memberChange) storeAddress(id raft.ServerID, address raft.ServerAddress
 	return c.configure(raft.AddNonvoter, raft.Server{ID: id, Address: address})
 }
 
-// releaseAddress frees an address for member id if it is stored for another member that has moved. Raft rejects duplicate addresses, so
-// members that have swapped theirs would wait for each other. The other member has a placeholder until its own request is handled.
+// releaseAddress frees an address for member id if it is still stored for another member that is known to have moved.
+// Raft rejects duplicate addresses, so two members that have swapped addresses would otherwise wait for each other
+// forever. The other member gets a placeholder address until its own join request is handled.
 func (c *memberChange) releaseAddress(id raft.ServerID, address raft.ServerAddress) error {
 	i := slices.IndexFunc(c.members, func(s raft.Server) bool { return s.Address == address && !sameNode(s.ID, id) })
 	if i < 0 {
 		return nil
 	}
 	holder := c.members[i].ID
-	if now := c.q.stream.addresses.lookup(string(holder)); now == "" || now == string(address) {
+	if discovered := c.q.stream.addresses.lookup(string(holder)); discovered == "" || discovered == string(address) {
 		return nil
 	}
 	return c.configure(raft.AddNonvoter, raft.Server{ID: holder, Address: raft.ServerAddress("moved-" + holder)})

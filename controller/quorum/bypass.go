@@ -18,47 +18,53 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// DiskBypass has the operations of a node whose disk is slow or does not complete writes. None of them needs Raft's main loop, the store or the
-// watchers, which may all be waiting for that disk. Only Apply is safe for concurrent use.
+// DiskBypass provides quorum operations for a node whose disk is slow or stalled. None of them needs Raft's main loop,
+// the store or the watchers, which may all be waiting for that disk. Only Apply is safe for concurrent use.
 type DiskBypass struct {
 	Quorum *Quorum
 
 	resignations int
 	resignedAt   time.Time
-	accepted     atomic.Pointer[acceptedHeartbeat] // the last one that another node has answered
+	accepted     atomic.Pointer[acceptedHeartbeat] // the last one that another node has acknowledged
 }
 
-// acceptedHeartbeat names the active controller, and the index of its metadata after a heartbeat or another command.
+// acceptedHeartbeat identifies the active controller that accepted a heartbeat or another command, and the metadata
+// index in its response.
 type acceptedHeartbeat struct {
-	by    raft.Server
-	index uint64
+	server raft.Server
+	index  uint64
 }
 
-// Resign asks another voter to start an election, if this node is the active controller.
+// Resign makes another voter start an election, if this node is the active controller.
 //
-// Raft's heartbeats need no disk, so the other voters never time out on a leader that cannot append. StepDown cannot help, because it
-// runs in the main loop. Resign sends Raft's TimeoutNow itself. If the receiver loses the election, its new term still deposes this node.
+// Raft's heartbeats need no disk, so the other voters never time out on a leader that cannot append. StepDown cannot
+// help, because it runs in the main loop. Resign sends Raft's TimeoutNow itself. If the receiver loses the election,
+// its new term still deposes this node.
 //
-// This node cannot store that term, so it may continue to consider itself the leader. Resign therefore acts only while the other voters
-// still accept its requests. They must also be a majority by themselves: a controller that only renews sessions is better than none.
+// This node cannot store that term, so it may continue to consider itself the leader. Resign therefore acts only while
+// the other voters still accept its requests. They must also be a majority by themselves: a controller that only renews
+// sessions is better than none.
 func (b *DiskBypass) Resign(ctx context.Context) error {
 	q := b.Quorum
 	r := q.raft.Load()
 	now := q.options.Env.Clock.Now()
 	window := q.responseWindow()
-	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window { // by then the voters of a successor are outside the window
+	// After two windows, voters that follow a successor no longer count as responding to this node.
+	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window {
 		return nil
 	}
 	term := r.CurrentTerm()
 	voters := votersOf(q.servers())
 	successors := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
-		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || now.Sub(p.asked) > window
+		p, ok := q.progress.get(s.ID, term)
+		return s.ID == q.id || !ok || now.Sub(p.ackedSendTime) > window
 	})
 	if len(successors) <= len(voters)/2 {
 		return nil
 	}
-	slices.SortStableFunc(successors, func(x, y raft.Server) int { return cmp.Compare(q.progress.last(y.ID), q.progress.last(x.ID)) })
+	slices.SortStableFunc(successors, func(x, y raft.Server) int {
+		return cmp.Compare(q.progress.matchIndex(y.ID), q.progress.matchIndex(x.ID))
+	})
 	to := successors[b.resignations%len(successors)] // the first choice may have a stalled disk too
 	b.resignations++
 	b.resignedAt = now
@@ -74,14 +80,15 @@ func (b *DiskBypass) Resign(ctx context.Context) error {
 	}
 }
 
-// Heartbeat delivers a broker heartbeat to the active controller. It asks all voters, because this node may have missed an election. Unlike
-// Submit it does not wait for the resulting metadata, and so it does not renew the lease.
+// Heartbeat delivers a broker heartbeat to the active controller. It sends it to all voters, because this node may have
+// missed an election. Unlike [Quorum.Submit] it does not wait for the resulting metadata, and so it does not renew the
+// lease.
 func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat) error {
 	return b.Submit(ctx, h)
 }
 
-// Submit is Heartbeat for any controller.Repeatable command. It discards the result. Just after Resign it leaves out this node, which
-// would decide the command and then wait for its disk.
+// Submit is like Heartbeat, for any controller.Repeatable command. It discards the result. Just after Resign it skips
+// this node, which would execute the command and then wait for its disk.
 func (b *DiskBypass) Submit(ctx context.Context, c controller.Command) error {
 	q := b.Quorum
 	voters := votersOf(q.servers())
@@ -115,7 +122,7 @@ func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command co
 	if voter.ID == q.id {
 		c := newCall(command)
 		c.remote = true // does not wait for the watchers
-		return q.askMachine(ctx, c).err
+		return q.submitToDriver(ctx, c).err
 	}
 	body, err := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), command)
 	if err != nil {
@@ -123,26 +130,27 @@ func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command co
 	}
 	l := q.stream.standby.link(voter.ID)
 	if l == nil {
-		connection := &links{q: q, purpose: purposeAsk}
+		connection := &leaderLink{q: q, purpose: purposeRequest}
 		defer connection.close()
 		if l, err = connection.get(ctx, leadership{server: string(voter.ID), address: string(voter.Address)}); err != nil {
 			return fmt.Errorf("voter %s is unreachable", voter.ID)
 		}
 	}
-	f, err := l.ask(ctx, askCommand, body, q.closing)
+	f, err := l.request(ctx, reqCommand, body, q.closing)
 	if err != nil {
 		return fmt.Errorf("voter %s: %w", voter.ID, err)
 	}
-	index, _, ok := f.indexed()
-	if f.kind != answerValue || !ok {
+	index, _, ok := f.splitIndex()
+	if f.kind != respValue || !ok {
 		return fmt.Errorf("voter %s rejected it", voter.ID)
 	}
 	b.accepted.Store(&acceptedHeartbeat{voter, index})
 	return nil
 }
 
-// CatchUp advances an image at least to the result of the last Heartbeat. It fetches the committed batches as a metadata follower does
-// (tree.go), but neither stores them nor passes them to the watchers. After an error it returns the image that it has reached.
+// CatchUp advances an image at least to the result of the last Heartbeat. It fetches the committed batches as a
+// metadata follower does (tree.go), but neither stores them nor passes them to the watchers. After an error it returns
+// the image that it has reached.
 func (b *DiskBypass) CatchUp(ctx context.Context, image *controller.Image) (*controller.Image, error) {
 	if local := b.Quorum.LatestImage(); local.LastIndex() > image.LastIndex() {
 		image = local
@@ -173,11 +181,11 @@ func (b *DiskBypass) Apply(ctx context.Context) error {
 	}
 	return b.fetch(ctx, target, from, func(in io.Reader) (uint64, error) {
 		f, err := readFrame(in)
-		if err == nil && f.kind != sendView {
+		if err == nil && f.kind != frameView {
 			err = q.follower.apply(f, in)
 		}
 		if errors.Is(err, controller.ErrStale) {
-			err = nil // Raft was faster
+			err = nil // Raft has applied the batch first
 		}
 		return q.LatestImage().LastIndex(), err
 	})
@@ -185,18 +193,18 @@ func (b *DiskBypass) Apply(ctx context.Context) error {
 
 // fetch requests the batches after an index, and calls read for each message until the index that it returns has reached the target.
 func (b *DiskBypass) fetch(ctx context.Context, target *acceptedHeartbeat, index uint64, read func(io.Reader) (uint64, error)) error {
-	conn, _, err := b.Quorum.stream.call(string(target.by.Address), string(target.by.ID), purposeFollow, dialTimeout)
+	conn, _, err := b.Quorum.stream.dialPeer(string(target.server.Address), string(target.server.ID), purposeFollow, dialTimeout)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if _, err := conn.Write(frame{id: index, kind: tellIndex}.bytes()); err != nil {
+	if _, err := conn.Write(frame{id: index, kind: notifyIndex}.bytes()); err != nil {
 		return err
 	}
 	for in := bufio.NewReader(conn); index < target.index; {
 		if index, err = read(in); err != nil {
-			return fmt.Errorf("fetch metadata from voter %s: %w", target.by.ID, err)
+			return fmt.Errorf("fetch metadata from voter %s: %w", target.server.ID, err)
 		}
 	}
 	return nil
@@ -207,13 +215,13 @@ func readNextImage(in io.Reader, image *controller.Image) (*controller.Image, er
 	switch f, err := readFrame(in); {
 	case err != nil:
 		return nil, err
-	case f.kind == sendView:
+	case f.kind == frameView:
 		return image, nil
-	case f.kind == sendBatch && len(f.body) >= 8:
+	case f.kind == frameBatch && len(f.body) >= 8:
 		next, _, err := image.ApplyBatch(f.id, binary.BigEndian.Uint64(f.body), f.body[8:])
 		return next, err
-	case f.kind == sendSnapshot:
-		return controller.ReadSnapshot(&snapshotParts{in: in, part: f.body})
+	case f.kind == frameSnapshot:
+		return controller.ReadSnapshot(&snapshotChunkReader{in: in, chunk: f.body})
 	default:
 		return nil, fmt.Errorf("unexpected frame of kind %d with %d bytes", f.kind, len(f.body))
 	}

@@ -2,15 +2,18 @@ package quorum
 
 // Callbacks authenticate the active controller to a broker when the two share no credential.
 //
-// Kafka's brokers only call controllers, so a PLAINTEXT controller listener on a private network is safe there. Here raft's leader also calls
-// brokers, on a port that clients may reach, and whoever speaks raft there can rewrite the broker's ACLs. Such a broker therefore trusts only
-// what Kafka's broker trusts, the controllers' addresses:
+// Kafka's brokers only connect to controllers, so a PLAINTEXT controller listener on a private network is safe there.
+// Here the Raft leader also connects to brokers, on a port that clients may reach, and any peer that is accepted as the
+// leader can rewrite the broker's ACLs. Such a broker therefore trusts only what a Kafka broker trusts, the
+// controllers' addresses:
 //
-//  1. The broker puts a random challenge into its answer to the hello of a raft connection.
+//  1. The broker puts a random challenge into its response to the hello of a Raft connection.
 //  2. The caller records the challenge, together with the address that it has dialed.
-//  3. The broker asks a controller for the leader, dials it, and asks whether it has that challenge for the broker's address.
+//  3. The broker looks up the leader at a known controller, dials it, and verifies that it has that challenge for the
+//     broker's address.
 //
-// The address in step 2 keeps another host that the leader dials from relaying a challenge.
+// The address in step 2 prevents a relay attack: another host that the leader dials cannot pass the broker's challenge
+// off as its own.
 
 import (
 	"crypto/rand"
@@ -26,32 +29,32 @@ import (
 
 const (
 	maxChallenges = 256 // a leader has a few connections to each of at most nine members
-	// A callback may overtake the answer that carries its challenge, so the leader looks several times.
-	challengePause = 10 * time.Millisecond
-	challengeTries = 100
+	// A callback may overtake the response that carries its challenge, so the leader checks several times.
+	challengePollInterval = 10 * time.Millisecond
+	maxChallengePolls     = 100
 )
 
 var errUnconfirmed = errors.New("the active controller has not confirmed that it opened this connection")
 
-// callbacks is both sides of the exchange.
+// callbacks implements both sides of the exchange.
 type callbacks struct {
 	q *Quorum
 
 	mu       sync.Mutex
-	received []string // challengeKey, oldest first
+	received []string // results of challengeKey, oldest first
 }
 
 func challengeKey(address, challenge string) string { return address + " " + challenge }
 
-// addChallenge is step 1.
-func addChallenge(answer *hello) string {
-	answer.Info.challenge = rand.Text()
-	return answer.Info.challenge
+// addChallenge puts a new challenge into a hello response, and returns it (step 1).
+func addChallenge(resp *hello) string {
+	resp.Info.challenge = rand.Text()
+	return resp.Info.challenge
 }
 
-// record is step 2.
-func (c *callbacks) record(address string, answer hello) {
-	challenge := answer.Info.challenge
+// record stores the challenge of a hello response, if it has one, with the address that was dialed (step 2).
+func (c *callbacks) record(address string, resp hello) {
+	challenge := resp.Info.challenge
 	if challenge == "" {
 		return
 	}
@@ -69,34 +72,35 @@ func (c *callbacks) has(key string) bool {
 	return slices.Contains(c.received, key)
 }
 
-// serve answers step 3: one byte confirms, closing the connection denies.
+// serve is the leader's side of step 3. It confirms a challenge with one byte, and denies it by closing the connection.
 func (c *callbacks) serve(s *stream, conn net.Conn) {
 	defer conn.Close()
-	question, err := readFrame(conn)
+	req, err := readFrame(conn)
 	if err != nil {
 		return
 	}
-	for range challengeTries {
-		if c.has(string(question.body)) {
+	for range maxChallengePolls {
+		if c.has(string(req.body)) {
 			_, _ = conn.Write([]byte{1}) // after an error the leader connects again
 			return
 		}
-		if !s.pause(challengePause) {
+		if !s.pause(challengePollInterval) {
 			return
 		}
 	}
 }
 
-// confirm is step 3.
+// confirm is the broker's side of step 3. It returns nil if the Raft connection from caller may be accepted.
 func (c *callbacks) confirm(s *stream, caller hello, challenge string) error {
 	address, ok := c.controllerAddress(s, caller.serverID())
 	if !ok {
 		return errUnconfirmed
 	}
-	conn, answer, err := s.call(address, caller.serverID(), purposeCallback, dialTimeout)
-	if answer.Refusal == unknownPurpose(purposeCallback) {
-		// Only the controller itself can say this, and without its connections a rolling upgrade could not begin with the brokers.
-		if _, ok := s.repeats.allow(answer.Refusal); ok {
+	conn, resp, err := s.dialPeer(address, caller.serverID(), purposeCallback, dialTimeout)
+	if resp.Rejection == unknownPurpose(purposeCallback) {
+		// The controller's release has no callbacks. Only the controller itself can have sent this rejection, so the
+		// connection is accepted. Otherwise a rolling upgrade could not begin with the brokers.
+		if _, ok := s.repeats.allow(resp.Rejection); ok {
 			s.log.Warn("cluster listener: raft connections are unauthenticated until the controllers are upgraded", "controller", address)
 		}
 		return nil
@@ -116,7 +120,7 @@ func (c *callbacks) confirm(s *stream, caller hello, challenge string) error {
 // controllerAddress returns the address of a server that is a voter in this node's log, or the leader according to a known controller. The
 // log is empty on a new broker, and out of date on one that was stopped.
 func (c *callbacks) controllerAddress(s *stream, server string) (string, bool) {
-	controllers := c.q.others()
+	controllers := c.q.seedAddresses()
 	for _, member := range c.q.servers() {
 		if member.Suffrage != raft.Voter {
 			continue
@@ -135,20 +139,21 @@ func (c *callbacks) controllerAddress(s *stream, server string) (string, bool) {
 	return "", false
 }
 
-// locate returns the address of server if it is the controller at address, or that controller's leader.
+// locate returns the address of server if it is the controller at address, or the leader according to that controller.
 func locate(s *stream, address, server string) (string, bool) {
-	conn, answer, err := s.call(address, "", purposeFollow, probeTimeout)
+	conn, resp, err := s.dialPeer(address, "", purposeFollow, probeTimeout)
 	if err == nil {
 		defer conn.Close()
 	}
-	if answer.Purpose == purposeFollow && answer.serverID() == server { // also if its release has no followers
+	// The controller identifies itself even if it rejects the connection, as a release without metadata followers does.
+	if resp.Purpose == purposeFollow && resp.serverID() == server {
 		return address, true
 	}
 	if err != nil {
 		return "", false
 	}
-	_, _ = conn.Write(frame{id: ^uint64(0), kind: tellIndex}.bytes()) // after an error the read fails, too
-	first, err := readFrame(impatientReader{conn})
+	_, _ = conn.Write(frame{id: ^uint64(0), kind: notifyIndex}.bytes()) // after an error the read fails, too
+	first, err := readFrame(timeoutReader{conn})
 	v, ok := parseView(first.body)
 	return v.leader.address, err == nil && ok && v.leader.server == server
 }

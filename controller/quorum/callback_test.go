@@ -9,7 +9,7 @@ import (
 func TestCallbackConfirmsOnlyReceivedChallenges(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		q, _ := heard(t)
+		q, _ := openWithCapturedLog(t)
 		s := q.stream // both the leader and the broker
 		leader := q.hello("")
 		var received, relayed, unseen hello

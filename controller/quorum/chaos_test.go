@@ -19,15 +19,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// cuttable is a node's way to the network, which can be cut: what is open breaks, and nothing new is made in either direction.
-type cuttable struct {
+// partitionableNet is a node's network, which a test can disconnect: open connections break, and new ones fail in both
+// directions.
+type partitionableNet struct {
 	env.Net
 	mu    sync.Mutex
 	isCut bool
 	conns map[net.Conn]bool
 }
 
-func (c *cuttable) keep(conn net.Conn) error {
+func (c *partitionableNet) keep(conn net.Conn) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.isCut {
@@ -37,7 +38,7 @@ func (c *cuttable) keep(conn net.Conn) error {
 	return nil
 }
 
-func (c *cuttable) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
+func (c *partitionableNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
 	conn, err := c.Net.Dial(network, address, timeout)
 	if err == nil {
 		err = c.keep(conn)
@@ -48,7 +49,7 @@ func (c *cuttable) Dial(network, address string, timeout time.Duration) (net.Con
 	return conn, nil
 }
 
-func (c *cuttable) set(cut bool) {
+func (c *partitionableNet) set(cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isCut = cut
@@ -60,10 +61,10 @@ func (c *cuttable) set(cut bool) {
 	}
 }
 
-// gate is a listener behind a cuttable.
+// gate is a listener behind a partitionableNet.
 type gate struct {
 	net.Listener
-	net *cuttable
+	net *partitionableNet
 }
 
 func (g gate) Accept() (net.Conn, error) {
@@ -81,12 +82,12 @@ func (g gate) Accept() (net.Conn, error) {
 // member is a node of a chaos test.
 type member struct {
 	node *testNode
-	net  *cuttable
+	net  *partitionableNet
 	q    atomic.Pointer[Quorum] // closed while the node restarts
 }
 
 func (m *member) open(t *testing.T, l net.Listener) {
-	m.net = &cuttable{Net: bubble.Net(t), conns: map[net.Conn]bool{}}
+	m.net = &partitionableNet{Net: bubble.Net(t), conns: map[net.Conn]bool{}}
 	m.node.change = func(o *Options) { o.Env.Net = m.net }
 	q, err := Open(context.Background(), m.node.options(gate{l, m.net}))
 	if err != nil {
@@ -96,7 +97,8 @@ func (m *member) open(t *testing.T, l net.Listener) {
 	m.q.Store(q)
 }
 
-// crash is a power cut: the node is cut off, so that nothing it does afterwards counts, and goes on with what its disk held.
+// crash simulates a power failure: the node is disconnected, so that nothing it does afterwards counts, and restarts
+// from its durable state.
 func (m *member) crash(t *testing.T, rng *rand.Rand) {
 	m.net.set(true)
 	disk := m.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
@@ -106,16 +108,16 @@ func (m *member) crash(t *testing.T, rng *rand.Rand) {
 	m.open(t, listenAt(t, address))
 }
 
-// history is what was asked of the members of a chaos test, and what they said.
+// history records the commands that were submitted in a chaos test, and their results.
 type history struct {
-	mu    sync.Mutex
-	acked map[string]bool
-	asked int
-	grown chan struct{} // signals a change of acked
+	mu        sync.Mutex
+	acked     map[string]bool
+	submitted int
+	grown     chan struct{} // signals a change of acked
 }
 
-// ask creates one topic after the other through any member, until stop.
-func (h *history) ask(t *testing.T, members []*member, rng *rand.Rand, stop chan struct{}) {
+// createTopics creates one topic after another through random members, until stop is closed.
+func (h *history) createTopics(t *testing.T, members []*member, rng *rand.Rand, stop chan struct{}) {
 	for {
 		select {
 		case <-stop:
@@ -123,8 +125,8 @@ func (h *history) ask(t *testing.T, members []*member, rng *rand.Rand, stop chan
 		default:
 		}
 		h.mu.Lock()
-		h.asked++
-		name := fmt.Sprintf("t%d", h.asked)
+		h.submitted++
+		name := fmt.Sprintf("t%d", h.submitted)
 		h.mu.Unlock()
 		m := members[rng.IntN(len(members))]
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -147,9 +149,9 @@ func (h *history) ask(t *testing.T, members []*member, rng *rand.Rand, stop chan
 	}
 }
 
-// Members lose power or are cut off, one at a time, while commands come in through all of them. What was acknowledged is
-// there in the end, on every member, and nothing was done twice.
-func TestNothingAcknowledgedIsLostWhileMembersComeAndGo(t *testing.T) {
+// Members lose power or are disconnected, one at a time, while commands arrive through all of them. In the end every
+// member has every acknowledged command, and none was executed twice.
+func TestAcknowledgedCommandsSurviveCrashesAndPartitions(t *testing.T) {
 	for seed := range uint64(3) {
 		bubble.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) { chaos(t, seed) })
 	}
@@ -158,27 +160,27 @@ func TestNothingAcknowledgedIsLostWhileMembersComeAndGo(t *testing.T) {
 func chaos(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	members := openMembers(t)
-	registerAs(t, members[0].q.Load(), 9, 1) // a broker that is no member, so it is never found dead, nor silent
+	registerAs(t, members[0].q.Load(), 9, 1) // a broker that is not a member, so it is never found dead or silent
 	h := &history{acked: map[string]bool{}, grown: make(chan struct{}, 1)}
 	stop := make(chan struct{})
-	var asking sync.WaitGroup
+	var submitters sync.WaitGroup
 	for i := range 4 {
 		r := rand.New(rand.NewPCG(seed, uint64(100+i)))
-		asking.Go(func() { h.ask(t, members, r, stop) })
+		submitters.Go(func() { h.createTopics(t, members, r, stop) })
 	}
 	for range 4 {
 		m := members[rng.IntN(3)]
 		if rng.IntN(3) == 0 {
 			m.net.set(true)
-			h.more(t, 5) // the others go on meanwhile
+			h.awaitAcks(t, 5) // the others continue meanwhile
 			m.net.set(false)
 		} else {
 			m.crash(t, rng)
 		}
-		h.more(t, 10)
+		h.awaitAcks(t, 10)
 	}
 	close(stop)
-	asking.Wait()
+	submitters.Wait()
 	mustCreate(t, members[0].q.Load(), "last")
 	for _, m := range members {
 		awaitTopic(t, m.q.Load(), "last")
@@ -190,9 +192,9 @@ func chaos(t *testing.T, seed uint64) {
 	}
 }
 
-// more waits until n more commands were acknowledged. It does not poll: the clock advances only while all members are idle, and the
-// next fault must meet commands in flight.
-func (h *history) more(t *testing.T, n int) {
+// awaitAcks waits until n more commands were acknowledged. It does not poll: the clock advances only while all members
+// are idle, and the next fault must hit commands in flight.
+func (h *history) awaitAcks(t *testing.T, n int) {
 	t.Helper()
 	ctx := testContext(t)
 	h.mu.Lock()

@@ -14,16 +14,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node with an empty directory and no peers in its configuration bootstraps a cluster. But the first node of a cluster that grew by
-// --join has the same configuration after it has lost its disk. Only the other members can tell the two apart: they keep calling its
-// address and ask for its node id with the old directory id. Such a call is a claim.
+// Claims keep a node that has lost its disk from bootstrapping a second cluster.
 //
-//  1. Members redial an address that refuses connections several times within claimWindow.
-//  2. The new node listens for claimWindow before it bootstraps. After a claim it stops, and its directory stays empty.
-//  3. A later claim stops a node that is still its cluster's only member, if this process has bootstrapped that cluster or the
-//     caller is authenticated. Otherwise it is logged. Topics do not count: the old cluster's producers create them at once.
-//  4. A node that was stopped listens for claimRecheck at its next start, so that an automatic restart does not open a new gap.
-//  5. A member that starts after the new node claims it, and starts without it.
+// A node with an empty directory and no peers in its configuration bootstraps a cluster of one. But the first node of a
+// cluster that grew by --join is in exactly that state after it has lost its disk, and it cannot distinguish this from
+// a first start. Only the other members can: they keep connecting to its address, with a hello that names its node ID
+// and its old directory ID. Such a hello is a claim.
+//
+//  1. When an address refuses connections, the members redial it several times per claimWindow (redial).
+//  2. The new node listens for claimWindow before it bootstraps (await). After a claim it stops, and its Raft log stays
+//     empty.
+//  3. A later claim stops a node that is still its cluster's only member, if this process has bootstrapped that cluster
+//     or the caller is authenticated (check). Otherwise it is only logged. Existing topics do not exempt the node,
+//     because the old cluster's producers create them at once.
+//  4. A node that was stopped listens for claimRecheck at its next start, so that an automatic restart does not open a
+//     new gap.
+//  5. A member that starts after the new node claims it, and then starts without it (claimAtStart).
+//
+// For example, nodes 2 and 3 have joined node 1, whose server ID is 1.A. Node 1 restarts on an empty disk as 1.B. While
+// it waits, node 2 connects and requests 1.A. Node 1 exits with an error that recommends --join, instead of serving an
+// empty cluster to the clients of the real one.
 
 const (
 	claimRecheck = 3 * time.Second
@@ -32,7 +42,8 @@ const (
 	redialsPerWindow = 4
 )
 
-// claimWindow is short on the loopback interface, where calls take no time and a quick first start matters.
+// claimWindow returns how long a new node at this address listens for claims. It is short on the loopback interface,
+// where latency is negligible and a quick first start matters.
 func claimWindow(address string) time.Duration {
 	host, _, _ := net.SplitHostPort(address)
 	if host == "localhost" || net.ParseIP(host).IsLoopback() {
@@ -44,22 +55,25 @@ func claimWindow(address string) time.Duration {
 // claims detects that another cluster has this node as a member.
 type claims struct {
 	q            *Quorum
-	waiting      atomic.Bool // the start listens for claims
-	bootstrapped atomic.Bool // this process has bootstrapped alone
-	redialUntil  sync.Map    // time.Time by server id, while a goroutine redials it
+	waiting      atomic.Bool // await is listening for claims
+	bootstrapped atomic.Bool // this process has bootstrapped a cluster of one
+	redialUntil  sync.Map    // server ID -> time.Time, while a goroutine redials that server
 }
 
-// alone reports whether the configuration names no other node.
-func (c *claims) alone() bool { return c.q.options.FixedAddress && len(c.q.others()) == 0 }
+// alone reports whether claims apply to this node: it has a fixed address by which a cluster may know it, and its
+// configuration names no other node.
+func (c *claims) alone() bool { return c.q.options.FixedAddress && len(c.q.seedAddresses()) == 0 }
 
-// await listens for claims before raft starts.
+// await listens for claims before Raft starts (steps 2 and 4), and returns an error after one. It waits only if the
+// node is about to bootstrap alone or was claimed in its last run. A former metadata follower never bootstraps, so it
+// does not wait.
 func (c *claims) await(ctx context.Context) error {
 	q := c.q
 	_, claimed, err := readMarker(&q.options, claimedFile)
 	if err != nil {
 		return err
 	}
-	if c.alone() && (claimed || !q.member()) && len(q.follower.remembered()) == 0 {
+	if c.alone() && (claimed || !q.hasRaftState()) && len(q.follower.storedAddresses()) == 0 {
 		window := claimWindow(q.options.Advertise)
 		if claimed {
 			window = claimRecheck
@@ -69,26 +83,38 @@ func (c *claims) await(ctx context.Context) error {
 		if err := errors.Join(q.sleep(ctx, window), q.stream.fence.err()); err != nil {
 			return err
 		}
-		c.bootstrapped.Store(!q.member())
+		c.bootstrapped.Store(!q.hasRaftState())
 	}
 	return removeMarker(&q.options, claimedFile)
 }
 
-// check handles a caller's hello, which may be a claim.
+// check inspects a caller's hello, and stops this node if it is a claim (steps 2 and 3). A hello is not a claim in
+// these cases:
+//
+//   - It names another node ID, or none.
+//   - Claims do not apply to this node (alone).
+//   - It names this node's current server ID, as all ordinary traffic does. The exception is a node that is waiting to
+//     bootstrap: a caller that already knows its server ID shows that it has lost its Raft directory but kept its
+//     directory ID.
+//   - This node's cluster has other members, so it is the caller that is out of date.
+//   - This node has restarted with a log, but Raft has not loaded the members yet.
+//
+// An unauthenticated claim cannot stop a cluster that was bootstrapped in an earlier run, because any host that reaches
+// the port could send one.
 func (c *claims) check(caller hello, authenticated bool) {
 	q := c.q
 	wanted := raft.ServerID(caller.Wanted)
 	waiting := c.waiting.Load()
-	if !sameNode(wanted, q.id) || !c.alone() || wanted == q.id && (!waiting || q.member()) {
+	if !sameNode(wanted, q.id) || !c.alone() || wanted == q.id && (!waiting || q.hasRaftState()) {
 		return
 	}
 	members := len(q.servers())
 	bootstrapped := c.bootstrapped.Load()
 	if members > 1 || members == 0 && !waiting && !bootstrapped {
-		return // a stale caller, or raft has not started yet
+		return // a stale caller, or Raft has not started yet
 	}
 	remedy := "Start it with --join (controller.quorum.bootstrap.servers) set to a running member, or with all voters in controller.quorum.voters"
-	if q.member() {
+	if q.hasRaftState() {
 		remedy = "It has bootstrapped a separate cluster: move its data directories away. " + remedy
 	}
 	err := fmt.Errorf("node %d is a member of an existing cluster, but its data directory is new or not mounted: node %d of cluster %q addresses it as %q. %s",
@@ -100,8 +126,12 @@ func (c *claims) check(caller hello, authenticated bool) {
 	}
 }
 
-// claimAtStart claims a node of another cluster that has responded at a configured address, if it has the node id and address of a
-// member. It reports whether that is so and the other voters are a majority without it.
+// claimAtStart implements step 5. It is called when a node of another cluster has responded at a configured address,
+// which normally fails the start. If that node has the node ID of a member and is found at the member's stored address,
+// it is a member that has lost its disk, and the probe of that address claims it.
+//
+// claimAtStart then reports whether this node may start anyway. That requires that the other voters are a majority
+// without the claimed node: it is an observer, or one of at least three voters.
 func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 	q := c.q
 	members, err := q.storedMembers()
@@ -110,7 +140,7 @@ func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 		return false, err
 	}
 	stored := string(members[i].Address)
-	conn, response, err := q.stream.call(stored, string(members[i].ID), purposeProbe, foundingProbeTimeout)
+	conn, response, err := q.stream.dialPeer(stored, string(members[i].ID), purposeProbe, bootstrapProbeTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -122,7 +152,9 @@ func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 	return members[i].Suffrage != raft.Voter || len(votersOf(members)) > 2, nil
 }
 
-// redial calls a member whose address has refused a connection, until a process listens there or raft stops trying.
+// redial probes a member whose address has refused a connection (step 1), because Raft's own retries are too far apart
+// to fall into a claimWindow. It continues until a process listens there, or until Raft stops dialing the member. Each
+// call extends the deadline of the one goroutine that runs per server.
 func (c *claims) redial(server, address string) {
 	if _, running := c.redialUntil.Swap(server, time.Now().Add(c.q.options.Timeouts.withDefaults().redial())); running {
 		return
@@ -130,7 +162,7 @@ func (c *claims) redial(server, address string) {
 	c.q.spawn(func() {
 		defer c.redialUntil.Delete(server)
 		for c.q.stream.pause(claimWindow(address) / redialsPerWindow) {
-			conn, _, err := c.q.stream.call(address, server, purposeProbe, probeTimeout)
+			conn, _, err := c.q.stream.dialPeer(address, server, purposeProbe, probeTimeout)
 			if err == nil {
 				_ = conn.Close()
 			}

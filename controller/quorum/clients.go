@@ -15,19 +15,20 @@ import (
 // a node. After the handshake, the caller sends the client's identity, and the connection then carries the Kafka protocol. See
 // docs/format/hello.md.
 
-// maxAboutClient limits the text about a client.
-const maxAboutClient = 1<<16 - 1
+// maxClientIdentity is the max length of a forwarded client's identity, in bytes.
+const maxClientIdentity = 1<<16 - 1
 
-// CallBroker connects to the broker of another node for a client of this node. Its Options.ServeClient gets the connection and the text.
+// CallBroker opens a connection to another node's broker on behalf of a client of this node. client is the client's
+// identity, which the other node passes to its Options.ServeClient together with the connection.
 func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (net.Conn, error) {
-	if len(client) > maxAboutClient {
-		return nil, fmt.Errorf("the client's name is longer than %d bytes", maxAboutClient)
+	if len(client) > maxClientIdentity {
+		return nil, fmt.Errorf("the client's name is longer than %d bytes", maxClientIdentity)
 	}
 	server, err := q.memberOf(node)
 	if err != nil {
 		return nil, err
 	}
-	c, _, err := q.stream.call(string(server.Address), string(server.ID), purposeClient, timeout)
+	c, _, err := q.stream.dialPeer(string(server.Address), string(server.ID), purposeClient, timeout)
 	if err != nil {
 		return nil, fmt.Errorf("node %d is unreachable: %w", node, err)
 	}
@@ -39,7 +40,8 @@ func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (n
 	return c, nil
 }
 
-// memberOf returns how the quorum's configuration names a node, or would if the node were a member.
+// memberOf returns the server ID and address of a node, from the Raft configuration or, for a metadata follower, from
+// its broker registration.
 func (q *Quorum) memberOf(node int32) (raft.Server, error) {
 	for _, s := range q.servers() {
 		if id, ok := nodeOf(s.ID); ok && id == node {
@@ -52,7 +54,8 @@ func (q *Quorum) memberOf(node int32) (raft.Server, error) {
 	return raft.Server{}, fmt.Errorf("node %d is not in the cluster", node)
 }
 
-// serveClient gives the connection of another node's client to this node's broker, which closes it.
+// serveClient reads the identity on a forwarded client connection, and passes the connection to this node's broker,
+// which closes it.
 func (q *Quorum) serveClient(c net.Conn) {
 	_ = c.SetReadDeadline(time.Now().Add(helloTimeout))
 	var size [2]byte

@@ -77,8 +77,8 @@ func (c *lossyConn) Write(p []byte) (int, error) {
 	if len(p) < frameHeader || int(binary.BigEndian.Uint32(p)) != len(p)-4 {
 		return c.Conn.Write(p)
 	}
-	isJoin := p[frameHeader-1] == askJoin
-	if !isJoin && p[frameHeader-1] != askCommand {
+	isJoin := p[frameHeader-1] == reqJoin
+	if !isJoin && p[frameHeader-1] != reqCommand {
 		return c.Conn.Write(p)
 	}
 	n := c.net
@@ -95,7 +95,7 @@ func (c *lossyConn) Write(p []byte) (int, error) {
 	case fate == 1:
 		c.lose.Store(true)
 	case fate == 2:
-		c.delay.Store(n.rng.Int64N(int64(2 * joinPause)))
+		c.delay.Store(n.rng.Int64N(int64(2 * joinBackoff)))
 	}
 	return c.Conn.Write(p)
 }
@@ -120,7 +120,7 @@ func (c *lossyConn) Close() error {
 type lossyNode struct {
 	*Quorum
 	out *lossyNet
-	in  *cuttable
+	in  *partitionableNet
 }
 
 // lossyCluster changes a quorum's membership at random, and knows which role each node must end up with.
@@ -136,7 +136,7 @@ type lossyCluster struct {
 func (c *lossyCluster) start(id int32, cut bool) *lossyNode {
 	n := &lossyNode{
 		out: &lossyNet{Net: bubble.Net(c.t), rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))},
-		in:  &cuttable{isCut: cut, conns: map[net.Conn]bool{}},
+		in:  &partitionableNet{isCut: cut, conns: map[net.Conn]bool{}},
 	}
 	node := newTestNode(c.t, env.NewMem())
 	node.id = id
@@ -164,7 +164,7 @@ func (c *lossyCluster) start(id int32, cut bool) *lossyNode {
 
 func (c *lossyCluster) ids() []int32 { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// withVote returns the ids of the nodes that must have a vote, or of those that must not.
+// withVote returns the IDs of the nodes that must be voters, or of those that must not.
 func (c *lossyCluster) withVote(vote bool) []int32 {
 	return slices.DeleteFunc(c.ids(), func(id int32) bool { return c.votes[id] != vote })
 }
@@ -174,7 +174,7 @@ func (c *lossyCluster) pick(ids []int32) int32 { return ids[c.rng.IntN(len(ids))
 func (c *lossyCluster) leader() (leader *Quorum) {
 	testwait.Until(c.t, "a leader", func() bool {
 		for _, n := range c.nodes {
-			if n.leads() {
+			if n.isActiveController() {
 				leader = n.Quorum
 			}
 		}
@@ -222,7 +222,7 @@ func (c *lossyCluster) setVote(id int32, vote bool) {
 // maybeChangeLeader may transfer the leadership after a random delay. The result waits for that.
 func (c *lossyCluster) maybeChangeLeader() (wait func()) {
 	var transfer sync.WaitGroup
-	if delay := c.rng.Int64N(int64(joinPause)); c.rng.IntN(2) == 0 {
+	if delay := c.rng.Int64N(int64(joinBackoff)); c.rng.IntN(2) == 0 {
 		leader := c.leader()
 		transfer.Go(func() {
 			time.Sleep(time.Duration(delay))
@@ -264,7 +264,7 @@ func (c *lossyCluster) converge() {
 			if time.Now().After(deadline) {
 				c.t.Fatalf("node %s has the members\n%q, want\n%q", n.id, got, want)
 			}
-			time.Sleep(catchUpPause)
+			time.Sleep(catchUpPollInterval)
 		}
 	}
 }

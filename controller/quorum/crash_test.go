@@ -18,8 +18,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Topics are created one by one while the disk is cloned as a crash at that moment may leave it. What was acknowledged
-// before the clone must be there, and nothing that was never asked for.
+// Topics are created one by one while the disk is cloned as a crash at that moment could leave it. The clone must have
+// every topic that was acknowledged before, and none that was never requested.
 func TestCrashAtAnyMomentLosesNothingAcknowledged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const topics, crashes = 60, 12
@@ -39,7 +39,7 @@ func TestCrashAtAnyMomentLosesNothingAcknowledged(t *testing.T) {
 		var clones []crash
 		for i := range crashes {
 			for acked.Load() < int64(i*topics/crashes) {
-				time.Sleep(50 * time.Microsecond) // how far it has come is all that matters
+				time.Sleep(50 * time.Microsecond) // only its progress matters
 			}
 			known := acked.Load()
 			clones = append(clones, crash{known, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})})
@@ -97,7 +97,7 @@ func checkCrashed(t *testing.T, i int, fs *env.MemFS, acked int64) {
 	}
 }
 
-// The very first start is where most files appear; a crash in the middle must leave something that starts.
+// The first start creates most files. After a crash at any point in it, the node must be able to start.
 func TestCrashDuringTheFirstStart(t *testing.T) {
 	fs := env.NewMem()
 	faults := env.NewFaultFS(fs)
@@ -125,18 +125,18 @@ func TestCrashDuringTheFirstStart(t *testing.T) {
 	}
 }
 
-func TestFullDiskFailsCommandsAndNothingElse(t *testing.T) {
+func TestFullDiskFailsOnlyCommands(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n := newTestNode(t, fs)
 		q := ready(t, n.open())
 		epoch := register(t, q, 1)
 		mustCreate(t, q, "before")
-		fs.SetUsage(minFree-1, 1<<30)
+		fs.SetUsage(minFreeBytes-1, 1<<30)
 		if err := createTopic(q, testContext(t), "during"); !errors.Is(err, kafkaproto.ErrKafkaStorageError) {
 			t.Errorf("on a full disk: %v", err)
 		}
-		fs.SetUsage(minFree, 1<<30)
+		fs.SetUsage(minFreeBytes, 1<<30)
 		mustCreate(t, q, "after")
 		if _, ok := q.Image().Topic("during"); ok {
 			t.Error("a command that failed has happened")
@@ -145,12 +145,12 @@ func TestFullDiskFailsCommandsAndNothingElse(t *testing.T) {
 	})
 }
 
-func TestBrokerIsHeardOnAFullDisk(t *testing.T) {
+func TestHeartbeatSucceedsOnFullDisk(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		q := ready(t, newTestNode(t, fs).open())
 		epoch := register(t, q, 1)
-		fs.SetUsage(minFree-1, 1<<30)
+		fs.SetUsage(minFreeBytes-1, 1<<30)
 		beat := controller.BrokerHeartbeat{ID: 1, Epoch: epoch}
 		if _, err := q.Submit(testContext(t), beat); err != nil {
 			t.Errorf("heartbeat: %v", err)
@@ -162,8 +162,8 @@ func TestBrokerIsHeardOnAFullDisk(t *testing.T) {
 	})
 }
 
-// Room may run out between the check and the write. Then the write waits; nothing fails that can't be undone.
-func TestWriteThatMeetsAFullDiskWaitsForRoom(t *testing.T) {
+// The disk may fill up between the check and the write. The write then waits, and nothing fails permanently.
+func TestWriteOnFullDiskWaitsForSpace(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		faults := env.NewFaultFS(fs)

@@ -17,41 +17,41 @@ import (
 // describeTimeout limits how long Describe waits for the leader.
 const describeTimeout = 3 * time.Second
 
-// Describe asks the leader for the state of the quorum. Error: NOT_LEADER_OR_FOLLOWER if no leader answered.
+// Describe requests the state of the quorum from the leader. It returns NOT_LEADER_OR_FOLLOWER if no leader responds.
 func (q *Quorum) Describe() (controller.QuorumState, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout+2*q.RoundTrip())
 	defer cancel()
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		leader, err := q.awaitLeader(ctx)
 		if err != nil {
 			return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 		}
-		state, err := q.describeBy(ctx, leader)
+		state, err := q.describeVia(ctx, leader)
 		if err == nil {
 			return state, nil
 		}
-		if err := q.backOff(ctx, leader, try); err != nil {
+		if err := q.backOff(ctx, leader, attempt); err != nil {
 			return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 		}
 	}
 }
 
-func (q *Quorum) describeBy(ctx context.Context, leader leadership) (controller.QuorumState, error) {
+func (q *Quorum) describeVia(ctx context.Context, leader leadership) (controller.QuorumState, error) {
 	if leader.leading {
 		return q.describe()
 	}
-	f, err := q.askLeader(ctx, q.commandLinks, leader, askDescribe, nil)
+	f, err := q.requestLeader(ctx, q.commandLink, leader, reqDescribe, nil)
 	if err != nil {
 		return controller.QuorumState{}, err
 	}
-	_, rest, ok := f.indexed()
-	if !ok || f.kind != answerValue {
-		return controller.QuorumState{}, errUnknown
+	_, payload, ok := f.splitIndex()
+	if !ok || f.kind != respValue {
+		return controller.QuorumState{}, errUnknownOutcome
 	}
-	return controller.DecodeQuorumState(rest)
+	return controller.DecodeQuorumState(payload)
 }
 
-// describe returns the state of the quorum as this node, the leader, knows it. Error: NOT_LEADER_OR_FOLLOWER.
+// describe returns the state of the quorum if this node is the leader, and NOT_LEADER_OR_FOLLOWER otherwise.
 func (q *Quorum) describe() (controller.QuorumState, error) {
 	q.mu.Lock()
 	leader := q.leader
@@ -66,14 +66,14 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 	}
 	servers := members.Configuration().Servers
 	if !slices.ContainsFunc(votersOf(servers), func(s raft.Server) bool { return s.ID == q.id }) {
-		return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower // it has just lost its vote, and steps down
+		return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower // it was just removed as a voter, and is stepping down
 	}
 	q.progress.removeOthers(servers)
 	s := controller.QuorumState{LeaderID: leader.id, LeaderEpoch: int32(leader.term), HighWatermark: int64(r.CommitIndex()) + 1}
 	for _, server := range servers {
 		m := quorumMember(server)
-		if p, ok := q.progress.of(server.ID, leader.term); ok {
-			m.LastFetch, m.LastCaughtUp = p.answered, p.caughtUp
+		if p, ok := q.progress.get(server.ID, leader.term); ok {
+			m.LastFetch, m.LastCaughtUp = p.lastResponse, p.caughtUp
 			if p.match > 0 {
 				m.LogEndOffset = int64(p.match) + 1
 			}
@@ -93,13 +93,13 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 	return s, nil
 }
 
-// quorumMember describes a server of whose log nothing is known.
+// quorumMember describes a server whose log end offset is unknown.
 func quorumMember(s raft.Server) controller.QuorumMember {
 	id, _ := nodeOf(s.ID)
 	return controller.QuorumMember{ID: id, DirectoryID: directoryOf(s.ID), Address: string(s.Address), LogEndOffset: -1}
 }
 
-// directoryOf returns the directory id in a ServerID, or zeros if it has none.
+// directoryOf returns the directory ID in a server ID, or zeros if it has none.
 func directoryOf(id raft.ServerID) (directory [16]byte) {
 	_, text, _ := strings.Cut(string(id), ".")
 	if b, err := base64.RawURLEncoding.DecodeString(text); err == nil && len(b) == len(directory) {

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestDescribeTellsHowFarTheLeaderIs(t *testing.T) {
+func TestDescribeReportsLeaderProgress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		q := ready(t, newTestNode(t, env.NewMem()).open())
 		register(t, q, 1)

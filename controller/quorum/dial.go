@@ -28,7 +28,7 @@ type outgoingConn struct {
 	release     func() bool
 }
 
-// dial opens a TCP connection. timeout applies to that, and then to each step of the handshake.
+// dial opens a TCP connection. timeout applies to connecting, and then to each step of the handshake.
 func (s *stream) dial(address string, timeout time.Duration) (net.Conn, error) {
 	conn, err := env.DialTCP(s.lifetime(), s.net, address, timeout)
 	if err != nil {

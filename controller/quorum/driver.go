@@ -14,28 +14,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Limits of one round of decisions, and of the commands that wait for one.
+// Limits of the driver's queues, and of one batch.
 const (
-	maxWaiting    = 1024
-	maxRoundCalls = 256
-	maxRoundEvent = 10_000 // no further command once a round has so many events
+	maxQueuedCalls = 1024
+	maxBatchCalls  = 256
+	maxBatchEvents = 10_000 // a batch with this many events accepts no further command
 )
 
-// call is a command that the driver has to decide, or a timer that fired, for which nobody waits.
+// call is one input for the state machine: a command with a waiting caller, or a timer that has fired.
 type call struct {
 	command controller.Command
 	timer   string
-	remote  bool         // another node sent it, and waits for its own watchers instead of this node's
-	done    chan outcome // has room for one outcome
+	// remote means that the caller does not wait for this node's watchers. A caller on another node waits for its own.
+	remote bool
+	done   chan outcome // buffered for one outcome; nil if there is no caller
 }
 
+// outcome is the result of a call.
 type outcome struct {
 	value any
 	err   error
-	index uint64 // of the batch that the answer rests on
+	index uint64 // of the last batch that the result depends on
 }
 
-func (c *call) answer(reply machine.Reply, index uint64) {
+func (c *call) complete(reply machine.Reply, index uint64) {
 	if c.done != nil {
 		c.done <- outcome{reply.Value, reply.Err, index}
 	}
@@ -49,34 +51,51 @@ func (c *call) finish(value any, err error) {
 	}
 }
 
-// round is one batch of decisions: one raft entry. There is never more than one in flight.
-type round struct {
+// callBatch is a batch of calls whose events are proposed as one Raft entry. At most one is in flight.
+type callBatch struct {
 	calls   []*call
 	replies []machine.Reply
 	events  []controller.Event
 	future  raft.ApplyFuture
 	started time.Time
 	bytes   int
-	slow    <-chan time.Time // fires after slowRound; nil from then on
+	slow    <-chan time.Time // fires after slowBatchDelay; nil from then on
 }
 
-// driver runs the machine while this node leads. All its fields but confirmations belong to the goroutine of run.
+// driver runs the controller's state machine while this node is the Raft leader, and proposes its events in batches.
+// All fields except the channels and confirmations belong to the goroutine of run.
+//
+// A batch goes through these steps:
+//
+//  1. startBatch executes the queued commands in order. It replays each command's events on the machine's own image at
+//     once, so the next command sees them although they are not committed yet.
+//  2. It proposes all events as one Raft entry, marked with the term and with the index of the image that they were
+//     computed from.
+//  3. While the entry is in flight, new commands queue up for the next batch. An idle controller thus adds no delay,
+//     and a busy one shares each disk sync and round trip among many commands.
+//  4. When the entry is committed and applied (fsm.go), finishBatch completes the calls. If it fails, the machine's
+//     image contains events that may never be committed, so the driver discards the machine and starts a new one from
+//     the committed image.
+//
+// For example, two clients create topic "a" while entry 7 is in flight. Both commands go into the next batch. The first
+// produces the topic's events, and the second sees them and fails with TOPIC_ALREADY_EXISTS. Neither caller gets its
+// result until entry 8 is committed, because even the error depends on that entry.
 type driver struct {
-	q           *Quorum
-	machine     *controller.Machine // nil while this node doesn't lead
-	term        uint64
-	leading     bool // the machine takes commands
-	checkVoters bool // this node has just become leader, and must probe the voters
-	inFlight    *round
-	unannounced bool     // the followers have not been told yet that the last round is committed
-	firedTimers []string // timers that fired while a round was in flight
-	timers      map[string]env.Timer
-	started     time.Time
-	heardBroker bool // a heartbeat has arrived since started
+	q             *Quorum
+	machine       *controller.Machine // nil while this node is not the leader
+	term          uint64
+	leading       bool // the machine accepts commands
+	checkVoters   bool // this node has just become leader, and must probe the voters
+	inFlight      *callBatch
+	unannounced   bool     // the followers do not know yet that the last batch is committed
+	firedTimers   []string // keys of fired timers that wait for the next batch
+	timers        map[string]env.Timer
+	started       time.Time
+	heartbeatSeen bool // a heartbeat has arrived since the driver started
 
-	leadership chan bool             // from raft
-	barrier    chan uint64           // term of a leadership whose log is applied here; 0 if it was lost
-	finished   chan *round           // a round that is committed or has failed
+	leadership chan bool             // Raft's notifications that this node has gained or lost the leadership
+	barrier    chan uint64           // result of awaitBarrier: the term to take over in, or 0 if it was lost
+	finished   chan *callBatch       // a batch that is committed or has failed
 	timerKeys  chan string           // keys of timers that fired
 	calls      chan *call            // commands
 	heartbeats chan *call            // broker heartbeats, which overtake other commands
@@ -85,8 +104,9 @@ type driver struct {
 	confirmations confirmations
 }
 
-// slowRound is how long heartbeats wait for the round in flight. Waiting lets their senders catch up with that round.
-const slowRound = 200 * time.Millisecond
+// slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
+// batch. After the delay, they are handled beside it (decideHeartbeat), so that a slow disk does not expire sessions.
+const slowBatchDelay = 200 * time.Millisecond
 
 // readyPoll is how often a node that has just started checks whether it has caught up.
 const readyPoll = 5 * time.Millisecond
@@ -98,14 +118,15 @@ func newDriver(q *Quorum) *driver {
 		timers:     map[string]env.Timer{},
 		leadership: make(chan bool, 16),
 		barrier:    make(chan uint64, 16),
-		finished:   make(chan *round, 1),
+		finished:   make(chan *callBatch, 1),
 		timerKeys:  make(chan string, 16),
-		calls:      make(chan *call, maxWaiting),
-		heartbeats: make(chan *call, maxWaiting),
+		calls:      make(chan *call, maxQueuedCalls),
+		heartbeats: make(chan *call, maxQueuedCalls),
 		observed:   make(chan raft.Observation, 16),
 	}
 }
 
+// run is the driver's event loop. While a batch is in flight, it leaves commands in their queue.
 func (d *driver) run() {
 	defer d.q.running.Done()
 	defer d.stop()
@@ -130,13 +151,13 @@ func (d *driver) run() {
 		case term := <-d.barrier:
 			d.takeOver(term)
 		case r := <-d.finished:
-			d.finishRound(r)
+			d.finishBatch(r)
 		case key := <-d.timerKeys:
 			d.timerFired(key)
 		case c := <-calls:
 			d.decide(c)
 		case c := <-heartbeats:
-			d.heardBroker = true
+			d.heartbeatSeen = true
 			d.decideHeartbeat(c)
 		case <-slow:
 			d.inFlight.slow = nil
@@ -154,20 +175,21 @@ func (d *driver) run() {
 		d.q.updateLeader(d.leading, d.term)
 		if d.checkVoters && d.leading {
 			d.checkVoters = false
-			d.q.spawn(d.q.checkVoterProcesses) // not before it is known that this node leads: it acts only then
+			// This must follow updateLeader, because the probes act only if this node is known to lead.
+			d.q.spawn(d.q.checkVoterProcesses)
 		}
 	}
 }
 
-// wake makes the driver check who leads.
+// wake makes the driver check which node leads.
 func (d *driver) wake() {
 	select {
 	case d.observed <- raft.Observation{}:
-	default: // it has other observations to wake up for
+	default: // pending observations will wake it
 	}
 }
 
-// stop ends all calls that wait with an error.
+// stop fails all pending calls.
 func (d *driver) stop() {
 	d.dropMachine()
 	if d.inFlight != nil {
@@ -192,13 +214,14 @@ func (d *driver) leadershipChanged(leads bool) {
 	}
 }
 
-// awaitBarrier waits until everything that earlier leaders committed is applied here. The machine must not decide anything before.
+// awaitBarrier waits until this node has applied every entry that earlier leaders committed, and then triggers
+// takeOver. A machine that started earlier would make decisions on outdated metadata.
 func (d *driver) awaitBarrier() {
 	var term uint64
 	if awaitFuture(d.q.raft.Load().Barrier(0), d.q.closing) == nil && d.q.raft.Load().State() == raft.Leader {
 		term = d.q.raft.Load().CurrentTerm()
 	}
-	if !d.q.founding.mayLead(term) {
+	if !d.q.bootstrapper.mayLead(term) {
 		term = 0
 	}
 	select {
@@ -207,7 +230,7 @@ func (d *driver) awaitBarrier() {
 	}
 }
 
-// dropMachine stops deciding: it drops the machine and its timers. A round in flight is still finished.
+// dropMachine discards the state machine and its timers. A batch in flight is still finished.
 func (d *driver) dropMachine() {
 	d.machine, d.leading, d.checkVoters, d.firedTimers = nil, false, false, nil
 	for key, t := range d.timers {
@@ -216,11 +239,12 @@ func (d *driver) dropMachine() {
 	}
 }
 
-// takeOver starts a machine on the image that is applied here. If a term was lost again meanwhile, what it decides is
-// ignored by every node.
+// takeOver makes this node the active controller by starting a state machine on the committed image. If the term has
+// been lost again meanwhile, every node ignores the machine's batches (fsm.Apply). In a new cluster, the first batch
+// creates the cluster, and commands are accepted only after it is committed.
 func (d *driver) takeOver(term uint64) {
 	if term == 0 || d.inFlight != nil {
-		return // a round in flight takes over when it has landed
+		return // for a batch in flight, finishBatch repeats the takeover
 	}
 	d.term = term
 	d.machine = controller.NewMachine(d.q.fsm.image.Load(), d.q.options.Defaults)
@@ -230,32 +254,35 @@ func (d *driver) takeOver(term uint64) {
 		d.leading = true
 		return
 	}
-	d.startRound([]*call{{command: d.q.options.createCluster()}}, false)
+	d.startBatch([]*call{{command: d.q.options.createCluster()}}, false)
 }
 
-// createCluster returns the command that creates the cluster, with the id that the operator has set, if any.
+// createCluster returns the command that creates the cluster, with the cluster ID that the operator has set, if any.
 func (o *Options) createCluster() controller.Command {
 	return controller.CreateCluster{
 		Given: o.ClusterID, Users: o.Users, Restored: o.Restored, Imported: o.Imported != nil,
 	}.Randomize(o.Env.Rand.Read)
 }
 
-// decide starts a round with a command and the others that wait.
+// decide starts a batch with a command and any others that are queued. On a full disk it accepts only a heartbeat that
+// produces no event, and adds nothing to it.
 func (d *driver) decide(first *call) {
 	if !d.leading {
 		first.finish(nil, errRetry)
 		return
 	}
-	room := d.q.hasDiskSpace()
-	if !room && !changesNothing(first.command, d.machine.Image()) {
-		first.finish(nil, errFull)
+	hasSpace := d.q.hasDiskSpace()
+	if !hasSpace && !changesNothing(first.command, d.machine.Image()) {
+		first.finish(nil, errDiskFull)
 		return
 	}
-	d.startRound([]*call{first}, room)
+	d.startBatch([]*call{first}, hasSpace)
 }
 
-// decideHeartbeat also renews sessions while a round waits for a slow disk. That is safe if the heartbeat produces no event whether or
-// not the round commits. Other heartbeats are retried.
+// decideHeartbeat handles a broker heartbeat, even while a batch waits for a slow disk. It can renew the session beside
+// that batch only if the heartbeat produces no event whether or not the batch commits. So it checks both the committed
+// image and the machine's image, which includes the batch. For example, if the batch fences the broker, the heartbeat
+// must not grant it a lease. Such a heartbeat is retried.
 func (d *driver) decideHeartbeat(c *call) {
 	if d.inFlight == nil {
 		d.decide(c)
@@ -266,13 +293,14 @@ func (d *driver) decideHeartbeat(c *call) {
 		c.finish(nil, errRetry)
 		return
 	}
-	r := &round{}
-	d.addCall(r, c)
-	d.answerCalls(r, committed.LastIndex())
+	b := &callBatch{}
+	d.addCall(b, c)
+	d.completeCalls(b, committed.LastIndex())
 }
 
-// changesNothing returns true for the heartbeat of an unfenced broker. The driver also accepts it on a full disk: otherwise brokers would
-// lose their leaderships, although clients can still read from them.
+// changesNothing reports whether c is a routine heartbeat of an unfenced broker, which produces no event. The driver
+// accepts it even on a full disk. Otherwise brokers would lose their leaderships, although clients can still read from
+// them.
 func changesNothing(c controller.Command, image *controller.Image) bool {
 	h, ok := c.(controller.BrokerHeartbeat)
 	if !ok || h.WantFenced || h.WantShutdown {
@@ -282,6 +310,7 @@ func changesNothing(c controller.Command, image *controller.Image) bool {
 	return known && !b.Fenced
 }
 
+// decideTimer starts a batch with the timers that have fired.
 func (d *driver) decideTimer() {
 	calls := make([]*call, len(d.firedTimers))
 	for i, key := range d.firedTimers {
@@ -289,61 +318,64 @@ func (d *driver) decideTimer() {
 		calls[i] = &call{timer: key}
 	}
 	d.firedTimers = nil
-	d.startRound(calls, d.leading)
+	d.startBatch(calls, d.leading)
 }
 
-// startRound decides calls as one round and proposes its events to raft. With more, it adds further calls that wait. Each command sees the
-// changes of those before it in the round.
-func (d *driver) startRound(calls []*call, more bool) {
-	r := &round{started: d.q.options.Env.Clock.Now()}
+// startBatch executes calls as one batch and proposes its events to Raft. If drainQueues is set, it also adds queued
+// heartbeats and commands, up to the limits. Each command sees the changes of those before it in the batch. A batch
+// without events needs no Raft entry.
+func (d *driver) startBatch(calls []*call, drainQueues bool) {
+	b := &callBatch{started: d.q.options.Env.Clock.Now()}
 	base := d.machine.Image()
-	for more && len(d.heartbeats) > 0 && len(r.calls) < maxWaiting { // before a session timer can fence their senders
-		d.addCall(r, <-d.heartbeats)
+	// Heartbeats come first, so that a session timer in calls cannot fence a broker whose heartbeat is already queued.
+	for drainQueues && len(d.heartbeats) > 0 && len(b.calls) < maxQueuedCalls {
+		d.addCall(b, <-d.heartbeats)
 	}
 	for _, c := range calls {
-		d.addCall(r, c)
+		d.addCall(b, c)
 	}
-	for more && len(r.calls) < maxRoundCalls && len(r.events) < maxRoundEvent {
+	for drainQueues && len(b.calls) < maxBatchCalls && len(b.events) < maxBatchEvents {
 		select {
 		case c := <-d.calls:
-			d.addCall(r, c)
+			d.addCall(b, c)
 		default:
-			more = false
+			drainQueues = false
 		}
 	}
-	if len(r.events) == 0 {
+	if len(b.events) == 0 {
 		d.announceCommit()
-		d.answerCalls(r, base.LastIndex())
+		d.completeCalls(b, base.LastIndex())
 		return
 	}
 	d.unannounced = false
-	data := base.Batch(d.term, r.events).Encode(nil)
-	r.bytes = len(data)
-	r.future = d.q.raft.Load().Apply(data, 0)
-	r.slow = time.After(slowRound)
-	d.inFlight = r
+	data := base.Batch(d.term, b.events).Encode(nil)
+	b.bytes = len(data)
+	b.future = d.q.raft.Load().Apply(data, 0)
+	b.slow = time.After(slowBatchDelay)
+	d.inFlight = b
 	go func() {
-		_ = awaitFuture(r.future, d.q.closing) // finishRound looks at the error
+		_ = awaitFuture(b.future, d.q.closing) // finishBatch checks the error
 		select {
-		case d.finished <- r:
+		case d.finished <- b:
 		case <-d.q.closing:
 		}
 	}()
 }
 
-func (d *driver) addCall(r *round, c *call) {
-	result := d.step(controller.Input{Ticket: machine.Ticket(len(r.calls)), Command: c.command, Timer: c.timer})
+// addCall executes a call on the state machine, and adds its events and its reply to a batch.
+func (d *driver) addCall(b *callBatch, c *call) {
+	result := d.step(controller.Input{Ticket: machine.Ticket(len(b.calls)), Command: c.command, Timer: c.timer})
 	if err := d.machine.Replay(result.Records); err != nil {
-		c.finish(nil, err) // a decision that can't be applied to its own image is a bug; it is dropped
+		c.finish(nil, err) // events that do not fit the machine's own image are a bug, and are dropped
 		d.q.options.Logger.Error("controller: cannot apply its own events", "error", err)
 		return
 	}
-	r.calls = append(r.calls, c)
-	r.events = append(r.events, result.Records...)
+	b.calls = append(b.calls, c)
+	b.events = append(b.events, result.Records...)
 	if len(result.Replies) == 0 {
 		result.Replies = make([]machine.Reply, 1)
 	}
-	r.replies = append(r.replies, result.Replies[0])
+	b.replies = append(b.replies, result.Replies[0])
 }
 
 func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
@@ -355,15 +387,18 @@ func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
 	return result
 }
 
-// timerFired queues a timer for the machine. A sole voter leads as soon as it has started, before the brokers have any connection to it.
-// On a slow network, connecting takes them a whole session. So if none has been heard from, their first sessions last longer, which delays
-// no failover: there is no broker to fail over to. The extension is below half a session, which the machine would take for a pause.
+// timerFired queues a timer for the state machine, or postpones it once at startup.
+//
+// A sole voter leads as soon as it has started, before the brokers have any connection to it. On a slow network,
+// connecting takes them a whole session timeout. So if no broker has sent a heartbeat when the first sessions end, the
+// driver extends them. That delays no failover, because there is no broker to fail over to. The extension is less than
+// half a session timeout: the machine would interpret a later timer as a pause of this process, and renew the sessions.
 func (d *driver) timerFired(key string) {
 	now := d.q.options.Env.Clock.Now()
 	session := d.q.options.Defaults.Session()
 	sessionsEnd := d.started.Add(session)
 	extendedEnd := sessionsEnd.Add(session * 2 / 5)
-	if d.leading && !d.heardBroker && !now.Before(sessionsEnd) && now.Before(extendedEnd) {
+	if d.leading && !d.heartbeatSeen && !now.Before(sessionsEnd) && now.Before(extendedEnd) {
 		d.setTimer(machine.Timer{Key: key, At: extendedEnd}, now)
 		return
 	}
@@ -386,33 +421,35 @@ func (d *driver) setTimer(t machine.Timer, now time.Time) {
 	})
 }
 
-// finishRound handles the result of the round in flight.
-func (d *driver) finishRound(r *round) {
+// finishBatch handles the result of the batch in flight. If the leadership has changed meanwhile, the machine is gone,
+// but a committed batch still completes its calls.
+func (d *driver) finishBatch(b *callBatch) {
 	d.inFlight = nil
-	err := r.future.Error()
+	err := b.future.Error()
 	if err == nil {
-		if stale, ok := r.future.Response().(error); ok {
+		if stale, ok := b.future.Response().(error); ok {
 			err = stale
 		}
 	}
 	if err != nil {
-		d.roundFailed(r, err)
+		d.batchFailed(b, err)
 		return
 	}
-	d.q.committed(r)
+	d.q.reportCommit(b)
 	d.unannounced = true
 	if d.machine == nil {
-		d.answerCalls(r, r.future.Index())
+		d.completeCalls(b, b.future.Index())
 		d.restartIfLeading()
 		return
 	}
 	d.machine.Committed(d.q.fsm.image.Load())
 	d.leading = true
-	d.answerCalls(r, r.future.Index())
+	d.completeCalls(b, b.future.Index())
 }
 
-// announceCommit tells the followers at once that the last round is committed. raft itself tells them with the next entry, or up to twice
-// commitTimeout later. So if no further entry is about to come, announceCommit appends an empty one.
+// announceCommit notifies the followers at once that the last batch is committed. Raft itself sends the commit index
+// with the next entry, or up to twice commitTimeout later. So if no further entry is about to follow, announceCommit
+// appends an empty one.
 func (d *driver) announceCommit() {
 	if !d.unannounced {
 		return
@@ -424,25 +461,26 @@ func (d *driver) announceCommit() {
 	}
 }
 
-// roundFailed ends a round that was not committed. The machine's image contains its events, so a new machine is needed if this node still
-// leads.
-func (d *driver) roundFailed(r *round, err error) {
+// batchFailed ends a batch that was not committed, or whose outcome is unknown. The machine's image contains its
+// events, so a new machine is needed if this node still leads.
+func (d *driver) batchFailed(b *callBatch, err error) {
 	if f := d.q.options.Events.BatchFailed; f != nil {
 		f(err)
 	}
-	d.failCalls(r, errorForCallers(err))
+	d.failCalls(b, errorForCallers(err))
 	d.dropMachine()
 	d.restartIfLeading()
 }
 
-// restartIfLeading starts a new machine if raft says that this node leads.
+// restartIfLeading starts a new machine if this node is still the Raft leader.
 func (d *driver) restartIfLeading() {
 	if d.q.raft.Load().State() == raft.Leader {
 		go d.awaitBarrier()
 	}
 }
 
-// errorForCallers returns the error for the calls of a batch that failed: errRetry if the batch is certainly not in the log.
+// errorForCallers maps the error of a failed batch to the error for its calls. It returns errRetry only if the batch
+// has certainly had no effect.
 func errorForCallers(err error) error {
 	switch {
 	case errors.Is(err, controller.ErrStale), errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
@@ -451,44 +489,48 @@ func errorForCallers(err error) error {
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return errClosed
 	case errors.Is(err, syscall.ENOSPC):
-		return errFull
+		return errDiskFull
 	}
-	return errUnknown
+	return errUnknownOutcome
 }
 
-func (d *driver) failCalls(r *round, err error) {
-	for _, c := range r.calls {
+func (d *driver) failCalls(b *callBatch, err error) {
+	for _, c := range b.calls {
 		c.finish(nil, err)
 	}
 }
 
-// answerCalls sends a round's answers once the watchers have seen the image that they rest on. A round without events was not committed by
-// raft, so this node first confirms that it still leads: an answered heartbeat gives the broker a lease.
-func (d *driver) answerCalls(r *round, index uint64) {
+// completeCalls sends the replies of a batch, which depend on the metadata up to index. Local callers get them once the
+// watchers have seen that index, and remote callers at once.
+//
+// A batch without events did not go through Raft, so nothing has proved that this node still leads. It must confirm
+// that first: an acknowledged heartbeat gives the broker a lease, and a deposed controller could otherwise renew the
+// lease of a broker that its successor is about to fence.
+func (d *driver) completeCalls(b *callBatch, index uint64) {
 	d.q.spawn(func() {
-		if len(r.events) == 0 && !d.confirmations.await(d.q) {
-			d.failCalls(r, errRetry)
+		if len(b.events) == 0 && !d.confirmations.await(d.q) {
+			d.failCalls(b, errRetry)
 			return
 		}
-		for i, c := range r.calls {
+		for i, c := range b.calls {
 			if c.remote {
-				c.answer(r.replies[i], index)
+				c.complete(b.replies[i], index)
 			}
 		}
 		err := d.q.feed.wait(context.Background(), index)
-		for i, c := range r.calls {
+		for i, c := range b.calls {
 			switch {
 			case c.remote:
 			case err != nil:
 				c.finish(nil, err)
 			default:
-				c.answer(r.replies[i], index)
+				c.complete(b.replies[i], index)
 			}
 		}
 	})
 }
 
-// errTimeout returns the error for a caller whose time has run out. Its command may still be carried out.
+// errTimeout returns the error for a caller whose context has ended. Its command may still be executed.
 func errTimeout(cause error) error {
 	return kafkaproto.ErrRequestTimedOut.With("timed out waiting for the controller: %w", cause)
 }

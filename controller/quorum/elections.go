@@ -1,18 +1,31 @@
 package quorum
 
-// Elections without Raft's timers.
+// Controller elections without Raft's timers.
 //
-// The fetch timeout has to outlast a slow network and a starved process. Raft derives all its timers from it: a follower campaigns after
-// one to three timeouts, and a candidate retries after one to two. It cannot shorten them temporarily, because they must exceed the leader
-// lease, which is fixed at the start. A bootstrap, a restart of the cluster, a silent leader and every lost election would take seconds
-// longer than necessary. So the voters choose a candidate themselves, and Raft's timers are only the fallback:
+// The fetch timeout has to outlast a slow network and a starved process. Raft derives all its timers from it: a
+// follower campaigns after one to three timeouts, and a candidate retries after one to two. It cannot shorten them
+// temporarily, because they must exceed the leader lease, which is fixed at startup. A bootstrap, a restart of the
+// cluster, a silent leader and every lost election would take seconds longer than necessary. So the voters choose a
+// candidate themselves, and Raft's timers are only the fallback:
 //
-//  1. A node considers its leader lost after exactly one fetch timeout of silence, or once the leader's process is dead (alive.go).
-//  2. A voter without a leader asks the other voters for their status. This takes the place of Raft's pre-vote.
-//  3. It campaigns if a majority responds, no response names a leader, and it has the most complete log. The lowest id breaks a tie. The
-//     others see the same responses and stay quiet, so the vote is not split.
-//  4. A campaign starts a new term, which would abort an election in progress. So a voter first waits until its term has been stable for
-//     as long as an election should take, and it doubles that time with each attempt.
+//  1. A node considers its leader lost after exactly one fetch timeout of silence, or once the leader's process is dead
+//     (failure_detection.go).
+//  2. A voter without a leader requests the status of the other voters. This survey replaces Raft's pre-vote.
+//  3. It campaigns if a majority responds, no response reports a leader, and it has the most up-to-date log. The lowest
+//     server ID breaks a tie. The others get the same responses and do not campaign, so the vote is not split.
+//  4. A campaign starts a new term, which would abort an election in progress. So a voter first waits until its term
+//     has been stable for as long as an election should take, and it doubles that time with each attempt.
+//
+// For example, the leader of five voters, node 1, loses power in term 7. One fetch timeout later the others survey each
+// other:
+//
+//	voter   last entry (term, index)   decision
+//	2       (7, 40)                    waits: 3 and 4 are ahead
+//	3       (7, 42)                    campaigns in term 8
+//	4       (7, 42)                    waits: same log as 3, but a higher ID
+//	5       (6, 45)                    waits: the term is compared before the index
+//
+// No responding voter is ahead of node 3, so Raft lets each of them grant its vote, and the first attempt succeeds.
 //
 // Safety does not depend on any of this: Raft and the voteGuard decide each vote.
 
@@ -31,18 +44,20 @@ import (
 
 const (
 	electionPoll = 50 * time.Millisecond
-	// electionQuiet is the first wait of rule 4, without the time for the network and the disk. It is longer than campaignTurn.
-	electionQuiet    = 150 * time.Millisecond
-	maxElectionQuiet = time.Minute
-	// absentVoterGrace lets a voter that starts a moment after the others take part, because it may have the most complete log.
+	// electionBackoff is the first wait of rule 4, excluding the time for the network and the disk. It is longer than
+	// campaignStagger, so that replaceLeaderIfDead acts first.
+	electionBackoff    = 150 * time.Millisecond
+	maxElectionBackoff = time.Minute
+	// absentVoterGrace lets a voter that starts a moment after the others take part, because it may have the most
+	// up-to-date log.
 	absentVoterGrace = 400 * time.Millisecond
-	surveyTimeout    = 250 * time.Millisecond // without the time for the network
+	surveyTimeout    = 250 * time.Millisecond // excluding the time for the network
 )
 
-// elections applies these rules.
+// elections decides when this node campaigns, by the rules above.
 type elections struct {
 	q          *Quorum
-	deadLeader atomic.Pointer[deadLeader] // the last one
+	deadLeader atomic.Pointer[deadLeader] // the most recent one
 }
 
 // deadLeader is a leader whose address has refused a connection.
@@ -51,7 +66,9 @@ type deadLeader struct {
 	at time.Time
 }
 
-// leaderLost implements rule 1 for a node that follows a leader in Raft. Any later message from a leader ends the condition.
+// leaderLost implements rule 1. Raft keeps reporting a leader until its own timer fires, so this overrides it. The
+// record of a dead leader counts only if it is about the current leader and is newer than the last contact: a later
+// message shows that the leader is running again.
 func (e *elections) leaderLost() bool {
 	r := e.q.raft.Load()
 	if r.State() == raft.Leader {
@@ -75,7 +92,7 @@ func (e *elections) hasLeader() bool {
 	return leader != "" && !e.leaderLost()
 }
 
-// run applies the rules until the quorum closes.
+// run is the election loop, which applies the rules until the quorum closes.
 func (e *elections) run() {
 	q := e.q
 	var (
@@ -86,7 +103,7 @@ func (e *elections) run() {
 	for q.stream.pause(electionPoll) {
 		hasLeader := e.hasLeader()
 		if _, _, known := q.Leader(); known != hasLeader && q.follower.view.Load() == nil {
-			q.driver.wake() // Raft reports neither silence nor its end
+			q.driver.wake() // Raft sends no observation when a leader falls silent or resumes
 		}
 		if hasLeader {
 			stableSince = time.Time{}
@@ -97,13 +114,14 @@ func (e *elections) run() {
 			term = current
 			stableSince = time.Now()
 		}
-		quiet := electionQuiet + 2*q.RoundTrip() + syncsPerElection*q.transport.election.localSync()
+		// Rule 4. The expected duration of an election includes its round trips and disk syncs.
+		electionTime := electionBackoff + 2*q.RoundTrip() + syncsPerElection*q.transport.electionTimeout.localSync()
 		stable := time.Since(stableSince)
-		if stable < backoff.Delay(quiet, maxElectionQuiet, attempts) || !e.shouldCampaign(stable) {
+		if stable < backoff.Delay(electionTime, maxElectionBackoff, attempts) || !e.shouldCampaign(stable) {
 			continue
 		}
 		if e.hasLeader() || q.raft.Load().CurrentTerm() != term {
-			continue // that has changed during the survey
+			continue // a leader or another candidate has appeared during the survey
 		}
 		e.campaign()
 		stableSince = time.Time{}
@@ -111,7 +129,20 @@ func (e *elections) run() {
 	}
 }
 
-// shouldCampaign implements rules 2 and 3.
+// shouldCampaign implements rules 2 and 3. stable is how long the term has not changed. A voter does not campaign if
+// any responding voter:
+//
+//   - has a more up-to-date log, or the same log and a lower ID. That voter is the candidate.
+//   - still has a leader. Then only this node has lost contact, and a new term would depose a working leader.
+//   - runs a release before 0.4.0. It reports no status to compare, and its Raft timers are short enough to start the
+//     election.
+//   - has not responded to this node's last vote request yet. The vote may be waiting for that voter's disk, and a new
+//     term would waste it.
+//
+// The responding voters, including this one, must be a majority, because the election could not succeed otherwise. If
+// some voter is absent and this node has not been ready since its start, the whole cluster may be starting, so it waits
+// for absentVoterGrace. A failover in a running cluster has no such delay. Finally, the voteGuard must allow the node
+// to vote for itself.
 func (e *elections) shouldCampaign(stable time.Duration) bool {
 	q := e.q
 	voters := votersOf(q.servers())
@@ -122,7 +153,6 @@ func (e *elections) shouldCampaign(stable time.Duration) bool {
 	statuses := e.survey(voters)
 	for id, status := range statuses {
 		better := own.before(status.Log) || own == status.Log && id < q.id
-		// Releases before 0.4.0 have no status, and timers that are short enough. A pending vote may be waiting for the voter's disk.
 		if better || status.HasLeader || status.Process == 0 || q.transport.awaitsVote(id) {
 			return false
 		}
@@ -134,7 +164,8 @@ func (e *elections) shouldCampaign(stable time.Duration) bool {
 	return q.transport.votes.allows(q.id, own)
 }
 
-// survey returns the status of the other voters that respond. It does not wait for the leader that was lost.
+// survey returns the status of the other voters that respond on their standby links. It skips the lost leader, which
+// would delay every survey until the timeout.
 func (e *elections) survey(voters []raft.Server) map[raft.ServerID]nodeStatus {
 	q := e.q
 	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout+2*q.RoundTrip())
@@ -171,7 +202,8 @@ func (e *elections) campaign() {
 	q.transport.campaign(q.id)
 }
 
-// successor returns the responding voter that has most of this leader's log, or false if the responding voters are too few to elect it.
+// successor returns the voter that this leader should transfer its leadership to: the responding one that has
+// replicated the most entries. It returns false if the responding voters and this node are too few to elect it.
 func (e *elections) successor() (raft.Server, bool) {
 	q := e.q
 	voters := votersOf(q.servers())
@@ -179,15 +211,18 @@ func (e *elections) successor() (raft.Server, bool) {
 	if len(responding) == 0 || len(responding)+1 <= len(voters)/2 {
 		return raft.Server{}, false
 	}
-	return slices.MaxFunc(responding, func(a, b raft.Server) int { return cmp.Compare(q.progress.last(a.ID), q.progress.last(b.ID)) }), true
+	return slices.MaxFunc(responding, func(a, b raft.Server) int {
+		return cmp.Compare(q.progress.matchIndex(a.ID), q.progress.matchIndex(b.ID))
+	}), true
 }
 
-// responding returns the other voters that have recently responded to this leader.
+// responding returns the other voters that have responded to this leader within responseWindow, with no failed request
+// since.
 func (e *elections) responding(voters []raft.Server) []raft.Server {
 	q := e.q
 	term := q.raft.Load().CurrentTerm()
 	return slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
-		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > q.responseWindow()
+		p, ok := q.progress.get(s.ID, term)
+		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.lastResponse) > q.responseWindow()
 	})
 }

@@ -19,13 +19,13 @@ func withoutTimeouts(o *Options) { o.Timeouts.Fetch = time.Hour }
 // crash closes a quorum without a leadership transfer.
 func crash(q *Quorum) { q.once.Do(func() { _ = q.close() }) }
 
-func quorumsExcept(quorums []*Quorum, except *Quorum) (rest []*Quorum) {
+func quorumsExcept(quorums []*Quorum, except *Quorum) (payload []*Quorum) {
 	for _, q := range quorums {
 		if q != except {
-			rest = append(rest, q)
+			payload = append(payload, q)
 		}
 	}
-	return rest
+	return payload
 }
 
 // No node has a broker here, so no heartbeat connection can reveal the leader's death.
@@ -34,15 +34,15 @@ func TestBootstrapFailoverAndRestartNeedNoTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, quorums := openThreeWith(t, withoutTimeouts)
 		first := leaderOf(t, quorums)
-		rest := quorumsExcept(quorums, first)
-		for _, q := range rest {
+		payload := quorumsExcept(quorums, first)
+		for _, q := range payload {
 			ready(t, q)
 			testwait.Until(t, "a link to the leader", func() bool { return q.stream.standby.link(first.id) != nil })
 		}
 		crash(first)
-		register(t, leaderOf(t, rest), 1)
+		register(t, leaderOf(t, payload), 1)
 
-		for _, q := range rest {
+		for _, q := range payload {
 			crash(q)
 		}
 		register(t, leaderOf(t, []*Quorum{nodes[1].reopen(quorums[1]), nodes[2].reopen(quorums[2])}), 2)
@@ -71,7 +71,7 @@ func TestSplitVoteIsRepeatedWithoutATimeout(t *testing.T) {
 func TestSilentLeaderIsReplacedWithoutRaftsTimers(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		var networks [4]cuttable
+		var networks [4]partitionableNet
 		_, quorums := openThreeWith(t, func(o *Options) {
 			n := &networks[o.NodeID]
 			n.Net = o.Env.Net
@@ -174,11 +174,11 @@ func TestQuorumWorksAtARoundTripTimeOfOneSecond(t *testing.T) {
 			}
 		}
 		first := leaderOf(t, quorums)
-		rest := quorumsExcept(quorums, first)
-		beat(t, rest[0], register(t, rest[0], 1))
+		payload := quorumsExcept(quorums, first)
+		beat(t, payload[0], register(t, payload[0], 1))
 		crash(first)
-		testwait.Until(t, "a new leader", func() bool { return rest[0].leads() || rest[1].leads() })
-		if err := createTopic(rest[1], ctx, "t"); err != nil {
+		testwait.Until(t, "a new leader", func() bool { return payload[0].isActiveController() || payload[1].isActiveController() })
+		if err := createTopic(payload[1], ctx, "t"); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -7,15 +7,16 @@ import (
 )
 
 var (
-	errClosed   = kafkaproto.ErrNotController.With("the metadata quorum is closed on this node")
-	errFailed   = kafkaproto.ErrKafkaStorageError.With("the metadata store of this node has failed")
-	errFull     = kafkaproto.ErrKafkaStorageError.With("the disk that holds the metadata is full")
-	errTooLarge = kafkaproto.ErrPolicyViolation.With("the request is too large to forward to the active controller")
-	// errUnknown answers commands whose batch may or may not become part of the log.
-	errUnknown = kafkaproto.ErrNotController.With("the controller lost leadership while processing the request")
+	errClosed      = kafkaproto.ErrNotController.With("the metadata quorum is closed on this node")
+	errStoreFailed = kafkaproto.ErrKafkaStorageError.With("the metadata store of this node has failed")
+	errDiskFull    = kafkaproto.ErrKafkaStorageError.With("the disk that holds the metadata is full")
+	errTooLarge    = kafkaproto.ErrPolicyViolation.With("the request is too large to forward to the active controller")
+	// errUnknownOutcome is the error for a command that may or may not have been committed. Only a
+	// controller.Repeatable command may be retried after it.
+	errUnknownOutcome = kafkaproto.ErrNotController.With("the controller lost leadership while processing the request")
 
-	errNoRoom = errors.New("quorum: member limit reached")
+	errQuorumFull = errors.New("quorum: member limit reached")
 
-	// errRetry says that nothing of the command happened and nothing speaks against trying again.
+	// errRetry means that the command has certainly had no effect, so it is safe to retry.
 	errRetry = errors.New("quorum: not the leader")
 )

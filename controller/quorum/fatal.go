@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// fatal handles errors after which the process must end: the data on disk can't be trusted, or this program can't read it. It calls OnFatal
-// once.
+// fatal handles errors after which the process must exit: the data on disk cannot be trusted, or this release cannot
+// read it. It calls Options.OnFatal once.
 type fatal struct {
 	once    sync.Once
 	onFatal func(error)
@@ -32,13 +32,14 @@ func (f *fatal) report(err error) {
 	})
 }
 
-// reportAndBlock reports and never returns, because the caller would go on as if its write had succeeded. The process is about to end.
+// reportAndBlock reports the failure and never returns, because the caller would continue as if its write had
+// succeeded. The process is about to exit.
 func (f *fatal) reportAndBlock(err error) {
 	f.report(err)
 	select {}
 }
 
-// failed returns true after the first report.
+// failed reports whether a fatal error has occurred.
 func (f *fatal) failed() bool {
 	select {
 	case <-f.done:
@@ -48,8 +49,9 @@ func (f *fatal) failed() bool {
 	}
 }
 
-// pebbleLogger passes Pebble's log lines on, without the stacks that Pebble asks for by %+v. Pebble calls Fatalf when its own log can't be written. Fatalf must not return, because Apply
-// would then report success for data that was not written.
+// pebbleLogger forwards Pebble's log lines to slog, without the stack traces that Pebble requests with %+v. Pebble
+// calls Fatalf when it cannot write its WAL. Fatalf must not return, because the commit would then report success for
+// data that was not written.
 type pebbleLogger struct {
 	log   *slog.Logger
 	fatal *fatal

@@ -6,17 +6,18 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// askFeatures fills in what the members of the quorum support. They are asked each time, because a member may have been restarted
-// with another release, and the first release's registrations don't say it.
-func (q *Quorum) askFeatures(u controller.UpdateFeatures) controller.UpdateFeatures {
+// collectFeatures adds the features that each member supports to an UpdateFeatures command. It probes the members every
+// time, because a member may have been restarted with another release, and the registrations of the first release do
+// not include features.
+func (q *Quorum) collectFeatures(u controller.UpdateFeatures) controller.UpdateFeatures {
 	u.Controller = q.options.NodeID
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
-		return u // raft is shutting down, so the command will not be decided here
+		return u // Raft is shutting down, so this node will not execute the command
 	}
 	servers := members.Configuration().Servers
 	u.Nodes = make([]controller.NodeFeatures, len(servers))
-	var asking sync.WaitGroup
+	var probes sync.WaitGroup
 	for i, s := range servers {
 		n := &u.Nodes[i]
 		n.ID, _ = nodeOf(s.ID)
@@ -24,14 +25,14 @@ func (q *Quorum) askFeatures(u controller.UpdateFeatures) controller.UpdateFeatu
 			n.Answered, n.Features = true, controller.SupportedFeatures()
 			continue
 		}
-		asking.Go(func() {
-			conn, answer, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
+		probes.Go(func() {
+			conn, resp, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
 			if err == nil {
 				_ = conn.Close()
-				n.Answered, n.Features = true, answer.Info.features
+				n.Answered, n.Features = true, resp.Info.features
 			}
 		})
 	}
-	asking.Wait()
+	probes.Wait()
 	return u
 }

@@ -22,7 +22,7 @@ func TestAFeatureIsRaisedOnlyIfEveryMemberSupportsIt(t *testing.T) {
 				follower = q
 			}
 		}
-		if u := leader.askFeatures(controller.UpdateFeatures{}); u.Controller != leader.options.NodeID || len(u.Nodes) != 3 ||
+		if u := leader.collectFeatures(controller.UpdateFeatures{}); u.Controller != leader.options.NodeID || len(u.Nodes) != 3 ||
 			slices.ContainsFunc(u.Nodes, func(n controller.NodeFeatures) bool {
 				return !n.Answered || !slices.Equal(n.Features, controller.SupportedFeatures())
 			}) {

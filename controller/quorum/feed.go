@@ -9,17 +9,20 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// maxBacklog is how many changes are kept apart for slow watchers. Further ones are merged into the last.
+// maxBacklog is the max number of separate changes that are queued for slow watchers. Further changes are merged into
+// the last one.
 const maxBacklog = 256
 
-// feed calls the watchers with each new image, in order, from one goroutine. Others can wait until the watchers have seen an image.
+// feed calls the watchers with each new metadata image, in order, from one goroutine. Other goroutines can wait until
+// the watchers have seen an image.
 type feed struct {
-	mu          sync.Mutex
-	wake        sync.Cond
-	ready       bool
-	closed      bool
-	pending     []change
-	current     atomic.Pointer[controller.Image] // the newest that watchers have seen; every request reads it, without mu
+	mu      sync.Mutex
+	wake    sync.Cond
+	ready   bool
+	closed  bool
+	pending []change
+	// current is the newest image that the watchers have seen. Every request reads it, without mu.
+	current     atomic.Pointer[controller.Image]
 	watchers    []watcher
 	newWatchers []watcher
 	delivered   chan struct{} // closed and replaced whenever current changes
@@ -70,8 +73,8 @@ func (f *feed) watch(w watcher) {
 	f.wake.Signal()
 }
 
-// open starts the deliveries. All changes until then are one first image for each watcher. So no watcher ever sees an old image, which
-// would look as if everything had been deleted.
+// open starts the deliveries, once the node has caught up. Each watcher gets all changes until then as one initial
+// image. A watcher thus never sees an outdated image, which would look as if everything newer had been deleted.
 func (f *feed) open() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,7 +148,7 @@ func (f *feed) image() *controller.Image { return f.current.Load() }
 func (f *feed) wait(ctx context.Context, index uint64) error {
 	for {
 		f.mu.Lock()
-		seen, moved := f.image().LastIndex() >= index && len(f.newWatchers) == 0, f.delivered
+		seen, delivered := f.image().LastIndex() >= index && len(f.newWatchers) == 0, f.delivered
 		closed := f.closed
 		f.mu.Unlock()
 		if seen {
@@ -155,7 +158,7 @@ func (f *feed) wait(ctx context.Context, index uint64) error {
 			return errClosed
 		}
 		select {
-		case <-moved:
+		case <-delivered:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-f.done:

@@ -19,24 +19,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// heardLog keeps what a node says.
-type heardLog struct {
+// capturedLog records a node's log lines.
+type capturedLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *heardLog) Write(p []byte) (int, error) {
+func (l *capturedLog) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func newHeardLogger(l *heardLog) *slog.Logger {
+func newHeardLogger(l *capturedLog) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-// count is how many lines hold a text.
-func (l *heardLog) count(text string) (n int) {
+// count returns how many lines contain a text.
+func (l *capturedLog) count(text string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for line := range strings.Lines(l.text.String()) {
@@ -47,10 +47,10 @@ func (l *heardLog) count(text string) (n int) {
 	return n
 }
 
-// heard opens a quorum of one whose log can be looked at.
-func heard(t *testing.T) (*Quorum, *heardLog) {
+// openWithCapturedLog opens a quorum of one whose log can be inspected.
+func openWithCapturedLog(t *testing.T) (*Quorum, *capturedLog) {
 	t.Helper()
-	log := &heardLog{}
+	log := &capturedLog{}
 	n := newTestNode(t, env.NewMem())
 	n.change = func(o *Options) {
 		o.Logger = newHeardLogger(log)
@@ -58,8 +58,8 @@ func heard(t *testing.T) (*Quorum, *heardLog) {
 	return ready(t, n.open()), log
 }
 
-// sent writes to a cluster listener and returns when that has hung up.
-func sent(t *testing.T, q *Quorum, data []byte) {
+// sendUntilClosed writes to a cluster listener, and returns when the listener has closed the connection.
+func sendUntilClosed(t *testing.T, q *Quorum, data []byte) {
 	t.Helper()
 	c, err := bubble.Dial(t, q.options.Listener.Addr().String())
 	if err != nil {
@@ -76,8 +76,8 @@ func sent(t *testing.T, q *Quorum, data []byte) {
 	}
 }
 
-// awaitLine waits until a text has been logged that often.
-func awaitLine(t *testing.T, log *heardLog, text string, times int) {
+// awaitLine waits until a text has been logged the given number of times.
+func awaitLine(t *testing.T, log *capturedLog, text string, times int) {
 	t.Helper()
 	ctx := testContext(t)
 	for log.count(text) < times {
@@ -88,17 +88,17 @@ func awaitLine(t *testing.T, log *heardLog, text string, times int) {
 	}
 }
 
-func TestWhoeverCallsAtTheWrongDoorIsNamedOnceInAWhile(t *testing.T) {
+func TestWrongProtocolIsLoggedWithRateLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		q, log := heard(t)
+		q, log := openWithCapturedLog(t)
 		apiVersions := append([]byte{0, 0, 0, 35, 0, 18, 0, 4, 0, 0, 0, 1, 0, 13}, "adminclient-1 and more of it"...)
 		for range 20 {
-			sent(t, q, apiVersions)
+			sendUntilClosed(t, q, apiVersions)
 		}
-		sent(t, q, []byte("GET /metrics HTTP/1.1\r\nHost: somewhere.example\r\n\r\n"))
-		sent(t, q, []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 a hello of TLS"))
-		sent(t, q, []byte("SBCL\x07 of a later version, with more behind it"))
-		sent(t, q, bytes.Repeat([]byte{0xfe}, 100))
+		sendUntilClosed(t, q, []byte("GET /metrics HTTP/1.1\r\nHost: somewhere.example\r\n\r\n"))
+		sendUntilClosed(t, q, []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 a hello of TLS"))
+		sendUntilClosed(t, q, []byte("SBCL\x07 of a later version, with more behind it"))
+		sendUntilClosed(t, q, bytes.Repeat([]byte{0xfe}, 100))
 		for _, text := range []string{"looks like a Kafka client", "HTTP, which belongs on the admin", "a TLS handshake", "cluster protocol version 7"} {
 			awaitLine(t, log, text, 1)
 			if n := log.count(text); n != 1 {
@@ -110,7 +110,7 @@ func TestWhoeverCallsAtTheWrongDoorIsNamedOnceInAWhile(t *testing.T) {
 	})
 }
 
-func TestTheSameIsSaidAgainWhenItWasQuietForAWhile(t *testing.T) {
+func TestRepeatLimiterAllowsMessageAfterInterval(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		clock := env.NewFakeClock(time.Unix(1000, 0))
 		s := &repeatLimiter{now: clock.Now}
@@ -120,7 +120,7 @@ func TestTheSameIsSaidAgainWhenItWasQuietForAWhile(t *testing.T) {
 		if _, ok := s.allow("b"); !ok {
 			t.Error("another thing was not said")
 		}
-		clock.Advance(repeatPause)
+		clock.Advance(repeatInterval)
 		if skipped, ok := s.allow("a"); !ok || skipped != 4 {
 			t.Errorf("said %v after %d that were not", ok, skipped)
 		}
@@ -133,45 +133,45 @@ func TestTheSameIsSaidAgainWhenItWasQuietForAWhile(t *testing.T) {
 	})
 }
 
-func TestAFrameThatIsTooLargeEndsTheConnection(t *testing.T) {
+func TestOversizedFrameClosesConnection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		q, log := heard(t)
+		q, log := openWithCapturedLog(t)
 		var caller bytes.Buffer
-		if err := (hello{Purpose: purposeAsk, NodeID: 7}).write(&caller); err != nil {
+		if err := (hello{Purpose: purposeRequest, NodeID: 7}).write(&caller); err != nil {
 			t.Fatal(err)
 		}
 		for _, size := range []uint32{maxFrame + 1, 1<<32 - 1, 0, 8} {
-			sent(t, q, append(binary.BigEndian.AppendUint32(bytes.Clone(caller.Bytes()), size), make([]byte, 9)...))
+			sendUntilClosed(t, q, append(binary.BigEndian.AppendUint32(bytes.Clone(caller.Bytes()), size), make([]byte, 9)...))
 		}
 		awaitLine(t, log, "quorum member connection closed", 4)
 		mustCreateNothing(t, q)
 	})
 }
 
-// What is asked by frames that are whole but hold nothing is refused, and the connection goes on.
-func TestRequestsThatCantBeReadAreRefused(t *testing.T) {
+// Complete frames with malformed bodies are rejected, and the connection stays open.
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		q, _ := heard(t)
-		c, _, err := q.stream.call(q.options.Listener.Addr().String(), "", purposeAsk, dialTimeout)
+		q, _ := openWithCapturedLog(t)
+		c, _, err := q.stream.dialPeer(q.options.Listener.Addr().String(), "", purposeRequest, dialTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
 		l := newLink(c)
 		defer l.close()
-		for _, ask := range []struct {
+		for _, req := range []struct {
 			kind byte
 			body []byte
-		}{{askCommand, nil}, {askCommand, []byte{0, 0, 0, 1, 0xff, 0xff}}, {askJoin, nil}, {askJoin, []byte{1, 200, 'x'}}, {askJoin, []byte("\x01\x03abc")}, {99, nil}} {
-			f, err := l.ask(testContext(t), ask.kind, ask.body, nil)
-			if err != nil || f.kind != answerFailure {
-				t.Errorf("%d %q: %+v, %v", ask.kind, ask.body, f, err)
+		}{{reqCommand, nil}, {reqCommand, []byte{0, 0, 0, 1, 0xff, 0xff}}, {reqJoin, nil}, {reqJoin, []byte{1, 200, 'x'}}, {reqJoin, []byte("\x01\x03abc")}, {99, nil}} {
+			f, err := l.request(testContext(t), req.kind, req.body, nil)
+			if err != nil || f.kind != respFailure {
+				t.Errorf("%d %q: %+v, %v", req.kind, req.body, f, err)
 			}
 		}
 		mustCreateNothing(t, q)
 	})
 }
 
-func TestAVoterOfAnotherClusterIsNoFounder(t *testing.T) {
+func TestBootstrapRejectsVoterOfAnotherCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := ready(t, newTestNode(t, env.NewMem()).open())
 		n := newTestNode(t, env.NewMem())
@@ -180,15 +180,15 @@ func TestAVoterOfAnotherClusterIsNoFounder(t *testing.T) {
 		n.voters = []Voter{{1, first.options.Advertise}, {2, l.Addr().String()}}
 		n.change = func(o *Options) { o.ClusterID = "AQIDAAAAAAAAAAAAAAAAAA" }
 		_, err := Open(context.Background(), n.options(l))
-		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), first.Image().ClusterID()) || !strings.Contains(err.Error(), "AQIDAAAAAAAAAAAAAAAAAA") {
+		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), first.Image().ClusterID()) || !strings.Contains(err.Error(), "AQIDAAAAAAAAAAAAAAAAAA") {
 			t.Errorf("%v", err)
 		}
 		awaitMembers(t, first, 1, 0)
 	})
 }
 
-// A member stays in its own cluster, and so must not be started as one of another.
-func TestAMemberThatIsToldToJoinAnotherClusterDoesNotStart(t *testing.T) {
+// A member stays in its own cluster, so it must not start if it is configured to join another.
+func TestMemberConfiguredToJoinAnotherClusterDoesNotStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := ready(t, newTestNode(t, env.NewMem()).open())
 		n := newTestNode(t, env.NewMem())
@@ -201,7 +201,7 @@ func TestAMemberThatIsToldToJoinAnotherClusterDoesNotStart(t *testing.T) {
 		n.change = func(o *Options) { o.ClusterID, o.Join = own, []string{first.options.Advertise} }
 		l := bubble.Listen(t)
 		_, err := Open(context.Background(), n.options(l))
-		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "this node belongs to cluster "+own) {
+		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "this node belongs to cluster "+own) {
 			t.Errorf("%v", err)
 		}
 		n.change = nil
@@ -211,8 +211,8 @@ func TestAMemberThatIsToldToJoinAnotherClusterDoesNotStart(t *testing.T) {
 	})
 }
 
-// At the address of another voter somebody of another cluster answers: there is no majority, and the reason is told.
-func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
+// A node of another cluster responds at a voter's address. There is no majority, and the error includes the rejection.
+func TestNoQuorumErrorIncludesLastRejection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, quorums := openThreeNodes(t)
 		for _, q := range quorums {
@@ -239,7 +239,7 @@ func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = back.Close() })
-		for ctx := testContext(t); back.stream.refused.Load() == nil; time.Sleep(time.Millisecond) {
+		for ctx := testContext(t); back.stream.lastRejection.Load() == nil; time.Sleep(time.Millisecond) {
 			if ctx.Err() != nil {
 				t.Fatal("no connection was rejected")
 			}
@@ -247,16 +247,16 @@ func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err = back.WaitReady(ctx)
-		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "responded: this is 2") {
+		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "responded: this is 2") {
 			t.Errorf("%v", err)
 		}
 	})
 }
 
-// askDirectly sends a command to a node as another member does, without looking who leads.
-func askDirectly(t *testing.T, to *Quorum, c controller.Command) frame {
+// requestDirectly sends a command to a node as another member does, without checking which node leads.
+func requestDirectly(t *testing.T, to *Quorum, c controller.Command) frame {
 	t.Helper()
-	conn, _, err := to.stream.call(to.options.Advertise, "", purposeAlive, dialTimeout)
+	conn, _, err := to.stream.dialPeer(to.options.Advertise, "", purposeHeartbeat, dialTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,14 +266,14 @@ func askDirectly(t *testing.T, to *Quorum, c controller.Command) frame {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := l.ask(testContext(t), askCommand, body, nil)
+	f, err := l.request(testContext(t), reqCommand, body, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-func TestADeposedControllerDecidesNothingAndGivesNoLease(t *testing.T) {
+func TestDeposedControllerGrantsNoLeaseAndExecutesNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		old := leaderOf(t, quorums)
@@ -286,17 +286,17 @@ func TestADeposedControllerDecidesNothingAndGivesNoLease(t *testing.T) {
 		time.Sleep(time.Millisecond) // so that a renewed lease ends later
 		heartbeat := controller.BrokerHeartbeat{ID: old.options.NodeID, Epoch: epoch}
 		for _, c := range []controller.Command{heartbeat, controller.UnregisterBroker{ID: 9}} {
-			if f := askDirectly(t, old, c); f.kind != answerNotHere {
+			if f := requestDirectly(t, old, c); f.kind != respNotLeader {
 				t.Errorf("%T: answered %+v", c, f)
 			}
 		}
-		if o := old.decideHere(testContext(t), newCall(heartbeat)); o.err != errRetry {
+		if o := old.executeLocal(testContext(t), newCall(heartbeat)); o.err != errRetry {
 			t.Errorf("its own broker: %+v", o)
 		}
 		if !old.Lease().Equal(lease) {
 			t.Error("the lease moved")
 		}
-		beat(t, old, epoch) // which the new one answers
+		beat(t, old, epoch) // the new leader acknowledges it
 		if !old.Lease().After(lease) {
 			t.Error("the new controller's answer is no lease")
 		}
@@ -306,14 +306,14 @@ func TestADeposedControllerDecidesNothingAndGivesNoLease(t *testing.T) {
 func awaitDeposed(t *testing.T, q *Quorum) {
 	t.Helper()
 	ctx := testContext(t)
-	for q.leads() {
+	for q.isActiveController() {
 		if !q.stream.pause(time.Millisecond) || ctx.Err() != nil {
 			t.Fatal("it leads for ever")
 		}
 	}
 }
 
-func TestAnOldRegistrationIsHeardNoMore(t *testing.T) {
+func TestStaleBrokerEpochIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		for _, q := range quorums {
@@ -339,7 +339,7 @@ func TestAnOldRegistrationIsHeardNoMore(t *testing.T) {
 	})
 }
 
-// wrongClock is ahead, or behind, for as long as it runs.
+// wrongClock has a constant offset from the real time.
 type wrongClock struct {
 	env.Clock
 	ahead time.Duration
@@ -347,8 +347,9 @@ type wrongClock struct {
 
 func (c wrongClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
 
-// A node whose clock is a day off leads and follows as any other: nothing in the quorum compares times of two nodes.
-func TestAClockThatIsADayOffHarmsNobody(t *testing.T) {
+// A node whose clock is off by a day leads and follows like any other, because the quorum never compares the times of
+// two nodes.
+func TestQuorumToleratesClockSkewOfOneDay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, quorums := openThreeWith(t, func(o *Options) {
 			o.Env.Clock = wrongClock{o.Env.Clock, time.Duration(o.NodeID-2) * 24 * time.Hour}

@@ -10,16 +10,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Pauses before a command is tried again that was certainly not carried out. A change of leadership ends a pause.
+// Backoff before a command is retried. A change of leadership ends the wait early.
 const (
-	firstRetry = 5 * time.Millisecond
-	lastRetry  = 80 * time.Millisecond
+	minRetryBackoff = 5 * time.Millisecond
+	maxRetryBackoff = 80 * time.Millisecond
 )
 
-// maxForward limits how long a controller works on a command of another node that has no earlier deadline.
-const maxForward = 60 * time.Second
+// maxForwardTimeout limits how long the controller works on a forwarded command that has no earlier deadline.
+const maxForwardTimeout = 60 * time.Second
 
-// forward passes a command on to the active controller. errRetry: it was certainly not carried out; errUnknown: it may have been.
+// forward sends a command to the active controller on another node, and waits until the local watchers have seen its
+// effect. It returns errRetry if the command was certainly not executed, and errUnknownOutcome if it may have been.
 func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Command) (any, error) {
 	body := binary.BigEndian.AppendUint32(nil, millisLeft(ctx))
 	body, err := controller.EncodeCommand(body, c)
@@ -29,68 +30,70 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 	if len(body) > maxFrame-frameHeader {
 		return nil, errTooLarge
 	}
-	links := q.commandLinks
-	if _, beat := c.(controller.BrokerHeartbeat); beat {
-		links = q.heartbeatLinks
+	via := q.commandLink
+	if _, isHeartbeat := c.(controller.BrokerHeartbeat); isHeartbeat {
+		via = q.heartbeatLink
 	}
-	f, err := q.askLeader(ctx, links, leader, askCommand, body)
+	f, err := q.requestLeader(ctx, via, leader, reqCommand, body)
 	if err != nil {
 		return nil, err
 	}
-	index, rest, ok := f.indexed()
-	if !ok || f.kind != answerValue && f.kind != answerFailure {
-		return nil, errUnknown
+	index, payload, ok := f.splitIndex()
+	if !ok || f.kind != respValue && f.kind != respFailure {
+		return nil, errUnknownOutcome
 	}
-	q.follower.needed.Store(index)
+	q.follower.committedIndex.Store(index)
 	if err := q.feed.wait(ctx, index); err != nil {
 		return nil, errTimeout(err)
 	}
-	if f.kind == answerFailure {
-		failure, bad := controller.DecodeError(rest)
-		if bad != nil || failure == nil {
-			return nil, errUnknown
+	if f.kind == respFailure {
+		failure, decodeErr := controller.DecodeError(payload)
+		if decodeErr != nil || failure == nil {
+			return nil, errUnknownOutcome
 		}
 		return nil, failure
 	}
-	value, err := controller.DecodeAnswer(c, rest)
+	value, err := controller.DecodeAnswer(c, payload)
 	if err != nil {
-		return nil, errUnknown
+		return nil, errUnknownOutcome
 	}
 	return value, nil
 }
 
-// askLeader sends one request to a leader. Errors are as those of forward, and REQUEST_TIMED_OUT.
-func (q *Quorum) askLeader(ctx context.Context, links *links, leader leadership, kind byte, body []byte) (frame, error) {
-	leading, lost := context.WithCancel(ctx)
-	defer lost()
-	go q.whenLost(leading, leader, lost)
-	l, err := links.get(leading, leader)
+// requestLeader sends one request to the leader. It returns errRetry and errUnknownOutcome as forward does, or
+// REQUEST_TIMED_OUT.
+func (q *Quorum) requestLeader(ctx context.Context, via *leaderLink, leader leadership, kind byte, body []byte) (frame, error) {
+	leaderCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go q.cancelOnNewLeader(leaderCtx, leader, cancel)
+	l, err := via.get(leaderCtx, leader)
 	if err != nil {
 		return frame{}, errRetry
 	}
-	if links == q.heartbeatLinks {
-		q.follower.tellProgress(ctx, l)
+	if via == q.heartbeatLink {
+		q.follower.reportProgress(ctx, l)
 	}
-	f, err := l.ask(ctx, kind, body, leading.Done())
+	f, err := l.request(ctx, kind, body, leaderCtx.Done())
 	switch {
-	case err == errNotSent, err == nil && f.kind == answerNotHere:
+	case err == errNotSent, err == nil && f.kind == respNotLeader:
 		return frame{}, errRetry
 	case ctx.Err() != nil && err != nil:
 		return frame{}, errTimeout(ctx.Err())
-	case err != nil, f.kind == answerUnknown:
-		return frame{}, errUnknown
+	case err != nil, f.kind == respUnknownOutcome:
+		return frame{}, errUnknownOutcome
 	}
 	return f, nil
 }
 
-// whenLost calls lost when another node becomes leader, so that callers don't wait for a leader that hangs. It returns when ctx ends.
-func (q *Quorum) whenLost(ctx context.Context, leader leadership, lost func()) {
-	defer lost()
+// cancelOnNewLeader calls cancel when another node becomes the leader, so that callers do not wait for a leader that
+// hangs. It also returns, and calls cancel, when ctx ends or the quorum closes.
+func (q *Quorum) cancelOnNewLeader(ctx context.Context, leader leadership, cancel func()) {
+	defer cancel()
 	for {
 		q.mu.Lock()
-		now, changed := q.leader, q.changed
+		current, changed := q.leader, q.changed
 		q.mu.Unlock()
-		if now.known && now.server != leader.server {
+		if current.known && current.server != leader.server {
 			return
 		}
 		select {
@@ -103,24 +106,25 @@ func (q *Quorum) whenLost(ctx context.Context, leader leadership, lost func()) {
 	}
 }
 
-// millisLeft returns how long the caller will wait, which the request tells the controller. It is at least one.
+// millisLeft returns the caller's remaining time in milliseconds, which a request sends to the controller. It is at
+// least 1.
 func millisLeft(ctx context.Context) uint32 {
-	left := maxForward
+	left := maxForwardTimeout
 	if end, ok := ctx.Deadline(); ok {
 		left = min(left, time.Until(end))
 	}
 	return uint32(max(left.Milliseconds(), 1))
 }
 
-// backOff waits before the next try, or until the leader changes.
-func (q *Quorum) backOff(ctx context.Context, leader leadership, try int) error {
-	wait := backoff.Delay(firstRetry, lastRetry, try)
+// backOff waits before the next attempt, or until the leader changes.
+func (q *Quorum) backOff(ctx context.Context, leader leadership, attempt int) error {
+	wait := backoff.Delay(minRetryBackoff, maxRetryBackoff, attempt)
 	t := q.options.Env.Clock.NewTimer(wait)
 	defer t.Stop()
 	q.mu.Lock()
-	now, changed := q.leader, q.changed
+	current, changed := q.leader, q.changed
 	q.mu.Unlock()
-	if now != leader {
+	if current != leader {
 		return nil
 	}
 	select {
@@ -133,6 +137,6 @@ func (q *Quorum) backOff(ctx context.Context, leader leadership, try int) error 
 	case <-q.closing:
 		return errClosed
 	case <-q.fatal.done:
-		return errFailed
+		return errStoreFailed
 	}
 }

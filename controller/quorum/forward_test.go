@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// followerOf is one of the quorums that does not lead.
+// followerOf returns one of the quorums that is not the leader.
 func followerOf(t *testing.T, quorums []*Quorum) *Quorum {
 	t.Helper()
 	leader := leaderOf(t, quorums)
@@ -27,7 +27,7 @@ func followerOf(t *testing.T, quorums []*Quorum) *Quorum {
 	return nil
 }
 
-func TestCommandGivenToAnyMemberIsSeenThereWhenItIsAnswered(t *testing.T) {
+func TestForwardedCommandIsVisibleLocallyOnReturn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		quorums := openThree(t)
 		for _, q := range quorums {
@@ -86,8 +86,8 @@ func TestQuorumIsDescribedByAnyMember(t *testing.T) {
 	})
 }
 
-// oddLeader takes one connection as a leader does, and hands over the requests that come.
-func oddLeader(t *testing.T) (l *link, requests chan frame, server net.Conn) {
+// fakeLeader accepts one connection as a leader does, and passes its requests to the test.
+func fakeLeader(t *testing.T) (l *link, requests chan frame, server net.Conn) {
 	t.Helper()
 	lis := bubble.Listen(t)
 	defer lis.Close()
@@ -113,63 +113,63 @@ func oddLeader(t *testing.T) (l *link, requests chan frame, server net.Conn) {
 	return l, requests, server
 }
 
-func TestRequestThatArrivedAndWasNotAnsweredMayHaveHappened(t *testing.T) {
+func TestRequestWithoutResponseHasUnknownOutcome(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, requests, server := oddLeader(t)
+		l, requests, server := fakeLeader(t)
 		result := make(chan error, 1)
 		go func() {
-			_, err := l.ask(testContext(t), askCommand, []byte("x"), nil)
+			_, err := l.request(testContext(t), reqCommand, []byte("x"), nil)
 			result <- err
 		}()
 		<-requests
 		_ = server.Close()
-		if err := <-result; err != errUnknown {
+		if err := <-result; err != errUnknownOutcome {
 			t.Errorf("%v", err)
 		}
-		if _, err := l.ask(testContext(t), askCommand, nil, nil); err != errNotSent {
+		if _, err := l.request(testContext(t), reqCommand, nil, nil); err != errNotSent {
 			t.Errorf("on a connection that is gone: %v", err)
 		}
 	})
 }
 
-func TestAnswersFindTheirRequestsInAnyOrder(t *testing.T) {
+func TestLinkMatchesOutOfOrderResponses(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, requests, server := oddLeader(t)
+		l, requests, server := fakeLeader(t)
 		var all sync.WaitGroup
 		for i := range 5 {
 			all.Go(func() {
-				f, err := l.ask(testContext(t), askCommand, []byte{byte(i)}, nil)
+				f, err := l.request(testContext(t), reqCommand, []byte{byte(i)}, nil)
 				if err != nil || len(f.body) != 1 || f.body[0] != byte(i) {
 					t.Errorf("%d: %v, %v", i, f, err)
 				}
 			})
 		}
-		var asked []frame
+		var inFlight []frame
 		for range 5 {
-			asked = append(asked, <-requests)
+			inFlight = append(inFlight, <-requests)
 		}
-		for i := range asked {
-			f := asked[len(asked)-1-i]
-			if _, err := server.Write(frame{f.id, answerValue, f.body}.bytes()); err != nil {
+		for i := range inFlight {
+			f := inFlight[len(inFlight)-1-i]
+			if _, err := server.Write(frame{f.id, respValue, f.body}.bytes()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		all.Wait()
 		short, cancel := context.WithCancel(t.Context())
 		go func() { <-requests; cancel() }()
-		if _, err := l.ask(short, askCommand, nil, nil); !errors.Is(err, context.Canceled) {
+		if _, err := l.request(short, reqCommand, nil, nil); !errors.Is(err, context.Canceled) {
 			t.Errorf("given up: %v", err)
 		}
 	})
 }
 
-// A leader that hangs is left when another leads.
-func TestNobodyWaitsForALeaderThatWasReplaced(t *testing.T) {
+// A request to a leader that hangs is abandoned when another node leads.
+func TestRequestToReplacedLeaderIsAbandoned(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, requests, _ := oddLeader(t)
+		l, requests, _ := fakeLeader(t)
 		lost := make(chan struct{})
 		go func() { <-requests; close(lost) }()
-		if _, err := l.ask(testContext(t), askCommand, nil, lost); err != errUnknown {
+		if _, err := l.request(testContext(t), reqCommand, nil, lost); err != errUnknownOutcome {
 			t.Errorf("%v", err)
 		}
 	})

@@ -6,35 +6,36 @@ import (
 	"io"
 )
 
-// frame is one request, or one answer, on a connection between members. docs/format/submit.md has the bytes.
+// frame is one request or response on a connection between nodes. docs/format/submit.md specifies the encoding.
 type frame struct {
-	id   uint64 // of the request; its answer has the same
+	id   uint64 // request ID, which the response repeats
 	kind byte
 	body []byte
 }
 
-// Kinds of requests.
+// Kinds of requests. Those named notify have no response.
 const (
-	askCommand  byte = 1 // milliseconds that the caller waits (4 bytes), command
-	askDescribe byte = 2
-	askJoin     byte = 3 // joinRequest
-	tellAddress byte = 4 // where the caller's cluster listener is; no answer
-	askPlace    byte = 5 // askJoin of a node that can follow instead; it is then answered with a view (tree.go)
-	tellIndex   byte = 6 // the id is the index of a follower's last batch; no answer
-	askStatus   byte = 7 // one byte if the response is to have nodeStatus.CallerEpoch, else empty
-	askPing     byte = 8
+	reqCommand      byte = 1 // the caller's timeout in milliseconds (4 bytes), then the command
+	reqDescribe     byte = 2
+	reqJoin         byte = 3 // see joinRequest
+	notifyAddress   byte = 4 // the address of the caller's cluster listener
+	reqJoinOrFollow byte = 5 // like reqJoin, but a full quorum responds with a view to follow (tree.go)
+	notifyIndex     byte = 6 // the frame's id is the index of a metadata follower's last batch
+	reqStatus       byte = 7 // one byte to request nodeStatus.CallerEpoch, otherwise empty
+	reqPing         byte = 8
 )
 
-// Kinds of answers. value and failure begin with the index of the batch that they rest on (8 bytes).
+// Kinds of responses. respValue and respFailure begin with the index of the batch that the caller must apply first (8
+// bytes).
 const (
-	answerValue   byte = 1
-	answerFailure byte = 2 // the command's own error
-	answerNotHere byte = 3 // nothing happened: this node does not lead
-	answerUnknown byte = 4 // it may have happened: this node led, and was deposed meanwhile
+	respValue          byte = 1
+	respFailure        byte = 2 // the command's own error
+	respNotLeader      byte = 3 // the request had no effect, because this node is not the leader
+	respUnknownOutcome byte = 4 // the request may have had an effect, because this node was deposed meanwhile
 )
 
 const (
-	maxFrame    = 16 << 20 // bytes; far more than 10,000 partitions or configs of a request take
+	maxFrame    = 16 << 20 // bytes; far more than a request with 10,000 partitions or configs needs
 	frameHeader = 4 + 8 + 1
 )
 
@@ -46,7 +47,8 @@ func (f frame) bytes() []byte {
 	return append(b, f.body...)
 }
 
-// readFrame reads a frame; memory grows with what arrives, not with what is claimed.
+// readFrame reads one frame. It allocates memory as the bytes arrive, so a false length cannot cause a large
+// allocation.
 func readFrame(r io.Reader) (frame, error) {
 	var head [frameHeader]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -65,8 +67,8 @@ func readFrame(r io.Reader) (frame, error) {
 	return f, err
 }
 
-// indexed splits the index off an answer's body.
-func (f frame) indexed() (index uint64, rest []byte, ok bool) {
+// splitIndex splits a response body into the batch index and the payload.
+func (f frame) splitIndex() (index uint64, payload []byte, ok bool) {
 	if len(f.body) < 8 {
 		return 0, nil, false
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// fsm turns committed entries into images. They come from raft, from a source of events (tree.go), or for a moment from both.
+// fsm is the raft.FSM, which applies committed batches to the metadata image on every node. The batches come from Raft,
+// from a metadata source (tree.go), or briefly from both.
 type fsm struct {
 	mu      sync.Mutex // held to change image
 	recent  recentBatches
@@ -21,7 +22,7 @@ type fsm struct {
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
 	trigger snapshotTrigger
 
-	snapshotSenders chan struct{} // holds a token for each snapshot that is sent to a follower
+	snapshotSenders chan struct{} // semaphore for the snapshots that are being sent to metadata followers
 }
 
 func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm {
@@ -31,10 +32,12 @@ func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm 
 	return m
 }
 
-// Apply is as raft.FSM says. It answers with nil, or with controller.ErrStale for a batch that every node ignores: raft may commit an
-// entry of a leader that has been deposed, decided on an image that is not the last one any more. ApplyBatch sees that by the batch's
-// epoch, which must be the entry's term, and by its base, which must be the last batch applied. The driver then decides the commands
-// again.
+// Apply implements raft.FSM. It returns nil, or controller.ErrStale for a batch that every node ignores.
+//
+// Raft may commit a batch that was computed from an outdated image. For example, a controller computes a batch in term
+// 5, loses the leadership, and regains it in term 7 just before it proposes the batch. The leader of term 6 may have
+// changed the metadata in between. ApplyBatch therefore requires that the batch's epoch is the entry's term, and that
+// its base is the last applied batch. Otherwise the commands are retried on the current image.
 func (m *fsm) Apply(l *raft.Log) any {
 	defer m.seen.Store(l.Index)
 	err := m.applyBatch(l.Index, l.Term, l.Data)
@@ -60,12 +63,12 @@ func (m *fsm) applyBatch(index, term uint64, data []byte) error {
 	return nil
 }
 
-// Snapshot is as raft.FSM says; the image is immutable, so nothing has to be held.
+// Snapshot implements raft.FSM. The image is immutable, so it needs neither a copy nor a lock.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{image: m.image.Load(), fsm: m}, nil
 }
 
-// Restore is as raft.FSM says.
+// Restore implements raft.FSM.
 func (m *fsm) Restore(r io.ReadCloser) error {
 	img, err := controller.ReadSnapshot(r)
 	if err = errors.Join(err, r.Close()); err != nil {
@@ -74,11 +77,11 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if img.LastIndex() < m.image.Load().LastIndex() {
-		return nil // a follower that becomes a member is ahead of raft's snapshot
+		return nil // a metadata follower that becomes a member is ahead of Raft's snapshot
 	}
 	m.trigger.pending.Store(0)
 	m.image.Store(img)
-	m.recent.restart(img.LastIndex())
+	m.recent.reset(img.LastIndex())
 	m.publish(img, controller.Changes{All: true})
 	return nil
 }
@@ -88,7 +91,7 @@ type fsmSnapshot struct {
 	fsm   *fsm
 }
 
-// Persist is as raft.FSMSnapshot says.
+// Persist implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	s.fsm.trigger.pending.Store(0)
 	if err := s.image.WriteSnapshot(sink); err != nil {
@@ -100,5 +103,5 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release is as raft.FSMSnapshot says.
+// Release implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Release() {}

@@ -13,15 +13,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// fullFS is the file system under raft's store. Pebble can't continue after a write that failed, so on a full disk a write waits here
-// until there is room. This is rare, because Quorum.hasDiskSpace refuses commands before the disk is full. A sync that failed is never
-// tried again: the kernel has already marked the pages clean, so a second sync would report success for data that was not written.
+// fullFS is the file system under the Raft store, which makes writes wait while the disk is full. Pebble cannot
+// continue after a failed write, so it must not see ENOSPC. Waiting is rare, because the driver rejects commands before
+// the disk is full (Quorum.hasDiskSpace).
+//
+// A failed sync is never retried: the kernel has already marked the pages clean, so a second sync would report success
+// for data that was not written.
 type fullFS struct {
 	vfs.FS
 	state *fullState
 }
 
-// fullState is what all files of a fullFS share.
+// fullState is the state that all files of a fullFS share.
 type fullState struct {
 	waiting atomic.Int32
 	changed func(full bool)
@@ -35,13 +38,13 @@ func newFullFS(fs vfs.FS, changed func(bool)) *fullFS {
 	return &fullFS{FS: fs, state: &fullState{changed: changed, stop: make(chan struct{})}}
 }
 
-// close ends all writes that wait, with an error.
+// close fails all waiting writes.
 func (f *fullFS) close() { f.state.once.Do(func() { close(f.state.stop) }) }
 
-// full returns true if a write waits for room.
+// full reports whether a write is waiting for free space.
 func (f *fullFS) full() bool { return f.state.waiting.Load() > 0 }
 
-// retry calls op again as long as the disk is full.
+// retry repeats op for as long as it fails with ENOSPC.
 func (s *fullState) retry(op func() error) error {
 	err := op()
 	if !errors.Is(err, syscall.ENOSPC) {
@@ -80,8 +83,8 @@ func (f *fullFS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	return &fullFile{File: file, state: f.state}, nil
 }
 
-// Create makes the entry of a manifest durable at once. Pebble syncs the directory only after it has made the marker that
-// points to the manifest, and of two unsynced entries a crash may keep either.
+// Create implements vfs.FS, and syncs the directory entry of a new manifest at once. Pebble syncs the directory only
+// after it has created the marker that points to the manifest, so a crash could keep the marker and lose the manifest.
 func (f *fullFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := f.open(func() (vfs.File, error) { return f.FS.Create(name, c) })
 	if err == nil && strings.HasPrefix(f.PathBase(name), "MANIFEST-") {
@@ -142,7 +145,7 @@ func (f *fullFile) WriteAt(p []byte, off int64) (int, error) {
 	return done, err
 }
 
-// Preallocate ignores a full disk: the writes that follow wait for room.
+// Preallocate ignores a full disk, because the writes that follow wait for free space.
 func (f *fullFile) Preallocate(off, length int64) error {
 	if err := f.File.Preallocate(off, length); !errors.Is(err, syscall.ENOSPC) {
 		return err

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// FuzzHello: whatever a stranger sends, it is read within bounds or refused, and what is read writes back the same.
+// FuzzHello checks that any input is either rejected, or read within bounds and encoded to the same bytes again.
 func FuzzHello(f *testing.F) {
 	var b bytes.Buffer
-	if err := (hello{Purpose: 1, ClusterID: "c", NodeID: 3, Wanted: "3.x", Refusal: "no", Member: true}).write(&b); err != nil {
+	if err := (hello{Purpose: 1, ClusterID: "c", NodeID: 3, Wanted: "3.x", Rejection: "no", Member: true}).write(&b); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(b.Bytes())
@@ -31,7 +31,7 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzDecodeLog: no value makes it panic, and what it reads it writes back the same way.
+// FuzzDecodeLog checks that no value causes a panic, and that a decoded entry survives a round trip.
 func FuzzDecodeLog(f *testing.F) {
 	f.Add(encodeLog(nil, &raft.Log{Type: raft.LogCommand, Term: 300, Data: []byte("data"), Extensions: []byte("x"), AppendedAt: time.Unix(1, 2)}))
 	f.Add(encodeLog(nil, &raft.Log{Type: raft.LogConfiguration}))
@@ -46,9 +46,9 @@ func FuzzDecodeLog(f *testing.F) {
 	})
 }
 
-// FuzzFrame: whatever another node sends, it is read within bounds or refused, and what is read writes back the same.
+// FuzzFrame checks that any input is either rejected, or read within bounds and encoded to the same bytes again.
 func FuzzFrame(f *testing.F) {
-	f.Add(frame{7, askCommand, []byte("body")}.bytes())
+	f.Add(frame{7, reqCommand, []byte("body")}.bytes())
 	f.Add([]byte("\x00\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		in, err := readFrame(bytes.NewReader(data))

@@ -30,7 +30,7 @@ func directoryBytes(fs vfs.FS, dir string) (total int64) {
 }
 
 // The metadata stays small while about 10 MB of changes pass through the log, in too few entries for raft's own snapshots.
-func TestRaftDirectoryLevelsOffOnEveryMember(t *testing.T) {
+func TestRaftDirectorySizeIsBoundedOnEveryMember(t *testing.T) {
 	if invariants.Instrumented {
 		t.Skip("measures costs: runs without the race detector")
 	}

@@ -11,29 +11,29 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// hello is what both ends of a connection to a cluster listener say first, before any raft message. It keeps apart nodes
-// of different clusters, and finds out at once when an address belongs to another node than the quorum believes. docs/format/hello.md has
-// the bytes.
+// hello is the handshake message that both ends of a connection to a cluster listener send first. It keeps nodes of
+// different clusters apart, and detects at once that an address belongs to another node than the caller expects.
+// docs/format/hello.md specifies the encoding.
 type hello struct {
 	Purpose     byte
 	ClusterID   string // empty while the cluster has none
 	NodeID      int32
 	DirectoryID [16]byte
-	Wanted      string   // in the request: the ServerID of the intended peer; empty if any will do
-	Info        nodeInfo // in the response, where it takes the place of Wanted
-	Refusal     string   // in the answer: why not; empty if accepted. In the request: fence.history
-	Member      bool     // in the answer: the caller is in the quorum's configuration
+	Wanted      string   // request: the server ID of the intended peer; empty to accept any
+	Info        nodeInfo // response: sent in place of Wanted
+	Rejection   string   // response: the reason, or empty if accepted; request: voterFence.history
+	Member      bool     // response: the caller is in the Raft configuration
 }
 
-// Purposes of a connection.
+// Purposes of a connection, which select the protocol that follows the handshake.
 const (
-	purposeRaft     byte = 1
-	purposeProbe    byte = 2 // the caller only wants the answer
-	purposeAsk      byte = 3 // requests to the active controller (frame.go)
-	purposeAlive    byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
-	purposeClient   byte = 5 // a user of the calling node wants to speak to this one's broker (clients.go)
-	purposeFollow   byte = 6 // the caller wants the committed events (tree.go)
-	purposeCallback byte = 7 // a broker asks whether this node has opened a raft connection to it (callback.go)
+	purposeRaft      byte = 1
+	purposeProbe     byte = 2 // the handshake only
+	purposeRequest   byte = 3 // requests to the active controller (frame.go)
+	purposeHeartbeat byte = 4 // the same for heartbeats and pings; its closing triggers failure detection
+	purposeClient    byte = 5 // a client connection that the caller forwards to this node's broker (clients.go)
+	purposeFollow    byte = 6 // committed batches for a metadata follower (tree.go)
+	purposeCallback  byte = 7 // a broker verifies that this node has opened a Raft connection to it (callback.go)
 )
 
 const (
@@ -47,7 +47,7 @@ func (h hello) write(w io.Writer) error {
 	b := append([]byte(helloMagic), h.Purpose)
 	b = binary.BigEndian.AppendUint32(b, uint32(h.NodeID))
 	b = append(b, h.DirectoryID[:]...)
-	for _, s := range []string{h.ClusterID, cmp.Or(h.Wanted, h.Info.encode()), h.Refusal} {
+	for _, s := range []string{h.ClusterID, cmp.Or(h.Wanted, h.Info.encode()), h.Rejection} {
 		s = s[:min(len(s), maxHelloText)]
 		b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
 		b = append(b, s...)
@@ -60,16 +60,17 @@ func (h hello) write(w io.Writer) error {
 	return err
 }
 
-// errNotCluster is what a caller that speaks something else gets.
+// errNotCluster is the error for a peer that uses another protocol.
 var errNotCluster = errors.New("not a StreamBus node, or an incompatible version")
 
-// stranger says what a caller that is no node seems to be, by the first bytes that it sent.
-func stranger(head [len(helloMagic)]byte) error {
+// wrongProtocolError returns an errNotCluster that names the peer's likely protocol, judging by the first bytes that it
+// sent.
+func wrongProtocolError(head [len(helloMagic)]byte) error {
 	text := string(head[:])
 	switch {
 	case text[:len(text)-1] == helloMagic[:len(helloMagic)-1]:
 		return fmt.Errorf("%w: cluster protocol version %d, expected %d", errNotCluster, text[len(text)-1], helloMagic[len(helloMagic)-1])
-	case head[0] == 0 && head[1] == 0 && head[4] == 0: // a frame below 64 KiB, a request below 256
+	case head[0] == 0 && head[1] == 0 && head[4] == 0: // a Kafka request: length below 64 KiB, API key below 256
 		return fmt.Errorf("%w: this looks like a Kafka client, which must use a client listener (listeners, --listen)", errNotCluster)
 	case head[0] == 0x16 && head[1] == 3:
 		return fmt.Errorf("%w: a TLS handshake", errNotCluster)
@@ -95,16 +96,16 @@ func readHello(r io.Reader) (hello, error) {
 		return h, err
 	}
 	if string(magic[:]) != helloMagic {
-		return h, stranger(magic)
+		return h, wrongProtocolError(magic)
 	}
-	rest := make([]byte, 1+4+16)
-	if _, err := io.ReadFull(r, rest); err != nil {
+	fixed := make([]byte, 1+4+16)
+	if _, err := io.ReadFull(r, fixed); err != nil {
 		return h, err
 	}
-	h.Purpose = rest[0]
-	h.NodeID = int32(binary.BigEndian.Uint32(rest[1:]))
-	copy(h.DirectoryID[:], rest[5:])
-	for _, s := range []*string{&h.ClusterID, &h.Wanted, &h.Refusal} {
+	h.Purpose = fixed[0]
+	h.NodeID = int32(binary.BigEndian.Uint32(fixed[1:]))
+	copy(h.DirectoryID[:], fixed[5:])
+	for _, s := range []*string{&h.ClusterID, &h.Wanted, &h.Rejection} {
 		var n [2]byte
 		if _, err := io.ReadFull(r, n[:]); err != nil {
 			return h, err
@@ -125,8 +126,8 @@ func readHello(r io.Reader) (hello, error) {
 	return h, err
 }
 
-// refusal returns why a caller is refused, or "".
-func (h hello) refusal(caller hello) string {
+// rejection returns why the node with hello h rejects a caller, or "" if it accepts it.
+func (h hello) rejection(caller hello) string {
 	switch {
 	case caller.ClusterID != "" && h.ClusterID != "" && caller.ClusterID != h.ClusterID:
 		return fmt.Sprintf("INCONSISTENT_CLUSTER_ID: this is cluster %s, not %s", h.ClusterID, caller.ClusterID)
@@ -140,7 +141,8 @@ func (h hello) refusal(caller hello) string {
 	return ""
 }
 
-// unknownPurpose is the refusal of a purpose that a release lacks. Callers compare it, so the text must not change.
+// unknownPurpose returns the rejection for a purpose that a release does not support. Callers compare it, so the text
+// must not change.
 func unknownPurpose(purpose byte) string { return fmt.Sprintf("unknown purpose %d", purpose) }
 
 // permits reports whether a peer with this access may open a connection for a purpose.

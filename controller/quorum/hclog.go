@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger passes raft's own log lines to slog. Lines of level Info become Debug, and so do all lines while this node stops, because
-// they are about connections that it has closed. raft logs ten times a second that a peer can't be reached; repeats limits that.
+// raftLogger forwards Raft's log lines to slog. Info becomes Debug, and so does every line while this node stops,
+// because those lines are about connections that it has closed. Warnings and errors are rate-limited, because Raft logs
+// an unreachable peer ten times a second.
 type raftLogger struct {
 	slog     *slog.Logger
 	name     string
@@ -20,7 +21,7 @@ type raftLogger struct {
 	stopping func() bool
 }
 
-// peerFailures are raft's errors that any restart of another node causes. They are logged as warnings.
+// peerFailures are Raft's errors that any restart of another node causes. They are logged as warnings.
 var peerFailures = map[string]bool{
 	"failed to appendEntries to":                true,
 	"failed to decode incoming command":         true,

@@ -13,9 +13,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A copy of a node's disk has the node's id and directory id, and its own file lock. Only the network tells it from a node that has
-// moved. So one rule applies to joins, to registrations, to addresses found by discovery and to a node's own start: no process takes
-// over an identity while its previous holder responds.
+// Node identity.
+//
+// A copy of a node's disk has the same node ID and directory ID, and its own file lock. Nothing on the disk
+// distinguishes it from a node that has moved to a new address. If both processes ran, one voter could vote twice, and
+// two brokers would serve as the same replica.
+//
+// The only difference is whether the original still responds. So one rule applies to joins, to broker registrations, to
+// discovered addresses and to a node's own start: no process takes over an identity while its previous holder responds.
+//
+// For example, node 2 is stored with address A, and a process at B joins as node 2. If A refuses connections, the node
+// has moved, and B is stored. If another process responds at A as node 2, the one at B is a copy and gets
+// DUPLICATE_BROKER_REGISTRATION.
 
 // errHolderUncertain means that a takeover can be neither accepted nor rejected yet.
 var errHolderUncertain = kafkaproto.ErrRequestTimedOut.With("cannot tell whether the node still runs at its previous address")
@@ -26,15 +35,29 @@ func errIdentityTaken(holder raft.Server) error {
 		"To add a node, use another node.id and an empty data directory", node, holder.ID, holder.Address)
 }
 
-// checkTakeover returns nil if the successor may replace the holder of a node id. Errors: DUPLICATE_BROKER_REGISTRATION, errHolderUncertain.
+// checkTakeover returns nil if successor may replace holder, the current owner of a node ID. Otherwise it returns
+// DUPLICATE_BROKER_REGISTRATION or errHolderUncertain. It probes the holder's address, and decides in this order:
+//
+//  1. The address has accepted connections without responding for more than movedAfter, and the successor has the same
+//     directory. The node is assumed to have moved, and to have left a proxy or another service at its old address.
+//  2. The address accepts connections without responding, in any other case. The holder may only be paused, so the
+//     result is uncertain.
+//  3. The probe fails in another way: the address is unreachable, refuses connections or belongs to another node. The
+//     holder is assumed gone.
+//  4. The holder responds, and the successor has another directory. Two nodes are configured with the same node ID.
+//  5. The holder responds, but the successor's address does not. The two cannot be compared yet.
+//  6. Both respond with the same server ID. Their process IDs show whether this is a copy, or one process with two
+//     addresses.
 func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
 	if holder.Address == successor.Address || successor.ID == q.id && string(successor.Address) == q.options.Advertise {
-		return nil // checkStart covers both
+		// No probe is needed if the address is unchanged, or if the successor is this process. checkOwnIdentity covers
+		// both cases when the successor starts.
+		return nil
 	}
 	err := q.probeIdentity(holder)
-	unanswered := q.stream.addresses.recordProbe(holder.ID, err, q.options.Env.Clock.Now())
+	unresponsiveFor := q.stream.addresses.recordProbe(holder.ID, err, q.options.Env.Clock.Now())
 	switch {
-	case holder.ID == successor.ID && unanswered > movedAfter:
+	case holder.ID == successor.ID && unresponsiveFor > movedAfter:
 		return nil
 	case isPaused(err):
 		return errHolderUncertain
@@ -45,31 +68,38 @@ func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
 	case q.probeIdentity(successor) != nil:
 		return errHolderUncertain
 	}
-	// Both addresses may lead to one process that advertises a new name. Older releases have no process id, and count as one process.
-	before, _ := q.statusOf(holder, false)
-	now, _ := q.statusOf(successor, false)
-	if before.Process != now.Process {
+	// Both addresses may lead to one process that advertises a new name. Older releases report no process ID, and count
+	// as one process.
+	holderStatus, _ := q.statusOf(holder, false)
+	successorStatus, _ := q.statusOf(successor, false)
+	if holderStatus.Process != successorStatus.Process {
 		return errIdentityTaken(holder)
 	}
 	return nil
 }
 
-// probeIdentity connects to exactly this address, and returns nil if the server responds there.
+// probeIdentity returns nil if the server responds at exactly this address. It ignores discovered addresses.
 func (q *Quorum) probeIdentity(s raft.Server) error {
-	conn, _, err := q.stream.callAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+	conn, _, err := q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}
 	return err
 }
 
-// isPaused reports whether a process has accepted a probe's connection, but has not responded.
+// isPaused reports whether a probe's error means that the connection was accepted, but the handshake timed out. The
+// kernel accepts connections for a paused process.
 func isPaused(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return errors.Is(err, os.ErrDeadlineExceeded) && !(ok && op.Op == "dial")
 }
 
-// checkRegistration also protects brokers that are not members of the quorum.
+// checkRegistration applies the takeover rule to a broker registration, which also protects brokers that are not
+// members of the quorum.
+//
+// There is no takeover if the broker is new, or if the same process repeats its registration. A registration without an
+// address cannot be checked. An uncertain result is decided by the holder's session: the successor is accepted once the
+// holder is fenced.
 func (q *Quorum) checkRegistration(c controller.RegisterBroker) error {
 	old, known := q.fsm.image.Load().Broker(c.ID)
 	if !known || old.Incarnation == c.Incarnation || old.Site.Address == "" || c.Site.Address == "" {
@@ -85,11 +115,12 @@ func (q *Quorum) checkRegistration(c controller.RegisterBroker) error {
 	return errIdentityTaken(serverOf(old)) // the successor retries until the holder's session has expired
 }
 
-// checkOwnIdentity fails if another process has this member's identity, at its stored or its advertised address. It runs before raft starts,
-// so that a copy neither votes nor stands for election. The copy of a single node is a separate cluster, and may start.
+// checkOwnIdentity returns an error if another process has this node's identity, at its stored or its advertised
+// address. It runs before Raft starts, so that a copy neither votes nor campaigns. The copy of a single-node cluster is
+// a separate cluster, and may start.
 func (q *Quorum) checkOwnIdentity() error {
 	members, err := q.storedMembers()
-	if err != nil || len(members) <= 1 && len(q.follower.remembered()) == 0 {
+	if err != nil || len(members) <= 1 && len(q.follower.storedAddresses()) == 0 {
 		return err
 	}
 	addresses := []raft.ServerAddress{raft.ServerAddress(q.options.Advertise)}
@@ -110,8 +141,9 @@ func (q *Quorum) checkOwnIdentity() error {
 	return nil
 }
 
-// displacedAt returns the address of a member that has stored another address for this node, or "".
-func (q *Quorum) displacedAt() string {
+// findMemberWithWrongAddress returns the address of a member that has a leader and has stored another address for this
+// node, or "" if there is none.
+func (q *Quorum) findMemberWithWrongAddress() string {
 	for _, s := range q.servers() {
 		if s.ID == q.id {
 			continue

@@ -7,10 +7,10 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestTheFounderWithTheNewestMetadataOfKafkaComesFirst(t *testing.T) {
+func TestImportBootstrapsFromNewestKafkaMetadata(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ends := []KafkaEnd{{Epoch: 3, Offset: 100}, {Epoch: 3, Offset: 99}, {Epoch: 2, Offset: 500}}
-		for newest := range ends { // raft elects any
+		for newest := range ends { // Raft may elect any of them
 			nodes, list := newListedThree(t)
 			for i, end := range ends {
 				n := nodes[(newest+i)%len(nodes)]

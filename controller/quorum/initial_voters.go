@@ -19,64 +19,78 @@ import (
 
 // Cluster bootstrap.
 //
-// The configuration lists the initial voters: by id and address (controller.quorum.voters), or by address alone
-// (controller.quorum.bootstrap.servers with this node's own address in it). A node whose raft directory is new polls all of them for their
-// identity. It writes the first configuration of raft only after one round in which every named node answered that its directory is new
-// too, that it was given the same list, and the same cluster id. All compute the same configuration, so each may write it independently. No
-// node bootstraps a cluster with fewer nodes than its list has: two halves of a list could otherwise become two clusters.
+// The configuration lists the initial voters: by ID and address (controller.quorum.voters), or by address alone
+// (controller.quorum.bootstrap.servers, if it includes this node's own address). There is no formatting step, so the
+// nodes must learn each other's directory IDs. A node with a new Raft directory probes all listed nodes repeatedly. It
+// writes the initial Raft configuration only after one pass in which every listed node has responded with:
 //
-// If any named node is in a quorum already, the cluster exists. This node starts raft without members, votes for any candidate, and asks to
-// be added (join.go). That is the case of a node that was slower than the others, of one that crashed before it had written the
-// configuration, and of one whose disk was replaced.
+//   - a new directory, because the cluster already exists otherwise;
+//   - the same list, so that all nodes compute the same configuration and each may write it independently;
+//   - the same cluster ID, because whichever node leads first creates the cluster with its own.
+//
+// All listed nodes must respond. The configuration needs every directory ID, and a node that left out the absent ones
+// could split the list into two clusters.
+//
+// If any listed node already has Raft state, this node starts Raft without members, votes for any candidate, and sends
+// a join request (join.go). That covers a node that was slower than the others, one that crashed before it had written
+// the configuration, and one whose disk was replaced.
+//
+// For example, nodes 1, 2 and 3 start with empty disks. Node 1 is the first to get all responses, and writes the
+// configuration {1, 2, 3}. If node 2 probes it only afterwards, node 2 writes nothing. It can still vote for node 1,
+// and then receives the same configuration from the leader.
+//
+// A node that lists no others bootstraps alone, unless an existing cluster claims it (claims.go).
 
 const (
-	probeInterval        = 100 * time.Millisecond // between two rounds of questions
-	foundingLogInterval  = 10 * time.Second       // between two log lines about what a founder waits for
-	foundingLogDelay     = time.Second            // before the first of them: nodes that are started together need a moment
-	foundingProbeTimeout = 2 * time.Second        // for each round trip to a named node
+	probeInterval         = 100 * time.Millisecond // between two passes over the initial voters
+	bootstrapLogInterval  = 10 * time.Second       // between two log lines about the missing voters
+	bootstrapLogDelay     = time.Second            // before the first such line, because nodes that start together need a moment
+	bootstrapProbeTimeout = 2 * time.Second        // for each round trip to an initial voter
 	// restartProbeTimeout is short because the check is optional for a member, and a dead host must not delay its start.
 	restartProbeTimeout = 300 * time.Millisecond
 )
 
-// founding gives a new cluster its first members.
-type founding struct {
-	q      *Quorum
-	inList bool // one of options.Servers leads to this node
+// bootstrapper determines the initial members of a new cluster.
+type bootstrapper struct {
+	q             *Quorum
+	selfInServers bool // one of Options.Servers is an address of this node
 }
 
-// founder is a node that the configuration names as one of the first members.
-type founder struct {
-	id      int32 // -1: only its address is known
+// probeTarget is a node to probe, such as an initial voter from the configuration.
+type probeTarget struct {
+	id      int32 // -1 if only the address is known
 	address string
 }
 
-// named returns the nodes that found a cluster together, this one included. If there are none, this node founds a cluster alone, or joins
-// one.
-func (f *founding) named() (out []founder) {
+// initialVoters returns the configured nodes that may bootstrap a cluster together. If there are none, this node
+// bootstraps alone or joins a cluster.
+func (f *bootstrapper) initialVoters() (out []probeTarget) {
 	q := f.q
 	for _, v := range q.options.Voters {
-		out = append(out, founder{v.NodeID, v.Address})
+		out = append(out, probeTarget{v.NodeID, v.Address})
 	}
 	if len(out) == 0 && !q.options.Observer {
 		for _, address := range q.options.Servers {
-			out = append(out, founder{-1, address})
+			out = append(out, probeTarget{-1, address})
 		}
 	}
 	return out
 }
 
-// foundingState is what a node says of itself to one that would found a cluster with it.
-type foundingState struct {
-	member    bool     // its directory is in a quorum
-	list      string   // of the nodes that it would found a cluster with; see listOf
-	clusterID string   // that it was given, empty if none
-	kafkaEnd  KafkaEnd // zero unless it was imported
+// bootstrapState is the state that a node reports in a probe response, so that the initial voters can verify that they
+// agree.
+type bootstrapState struct {
+	member    bool     // it has Raft state
+	voterList string   // voterListHash of its initial voters, with a suffix after a restore or an import
+	clusterID string   // the configured one; may be empty
+	kafkaEnd  KafkaEnd // zero unless the node was imported from Kafka
 }
 
-// listOf identifies a list of founders. Addresses of voters may differ from node to node, their ids may not.
-func listOf(named []founder) string {
+// voterListHash identifies a list of initial voters, regardless of order. It uses the node IDs if they are known,
+// because the nodes may be configured with different addresses for the same voter.
+func voterListHash(voters []probeTarget) string {
 	var names []string
-	for _, f := range named {
+	for _, f := range voters {
 		if f.id >= 0 {
 			names = append(names, strconv.Itoa(int(f.id)))
 		} else {
@@ -84,105 +98,108 @@ func listOf(named []founder) string {
 		}
 	}
 	slices.Sort(names)
-	sum := sha256.Sum256([]byte(strings.Join(names, ",")))
-	return hex.EncodeToString(sum[:8])
+	digest := sha256.Sum256([]byte(strings.Join(names, ",")))
+	return hex.EncodeToString(digest[:8])
 }
 
-// restoredAs tells nodes apart that were restored from a backup and others, which must not found a cluster together: it would begin empty if one of
-// those led first. Nor must nodes of different restore points.
-func restoredAs(img *controller.Image) string {
+// restoreSuffix identifies the restore point of a node that was restored from a backup, and is empty for any other
+// node. As part of bootstrapState.voterList, it keeps a restored node from bootstrapping together with an empty one:
+// the cluster would start empty if that node led first. It also separates nodes of different restore points.
+func restoreSuffix(img *controller.Image) string {
 	if img == nil {
 		return ""
 	}
 	text := "-" + strconv.FormatInt(img.NextProducerID(), 36)
-	if t := img.Timeline(); t.Pending() && len(t.Ancestors) > 1 { // after an earlier restore, different points can have the same producer ids
+	// After an earlier restore, different restore points can have the same next producer ID.
+	if t := img.Timeline(); t.Pending() && len(t.Ancestors) > 1 {
 		text += "-" + t.Fork()
 	}
 	return text
 }
 
-// text is how a hello carries it.
-func (f foundingState) text() string {
+// text encodes the state for a hello response.
+func (f bootstrapState) text() string {
 	state := "new"
 	if f.member {
 		state = "member"
 	}
 	if f.kafkaEnd != (KafkaEnd{}) {
-		f.list += fmt.Sprintf("@%d.%d", f.kafkaEnd.Epoch, f.kafkaEnd.Offset)
+		f.voterList += fmt.Sprintf("@%d.%d", f.kafkaEnd.Epoch, f.kafkaEnd.Offset)
 	}
-	return state + " " + f.list + " " + f.clusterID
+	return state + " " + f.voterList + " " + f.clusterID
 }
 
-// parseFounding reads what a hello carried; not ok if it came from a version that says nothing.
-func parseFounding(text string) (f foundingState, ok bool) {
-	state, rest, ok := strings.Cut(text, " ")
+// parseBootstrapState reverses text. It returns false for the response of a release that sends no state.
+func parseBootstrapState(text string) (f bootstrapState, ok bool) {
+	state, tail, ok := strings.Cut(text, " ")
 	if !ok {
 		return f, false
 	}
 	f.member = state == "member"
-	f.list, f.clusterID, ok = strings.Cut(rest, " ")
-	if list, end, imported := strings.Cut(f.list, "@"); imported {
+	f.voterList, f.clusterID, ok = strings.Cut(tail, " ")
+	if list, end, imported := strings.Cut(f.voterList, "@"); imported {
 		_, err := fmt.Sscanf(end, "%d.%d", &f.kafkaEnd.Epoch, &f.kafkaEnd.Offset)
-		f.list, ok = list, ok && err == nil
+		f.voterList, ok = list, ok && err == nil
 	}
 	return f, ok
 }
 
-func (f *founding) state() foundingState {
+func (f *bootstrapper) state() bootstrapState {
 	o := &f.q.options
-	s := foundingState{member: f.q.member(), list: listOf(f.named()), clusterID: o.ClusterID}
+	s := bootstrapState{member: f.q.hasRaftState(), voterList: voterListHash(f.initialVoters()), clusterID: o.ClusterID}
 	if o.Imported != nil {
-		s.list, s.kafkaEnd = s.list+"-kafka", *o.Imported
+		s.voterList, s.kafkaEnd = s.voterList+"-kafka", *o.Imported
 	} else {
-		s.list += restoredAs(o.Restored)
+		s.voterList += restoreSuffix(o.Restored)
 	}
 	return s
 }
 
-// member returns true if this node's directory is in a quorum: it has entries of raft's log, or a snapshot. A term or a vote alone
-// are not enough: a node that waited to join has those too.
-func (q *Quorum) member() bool {
-	last, _ := q.store.LastIndex() // it has no error
+// hasRaftState reports whether this node's directory belongs to a quorum: it has Raft log entries or a snapshot. A term
+// or a vote alone does not count, because a node that has waited to join has those too. A read error counts as state,
+// so that the node does not bootstrap.
+func (q *Quorum) hasRaftState() bool {
+	last, _ := q.store.LastIndex() // never fails
 	if last != 0 {
 		return true
 	}
-	any, err := q.snapshots.any()
-	return any || err != nil
+	hasSnapshot, err := q.snapshots.exists()
+	return hasSnapshot || err != nil
 }
 
-// firstMembers returns the members that a new directory starts with. If it returns none, this node joins a cluster that exists or that
-// others found.
-func (f *founding) firstMembers(ctx context.Context) ([]raft.Server, error) {
+// initialMembers returns the Raft configuration for a new directory, waiting until all initial voters agree. If it
+// returns none, this node must join a cluster that exists or that other nodes bootstrap.
+func (f *bootstrapper) initialMembers(ctx context.Context) ([]raft.Server, error) {
 	q := f.q
 	self := raft.Server{Suffrage: raft.Voter, ID: q.id, Address: raft.ServerAddress(q.options.Advertise)}
-	named := f.named()
-	if len(named) == 0 && len(q.options.Join) == 0 {
+	voters := f.initialVoters()
+	if len(voters) == 0 && len(q.options.Join) == 0 {
 		return []raft.Server{self}, nil
 	}
-	if len(q.options.Voters) == 0 && !f.inList {
+	if len(q.options.Voters) == 0 && !f.selfInServers {
 		return nil, nil
 	}
-	next := q.options.Env.Clock.Now().Add(foundingLogDelay)
+	next := q.options.Env.Clock.Now().Add(bootstrapLogDelay)
 	for {
-		servers, missing, err := f.agree(named, f.probe(named))
+		servers, missing, err := f.evaluateProbes(voters, f.probe(voters))
 		if err != nil || missing == "" {
 			return servers, err
 		}
 		if now := q.options.Env.Clock.Now(); !now.Before(next) {
-			next = now.Add(foundingLogInterval)
+			next = now.Add(bootstrapLogInterval)
 			q.options.Logger.Warn("waiting for all initial voters to bootstrap the cluster: "+missing,
-				"named", addresses(named), "help", f.help())
+				"named", addresses(voters), "help", f.help())
 			if report := q.options.OnBootstrapWait; report != nil {
 				report()
 			}
 		}
 		if err := q.sleep(ctx, probeInterval); err != nil {
-			return nil, fmt.Errorf("%w while bootstrapping a cluster with %s: %s", err, addresses(named), missing)
+			return nil, fmt.Errorf("%w while bootstrapping a cluster with %s: %s", err, addresses(voters), missing)
 		}
 	}
 }
 
-func (f *founding) help() string {
+func (f *bootstrapper) help() string {
 	if len(f.q.options.Voters) > 0 {
 		return "start the others with an empty data directory and the same controller.quorum.voters (--quorum)"
 	}
@@ -190,15 +207,15 @@ func (f *founding) help() string {
 		" id@host:port in controller.quorum.voters (--quorum); to join an existing cluster, list only its members (--join)"
 }
 
-func addresses(named []founder) string {
+func addresses(voters []probeTarget) string {
 	var list []string
-	for _, f := range named {
+	for _, f := range voters {
 		list = append(list, f.address)
 	}
 	return strings.Join(list, ",")
 }
 
-// wait pauses, unless ctx ends or the quorum is closed.
+// sleep waits for d. It returns an error if ctx ends or the quorum closes first.
 func (q *Quorum) sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -212,49 +229,56 @@ func (q *Quorum) sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// probed is what one named node answered.
-type probed struct {
+// probeResult is a node's hello response, or the error of its probe.
+type probeResult struct {
 	hello
 	err error
 }
 
-// probe asks all of them at once who they are.
-func (f *founding) probe(named []founder) []probed {
+// probe probes all targets concurrently, and returns the results in the same order. It fills in this node's own result
+// without a connection.
+func (f *bootstrapper) probe(targets []probeTarget) []probeResult {
 	q := f.q
-	answers := make([]probed, len(named))
+	results := make([]probeResult, len(targets))
 	done := make(chan int)
-	for i, n := range named {
+	for i, n := range targets {
 		go func() {
 			if n.id == q.options.NodeID || n.address == q.options.Advertise {
-				answers[i].hello = q.hello("")
-				answers[i].Info = nodeInfo{features: controller.SupportedFeatures(), founding: f.state(), hasFounding: true}
+				results[i].hello = q.hello("")
+				results[i].Info = nodeInfo{features: controller.SupportedFeatures(), bootstrap: f.state(), hasBootstrap: true}
 			} else {
-				c, answer, err := q.stream.call(n.address, "", purposeProbe, foundingProbeTimeout)
+				c, resp, err := q.stream.dialPeer(n.address, "", purposeProbe, bootstrapProbeTimeout)
 				if err == nil {
 					err = c.Close()
 				}
-				answers[i] = probed{answer, err}
+				results[i] = probeResult{resp, err}
 			}
 			done <- i
 		}()
 	}
-	for range named {
+	for range targets {
 		<-done
 	}
-	return answers
+	return results
 }
 
-// agree decides by one round of answers. It returns the first members, or what is missing, or neither if this node has to join.
-func (f *founding) agree(named []founder, answers []probed) (servers []raft.Server, missing string, err error) {
-	self, mine := f.q.id, f.state()
-	found, seen := false, map[raft.ServerID]string{}
-	for i, n := range named {
-		a := answers[i]
+// evaluateProbes evaluates one pass of probes. It has four possible results:
+//
+//   - servers is the initial configuration: all nodes agree.
+//   - missing describes a node that is absent or disagrees. The operator can fix that on the other node, so the caller
+//     keeps probing.
+//   - err reports a rejected connection or a wrong list in this node's configuration.
+//   - All results are zero: another node already belongs to a cluster, so this node must join.
+func (f *bootstrapper) evaluateProbes(voters []probeTarget, results []probeResult) (servers []raft.Server, missing string, err error) {
+	self, local := f.q.id, f.state()
+	foundSelf, seen := false, map[raft.ServerID]string{}
+	for i, n := range voters {
+		a := results[i]
 		id := raft.ServerID(a.serverID())
-		other, told := a.Info.founding, a.Info.hasFounding
-		who := fmt.Sprintf("node %d at %s", a.NodeID, n.address)
+		other, hasState := a.Info.bootstrap, a.Info.hasBootstrap
+		node := fmt.Sprintf("node %d at %s", a.NodeID, n.address)
 		switch {
-		case errors.Is(a.err, errRefused):
+		case errors.Is(a.err, errRejected):
 			return nil, "", fmt.Errorf("initial voter %s: %w", n.address, a.err)
 		case a.err != nil:
 			missing = fmt.Sprintf("no response from %s (%v)", n.address, a.err)
@@ -265,22 +289,22 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 			return nil, "", nil
 		case seen[id] != "":
 			return nil, "", fmt.Errorf("%s and %s both resolve to node %d: list each node once", seen[id], n.address, a.NodeID)
-		case told && other.clusterID != mine.clusterID:
-			missing = fmt.Sprintf("%s has %s, but this node has %s: all need the same CLUSTER_ID, or none", who, orNone(other.clusterID), orNone(mine.clusterID))
-		case told && other.list != mine.list:
-			missing = who + " has a different node list, was restored from a different backup, or only one of the two nodes was imported from Kafka"
-		case !told && n.id < 0:
-			missing = who + " runs a version that needs controller.quorum.voters"
+		case hasState && other.clusterID != local.clusterID:
+			missing = fmt.Sprintf("%s has %s, but this node has %s: all need the same CLUSTER_ID, or none", node, describeClusterID(other.clusterID), describeClusterID(local.clusterID))
+		case hasState && other.voterList != local.voterList:
+			missing = node + " has a different node list, was restored from a different backup, or only one of the two nodes was imported from Kafka"
+		case !hasState && n.id < 0:
+			missing = node + " runs a version that needs controller.quorum.voters"
 		}
 		seen[id] = n.address
 		address := n.address
 		if id == self {
 			address = f.q.options.Advertise
-			found = true
+			foundSelf = true
 		}
 		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(address)})
 	}
-	if missing == "" && !found {
+	if missing == "" && !foundSelf {
 		missing = "none of the addresses resolves to this node any more"
 	}
 	if missing != "" {
@@ -290,66 +314,69 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 	return servers, "", nil
 }
 
-func orNone(clusterID string) string {
+func describeClusterID(clusterID string) string {
 	if clusterID == "" {
 		return "no cluster id"
 	}
 	return "cluster id " + clusterID
 }
 
-// checkAddresses probes all addresses that this node was given, once. It returns an error if one belongs to another cluster than the data
-// directory: this node would continue in its own cluster, while its operator believes that it is in the other. It can't check nodes that
-// don't answer. It also finds out which address of the list is this node's own, because the other nodes know it by that address.
-func (f *founding) checkAddresses() error {
+// checkAddresses probes each configured address once, at startup. It returns an error if one belongs to another cluster
+// than the data directory does: this node would continue in its own cluster, while the operator believes that it has
+// joined the other. Nodes that do not respond are not checked.
+//
+// It also determines which entry of Options.Servers is this node. If the list has other nodes, it advertises that
+// entry, because they know this node by it.
+func (f *bootstrapper) checkAddresses() error {
 	q := f.q
-	list := q.others()
+	list := q.seedAddresses()
 	for _, address := range q.options.Servers {
 		if !slices.Contains(list, address) {
 			list = append(list, address)
 		}
 	}
 	timeout := restartProbeTimeout
-	if !q.member() {
-		timeout = foundingProbeTimeout
+	if !q.hasRaftState() {
+		timeout = bootstrapProbeTimeout
 	}
-	answers := make([]probed, len(list))
+	results := make([]probeResult, len(list))
 	done := make(chan int)
 	for i, address := range list {
 		go func() {
-			c, answer, err := q.stream.call(address, "", purposeProbe, timeout)
+			c, resp, err := q.stream.dialPeer(address, "", purposeProbe, timeout)
 			if err == nil {
 				_ = c.Close()
 			}
-			answers[i] = probed{answer, err}
+			results[i] = probeResult{resp, err}
 			done <- i
 		}()
 	}
 	for range list {
 		<-done
 	}
-	mine := q.hello("").ClusterID
+	clusterID := q.hello("").ClusterID
 	var errs []error
-	var claimed string // the server id of a member that has bootstrapped its own cluster
-	for i, a := range answers {
+	var claimed string // server ID of the one member that may have bootstrapped its own cluster (claims.go)
+	for i, a := range results {
 		switch {
 		case errors.Is(a.err, errForeignRestore):
 			return a.err
 		case a.err == nil && a.serverID() == string(q.id):
-			if !slices.Contains(q.options.Servers, list[i]) || f.inList {
+			if !slices.Contains(q.options.Servers, list[i]) || f.selfInServers {
 				continue
 			}
-			f.inList = true
+			f.selfInServers = true
 			if len(q.options.Servers) > 1 {
 				q.options.Advertise, q.stream.advertise = list[i], list[i]
 			}
-		case mine != "" && a.ClusterID != "" && a.ClusterID != mine:
-			dispensable, err := q.stream.claims.claimAtStart(list[i], a.hello)
-			if dispensable && (claimed == "" || claimed == a.serverID()) {
+		case clusterID != "" && a.ClusterID != "" && a.ClusterID != clusterID:
+			mayStart, err := q.stream.claims.claimAtStart(list[i], a.hello)
+			if mayStart && (claimed == "" || claimed == a.serverID()) {
 				claimed = a.serverID()
 				continue
 			}
 			errs = append(errs, err, fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: this node belongs to cluster %s (from CLUSTER_ID or its data directory), but %s belongs to cluster %s",
-				errRefused, mine, list[i], a.ClusterID))
+				errRejected, clusterID, list[i], a.ClusterID))
 		}
 	}
 	return errors.Join(errs...)

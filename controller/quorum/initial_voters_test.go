@@ -21,14 +21,14 @@ type listed struct {
 	l      net.Listener
 	opened chan error
 	q      *Quorum
-	log    *heardLog
+	log    *capturedLog
 }
 
-// newListed makes a node with a listener of its own, whose list is set before it opens.
+// newListed creates a node with its own listener. Its list of servers is set before it opens.
 func newListed(t *testing.T, id int32) *listed {
 	n := newTestNode(t, env.NewMem())
 	n.id = id
-	return &listed{testNode: n, l: bubble.Listen(t), opened: make(chan error, 1), log: &heardLog{}}
+	return &listed{testNode: n, l: bubble.Listen(t), opened: make(chan error, 1), log: &capturedLog{}}
 }
 
 func (n *listed) address() string { return n.l.Addr().String() }
@@ -94,7 +94,7 @@ func sameCluster(t *testing.T, nodes ...*listed) {
 	}
 }
 
-func TestNodesThatNameOneAnotherFoundOneCluster(t *testing.T) {
+func TestListedNodesBootstrapOneCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		for i, n := range nodes {
@@ -109,7 +109,7 @@ func TestNodesThatNameOneAnotherFoundOneCluster(t *testing.T) {
 	})
 }
 
-func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
+func TestBootstrapWaitsForAllInitialVoters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		for _, n := range nodes[:2] {
@@ -135,7 +135,8 @@ func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
 	})
 }
 
-// dropProbes closes connections to l without a response, until each of the nodes has probed it in that many rounds.
+// dropProbes closes connections to l without a response, until each of the nodes has probed it the given number of
+// times.
 func dropProbes(t *testing.T, l net.Listener, rounds int, nodes ...int32) {
 	t.Helper()
 	stop := context.AfterFunc(testContext(t), func() { _ = l.Close() })
@@ -153,7 +154,7 @@ func dropProbes(t *testing.T, l net.Listener, rounds int, nodes ...int32) {
 	}
 }
 
-func TestAFounderStopsWaitingWhenItIsToldTo(t *testing.T) {
+func TestBootstrapWaitCanBeCancelled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -167,7 +168,7 @@ func TestAFounderStopsWaitingWhenItIsToldTo(t *testing.T) {
 	})
 }
 
-func TestNodesWithDifferentListsFoundNothing(t *testing.T) {
+func TestDifferentVoterListsPreventBootstrap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -185,7 +186,7 @@ func TestNodesWithDifferentListsFoundNothing(t *testing.T) {
 	})
 }
 
-func TestTwoNamesOfOneNodeAreNotTwoFounders(t *testing.T) {
+func TestBootstrapRejectsNodeListedTwice(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newListed(t, 1)
 		_, port, _ := net.SplitHostPort(n.address())
@@ -196,7 +197,7 @@ func TestTwoNamesOfOneNodeAreNotTwoFounders(t *testing.T) {
 	})
 }
 
-func TestANodeUnderAnotherNameThanItsOwnFindsItselfInTheList(t *testing.T) {
+func TestNodeRecognizesItsAliasInServerList(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		for i, n := range nodes {
@@ -224,15 +225,15 @@ func TestANodeUnderAnotherNameThanItsOwnFindsItselfInTheList(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsNotInTheListJoinsAndFoundsNothing(t *testing.T) {
+func TestUnlistedNodeJoinsInsteadOfBootstrapping(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
-		stranger := newListed(t, 4)
-		stranger.start(t.Context(), list...)
-		if err := <-stranger.opened; err != nil { // it waits for a cluster in WaitReady
+		unlisted := newListed(t, 4)
+		unlisted.start(t.Context(), list...)
+		if err := <-unlisted.opened; err != nil { // it waits for a cluster in WaitReady
 			t.Fatal(err)
 		}
-		if stranger.q.member() {
+		if unlisted.q.hasRaftState() {
 			t.Error("it founded a cluster alone")
 		}
 		for _, n := range nodes {
@@ -241,14 +242,14 @@ func TestANodeThatIsNotInTheListJoinsAndFoundsNothing(t *testing.T) {
 		for _, n := range nodes {
 			n.up()
 		}
-		if id := ready(t, stranger.q).Image().ClusterID(); id != nodes[0].q.Image().ClusterID() {
+		if id := ready(t, unlisted.q).Image().ClusterID(); id != nodes[0].q.Image().ClusterID() {
 			t.Errorf("it is of cluster %s", id)
 		}
 	})
 }
 
-// Two of three restart, and are in no cluster that they could name yet, when the third comes with an empty disk.
-func TestAnEmptyDiskIsNoFounderWhereOthersAreMembers(t *testing.T) {
+// Two of three nodes restart, and have not applied their cluster ID yet, when the third starts with an empty disk.
+func TestEmptyDiskDoesNotBootstrapBesideMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		for _, n := range nodes {
@@ -265,7 +266,7 @@ func TestAnEmptyDiskIsNoFounderWhereOthersAreMembers(t *testing.T) {
 		}
 		nodes[0].l = listenAt(t, list[0])
 		nodes[0].start(t.Context(), list...)
-		if err := <-nodes[0].opened; err != nil { // alone it leads nothing
+		if err := <-nodes[0].opened; err != nil { // alone it cannot become the leader
 			t.Fatal(err)
 		}
 		replaced := newListed(t, 3)
@@ -276,7 +277,7 @@ func TestAnEmptyDiskIsNoFounderWhereOthersAreMembers(t *testing.T) {
 		if err := <-replaced.opened; err != nil {
 			t.Fatal(err)
 		}
-		if replaced.q.member() {
+		if replaced.q.hasRaftState() {
 			t.Error("it founded a cluster with members of another")
 		}
 		nodes[1].l = listenAt(t, list[1])
@@ -289,8 +290,8 @@ func TestAnEmptyDiskIsNoFounderWhereOthersAreMembers(t *testing.T) {
 	})
 }
 
-// One founder has written the first configuration, the others crashed before they had.
-func TestFormingGoesOnAfterACrash(t *testing.T) {
+// One initial voter has written the initial configuration, and the others crashed before they had.
+func TestBootstrapResumesAfterCrash(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		for _, n := range nodes {
@@ -337,7 +338,7 @@ func firstConfiguration(nodes []*listed, list []string) (c raft.Configuration) {
 	return c
 }
 
-func TestFoundersWithDifferentClusterIDsAreToldSo(t *testing.T) {
+func TestBootstrapReportsDifferentClusterIDs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, list := newListedThree(t)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -358,7 +359,7 @@ func TestFoundersWithDifferentClusterIDsAreToldSo(t *testing.T) {
 	})
 }
 
-func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
+func TestConfiguredClusterIDIsKept(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text = fine"} {
 			n := newTestNode(t, env.NewMem())

@@ -13,48 +13,50 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxVoters is how many members get a vote by joining. Further ones are observers, unless they get one by request (voters.go): the leader
-// sends them the log as well, but waits for none of them. Beyond maxStandbys of those, brokers are no members (tree.go).
+// maxVoters is the max number of members that become voters by joining. Further members are observers, unless an
+// operator promotes them (voters.go): the leader replicates the log to them too, but does not wait for them. Beyond
+// maxObserverMembers observers, brokers are metadata followers instead of members (tree.go).
 const maxVoters = 5
 
 const (
-	joinTimeout  = 10 * time.Second
-	silentAfter  = 30 * time.Second
-	joinPause    = 100 * time.Millisecond
-	catchUpPause = 10 * time.Millisecond
+	joinTimeout         = 10 * time.Second
+	silentAfter         = 30 * time.Second
+	joinBackoff         = 100 * time.Millisecond
+	catchUpPollInterval = 10 * time.Millisecond
 )
 
-// join asks the members of a cluster to add this node, until the quorum's configuration has it with its current address and ServerID, or
-// it is told to follow. It returns false if the cluster rejects it, or the quorum closes.
+// join sends join requests until the Raft configuration has this node with its current address and server ID, or until
+// the leader directs it to be a metadata follower. It returns false if the cluster rejects the node, or if the quorum
+// closes.
 func (q *Quorum) join() bool {
 	for !q.joined() {
-		if q.leads() {
-			q.stream.retrying("quorum_join", q.storeOwnAddress())
-		} else if err := q.askToJoin(q.knownAddresses()); err != nil && !q.joined() {
+		if q.isActiveController() {
+			q.stream.reportRetry("quorum_join", q.storeOwnAddress())
+		} else if err := q.requestJoin(q.knownAddresses()); err != nil && !q.joined() {
 			q.options.Logger.Error("cannot join the cluster: request rejected", "error", err)
-			q.refuseJoin(err)
+			q.failJoin(err)
 			return false
 		}
 		if q.follower.view.Load() != nil {
 			return true
 		}
-		if !q.stream.pause(joinPause) {
+		if !q.stream.pause(joinBackoff) {
 			return false
 		}
 	}
 	return true
 }
 
-// refuseJoin makes WaitReady return an error.
-func (q *Quorum) refuseJoin(err error) {
+// failJoin makes WaitReady return an error. The first error is kept.
+func (q *Quorum) failJoin(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.joinRefused = cmp.Or(q.joinRefused, err)
+	q.joinErr = cmp.Or(q.joinErr, err)
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
 
-// joined returns true if the newest configuration in this node's log has this node with its current address.
+// joined reports whether the newest configuration in this node's log has this node with its current address.
 func (q *Quorum) joined() bool {
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
@@ -68,9 +70,10 @@ func (q *Quorum) joined() bool {
 	return false
 }
 
-// askToJoin sends a join request to one address after the other, until a member accepts it. The request is idempotent (roles.go), and only
-// joined says whether it has taken effect. askToJoin reports temporary failures itself, and returns a rejection if no member has accepted.
-func (q *Quorum) askToJoin(addresses []string) (rejection error) {
+// requestJoin sends a join request to each address in order, until a member accepts it. The request is idempotent
+// (roles.go), and only joined shows whether it has taken effect. requestJoin reports retriable errors itself. It
+// returns the first rejection if no member has accepted the request.
+func (q *Quorum) requestJoin(addresses []string) (rejection error) {
 	for _, address := range addresses {
 		if q.stream.isClosing() {
 			return nil
@@ -79,10 +82,11 @@ func (q *Quorum) askToJoin(addresses []string) (rejection error) {
 		case err == nil:
 			return nil
 		case errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration),
-			errors.Is(err, errRefused) && slices.Contains(q.configuredAddresses(), address): // a stored one may belong to another cluster by now
+			// Only a configured address counts, because a stored one may belong to another cluster by now.
+			errors.Is(err, errRejected) && slices.Contains(q.configuredAddresses(), address):
 			rejection = cmp.Or(rejection, err)
 		default:
-			q.stream.retrying("quorum_join", err, "member", address)
+			q.stream.reportRetry("quorum_join", err, "member", address)
 		}
 	}
 	return rejection
@@ -90,7 +94,7 @@ func (q *Quorum) askToJoin(addresses []string) (rejection error) {
 
 // sendJoin sends the request to one member, which forwards it to the leader.
 func (q *Quorum) sendJoin(address string) error {
-	conn, _, err := q.stream.call(address, "", purposeAsk, dialTimeout)
+	conn, _, err := q.stream.dialPeer(address, "", purposeRequest, dialTimeout)
 	if err != nil {
 		return err
 	}
@@ -98,37 +102,37 @@ func (q *Quorum) sendJoin(address string) error {
 	defer l.close()
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
-	if q.options.MayFollow && !q.member() {
-		if err := q.requestPlace(ctx, l, askPlace); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
+	if q.options.MayFollow && !q.hasRaftState() {
+		if err := q.sendJoinFrame(ctx, l, reqJoinOrFollow); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			return err
-		} // else the member or the leader is of an earlier release
+		} // otherwise the member or the leader runs a release without metadata followers
 	}
-	return q.requestPlace(ctx, l, askJoin)
+	return q.sendJoinFrame(ctx, l, reqJoin)
 }
 
-// requestPlace sends askJoin or askPlace.
-func (q *Quorum) requestPlace(ctx context.Context, l *link, kind byte) error {
-	f, err := l.ask(ctx, kind, q.joinRequest(), q.closing)
+// sendJoinFrame sends reqJoin or reqJoinOrFollow. If the response is a view, this node becomes a metadata follower.
+func (q *Quorum) sendJoinFrame(ctx context.Context, l *link, kind byte) error {
+	f, err := l.request(ctx, kind, q.joinRequest(), q.closing)
 	if err != nil {
 		return err
 	}
-	index, rest, ok := f.indexed()
+	index, payload, ok := f.splitIndex()
 	switch {
-	case f.kind == answerNotHere:
+	case f.kind == respNotLeader:
 		return errRetry
 	case !ok:
-		return errUnknown
-	case f.kind == answerFailure:
-		failure, bad := controller.DecodeError(rest)
-		return errors.Join(failure, bad)
-	case len(rest) > 0:
-		q.follower.needed.Store(index)
-		q.follower.see(rest)
+		return errUnknownOutcome
+	case f.kind == respFailure:
+		failure, decodeErr := controller.DecodeError(payload)
+		return errors.Join(failure, decodeErr)
+	case len(payload) > 0:
+		q.follower.committedIndex.Store(index)
+		q.follower.acceptView(payload)
 	}
 	return nil
 }
 
-// joinRequest returns the body of askJoin: whether this node wants to vote, its ServerID and its address.
+// joinRequest returns the body of reqJoin: whether this node wants to be a voter, its server ID and its address.
 func (q *Quorum) joinRequest() []byte {
 	vote := byte(1)
 	if q.options.Observer {
@@ -137,16 +141,16 @@ func (q *Quorum) joinRequest() []byte {
 	return append([]byte{vote, byte(len(q.id))}, string(q.id)+q.options.Advertise...)
 }
 
-// serveJoin adds a node to the quorum, or passes the request on to the leader.
+// serveJoin adds a node to the quorum, or forwards the request to the leader.
 func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	if len(f.body) < 2 || len(f.body) < 2+int(f.body[1]) {
-		return answerFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
+		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
 	vote, id, address := f.body[0] == 1, raft.ServerID(f.body[2:2+f.body[1]]), string(f.body[2+f.body[1]:])
 	if _, ok := nodeOf(id); !ok || len(address) > maxHelloText {
-		return answerFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
+		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
-	q.memberFoundAt(string(id), address)
+	q.recordAddress(string(id), address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	q.mu.Lock()
@@ -154,30 +158,35 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	q.mu.Unlock()
 	switch {
 	case leader.leading:
-		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == askPlace)
-		if err == errNoRoom {
-			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, q.servers()}.bytes(), nil)
+		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == reqJoinOrFollow)
+		if err == errQuorumFull {
+			return responseFrame(f, q.fsm.image.Load().LastIndex(), view{leader, q.servers()}.bytes(), nil)
 		}
 		if err == errRetry {
 			break
 		}
 		if err != nil {
-			q.stream.retrying("quorum_add_member", err, "node", id, "address", address)
-			return answerFrame(f, 0, nil, err)
+			q.stream.reportRetry("quorum_add_member", err, "node", id, "address", address)
+			return responseFrame(f, 0, nil, err)
 		}
-		return answerFrame(f, 0, nil, nil)
-	case leader.known && leader.server != string(q.id) && caller.serverID() == string(id): // it is passed on only once, so that it can't go in circles
-		answer, err := q.askLeader(ctx, q.commandLinks, leader, f.kind, f.body)
+		return responseFrame(f, 0, nil, nil)
+	// Only a request that comes from the joining node itself is forwarded, so that it cannot loop.
+	case leader.known && leader.server != string(q.id) && caller.serverID() == string(id):
+		resp, err := q.requestLeader(ctx, q.commandLink, leader, f.kind, f.body)
 		if err == nil {
-			answer.id = f.id
-			return answer
+			resp.id = f.id
+			return resp
 		}
 	}
-	return frame{id: f.id, kind: answerNotHere}
+	return frame{id: f.id, kind: respNotLeader}
 }
 
-// addMember makes a node a member, or updates the address of a member. A member with the same node id and another directory is removed
-// first: that directory was lost. errNoRoom: the node has to follow. errRetry: this node does not lead.
+// addMember adds a node to the quorum, or updates the address of a member. It returns errQuorumFull if the node must be
+// a metadata follower instead, and errRetry if this node is not the leader.
+//
+// A member with the same node ID and another directory ID has lost its disk, and is removed first. That needs more
+// evidence than a change of address: the old process must have stopped (hasStopped). In both cases an uncertain
+// checkTakeover is overruled once the member has not responded to this leader for silentAfter.
 func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
 	c, err := q.beginChange(ctx)
 	if err != nil {
@@ -200,13 +209,13 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	}
 	role := c.roleOfNew(id, wantsVote)
 	if mayFollow && mustFollow(q.fsm.image.Load(), c.intended(), id, role == controller.VoterRole) {
-		return errNoRoom
+		return errQuorumFull
 	}
-	if known && !q.hasEnded(old) {
+	if known && !q.hasStopped(old) {
 		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", node, old.ID, old.Address)
 	}
 	if !known && role == controller.ObserverRole && c.pending[node] == controller.NoRole {
-		return c.storeAddress(id, address) // a single entry, which needs no record
+		return c.storeAddress(id, address) // a single Raft entry, which needs no pending role
 	}
 	defer q.changes.roleStored()
 	if err := c.setPending(node, role); err != nil {
@@ -227,13 +236,14 @@ func sameNode(a, b raft.ServerID) bool {
 	return ok && also && x == y
 }
 
-// isSilent returns true if a member has not answered this leader for silentAfter.
+// isSilent reports whether a member has not responded to this leader for silentAfter. The time before this node became
+// the leader does not count.
 func (q *Quorum) isSilent(id raft.ServerID) bool {
 	q.mu.Lock()
 	last := q.leaderSince
 	q.mu.Unlock()
-	if p, ok := q.progress.of(id, q.raft.Load().CurrentTerm()); ok && p.answered.After(last) {
-		last = p.answered
+	if p, ok := q.progress.get(id, q.raft.Load().CurrentTerm()); ok && p.lastResponse.After(last) {
+		last = p.lastResponse
 	}
 	return q.options.Env.Clock.Now().Sub(last) > silentAfter
 }

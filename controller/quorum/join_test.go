@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// joiner opens a node with an empty disk that asks another to be taken in.
+// joiner opens a node with an empty disk, which sends its join request to via.
 func joiner(t *testing.T, id int32, via *Quorum, change func(*Options)) *Quorum {
 	t.Helper()
 	n := newTestNode(t, env.NewMem())
@@ -28,7 +28,7 @@ func joiner(t *testing.T, id int32, via *Quorum, change func(*Options)) *Quorum 
 	return n.open()
 }
 
-// awaitMembers waits until the leader counts so many voters and observers.
+// awaitMembers waits until the leader reports the given numbers of voters and observers.
 func awaitMembers(t *testing.T, q *Quorum, voters, observers int) controller.QuorumState {
 	t.Helper()
 	ctx := testContext(t)
@@ -43,7 +43,7 @@ func awaitMembers(t *testing.T, q *Quorum, voters, observers int) controller.Quo
 	}
 }
 
-func TestNodesJoinAQuorumOfOneAndTheSixthOnlyFollows(t *testing.T) {
+func TestSixthJoiningNodeBecomesObserver(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := ready(t, newTestNode(t, env.NewMem()).open())
 		register(t, first, 1)
@@ -57,7 +57,7 @@ func TestNodesJoinAQuorumOfOneAndTheSixthOnlyFollows(t *testing.T) {
 	})
 }
 
-func TestObserverFollowsAndPassesCommandsOn(t *testing.T) {
+func TestObserverReplicatesAndForwardsCommands(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := ready(t, newTestNode(t, env.NewMem()).open())
 		register(t, first, 1)
@@ -98,7 +98,7 @@ func TestVoterWithAWipedDiskComesBackAsANewMember(t *testing.T) {
 	})
 }
 
-func TestNodeIDOfALivingMemberIsNotGivenAway(t *testing.T) {
+func TestJoinWithNodeIDOfRunningMemberIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, member := leaderOf(t, quorums), followerOf(t, quorums)
@@ -123,7 +123,7 @@ func TestNodeOfAnotherClusterDoesNotJoin(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		n.id = 2
 		n.change = func(o *Options) { o.ClusterID, o.Join = "AQIDAAAAAAAAAAAAAAAAAA", []string{first.options.Advertise} }
-		if _, err := Open(context.Background(), n.options(bubble.Listen(t))); !errors.Is(err, errRefused) {
+		if _, err := Open(context.Background(), n.options(bubble.Listen(t))); !errors.Is(err, errRejected) {
 			t.Errorf("%v", err)
 		}
 		awaitMembers(t, first, 1, 0)

@@ -12,40 +12,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errNotSent: the request certainly did not reach the other node.
+// errNotSent means that the request certainly did not reach the other node.
 var errNotSent = errors.New("not sent")
 
 const (
-	dialTimeout   = 3 * time.Second // for the TCP connection, and for each round trip of the handshake
-	writeTimeout  = 5 * time.Second
-	maxLinkFlight = 1024 // requests on one connection that wait for their answers
+	dialTimeout     = 3 * time.Second // for the TCP connection, and for each round trip of the handshake
+	writeTimeout    = 5 * time.Second
+	maxLinkInFlight = 1024 // requests on one connection that wait for their responses
 )
 
-// link is a connection to another member's cluster listener with many requests in flight.
+// link is a client connection to another node's cluster listener. It multiplexes concurrent requests by their IDs.
 type link struct {
-	conn       net.Conn
-	writeToken chan struct{} // holds one token; a goroutine takes it to write
-	slots      chan struct{} // one for each request in flight
-	done       chan struct{} // closed when the connection has ended
-	standby    bool          // the link belongs to standby, which closes it
-	toldIndex  atomic.Uint64 // see follower.tellProgress
+	conn          net.Conn
+	writeToken    chan struct{} // a write lock that can be awaited with a context
+	slots         chan struct{} // semaphore for the requests in flight
+	done          chan struct{} // closed when the connection has ended
+	standby       bool          // the link belongs to standby, which closes it
+	reportedIndex atomic.Uint64 // see follower.reportProgress
 
 	mu      sync.Mutex
-	next    uint64
-	waiting map[uint64]chan frame
+	lastID  uint64
+	pending map[uint64]chan frame
 }
 
 func newLink(c net.Conn) *link {
 	l := &link{
-		conn: c, writeToken: make(chan struct{}, 1), slots: make(chan struct{}, maxLinkFlight), done: make(chan struct{}),
-		waiting: map[uint64]chan frame{},
+		conn: c, writeToken: make(chan struct{}, 1), slots: make(chan struct{}, maxLinkInFlight), done: make(chan struct{}),
+		pending: map[uint64]chan frame{},
 	}
 	l.writeToken <- struct{}{}
 	go l.read()
 	return l
 }
 
-// read passes answers to the requests that wait for them, until the connection ends.
+// read dispatches responses to the pending requests, until the connection ends.
 func (l *link) read() {
 	defer close(l.done)
 	defer l.conn.Close()
@@ -56,11 +56,11 @@ func (l *link) read() {
 			return
 		}
 		l.mu.Lock()
-		answer := l.waiting[f.id]
-		delete(l.waiting, f.id)
+		resp := l.pending[f.id]
+		delete(l.pending, f.id)
 		l.mu.Unlock()
-		if answer != nil {
-			answer <- f
+		if resp != nil {
+			resp <- f
 		}
 	}
 }
@@ -83,9 +83,9 @@ func (l *link) broken() bool {
 	}
 }
 
-// ask sends a request and waits for its answer, until ctx ends or abort is closed. The error is errNotSent if the request certainly did not
-// arrive. After any other error it may have arrived.
-func (l *link) ask(ctx context.Context, kind byte, body []byte, abort <-chan struct{}) (frame, error) {
+// request sends a request and waits for its response, until ctx ends or abort is closed. The error is errNotSent if the
+// request certainly did not arrive. After any other error it may have arrived.
+func (l *link) request(ctx context.Context, kind byte, body []byte, abort <-chan struct{}) (frame, error) {
 	select {
 	case l.slots <- struct{}{}:
 		defer func() { <-l.slots }()
@@ -95,37 +95,37 @@ func (l *link) ask(ctx context.Context, kind byte, body []byte, abort <-chan str
 		return frame{}, errNotSent
 	}
 	l.mu.Lock()
-	l.next++
-	id := l.next
-	answer := make(chan frame, 1)
-	l.waiting[id] = answer
+	l.lastID++
+	id := l.lastID
+	resp := make(chan frame, 1)
+	l.pending[id] = resp
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		delete(l.waiting, id)
+		delete(l.pending, id)
 		l.mu.Unlock()
 	}()
 	if err := l.write(ctx, frame{id, kind, body}); err != nil {
 		return frame{}, err
 	}
 	select {
-	case f := <-answer:
+	case f := <-resp:
 		return f, nil
 	case <-ctx.Done():
 		return frame{}, ctx.Err()
 	case <-abort:
-		return frame{}, errUnknown
+		return frame{}, errUnknownOutcome
 	case <-l.done:
 		select {
-		case f := <-answer: // it came just before the connection ended
+		case f := <-resp: // it arrived just before the connection ended
 			return f, nil
 		default:
-			return frame{}, errUnknown
+			return frame{}, errUnknownOutcome
 		}
 	}
 }
 
-// write sends a frame. Its only error is errNotSent, because the other node ignores a frame that is not complete.
+// write sends a frame. Its only error is errNotSent, because the other node ignores an incomplete frame.
 func (l *link) write(ctx context.Context, f frame) error {
 	select {
 	case <-l.writeToken:
@@ -143,22 +143,23 @@ func (l *link) write(ctx context.Context, f frame) error {
 	return nil
 }
 
-// links keeps at most one connection for a purpose, to the current leader.
-type links struct {
-	q       *Quorum
-	purpose byte
-	broken  func(server, address string) // called when a connection to a leader has ended without close; may be nil
+// leaderLink keeps at most one link for one purpose to the current leader, and replaces it when the leader changes.
+type leaderLink struct {
+	q        *Quorum
+	purpose  byte
+	onBroken func(server, address string) // called when a link that it has opened breaks; may be nil
 
 	mu      sync.Mutex
 	current *link
 	server  string
-	dialing chan struct{} // closed when the dial under way has ended
+	dialing chan struct{} // closed when the dial in progress has ended
 	dialed  string        // the server of that dial
 	closed  bool
 }
 
-// get returns the connection to a leader, and connects if there is none. Its only error is errNotSent.
-func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
+// get returns the link to a leader, and connects if there is none. Heartbeats use the standby link if it is open.
+// Concurrent callers share one dial. The only error is errNotSent.
+func (l *leaderLink) get(ctx context.Context, leader leadership) (*link, error) {
 	for {
 		l.mu.Lock()
 		if l.closed {
@@ -169,7 +170,7 @@ func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
 			defer l.mu.Unlock()
 			return l.current, nil
 		}
-		if ready := l.q.stream.standby.link(raft.ServerID(leader.server)); ready != nil && l.purpose == purposeAlive {
+		if ready := l.q.stream.standby.link(raft.ServerID(leader.server)); ready != nil && l.purpose == purposeHeartbeat {
 			defer l.mu.Unlock()
 			l.current.release()
 			l.current, l.server = ready, leader.server
@@ -200,7 +201,9 @@ func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
 	}
 }
 
-func (l *links) dial(leader leadership, done chan struct{}) {
+// dial connects to a leader and makes that the current link. It discards the connection if a dial to another leader has
+// begun meanwhile, or if get has adopted a standby link to the same leader.
+func (l *leaderLink) dial(leader leadership, done chan struct{}) {
 	defer close(done)
 	conn, err := l.connect(leader)
 	l.mu.Lock()
@@ -227,35 +230,35 @@ func (l *links) dial(leader leadership, done chan struct{}) {
 		return
 	}
 	l.current, l.server = next, leader.server
-	if l.purpose == purposeAlive {
-		_ = next.write(context.Background(), frame{kind: tellAddress, body: []byte(l.q.options.Advertise)})
+	if l.purpose == purposeHeartbeat {
+		_ = next.write(context.Background(), frame{kind: notifyAddress, body: []byte(l.q.options.Advertise)})
 	}
-	if l.broken != nil {
+	if l.onBroken != nil {
 		go func() {
 			<-next.done
 			l.mu.Lock()
-			byItself := l.current == next && !l.closed
+			unexpected := l.current == next && !l.closed
 			l.mu.Unlock()
-			if byItself {
-				l.broken(leader.server, leader.address)
+			if unexpected {
+				l.onBroken(leader.server, leader.address)
 			}
 		}()
 	}
 }
 
-func (l *links) connect(leader leadership) (net.Conn, error) {
+func (l *leaderLink) connect(leader leadership) (net.Conn, error) {
 	if conn := l.q.stream.spares.take(leader.server, l.purpose); conn != nil {
 		return conn, nil
 	}
-	conn, response, err := l.q.stream.call(leader.address, leader.server, l.purpose, dialTimeout)
-	if err == nil && l.purpose == purposeAlive {
+	conn, response, err := l.q.stream.dialPeer(leader.address, leader.server, l.purpose, dialTimeout)
+	if err == nil && l.purpose == purposeHeartbeat {
 		l.q.stream.standby.recordSession(raft.ServerID(leader.server), response)
 	}
 	return conn, err
 }
 
-// drop closes the connection if it leads to that server.
-func (l *links) drop(server string) {
+// drop releases the current link if it leads to the given server.
+func (l *leaderLink) drop(server string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.server == server {
@@ -264,7 +267,7 @@ func (l *links) drop(server string) {
 	}
 }
 
-func (l *links) close() {
+func (l *leaderLink) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true

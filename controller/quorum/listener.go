@@ -23,56 +23,58 @@ import (
 )
 
 const (
-	helloTimeout = 5 * time.Second
-	acceptPause  = 50 * time.Millisecond // after a failed accept, for example for lack of file descriptors
+	helloTimeout  = 5 * time.Second
+	acceptBackoff = 50 * time.Millisecond // after a failed accept, for example for lack of file descriptors
 )
 
-// stream is the cluster listener in the form that raft's transport needs. It returns connections on which both nodes have sent their hello.
+// stream is the cluster listener and its dialer. It implements raft.StreamLayer, and passes only connections that have
+// completed the hello handshake to Raft.
 type stream struct {
-	net        env.Net
-	gate       nodes.Gate
-	image      func() *controller.Image
-	callbacks  callbacks
-	listener   net.Listener
-	advertise  string
-	log        *slog.Logger
-	repeats    *repeatLimiter
-	self       func(caller string) hello      // the hello for a caller with that ServerID
-	founding   func() foundingState           // what the answer to a probe says about founding a cluster
-	serve      func(net.Conn, hello)          // handles the connections that are not for raft
-	serveTool  atomic.Pointer[func(net.Conn)] // nil: tools are refused
-	fence      *fence                         // nil on a stream that only dials
-	restores   *restoreGuard                  // likewise
-	claims     *claims
-	addresses  addressBook
-	standby    *standby // nil on a stream that only dials
-	spares     spares
-	roundTrips roundTrips
-	session    time.Duration                                   // broker.session.timeout.ms
-	onRetry    func(operation string, err error, attrs ...any) // Events.Retrying
+	net            env.Net
+	gate           nodes.Gate
+	image          func() *controller.Image
+	callbacks      callbacks
+	listener       net.Listener
+	advertise      string
+	log            *slog.Logger
+	repeats        *repeatLimiter
+	self           func(caller string) hello      // returns the hello for a caller with that server ID
+	bootstrapState func() bootstrapState          // for probe responses
+	serve          func(net.Conn, hello)          // handles the connections that are not for Raft
+	serveTool      atomic.Pointer[func(net.Conn)] // nil if Kafka's tools are rejected
+	fence          *voterFence                    // nil on a stream that only dials
+	restores       *restoreGuard                  // nil on a stream that only dials
+	claims         *claims
+	addresses      addressBook
+	standby        *standby // nil on a stream that only dials
+	spares         spares
+	roundTrips     roundTrips
+	session        time.Duration                                   // broker.session.timeout.ms
+	onRetry        func(operation string, err error, attrs ...any) // Events.Retrying
 
-	accepted    chan net.Conn
-	ctx         context.Context // see lifetime
-	cancel      context.CancelCauseFunc
-	closing     <-chan struct{} // of ctx
-	once        sync.Once
-	listenerErr error // result of closing the listener
-	running     sync.WaitGroup
-	refused     atomic.Pointer[error] // the last refusal that this node got from another
+	accepted      chan net.Conn
+	ctx           context.Context // see lifetime
+	cancel        context.CancelCauseFunc
+	closing       <-chan struct{} // of ctx
+	once          sync.Once
+	listenerErr   error // result of closing the listener
+	running       sync.WaitGroup
+	lastRejection atomic.Pointer[error] // the last one that this node has received
 }
 
-// errRefused: the other node refused the connection and said why, or it is not the node that was meant.
-var errRefused = errors.New("refused")
+// errRejected means that the other node responded to the handshake with a rejection, or that it is not the intended
+// node. Unlike ECONNREFUSED, it shows that a process is listening.
+var errRejected = errors.New("refused")
 
 func newStream(q *Quorum) *stream {
 	o := q.options
 	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
-		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}, refused: map[raft.ServerID]bool{}},
+		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}, notListening: map[raft.ServerID]bool{}},
 		ctx:     ctx, cancel: cancel, session: o.Defaults.Session(),
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
-		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
+		self: q.hello, bootstrapState: q.bootstrapper.state, serve: q.serve, fence: &voterFence{q: q, startedEmpty: !q.hasRaftState()}, claims: &claims{q: q},
 		accepted: make(chan net.Conn), closing: ctx.Done(), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
 	}
 }
@@ -94,9 +96,9 @@ func (s *stream) listen() {
 			return
 		}
 		if err != nil {
-			s.retrying("quorum_accept", err)
+			s.reportRetry("quorum_accept", err)
 			<-slots
-			if !s.pause(acceptPause) {
+			if !s.pause(acceptBackoff) {
 				return
 			}
 			continue
@@ -128,7 +130,7 @@ func (s *stream) isClosing() bool {
 	}
 }
 
-// pause waits. It returns false if the listener was closed meanwhile.
+// pause waits for d. It returns false if the listener was closed meanwhile.
 func (s *stream) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -140,7 +142,8 @@ func (s *stream) pause(d time.Duration) bool {
 	}
 }
 
-// handshake answers a caller's hello. It then passes the connection on, or closes it.
+// handshake authenticates an accepted connection and responds to its hello. It then passes the connection to the
+// handler for its purpose, or closes it.
 func (s *stream) handshake(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(helloTimeout))
 	if serve := s.serveTool.Load(); serve != nil {
@@ -156,23 +159,23 @@ func (s *stream) handshake(c net.Conn) {
 	if access == nodes.NoAccess {
 		return
 	}
-	answer := s.self(caller.serverID())
-	answer.Purpose = caller.Purpose
-	answer.Refusal = s.fence.refusal(caller)
-	if answer.Refusal == "" {
-		answer.Refusal = answer.refusal(caller)
+	resp := s.self(caller.serverID())
+	resp.Purpose = caller.Purpose
+	resp.Rejection = s.fence.rejection(caller)
+	if resp.Rejection == "" {
+		resp.Rejection = resp.rejection(caller)
 		s.claims.check(caller, peer.Authenticated())
 	}
-	answer.Info = s.info(caller)
+	resp.Info = s.info(caller)
 	challenge := ""
 	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
-		challenge = addChallenge(&answer)
+		challenge = addChallenge(&resp)
 	}
-	err := answer.write(c)
-	if answer.Refusal != "" {
-		s.warn(c, "connection rejected", "node", caller.NodeID, "reason", answer.Refusal)
+	err := resp.write(c)
+	if resp.Rejection != "" {
+		s.warn(c, "connection rejected", "node", caller.NodeID, "reason", resp.Rejection)
 	}
-	if err != nil || answer.Refusal != "" || caller.Purpose == purposeProbe {
+	if err != nil || resp.Rejection != "" || caller.Purpose == purposeProbe {
 		_ = c.Close()
 		return
 	}
@@ -198,22 +201,22 @@ func (s *stream) handshake(c net.Conn) {
 	}
 }
 
-// info returns what this node reports about itself to a caller.
+// info returns the nodeInfo for a hello response.
 func (s *stream) info(caller hello) nodeInfo {
 	n := nodeInfo{features: controller.SupportedFeatures(), restore: s.restores.describe(caller.NodeID)}
 	switch caller.Purpose {
 	case purposeProbe:
-		n.founding = s.founding()
-		n.hasFounding = true
-	case purposeAlive:
+		n.bootstrap = s.bootstrapState()
+		n.hasBootstrap = true
+	case purposeHeartbeat:
 		n.session = s.session
 		n.hasSession = true
 	}
 	return n
 }
 
-// authenticate secures an accepted connection and reads its hello. If the peer is not permitted that purpose, it closes the connection and
-// returns NoAccess.
+// authenticate secures an accepted connection and reads its hello. If the peer is not authorized for the hello's
+// purpose, it closes the connection and returns NoAccess.
 func (s *stream) authenticate(raw net.Conn) (net.Conn, hello, nodes.Peer, nodes.Access) {
 	var caller hello
 	c, peer, err := s.gate.Accept(raw)
@@ -232,18 +235,19 @@ func (s *stream) authenticate(raw net.Conn) (net.Conn, hello, nodes.Peer, nodes.
 	if permits(access, caller.Purpose) {
 		return c, caller, peer, access
 	}
-	// A refusal ends a node's attempt to join. One that has asked a broker in place of a controller must try its next address instead.
-	if access&nodes.CallbackAccess == 0 || caller.Purpose != purposeAsk {
-		_ = hello{Purpose: caller.Purpose, Refusal: reason}.write(c) // the connection is closed either way
+	// A rejection ends a node's attempt to join. A node that has sent its request to a broker instead of a controller
+	// must try its next address, so it gets no rejection.
+	if access&nodes.CallbackAccess == 0 || caller.Purpose != purposeRequest {
+		_ = hello{Purpose: caller.Purpose, Rejection: reason}.write(c) // the connection is closed either way
 	}
 	s.warn(c, "connection rejected", "reason", reason)
 	_ = c.Close()
 	return nil, caller, peer, nodes.NoAccess
 }
 
-// closeWithLog closes a connection after an error and logs the error. It does not log that the caller has closed the connection, as probes
-// do.
-func (s *stream) closeWithLog(c net.Conn, what string, err error) {
+// closeWithLog closes a connection after an error and logs the error. It logs nothing if the caller has closed the
+// connection, as probes do.
+func (s *stream) closeWithLog(c net.Conn, msg string, err error) {
 	_ = c.Close()
 	var failed *net.OpError
 	switch {
@@ -254,13 +258,13 @@ func (s *stream) closeWithLog(c net.Conn, what string, err error) {
 	case errors.As(err, &failed):
 		err = failed.Err // without the address, whose port differs each time
 	}
-	s.warn(c, what, "reason", err)
+	s.warn(c, msg, "reason", err)
 }
 
-// warn logs a line about a connection. It limits how often the same line is logged for one address, because clients try again without end.
-func (s *stream) warn(c net.Conn, what string, args ...any) {
+// warn logs a message about a connection. It rate-limits each message per host, because clients retry indefinitely.
+func (s *stream) warn(c net.Conn, msg string, args ...any) {
 	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-	skipped, ok := s.repeats.allow(fmt.Sprint(what, host, args))
+	skipped, ok := s.repeats.allow(fmt.Sprint(msg, host, args))
 	if !ok {
 		return
 	}
@@ -268,7 +272,7 @@ func (s *stream) warn(c net.Conn, what string, args ...any) {
 	if skipped > 0 {
 		args = append(args, "repeated", skipped)
 	}
-	s.log.Warn("cluster listener: "+what, args...)
+	s.log.Warn("cluster listener: "+msg, args...)
 }
 
 // connect opens an authenticated connection to a cluster listener. timeout applies to each round trip.
@@ -279,25 +283,28 @@ func (s *stream) connect(address, wanted string, purpose byte, timeout time.Dura
 	c, err := s.gate.Connect(to, func() (net.Conn, error) { return s.dial(address, timeout) })
 	if errors.Is(err, nodes.ErrHandshake) {
 		if err = fmt.Errorf("%s: %w", address, err); errors.Is(err, nodes.ErrSecret) {
-			err = fmt.Errorf("%w: %w", errRefused, err)
+			err = fmt.Errorf("%w: %w", errRejected, err)
 		}
-		s.refused.Store(&err)
+		s.lastRejection.Store(&err)
 	}
 	return c, err
 }
 
-// call connects to a cluster listener and exchanges hellos. If the wanted server was found at another address, it tries that first.
-func (s *stream) call(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
+// dialPeer connects to a cluster listener and exchanges hellos. wanted is the server ID that must respond, or empty to
+// accept any. If that server was discovered at another address, dialPeer tries that address first. After a rejection it
+// returns the response along with the error.
+func (s *stream) dialPeer(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
 	if found := s.addresses.lookup(wanted); found != "" && found != address {
-		if c, answer, err := s.callAt(found, wanted, purpose, timeout); err == nil {
-			return c, answer, nil
+		if c, resp, err := s.dialPeerAt(found, wanted, purpose, timeout); err == nil {
+			return c, resp, nil
 		}
 		s.addresses.forget(wanted)
 	}
-	return s.callAt(address, wanted, purpose, timeout)
+	return s.dialPeerAt(address, wanted, purpose, timeout)
 }
 
-func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
+// dialPeerAt is like dialPeer, but ignores discovered addresses.
+func (s *stream) dialPeerAt(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
 	c, err := s.connect(address, wanted, purpose, timeout)
 	if err != nil {
 		return nil, hello{}, err
@@ -305,39 +312,40 @@ func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Durat
 	me := s.self("")
 	me.Purpose, me.Wanted = purpose, wanted
 	if s.fence != nil {
-		me.Refusal = s.fence.history()
+		me.Rejection = s.fence.history()
 	}
 	err = me.write(c)
-	var answer hello
+	var resp hello
 	if err == nil {
-		answer, err = readHelloResponse(c)
+		resp, err = readHelloResponse(c)
 	}
 	switch {
 	case err != nil:
-	case answer.Refusal != "":
+	case resp.Rejection != "":
 		if s.fence != nil {
-			s.fence.checkResponse(address, answer)
+			s.fence.checkResponse(address, resp)
 		}
-		err = fmt.Errorf("%w: %s responded: %s", errRefused, address, answer.Refusal)
-	case me.ClusterID != "" && answer.ClusterID != "" && me.ClusterID != answer.ClusterID:
-		err = fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: %s belongs to cluster %s, this node to %s", errRefused, address, answer.ClusterID, me.ClusterID)
-	case wanted != "" && answer.serverID() != wanted:
-		err = fmt.Errorf("%w: %s is %s, not %s", errRefused, address, answer.serverID(), wanted)
+		err = fmt.Errorf("%w: %s responded: %s", errRejected, address, resp.Rejection)
+	case me.ClusterID != "" && resp.ClusterID != "" && me.ClusterID != resp.ClusterID:
+		err = fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: %s belongs to cluster %s, this node to %s", errRejected, address, resp.ClusterID, me.ClusterID)
+	case wanted != "" && resp.serverID() != wanted:
+		err = fmt.Errorf("%w: %s is %s, not %s", errRejected, address, resp.serverID(), wanted)
 	default:
-		err = s.restores.checkResponse(address, answer)
+		err = s.restores.checkResponse(address, resp)
 	}
 	if err != nil {
-		if errors.Is(err, errRefused) {
-			s.refused.Store(&err)
+		if errors.Is(err, errRejected) {
+			s.lastRejection.Store(&err)
 		}
-		return nil, answer, errors.Join(err, c.Close())
+		return nil, resp, errors.Join(err, c.Close())
 	}
-	s.callbacks.record(address, answer)
+	s.callbacks.record(address, resp)
 	_ = c.SetDeadline(time.Time{})
-	return c, answer, nil
+	return c, resp, nil
 }
 
-// Dial is as raft.StreamLayer says; the address is "ServerID@host:port" (transport.go).
+// Dial implements raft.StreamLayer. The address has the form "serverID@host:port" (addressFor). Dial uses a spare
+// connection if there is one.
 func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	wanted, hostPort, ok := strings.Cut(string(address), "@")
 	if !ok {
@@ -346,14 +354,14 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	if c := s.spares.take(wanted, purposeRaft); c != nil {
 		return c, nil
 	}
-	c, _, err := s.call(hostPort, wanted, purposeRaft, min(timeout, dialTimeout))
+	c, _, err := s.dialPeer(hostPort, wanted, purposeRaft, min(timeout, dialTimeout))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		s.claims.redial(wanted, hostPort)
 	}
 	return c, err
 }
 
-// Accept is as net.Listener says.
+// Accept implements net.Listener.
 func (s *stream) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.accepted:
@@ -363,7 +371,7 @@ func (s *stream) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is as net.Listener says.
+// Close implements net.Listener.
 func (s *stream) Close() error {
 	err := s.closeListener()
 	s.running.Wait()
@@ -379,7 +387,7 @@ func (s *stream) closeListener() error {
 	return s.listenerErr
 }
 
-// Addr is the address that other nodes use.
+// Addr returns the advertised address.
 func (s *stream) Addr() net.Addr { return address(s.advertise) }
 
 type address string

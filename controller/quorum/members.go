@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Members maps the ids of the quorum's members to whether they vote, according to this node's log. Unlike Describe it needs no leader. It is
-// empty on a broker that follows the metadata without being a member.
+// Members maps the node IDs of the quorum's members to whether they are voters, according to this node's log. Unlike
+// Describe it needs no leader. On a metadata follower, it reports all members in the last view as voters.
 func (q *Quorum) Members() map[int32]bool {
 	members := map[int32]bool{}
 	for _, s := range q.servers() {
@@ -19,4 +19,4 @@ func (q *Quorum) Members() map[int32]bool {
 }
 
 // IsRejection reports whether an error of CallBroker means that a node responded but did not accept the connection.
-func IsRejection(err error) bool { return errors.Is(err, errRefused) }
+func IsRejection(err error) bool { return errors.Is(err, errRejected) }

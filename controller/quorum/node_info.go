@@ -8,23 +8,24 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// nodeInfo is what a node reports about itself in a hello response. It is sent as lines of text, in the field that a request uses for
-// hello.Wanted. Each part is optional, because earlier releases omit it. docs/format/hello.md describes the lines.
+// nodeInfo is the information that a node reports about itself in a hello response. It is sent as lines of text, in the
+// field that a request uses for hello.Wanted. Each part is optional, because earlier releases omit it.
+// docs/format/hello.md describes the lines.
 type nodeInfo struct {
 	features []controller.FeatureRange
 
-	// founding is sent in response to purposeProbe.
-	founding    foundingState
-	hasFounding bool
+	// bootstrap is sent in response to purposeProbe.
+	bootstrap    bootstrapState
+	hasBootstrap bool
 
 	// restore is sent by a node that has been in a cluster.
 	restore *restoreInfo
 
-	// session is the node's broker.session.timeout.ms. It is sent in response to purposeAlive.
+	// session is the node's broker.session.timeout.ms. It is sent in response to purposeHeartbeat.
 	session    time.Duration
 	hasSession bool
 
-	// challenge, unless empty, asks the caller to confirm a raft connection (callback.go).
+	// challenge, unless empty, must be confirmed by the caller before its Raft connection is accepted (callback.go).
 	challenge string
 }
 
@@ -45,8 +46,8 @@ const (
 // number, and read the challenge up to the end of the text. So a new line goes before the challenge.
 func (n nodeInfo) encode() string {
 	lines := []string{controller.FormatFeatures(n.features)}
-	if n.hasFounding {
-		lines = append(lines, n.founding.text())
+	if n.hasBootstrap {
+		lines = append(lines, n.bootstrap.text())
 	}
 	if r := n.restore; r != nil {
 		line := restoreLine + "=" + r.id
@@ -81,7 +82,7 @@ func parseNodeInfo(text string) nodeInfo {
 		case name == challengeLine:
 			n.challenge = value
 		case i == 0:
-			n.founding, n.hasFounding = parseFounding(line)
+			n.bootstrap, n.hasBootstrap = parseBootstrapState(line)
 		}
 	}
 	return n

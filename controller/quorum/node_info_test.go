@@ -15,11 +15,11 @@ func TestNodeInfoKeepsItsWireFormat(t *testing.T) {
 	features := []controller.FeatureRange{{Name: "a", Min: 0, Max: 4}, {Name: "b.version", Min: 1, Max: 2}}
 	for text, info := range map[string]nodeInfo{
 		"":                        {},
-		"\nnew 0123456789abcdef ": {founding: foundingState{list: "0123456789abcdef"}, hasFounding: true},
+		"\nnew 0123456789abcdef ": {bootstrap: bootstrapState{voterList: "0123456789abcdef"}, hasBootstrap: true},
 		"\nmember 01-kafka@3.77 id=with space\nrestore=none /12": {
-			founding:    foundingState{member: true, list: "01-kafka", clusterID: "id=with space", kafkaEnd: KafkaEnd{Epoch: 3, Offset: 77}},
-			hasFounding: true,
-			restore:     &restoreInfo{id: "none", state: "/12"},
+			bootstrap:    bootstrapState{member: true, voterList: "01-kafka", clusterID: "id=with space", kafkaEnd: KafkaEnd{Epoch: 3, Offset: 77}},
+			hasBootstrap: true,
+			restore:      &restoreInfo{id: "none", state: "/12"},
 		},
 		"\nrestore=00ff":                               {restore: &restoreInfo{id: "00ff"}},
 		"\nrestore=none /\nsession=9000":               {restore: &restoreInfo{id: "none", state: "/"}, session: 9 * time.Second, hasSession: true},

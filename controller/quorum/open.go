@@ -18,27 +18,28 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Sizes and times, the same for a quorum of one and of five.
+// Raft's settings, which are the same for a quorum of one and of five.
 const (
-	// commitTimeout is also how often an idle leader writes to each follower: 5 ms would take a tenth of a core for two of them.
-	// driver.announceCommit tells them of commits sooner.
+	// commitTimeout is also how often an idle leader writes to each follower: 5 ms would cost a tenth of a core for two
+	// followers. driver.announceCommit notifies them of commits sooner.
 	commitTimeout = 50 * time.Millisecond
 
 	snapshotInterval  = 30 * time.Second
 	snapshotThreshold = 4096 // entries since the last snapshot; see also snapshotTrigger
-	trailingLogs      = 256  // entries kept behind a snapshot for followers that are a little late
+	trailingLogs      = 256  // entries kept before a snapshot, for followers that lag slightly
 
-	stepDownTimeout = time.Second // without the time for the network
+	stepDownTimeout = time.Second // excluding the time for the network
 	stepDownPoll    = 10 * time.Millisecond
 
-	minFree = 4 << 20 // bytes; less is a full disk
+	minFreeBytes = 4 << 20 // with less free space, the disk counts as full
 
-	// raftProtocol is named, not raft's newest: members of two releases must understand each other while a cluster is upgraded.
+	// raftProtocol is pinned instead of following the library's newest version, because members of two releases must
+	// interoperate during a rolling upgrade.
 	raftProtocol raft.ProtocolVersion = 3
 )
 
-// Open starts this node's part of the quorum. It returns before a leader is known: see WaitReady. A node that founds a
-// cluster with others waits here until all of them are ready, or ctx ends.
+// Open starts this node's part of the quorum. It returns before a leader is known: see [Quorum.WaitReady]. On a node
+// that bootstraps a cluster with others, it blocks until all initial voters respond, or until ctx ends.
 func Open(ctx context.Context, o Options) (*Quorum, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -48,7 +49,7 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	}
 	for _, v := range o.Voters {
 		if v.NodeID == o.NodeID {
-			o.Advertise = v.Address // as the others have it
+			o.Advertise = v.Address // the address by which the other voters know this node
 		}
 	}
 	if o.Listener == nil {
@@ -57,15 +58,15 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	q := &Quorum{
 		options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)),
 		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
-		served: map[*served]bool{}, changes: newChangeQueue(),
+		inbound: map[*inboundConn]bool{}, changes: newChangeQueue(),
 	}
 	var process [8]byte
 	o.Env.Rand.Read(process[:])
 	q.options.process = binary.BigEndian.Uint64(process[:]) | 1
 	q.follower.q = q
-	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
-	q.commandLinks = &links{q: q, purpose: purposeAsk}
-	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
+	q.bootstrapper = bootstrapper{q: q, selfInServers: slices.Contains(o.Servers, o.Advertise)}
+	q.commandLink = &leaderLink{q: q, purpose: purposeRequest}
+	q.heartbeatLink = &leaderLink{q: q, purpose: purposeHeartbeat, onBroken: func(server, address string) {
 		q.spawn(func() { q.replaceLeaderIfDead(server, address) })
 	}}
 	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
@@ -81,14 +82,16 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	return q, nil
 }
 
-// ErrNoState: the directory must hold metadata (Options.MustExist), but is empty.
+// ErrNoState means that the directory must hold metadata (Options.MustExist), but is empty.
 var ErrNoState = errors.New("no metadata")
 
+// serverID returns a node's Raft server ID, "nodeID.directoryID". A node that has lost its disk has a new directory ID,
+// so Raft treats it as another server and does not assume that it has the old one's votes and entries.
 func serverID(node int32, directory [16]byte) string {
 	return fmt.Sprintf("%d.%s", node, kafkaproto.TopicID(directory))
 }
 
-// nodeOf returns the node id in a ServerID.
+// nodeOf returns the node ID in a server ID.
 func nodeOf(id raft.ServerID) (int32, bool) {
 	node, _, ok := strings.Cut(string(id), ".")
 	n, err := strconv.ParseInt(node, 10, 32)
@@ -112,7 +115,7 @@ func (q *Quorum) openDirectory() (err error) {
 	return err
 }
 
-// config is raft's configuration.
+// config returns Raft's configuration.
 func (q *Quorum) config() *raft.Config {
 	c := raft.DefaultConfig()
 	c.ProtocolVersion = raftProtocol
@@ -140,7 +143,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if reason, fenced, err := readMarker(&q.options, fencedFile); err != nil || fenced {
 		return cmp.Or(err, errors.New(reason))
 	}
-	// The snapshot says which voters are fenced, so it is needed before the first connection.
+	// The snapshot lists the fenced voters, so it must be loaded before the first connection.
 	if _, err := q.snapshots.restoreNewest(q.fsm); err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
@@ -151,14 +154,14 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.stream.running.Go(q.stream.listen)
 	config := q.config()
 	q.progress.now = q.options.Env.Clock.Now
-	q.progress.end = func() uint64 {
-		last, _ := q.store.LastIndex() // it has no error
+	q.progress.lastIndex = func() uint64 {
+		last, _ := q.store.LastIndex() // never fails
 		return last
 	}
-	votes := &voteGuard{q: q, active: q.member()}
+	votes := &voteGuard{q: q, active: q.hasRaftState()}
 	q.transport = newTransport(q.stream, q, votes, config.Logger)
-	q.store.synced = q.transport.election.observeSync
-	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
+	q.store.synced = q.transport.electionTimeout.observeSync
+	if err := errors.Join(q.bootstrapper.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
 	}
 	if err := q.bootstrap(ctx); err != nil {
@@ -172,7 +175,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
 	q.raft.Store(r)
-	q.transport.election.start(r)
+	q.transport.electionTimeout.start(r)
 	r.RegisterObserver(raft.NewObserver(q.driver.observed, false, nil))
 	q.running.Add(1)
 	go q.driver.run()
@@ -191,10 +194,11 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	return nil
 }
 
-// bootstrap writes the first members into a new directory, if this node founds a cluster. It refuses a directory that lacks its metadata.
+// bootstrap writes the initial Raft configuration into a new directory, if this node is an initial voter. It returns an
+// error for a directory that has lost its metadata.
 func (q *Quorum) bootstrap(ctx context.Context) error {
 	empty := q.store.empty()
-	if any, err := q.snapshots.any(); err != nil || any && empty {
+	if hasSnapshot, err := q.snapshots.exists(); err != nil || hasSnapshot && empty {
 		return errors.Join(err, fmt.Errorf("%s has a snapshot but no log", q.options.Dir))
 	}
 	if q.options.MustExist && empty {
@@ -203,10 +207,10 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	if err := q.stream.claims.await(ctx); err != nil {
 		return err
 	}
-	if q.member() || len(q.follower.remembered()) > 0 {
+	if q.hasRaftState() || len(q.follower.storedAddresses()) > 0 {
 		return nil
 	}
-	servers, err := q.founding.firstMembers(ctx)
+	servers, err := q.bootstrapper.initialMembers(ctx)
 	if err != nil || servers == nil {
 		return err
 	}
@@ -214,8 +218,8 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// others returns the addresses of the members that this node can ask to add it.
-func (q *Quorum) others() []string {
+// seedAddresses returns the configured addresses of other nodes, to which this node can send a join request.
+func (q *Quorum) seedAddresses() []string {
 	addresses := slices.Clone(q.options.Join)
 	for _, v := range q.options.Voters {
 		if v.NodeID != q.options.NodeID {
@@ -236,12 +240,13 @@ func onlyVoter(c raft.Configuration, id raft.ServerID) bool {
 	return self && voters == 1
 }
 
-// hello returns what this node says about itself on the cluster listener.
+// hello returns this node's hello: a response to the caller with that server ID, or a request if caller is empty.
 func (q *Quorum) hello(caller string) hello {
 	h := hello{ClusterID: q.fsm.image.Load().ClusterID(), NodeID: q.options.NodeID, DirectoryID: q.options.DirectoryID}
-	if h.ClusterID == "" && (caller == "" || q.member()) {
-		// The given id keeps other clusters from adding this node. A member must send it too: right after a start the image does not have
-		// the id yet, and founders would take the directory for a new one.
+	if h.ClusterID == "" && (caller == "" || q.hasRaftState()) {
+		// In a request, the configured cluster ID keeps other clusters from adding this node. A member must also send
+		// it in responses: right after a start its image has no cluster ID yet, and initial voters would mistake the
+		// directory for a new one.
 		h.ClusterID = q.options.ClusterID
 	}
 	if caller != "" {
@@ -261,8 +266,8 @@ func (q *Quorum) diskFull(full bool) {
 	}
 }
 
-// Close stops the quorum on this node and closes the listener. After a fatal error it returns at once, and goroutines that are blocked
-// stay.
+// Close transfers the leadership if this node has it, stops the quorum on this node, and closes the listener. After a
+// fatal error it returns at once, and leaves the blocked goroutines behind.
 func (q *Quorum) Close() error {
 	var err error
 	q.once.Do(func() {
@@ -274,14 +279,15 @@ func (q *Quorum) Close() error {
 
 func (q *Quorum) close() error {
 	close(q.closing)
-	_ = q.stream.closeListener() // first: nodes that lose their connection probe whether a process still listens here
+	// The listener closes first, so that the probes of nodes that lose their connection are refused (isDead).
+	_ = q.stream.closeListener()
 	q.closeMemberConns()
 	if q.fatal.failed() || q.fs.full() {
 		q.fs.close()
 		go q.feed.close()
 		return q.transport.Close()
 	}
-	err := q.raft.Load().Shutdown().Error() // closes the transport, and that the stream
+	err := q.raft.Load().Shutdown().Error() // closes the transport, which closes the stream
 	q.feed.close()
 	q.running.Wait()
 	q.fs.close()
@@ -315,7 +321,7 @@ func (q *Quorum) StepDown() {
 			}
 			return
 		case <-poll.C:
-			if p, _ := q.progress.of(to.ID, term); p.failed {
+			if p, _ := q.progress.get(to.ID, term); p.failed {
 				return
 			}
 		case <-timeout:
@@ -324,7 +330,7 @@ func (q *Quorum) StepDown() {
 	}
 }
 
-// abandon closes what Open had opened before it failed.
+// abandon releases the resources of an Open that has failed.
 func (q *Quorum) abandon() error {
 	close(q.closing)
 	q.closeMemberConns()

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// From an empty directory on a real disk to a leader that has made its cluster: part of the 200 ms from exec to the first
-// acknowledged message.
+// BenchmarkFirstStart measures the time from an empty directory on a real disk to a leader that has created its
+// cluster. It is part of the 200 ms from exec to the first acknowledged message.
 func BenchmarkFirstStart(b *testing.B) {
 	for range b.N {
 		e := env.System()

@@ -7,43 +7,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progress records how much of the log the other members have. raft does not offer this, so the transport takes it from their answers to
-// the leader.
+// progress tracks how much of the log each member has replicated. Raft does not expose this, so the leader's transport
+// derives it from the AppendEntries responses.
 type progress struct {
-	mu      sync.Mutex
-	now     func() time.Time
-	end     func() uint64 // index of this node's last entry
-	members map[raft.ServerID]memberProgress
+	mu        sync.Mutex
+	now       func() time.Time
+	lastIndex func() uint64 // index of this node's last entry
+	members   map[raft.ServerID]memberProgress
 }
 
 type memberProgress struct {
-	term     uint64
-	match    uint64 // index of the last entry that it certainly has; 0 if that is not known
-	answered time.Time
-	caughtUp time.Time // when it last had all that the leader had
-	asked    time.Time // when the newest request that it has answered was sent
-	failed   bool      // a request has failed since the last response
+	term          uint64
+	match         uint64 // index of the last entry that it is known to have; 0 if unknown
+	lastResponse  time.Time
+	caughtUp      time.Time // when it last had the leader's whole log
+	ackedSendTime time.Time // when the newest request that it has responded to was sent
+	failed        bool      // a request has failed since the last response
 }
 
-// note records a member's answer. sent is when the request was sent.
-func (p *progress) note(id raft.ServerID, sent time.Time, asked *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) {
-	if answer.Term > asked.Term {
+// record records a member's response. sent is when the request was sent. A response with a higher term is ignored,
+// because that member no longer accepts this leader.
+func (p *progress) record(id raft.ServerID, sent time.Time, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Term > req.Term {
 		return
 	}
-	now, end := p.now(), p.end()
+	now, end := p.now(), p.lastIndex()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.members[id]
-	if m.term != asked.Term {
-		m = memberProgress{term: asked.Term}
+	if m.term != req.Term {
+		m = memberProgress{term: req.Term}
 	}
-	m.answered = now
+	m.lastResponse = now
 	m.failed = false
-	if sent.After(m.asked) {
-		m.asked = sent
+	if sent.After(m.ackedSendTime) {
+		m.ackedSendTime = sent
 	}
-	if answer.Success && asked.PrevLogEntry+uint64(len(asked.Entries)) > m.match {
-		m.match = asked.PrevLogEntry + uint64(len(asked.Entries))
+	if resp.Success && req.PrevLogEntry+uint64(len(req.Entries)) > m.match {
+		m.match = req.PrevLogEntry + uint64(len(req.Entries))
 	}
 	if m.match >= end {
 		m.caughtUp = now
@@ -54,7 +55,7 @@ func (p *progress) note(id raft.ServerID, sent time.Time, asked *raft.AppendEntr
 	p.members[id] = m
 }
 
-func (p *progress) noteFailure(id raft.ServerID) {
+func (p *progress) recordFailure(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m, ok := p.members[id]; ok {
@@ -63,15 +64,16 @@ func (p *progress) noteFailure(id raft.ServerID) {
 	}
 }
 
-func (p *progress) of(id raft.ServerID, term uint64) (memberProgress, bool) {
+// get returns a member's progress, and whether it was recorded in the given term.
+func (p *progress) get(id raft.ServerID, term uint64) (memberProgress, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m, ok := p.members[id]
 	return m, ok && m.term == term
 }
 
-// last returns the index of the last entry that a member certainly had when it answered last.
-func (p *progress) last(id raft.ServerID) uint64 {
+// matchIndex returns the index of the last entry that a member is known to have, as of its last response.
+func (p *progress) matchIndex(id raft.ServerID) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.members[id].match
@@ -90,25 +92,26 @@ func (p *progress) removeOthers(servers []raft.Server) {
 	}
 }
 
-// pipeline is raft's pipeline, and also records the answers in progress. It takes the time of sending from progress's clock, because raft
-// uses another clock, and times of two clocks can't be compared.
+// pipeline wraps Raft's AppendPipeline to record the responses in progress. It takes the send times from progress's
+// clock, because Raft uses another clock, whose times are not comparable.
 //
-// At most two requests with entries are in flight. Each costs the member a sync, so one with a slow disk must get them in larger batches.
+// At most two requests with entries are in flight. Each costs the member a sync, so a member with a slow disk must get
+// its entries in larger requests.
 type pipeline struct {
 	raft.AppendPipeline
-	now      func() time.Time
-	sent     sync.Map      // *raft.AppendEntriesRequest -> time.Time
-	writing  chan struct{} // holds a token for a request with entries
-	rejected chan struct{} // closed after a failed request, when raft stops reading answers
-	answers  chan raft.AppendFuture
-	closing  chan struct{}
-	once     sync.Once
+	now       func() time.Time
+	sent      sync.Map      // *raft.AppendEntriesRequest -> time.Time
+	writing   chan struct{} // holds a token for a request with entries
+	rejected  chan struct{} // closed after a failed request, when Raft stops reading responses
+	responses chan raft.AppendFuture
+	closing   chan struct{}
+	once      sync.Once
 }
 
 func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeline {
 	out := &pipeline{
 		AppendPipeline: inner, now: p.now, writing: make(chan struct{}, 1), rejected: make(chan struct{}),
-		answers: make(chan raft.AppendFuture), closing: make(chan struct{}),
+		responses: make(chan raft.AppendFuture), closing: make(chan struct{}),
 	}
 	reject := sync.OnceFunc(func() { close(out.rejected) })
 	go func() {
@@ -117,7 +120,7 @@ func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeli
 			case f := <-inner.Consumer():
 				sent, ok := out.sent.LoadAndDelete(f.Request())
 				if f.Error() == nil && ok {
-					p.note(id, sent.(time.Time), f.Request(), f.Response())
+					p.record(id, sent.(time.Time), f.Request(), f.Response())
 				}
 				if f.Error() != nil || !f.Response().Success {
 					reject()
@@ -131,7 +134,7 @@ func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeli
 					}
 				}
 				select {
-				case out.answers <- f:
+				case out.responses <- f:
 				case <-out.closing:
 					return
 				}
@@ -143,7 +146,7 @@ func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeli
 	return out
 }
 
-// AppendEntries is as raft.AppendPipeline says.
+// AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.sent.Store(args, p.now())
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
@@ -161,10 +164,10 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return f, nil
 }
 
-// Consumer is as raft.AppendPipeline says.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+// Consumer implements raft.AppendPipeline.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-// Close is as raft.AppendPipeline says.
+// Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error {
 	p.once.Do(func() { close(p.closing) })
 	return p.AppendPipeline.Close()

@@ -16,68 +16,78 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// Voter is a node that votes, named as in controller.quorum.voters.
+// Voter is an entry of controller.quorum.voters.
 type Voter struct {
 	NodeID  int32
 	Address string
 }
 
-// Options of Open.
+// Options configures [Open].
 type Options struct {
 	Env         env.Env
-	Dir         string // DIR/raft; made if it is missing
+	Dir         string // DIR/raft; created if it is missing
 	NodeID      int32
-	DirectoryID [16]byte     // of meta.properties; with NodeID it names the voter
-	Listener    net.Listener // cluster listener, owned by the quorum from here on
-	// Channel encrypts what nodes say, and keeps out whoever lacks the cluster's secret. nil: neither.
+	DirectoryID [16]byte     // from meta.properties; with NodeID it forms the Raft server ID
+	Listener    net.Listener // the cluster listener, which the quorum takes ownership of
+	// Channel encrypts the traffic between nodes, and rejects peers that lack the cluster's secret. If it is nil,
+	// neither happens.
 	Channel *nodes.Channel
-	// Policy adds certificates, and limits what each peer may do. nil: Channel alone decides.
+	// Policy adds certificate authentication, and limits what each peer may do. If it is nil, only Channel applies.
 	Policy    nodes.Policy
-	Advertise string  // host:port at which other nodes reach Listener; its own address if empty
-	Voters    []Voter // if empty, only this node
-	// Join names members of a cluster, host:port of their cluster listeners, that this node asks to add it. A directory
-	// that is in a quorum already stays in it.
+	Advertise string  // host:port at which other nodes reach Listener; defaults to its address
+	Voters    []Voter // controller.quorum.voters; may be empty
+	// Join lists the cluster listeners (host:port) of existing members, to which this node sends its join request. A
+	// directory that already belongs to a quorum stays in that quorum.
 	Join []string
-	// Servers are all addresses in controller.quorum.bootstrap.servers. If this node's own is among them, its directory is new and
-	// so are those of all others, they found a cluster together.
+	// Servers lists all addresses in controller.quorum.bootstrap.servers. If this node is among them and all of them
+	// have new directories, they bootstrap a cluster together.
 	Servers  []string
-	Observer bool // don't vote, only follow
-	// MayFollow: this node registers a broker with its Site, so it need not be a member of a large cluster's quorum (tree.go).
+	Observer bool // join as a non-voter
+	// MayFollow means that this node registers a broker with its Site, so in a large cluster it can be a metadata
+	// follower instead of a member (tree.go).
 	MayFollow bool
-	// ClusterID is the id that this node was given for its cluster, or that its data directory knows. Empty: any, and a random one
-	// for a new cluster. A cluster with another id is refused.
+	// ClusterID is the configured cluster ID, or the one in the data directory. The node rejects a cluster with another
+	// ID. If it is empty, the node joins any cluster, and a new cluster gets a random ID.
 	ClusterID string
-	// Users can log in to a cluster that this node creates. They have no effect on one that exists.
+	// Users are the initial SCRAM credentials of a cluster that this node creates. They have no effect on an existing
+	// cluster.
 	Users []controller.ScramSet
-	// Restored is what a cluster begins with that this node creates; nil: it is a new one. All that found it must have the same.
+	// Restored is the initial metadata of a cluster that this node creates, or nil for an empty cluster. All initial
+	// voters must have the same.
 	Restored *controller.Image
-	// Imported is set if Restored is this node's copy of the metadata of Apache Kafka. Those of the founders may differ (imported.go).
+	// Imported is set if Restored is this node's copy of the metadata of Apache Kafka. The copies of the initial voters
+	// may then differ (imported.go).
 	Imported *KafkaEnd
-	// MustExist makes Open fail with ErrNoState if the directory is empty, because there must have been metadata.
+	// MustExist makes Open fail with ErrNoState if the directory is empty. It is set when the node is known to have had
+	// metadata.
 	MustExist bool
 	Defaults  controller.Defaults
-	// DefaultSession says that Defaults.SessionTimeout was not configured, so voters of older releases use their own default.
+	// DefaultSession means that Defaults.SessionTimeout was not configured, so voters of older releases use their own
+	// default.
 	DefaultSession bool
 	Timeouts       Timeouts
-	// ServeClient gets the connections that other nodes make by CallBroker, and closes them. It doesn't block. nil: there is no broker.
+	// ServeClient receives the connections that other nodes open with CallBroker, and must close them. It must not
+	// block. It is nil if the node has no broker.
 	ServeClient func(c net.Conn, client string)
 	Events      Events
-	Logger      *slog.Logger // nil: none
-	// OnFatal is called once, when the state on disk can't be trusted any more (a failed write or sync, a batch that this
-	// version can't read). The process must end; the quorum does nothing more.
+	Logger      *slog.Logger // nil discards the log
+	// OnFatal is called once when the state on disk can no longer be trusted: after a failed write or sync, or a batch
+	// that this release cannot read. The quorum stops working, and the process must exit.
 	OnFatal func(error)
-	// FixedAddress says that Listener has a configured port, so an existing cluster may know this node by it (claims.go).
+	// FixedAddress means that Listener has a configured port, so an existing cluster may know this node by it
+	// (claims.go).
 	FixedAddress bool
-	// OnFenced is called once if this node must stop because its metadata is not the cluster's (fence.go). It may be nil.
+	// OnFenced is called once if this node must stop because its metadata is not the cluster's (voter_fence.go). It may
+	// be nil.
 	OnFenced func(error)
 	// OnBootstrapWait is called periodically while Open waits for the other initial voters. It may be nil.
 	OnBootstrapWait func()
 
 	process       uint64             // nodeStatus.Process, which Open chooses
-	configureRaft func(*raft.Config) // lets a test disable a timer of raft, to show that nothing waits for it
+	configureRaft func(*raft.Config) // lets a test disable a Raft timer, to show that nothing waits for it
 }
 
-// Events tell telemetry what happens. Each may be nil; none may block.
+// Events holds the callbacks for telemetry. Each may be nil, and none may block.
 type Events struct {
 	LeaderChanged  func(id, epoch int32)
 	BatchCommitted func(events, bytes int, took time.Duration)
@@ -90,41 +100,41 @@ type Events struct {
 
 // Quorum is this node's part of the metadata quorum. All methods may be called from any goroutine.
 type Quorum struct {
-	options        Options
-	id             raft.ServerID
-	fatal          *fatal
-	fs             *fullFS
-	store          *store
-	snapshots      *snapshots
-	stream         *stream
-	transport      *transport
-	fsm            *fsm
-	feed           *feed
-	raft           atomic.Pointer[raft.Raft]
-	driver         *driver
-	commandLinks   *links // connections to the active controller, for commands
-	heartbeatLinks *links // the same, for heartbeats
-	progress       progress
-	changes        changeQueue
-	founding       founding
-	follower       follower
+	options       Options
+	id            raft.ServerID
+	fatal         *fatal
+	fs            *fullFS
+	store         *store
+	snapshots     *snapshots
+	stream        *stream
+	transport     *transport
+	fsm           *fsm
+	feed          *feed
+	raft          atomic.Pointer[raft.Raft]
+	driver        *driver
+	commandLink   *leaderLink // to the active controller, for commands
+	heartbeatLink *leaderLink // to the active controller, for heartbeats
+	progress      progress
+	changes       changeQueue
+	bootstrapper  bootstrapper
+	follower      follower
 
 	closing chan struct{}
 	once    sync.Once
 	running sync.WaitGroup
 
-	mu          sync.Mutex // lock order: Quorum.mu before served.mu, feed.mu and links.mu
+	mu          sync.Mutex // lock order: Quorum.mu before inboundConn.mu, feed.mu and leaderLink.mu
 	leader      leadership
-	changed     chan struct{} // closed and replaced whenever leader, ready or joinRefused changes
+	changed     chan struct{} // closed and replaced whenever leader, ready or joinErr changes
 	ready       bool
-	served      map[*served]bool // connections of other members
-	stopping    bool             // Close has begun: no goroutine or connection may be added
-	joinRefused error            // why the cluster refuses this node
+	inbound     map[*inboundConn]bool // connections from other nodes
+	stopping    bool                  // Close has begun: no goroutine or connection may be added
+	joinErr     error                 // why the cluster has rejected this node
 	lease       time.Time
 	leaderSince time.Time // when this node became the leader
 }
 
-// leadership says which node leads, as far as this node knows.
+// leadership identifies the leader, as far as this node knows.
 type leadership struct {
 	id      int32
 	term    uint64
@@ -134,18 +144,24 @@ type leadership struct {
 	address string // of its cluster listener
 }
 
-// Submit sends a command to the active controller, on this node or another, and returns its answer (package controller says which). It
-// returns after the command's events are applied here and all watchers of this node have seen them. If the leadership changes before the
-// command is carried out, Submit tries again until ctx ends. If it may have been carried out, Submit tries again only a command that may
-// be carried out twice (controller.Repeatable).
+// Submit sends a command to the active controller, on this node or another, and returns its result, whose type package
+// controller documents for each command. It returns after this node has applied the command's events and all its
+// watchers have seen them.
 //
-// Errors besides the command's own: REQUEST_TIMED_OUT (it may still be carried out), NOT_CONTROLLER (it may have been carried out),
-// KAFKA_STORAGE_ERROR (disk full or failed), POLICY_VIOLATION (too large to be passed on).
+// If the leadership changes before the command is executed, Submit retries until ctx ends. If the command may already
+// have been executed, Submit retries it only if it is idempotent (controller.Repeatable).
+//
+// Besides the command's own errors, it returns:
+//
+//   - REQUEST_TIMED_OUT: the command may still be executed.
+//   - NOT_CONTROLLER: the command may have been executed.
+//   - KAFKA_STORAGE_ERROR: the metadata disk is full or has failed.
+//   - POLICY_VIOLATION: the command is too large to forward.
 func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) {
 	if r, ok := c.(controller.Randomized); ok {
 		c = r.Randomize(q.options.Env.Rand.Read)
 	}
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		leader, err := q.awaitLeader(ctx)
 		if err != nil {
 			return nil, err
@@ -155,10 +171,10 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 		if err == nil {
 			q.renewLease(c, value, sent)
 		}
-		if err != errRetry && !(err == errUnknown && controller.Repeatable(c)) {
+		if err != errRetry && !(err == errUnknownOutcome && controller.Repeatable(c)) {
 			return value, err
 		}
-		if err := q.backOff(ctx, leader, try); err != nil {
+		if err := q.backOff(ctx, leader, attempt); err != nil {
 			return nil, err
 		}
 	}
@@ -168,7 +184,7 @@ func (q *Quorum) submit(ctx context.Context, leader leadership, c controller.Com
 	if !leader.leading {
 		return q.forward(ctx, leader, c)
 	}
-	o := q.decideHere(ctx, newCall(c))
+	o := q.executeLocal(ctx, newCall(c))
 	return o.value, o.err
 }
 
@@ -180,7 +196,7 @@ func (q *Quorum) awaitLeader(ctx context.Context) (leadership, error) {
 		q.mu.Unlock()
 		switch {
 		case q.fatal.failed():
-			return leader, errFailed
+			return leader, errStoreFailed
 		case leader.leading, leader.known && leader.id != q.options.NodeID:
 			return leader, nil
 		}
@@ -190,15 +206,17 @@ func (q *Quorum) awaitLeader(ctx context.Context) (leadership, error) {
 	}
 }
 
-// leads returns true if this node is the leader and accepts commands.
-func (q *Quorum) leads() bool {
+// isActiveController reports whether this node is the leader and accepts commands.
+func (q *Quorum) isActiveController() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.leader.leading
 }
 
-// decideHere carries a command out on this node: it changes the members itself, and lets the machine decide all else.
-func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
+// executeLocal executes a command on this node, which should be the active controller. The state machine does no I/O
+// and does not know the Raft configuration, so executeLocal performs membership changes and probes itself, and passes
+// everything else to the machine.
+func (q *Quorum) executeLocal(ctx context.Context, c *call) outcome {
 	switch command := c.command.(type) {
 	case controller.AlterQuorum:
 		return outcome{err: q.alterMembership(ctx, command)}
@@ -207,17 +225,17 @@ func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 			return outcome{err: err}
 		}
 	case controller.UpdateFeatures:
-		c.command = q.askFeatures(command)
+		c.command = q.collectFeatures(command)
 	}
-	o := q.askMachine(ctx, c)
+	o := q.submitToDriver(ctx, c)
 	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
-		o.err = q.forgetBroker(ctx, u.ID)
+		o.err = q.removeUnregisteredBroker(ctx, u.ID)
 	}
 	return o
 }
 
-// askMachine lets this node's own machine decide a command.
-func (q *Quorum) askMachine(ctx context.Context, c *call) outcome {
+// submitToDriver queues a call for the local state machine, and waits for its outcome.
+func (q *Quorum) submitToDriver(ctx context.Context, c *call) outcome {
 	queue := q.driver.calls
 	if _, ok := c.command.(controller.BrokerHeartbeat); ok {
 		queue = q.driver.heartbeats
@@ -229,49 +247,49 @@ func (q *Quorum) askMachine(ctx context.Context, c *call) outcome {
 	case <-q.closing:
 		return outcome{err: errClosed}
 	case <-q.fatal.done:
-		return outcome{err: errFailed}
+		return outcome{err: errStoreFailed}
 	}
 	select {
 	case o := <-c.done:
 		return o
 	case <-ctx.Done():
 		if q.fs.full() {
-			return outcome{err: errFull}
+			return outcome{err: errDiskFull}
 		}
 		return outcome{err: errTimeout(ctx.Err())}
 	case <-q.fatal.done:
-		return outcome{err: errFailed}
+		return outcome{err: errStoreFailed}
 	case <-q.closing:
 		return outcome{err: errClosed}
 	}
 }
 
-// Image is the newest image that all watchers of this node have seen.
+// Image returns the newest image that all watchers of this node have seen.
 func (q *Quorum) Image() *controller.Image { return q.feed.image() }
 
 // LatestImage returns the newest committed image on this node. It is ahead of Image while watchers are still applying a change.
 func (q *Quorum) LatestImage() *controller.Image { return q.fsm.image.Load() }
 
-// Watch calls f with the current image and Changes.All as soon as the quorum is ready, and then with every later image, in
-// order, from one goroutine. Submit answers only when f has returned, so f must not call Submit.
+// Watch calls f with the current image and Changes.All as soon as the quorum is ready, and then with every later image,
+// in order, from one goroutine. Submit returns only after f has returned, so f must not call Submit.
 func (q *Quorum) Watch(f func(next *controller.Image, c controller.Changes)) { q.feed.watch(f) }
 
-// Leader is the active controller's node id and epoch, as far as this node knows.
+// Leader returns the active controller's node ID and epoch, as far as this node knows.
 func (q *Quorum) Leader() (id, epoch int32, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.leader.id, int32(q.leader.term), q.leader.known
 }
 
-// WaitReady waits until a leader is known, everything that was committed before is applied here, and every watcher has got its first
-// image. It fails if the cluster refuses to add this node.
+// WaitReady waits until a leader is known, this node has applied everything that was committed before, and every
+// watcher has received its first image. It returns an error if the cluster rejects this node.
 func (q *Quorum) WaitReady(ctx context.Context) error {
 	for {
 		q.mu.Lock()
-		ready, changed, refused := q.ready, q.changed, q.joinRefused
+		ready, changed, joinErr := q.ready, q.changed, q.joinErr
 		q.mu.Unlock()
-		if refused != nil {
-			return refused
+		if joinErr != nil {
+			return joinErr
 		}
 		if ready {
 			if err := q.feed.wait(ctx, q.fsm.image.Load().LastIndex()); err != nil {
@@ -292,6 +310,10 @@ func (q *Quorum) isReady() bool {
 }
 
 // updateLeader updates leader and ready. The driver calls it after each step.
+//
+// A node becomes ready once it knows a leader, the cluster has been created, and its image is current. The image is
+// current on the active controller, which has passed its barrier, and on a follower that has caught up. It is not yet
+// current on a Raft leader that is still taking over. A node stays ready from then on, even without a leader.
 func (q *Quorum) updateLeader(leading bool, term uint64) {
 	next := leadership{leading: leading}
 	if leading {
@@ -312,20 +334,20 @@ func (q *Quorum) updateLeader(leading bool, term uint64) {
 	if ready && !q.ready {
 		q.feed.open()
 	}
-	told := next.known && (next.id != q.leader.id || next.term != q.leader.term)
+	notify := next.known && (next.id != q.leader.id || next.term != q.leader.term)
 	if leading && !q.leader.leading {
 		q.leaderSince = q.options.Env.Clock.Now()
 	}
 	q.leader, q.ready = next, q.ready || ready
 	close(q.changed)
 	q.changed = make(chan struct{})
-	if f := q.options.Events.LeaderChanged; f != nil && told {
+	if f := q.options.Events.LeaderChanged; f != nil && notify {
 		f(next.id, int32(next.term))
 	}
 }
 
-// caughtUp returns true if this follower's image has everything that the node knows to be committed. raft's own AppliedIndex can be higher
-// than what the FSM has applied, so caughtUp looks up the newest committed command in the log.
+// caughtUp reports whether this follower's image has every entry that the node knows to be committed. Raft's
+// AppliedIndex can be ahead of the FSM, so caughtUp looks up the newest committed command in the log.
 func (q *Quorum) caughtUp() bool {
 	if q.follower.view.Load() != nil {
 		return !q.follower.behind()
@@ -348,21 +370,21 @@ func (q *Quorum) caughtUp() bool {
 	return true
 }
 
-// committed is called after each round that was applied.
-func (q *Quorum) committed(r *round) {
+// reportCommit reports a committed batch to Events.BatchCommitted.
+func (q *Quorum) reportCommit(b *callBatch) {
 	if f := q.options.Events.BatchCommitted; f != nil {
-		f(len(r.events), r.bytes, q.options.Env.Clock.Now().Sub(r.started))
+		f(len(b.events), b.bytes, q.options.Env.Clock.Now().Sub(b.started))
 	}
 }
 
-// hasDiskSpace returns true if there is room for another batch. It is checked before each round, because raft's writes block on a full
-// disk, and the leader would then lose its leadership.
+// hasDiskSpace reports whether there is enough free space for another batch. The driver checks it before it accepts
+// commands, because Raft's writes block on a full disk, and the leader would then lose its leadership.
 func (q *Quorum) hasDiskSpace() bool {
 	if q.fs.full() {
 		return false
 	}
 	free, _, err := q.options.Env.FS.Usage(q.options.Dir)
-	return err != nil || free >= minFree
+	return err != nil || free >= minFreeBytes
 }
 
 // awaitChange waits until changed is closed. It returns an error if ctx ends, the quorum closes or the store has failed first.
@@ -375,6 +397,6 @@ func (q *Quorum) awaitChange(ctx context.Context, changed <-chan struct{}) error
 	case <-q.closing:
 		return errClosed
 	case <-q.fatal.done:
-		return errFailed
+		return errStoreFailed
 	}
 }

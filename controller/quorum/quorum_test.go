@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// testNode opens quorums on one file system again and again, as a node that restarts.
+// testNode opens quorums on one file system repeatedly, like a node that restarts.
 type testNode struct {
 	t      *testing.T
 	fs     env.FS
@@ -29,7 +29,7 @@ type testNode struct {
 	log    *testLog
 }
 
-// testLog shows what a node says with its test, and drops what raft's connections say after its end.
+// testLog writes a node's log to its test, and drops the lines that Raft's connections log after the test has ended.
 type testLog struct {
 	mu   sync.Mutex
 	t    *testing.T
@@ -106,7 +106,7 @@ func submit[A any](t *testing.T, q *Quorum, c controller.Command) A {
 	return a
 }
 
-// register makes broker 1 active and gives its epoch.
+// register makes broker 1 active and returns its epoch.
 func register(t *testing.T, q *Quorum, incarnation byte) int64 {
 	t.Helper()
 	return registerAs(t, q, q.options.NodeID, incarnation)
@@ -135,7 +135,7 @@ func mustCreate(t *testing.T, q *Quorum, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		err := createTopic(q, testContext(t), name)
-		// On a busy machine a quorum of several may lose its leader, and what was asked for may have happened.
+		// On a busy machine a quorum of several nodes may lose its leader, and the command may have been executed.
 		for again := errors.Is(err, kafkaproto.ErrNotController) && len(q.options.Voters) > 1; again; again = errors.Is(err, kafkaproto.ErrNotController) {
 			if err = createTopic(q, testContext(t), name); errors.Is(err, kafkaproto.ErrTopicAlreadyExists) {
 				err = nil
@@ -147,7 +147,7 @@ func mustCreate(t *testing.T, q *Quorum, names ...string) {
 	}
 }
 
-func TestNewQuorumOfOneLeadsAtOnceAndMakesACluster(t *testing.T) {
+func TestNewQuorumOfOneLeadsAtOnceAndCreatesCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		n.change = func(o *Options) {
@@ -232,7 +232,7 @@ func TestWatchersSeeEveryChangeInOrderBeforeSubmitReturns(t *testing.T) {
 	})
 }
 
-func TestCommandsThatWaitAreDecidedInOneBatch(t *testing.T) {
+func TestQueuedCommandsShareOneBatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		batches := make(chan int, 1000)
@@ -257,7 +257,7 @@ func TestCommandsThatWaitAreDecidedInOneBatch(t *testing.T) {
 	})
 }
 
-func TestSameNameAskedForTwiceAtOnceIsMadeOnce(t *testing.T) {
+func TestConcurrentCreatesOfOneTopicSucceedOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		q := ready(t, n.open())
@@ -308,7 +308,7 @@ func TestRestartFromSnapshotAndTruncatedLog(t *testing.T) {
 	})
 }
 
-func TestSnapshotIsTakenWithoutBeingAskedWhenTheLogHasGrown(t *testing.T) {
+func TestLogGrowthTriggersSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		taken := make(chan int64, 10)
@@ -340,11 +340,11 @@ func TestTenThousandPartitionsInOneRequest(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		q := ready(t, n.open())
 		register(t, q, 1)
-		answers := submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{
+		results := submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{
 			{Name: "wide", NumPartitions: 10_000, ReplicationFactor: 1},
 		}})
-		if answers[0].Err != nil || answers[0].NumPartitions != 10_000 {
-			t.Fatalf("%+v", answers)
+		if results[0].Err != nil || results[0].NumPartitions != 10_000 {
+			t.Fatalf("%+v", results)
 		}
 		register(t, q, 2) // a new leader epoch for each, in one batch
 		if err := q.Close(); err != nil {
@@ -380,7 +380,7 @@ func TestWatcherThatJoinsLateSeesTheWholeImageFirst(t *testing.T) {
 	})
 }
 
-// A slow watcher doesn't hold up the log: what it missed comes as one.
+// A slow watcher does not block the log. It receives the changes that it has missed as one.
 func TestChangesForASlowWatcherAreMerged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFeed()

@@ -14,8 +14,20 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// A recovered quorum continues this far beyond the survivor's term and index. Other members may have more of the old log than the
-// survivor. The gap makes raft replace their state with the recovered snapshot, and reject every message of the old quorum.
+// Quorum recovery.
+//
+// A quorum that has permanently lost a majority of its voters cannot commit anything, not even a change of its voters.
+// Recover rebuilds it offline from one surviving member. It replays the survivor's whole log, removes the lost voters
+// from the metadata, and writes the result as a snapshot in which the survivor is the only voter. Entries that only the
+// lost voters had are lost. The removed voters are fenced in case they return (voter_fence.go).
+//
+// Members that are kept may have more of the old log than the survivor. The recovered quorum therefore continues far
+// beyond the survivor's term and index. The gap in the terms makes Raft reject every message of the old quorum. The gap
+// in the indexes makes it replace each member's state with the recovered snapshot.
+//
+// For example, the survivor's log ends at index 100, and an observer has applied index 105. If the new log continued at
+// 101, the observer would keep five batches in its image that the cluster does not have. The snapshot instead has index
+// 100 + 2^32, so the observer is behind and installs it.
 const (
 	recoveredTerms   = 1 << 20
 	recoveredIndexes = 1 << 32
@@ -25,24 +37,26 @@ const (
 type Recovery struct {
 	ClusterID string
 	Index     uint64 // of the survivor's last metadata entry
-	WasFenced bool   // an earlier recovery has removed the survivor
+	WasFenced bool   // an earlier recovery has fenced the survivor
 	Fenced    []int32
-	Observers []int32 // other nodes that stay members, without a vote
+	Observers []int32 // other nodes that stay members, as non-voters
 	Image     *controller.Image
 	Losses    []controller.PartitionLoss
 }
 
-// Recover makes a stopped node the only voter of its cluster, and fences all other voters except those in keep. It passes the plan to
-// approve first, and changes nothing if that returns an error. Of the options it uses Env, Dir, NodeID, DirectoryID, Channel, Policy and Logger.
+// Recover makes a stopped node the only voter of its cluster. The other voters become observers if they are in keep,
+// and are fenced otherwise. Recover passes the plan to approve first, and changes nothing if that returns an error. Of
+// the options it uses Env, Dir, NodeID, DirectoryID, Channel, Policy and Logger.
 func Recover(o Options, keep []int32, approve func(Recovery) error) error {
 	if _, err := o.Env.FS.List(o.Dir); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoState, err)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	result := make(chan error, 2) // after a fatal error the store blocks its caller
+	// After a fatal error the store blocks its caller forever, so the recovery runs in its own goroutine.
+	result := make(chan error, 2)
 	q := &Quorum{options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)), fatal: newFatal(func(err error) { result <- err }, o.Logger)}
 	q.fsm = newFSM(func(*controller.Image, controller.Changes) {}, q.fatal)
-	q.fs = newFullFS(o.Env.FS.VFS(), func(bool) { q.fatal.report(errFull) })
+	q.fs = newFullFS(o.Env.FS.VFS(), func(bool) { q.fatal.report(errDiskFull) })
 	defer q.fs.close()
 	go func() {
 		err := q.openDirectory()
@@ -54,7 +68,7 @@ func Recover(o Options, keep []int32, approve func(Recovery) error) error {
 	return <-result
 }
 
-// recovery is the raft state of a stopped node.
+// recovery holds the Raft state of the stopped node while it is being recovered.
 type recovery struct {
 	q       *Quorum
 	members []raft.Server
@@ -111,7 +125,8 @@ func (r *recovery) run(keep []int32, approve func(Recovery) error) error {
 	return r.write(plan.Image, next)
 }
 
-// replay applies the snapshot and the whole log. The last entries may not be committed, but the lost voters may have acted on them.
+// replay applies the snapshot and the whole log. The survivor cannot know whether its last entries were committed. It
+// keeps them, because the lost voters may have committed them and acted on them.
 func (r *recovery) replay() error {
 	q := r.q
 	snapshot, err := q.snapshots.restoreNewest(q.fsm)
@@ -120,7 +135,7 @@ func (r *recovery) replay() error {
 	}
 	r.index = snapshot.Index
 	r.members = snapshot.Configuration.Servers
-	last, _ := q.store.LastIndex() // it has no error
+	last, _ := q.store.LastIndex() // never fails
 	for r.index < last {
 		r.index++
 		var entry raft.Log
@@ -154,7 +169,8 @@ func (r *recovery) checkMembers(keep []int32) error {
 	return nil
 }
 
-// checkStopped fails if another member responds: the quorum may not be lost at all, and a recovery would split the cluster.
+// checkStopped returns an error if another member responds: the quorum may not be lost at all, and a recovery would
+// split the cluster.
 func (r *recovery) checkStopped() error {
 	q := r.q
 	dialer := stream{net: q.options.Env.Net, gate: nodes.Gate{Channel: q.options.Channel, Policy: q.options.Policy}, self: q.hello}
@@ -163,23 +179,25 @@ func (r *recovery) checkStopped() error {
 		if s.ID == q.id {
 			continue
 		}
-		conn, response, err := dialer.call(string(s.Address), "", purposeProbe, foundingProbeTimeout)
-		if err != nil && !errors.Is(err, errRefused) {
+		conn, response, err := dialer.dialPeer(string(s.Address), "", purposeProbe, bootstrapProbeTimeout)
+		if err != nil && !errors.Is(err, errRejected) {
 			// An expired or untrusted certificate fails the handshake. A running node responds to a plaintext probe, if only to reject it.
-			conn, response, err = plaintext.call(string(s.Address), "", purposeProbe, foundingProbeTimeout)
+			conn, response, err = plaintext.dialPeer(string(s.Address), "", purposeProbe, bootstrapProbeTimeout)
 		}
 		if err == nil {
 			_ = conn.Close()
 		}
-		// A node that rejects this one as unauthenticated does not name its cluster.
-		if response.ClusterID == q.hello("").ClusterID || response.ClusterID == "" && errors.Is(err, errRefused) || errors.Is(err, nodes.ErrSecret) {
+		// A node of this cluster is running if it sends this cluster's ID. A node that rejects this one as
+		// unauthenticated, or that has another secret, does not name its cluster, so it counts too.
+		if response.ClusterID == q.hello("").ClusterID || response.ClusterID == "" && errors.Is(err, errRejected) || errors.Is(err, nodes.ErrSecret) {
 			return fmt.Errorf("a node is still running at %s: stop all nodes before a recovery", s.Address)
 		}
 	}
 	return nil
 }
 
-// write stores the recovered state. The snapshot is the commit point: after a crash before it, the node has only a higher term.
+// write stores the recovered state. The snapshot is the commit point: after a crash before it, the node has only a
+// higher term, and the recovery can be repeated.
 func (r *recovery) write(image *controller.Image, members raft.Configuration) error {
 	q := r.q
 	term, err := q.store.GetUint64([]byte("CurrentTerm"))

@@ -144,7 +144,7 @@ func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 				q = ready(t, n.open())
 			}
 			caller := stream{net: bubble.Net(t), self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
-			if _, response, _ := caller.call(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Refusal == "" {
+			if _, response, _ := caller.dialPeer(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Rejection == "" {
 				t.Fatal("the call was not rejected")
 			}
 			if err := q.stream.fence.err(); (err == nil) != established {
@@ -201,7 +201,7 @@ func TestSeparateRecoveriesDoNotMerge(t *testing.T) {
 		}
 		first := ready(t, all[0].open())
 		second := ready(t, all[1].open())
-		if conn, _, err := second.stream.call(first.options.Advertise, "", purposeRaft, time.Minute); err == nil {
+		if conn, _, err := second.stream.dialPeer(first.options.Advertise, "", purposeRaft, time.Minute); err == nil {
 			_ = conn.Close()
 		}
 		if err := second.stream.fence.err(); err == nil || !strings.Contains(err.Error(), "recovered twice") {

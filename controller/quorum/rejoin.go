@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rejoinPause is how long a node hears of no leader until it asks whether it is still a member.
-const rejoinPause = 3 * time.Second
+// rejoinInterval is how long a node goes without contact from a leader before it checks whether it is still a member.
+const rejoinInterval = 3 * time.Second
 
-// maintainMembership sees to it that this node becomes a member or follows, and is a member again if the cluster removes it.
+// maintainMembership makes this node a member or a metadata follower, and rejoins if the cluster later removes it.
 func (q *Quorum) maintainMembership() {
 	if !q.join() {
 		return
@@ -21,43 +21,46 @@ func (q *Quorum) maintainMembership() {
 	q.rejoin()
 }
 
-// rejoin lets this node join again if the cluster has removed it, as it does with a broker that seemed to have ended (voters.go). The log can't
-// tell it so: nobody sends it any more. So it asks the others whenever it has not heard of a leader for a while.
+// rejoin joins again if the cluster has removed this node, as it does with an unregistered broker that appeared to have
+// stopped (voters.go). The node cannot learn that from its log, because the leader no longer replicates to it. So it
+// probes the other members whenever it has had no contact with a leader for rejoinInterval. It also corrects its stored
+// address, which has the same symptom if it is wrong.
 func (q *Quorum) rejoin() {
-	for q.stream.pause(rejoinPause) {
+	for q.stream.pause(rejoinInterval) {
 		r := q.raft.Load()
-		if r.State() == raft.Leader || time.Since(r.LastContact()) < rejoinPause {
+		if r.State() == raft.Leader || time.Since(r.LastContact()) < rejoinInterval {
 			continue
 		}
-		if address := q.whoRemovedThis(); address != "" {
+		if address := q.findMemberWithoutSelf(); address != "" {
 			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
-			q.stream.retrying("quorum_join", q.askToJoin([]string{address}), "member", address)
-		} else if address := q.displacedAt(); address != "" {
+			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
+		} else if address := q.findMemberWithWrongAddress(); address != "" {
 			q.options.Logger.Warn("the quorum has another address for this node, asking to correct it", "member", address)
-			q.stream.retrying("quorum_join", q.askToJoin([]string{address}), "member", address)
+			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
 		}
 	}
 }
 
-// whoRemovedThis returns the address of a member of the cluster in whose configuration this node is missing, or "". It asks until it finds
-// one: those that still have this node may have been removed themselves.
-func (q *Quorum) whoRemovedThis() string {
+// findMemberWithoutSelf returns the address of a member whose Raft configuration lacks this node, or "" if there is
+// none. It continues past members that still list this node, because they may have been removed themselves.
+func (q *Quorum) findMemberWithoutSelf() string {
 	for _, address := range q.knownAddresses() {
-		c, answer, err := q.stream.call(address, "", purposeProbe, dialTimeout)
+		c, resp, err := q.stream.dialPeer(address, "", purposeProbe, dialTimeout)
 		if err != nil {
 			continue
 		}
 		_ = c.Close()
-		if !answer.Member && answer.ClusterID != "" {
+		if !resp.Member && resp.ClusterID != "" {
 			return address
 		}
 	}
 	return ""
 }
 
-// configuredAddresses returns the addresses in this node's options, and those of the members that it has followed.
+// configuredAddresses returns the seed addresses and, on a node that has been a metadata follower, the stored addresses
+// of the members.
 func (q *Quorum) configuredAddresses() []string {
-	return append(q.others(), q.follower.remembered()...)
+	return append(q.seedAddresses(), q.follower.storedAddresses()...)
 }
 
 // knownAddresses returns the configured addresses, and those of the other members in this node's log.

@@ -23,8 +23,8 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 )
 
-// While a cluster is upgraded, its members are of two releases, and a release that disappoints is taken back. So what members say to
-// each other and what a directory looks like change only on purpose, never because a library was updated.
+// During a rolling upgrade, the members run two releases, and an upgrade may be rolled back. So the messages between
+// members and the directory format may change only on purpose, never because a library was updated.
 
 var rewrite = flag.Bool("rewrite", false, "write testdata anew: what the release before wrote can't be made again")
 
@@ -33,12 +33,12 @@ const (
 	storeDir     = "testdata/store"
 )
 
-// wire is one connection of a raft transport: what it writes is kept, what it reads is given.
+// wire is one connection of a Raft transport. It records the writes, and serves the reads from given bytes.
 type wire struct {
 	net.Conn
 	written bytes.Buffer
 	given   *bytes.Reader
-	// accepted: a transport that has read all waits for the next request, until idle is closed.
+	// accepted makes a transport that has read all input wait for the next request, until idle is closed.
 	accepted bool
 	idle     chan struct{}
 }
@@ -88,11 +88,11 @@ func newOneWire(t *testing.T, given []byte) (oneWire, *raft.NetworkTransport) {
 	return s, tr
 }
 
-// message is a request of raft's with its answer.
+// message is a Raft request with its response.
 type message struct {
-	name   string
-	answer any
-	send   func(*raft.NetworkTransport, any) error
+	name string
+	resp any
+	send func(*raft.NetworkTransport, any) error
 }
 
 func messages() []message {
@@ -123,7 +123,7 @@ func messages() []message {
 	}
 }
 
-func TestRaftsMessagesAreThoseOfTheReleaseBefore(t *testing.T) {
+func TestRaftMessagesMatchPreviousRelease(t *testing.T) {
 	var now strings.Builder
 	golden := map[string][2][]byte{}
 	data, err := os.ReadFile(messagesFile)
@@ -133,27 +133,27 @@ func TestRaftsMessagesAreThoseOfTheReleaseBefore(t *testing.T) {
 	for line := range strings.Lines(string(data)) {
 		f := strings.Fields(line)
 		request, bad := hex.DecodeString(f[1])
-		answer, worse := hex.DecodeString(f[2])
+		resp, worse := hex.DecodeString(f[2])
 		if err := errors.Join(bad, worse); err != nil {
 			t.Fatal(err)
 		}
-		golden[f[0]] = [2][]byte{request, answer}
+		golden[f[0]] = [2][]byte{request, resp}
 	}
 	for _, m := range messages() {
 		s, caller := newOneWire(t, golden[m.name][1])
-		blank := reflect.New(reflect.TypeOf(m.answer).Elem()).Interface()
-		if err := m.send(caller, blank); !*rewrite && (err != nil || !reflect.DeepEqual(blank, m.answer)) {
+		blank := reflect.New(reflect.TypeOf(m.resp).Elem()).Interface()
+		if err := m.send(caller, blank); !*rewrite && (err != nil || !reflect.DeepEqual(blank, m.resp)) {
 			t.Errorf("%s: the answer of the release before is read as %+v, %v", m.name, blank, err)
 		}
 		request := bytes.Clone(s.written.Bytes())
 		if !*rewrite && !bytes.Equal(request, golden[m.name][0]) {
 			t.Errorf("%s is sent as\n%x, not as\n%x", m.name, request, golden[m.name][0])
 		}
-		answer := answerTo(t, request, m.answer)
-		if !*rewrite && !bytes.Equal(answer, golden[m.name][1]) {
-			t.Errorf("%s is answered with\n%x, not with\n%x", m.name, answer, golden[m.name][1])
+		resp := encodedResponse(t, request, m.resp)
+		if !*rewrite && !bytes.Equal(resp, golden[m.name][1]) {
+			t.Errorf("%s is answered with\n%x, not with\n%x", m.name, resp, golden[m.name][1])
 		}
-		fmt.Fprintf(&now, "%s %x %x\n", m.name, request, answer)
+		fmt.Fprintf(&now, "%s %x %x\n", m.name, request, resp)
 	}
 	if *rewrite {
 		if err := os.WriteFile(messagesFile, []byte(now.String()), 0o644); err != nil {
@@ -162,19 +162,19 @@ func TestRaftsMessagesAreThoseOfTheReleaseBefore(t *testing.T) {
 	}
 }
 
-// answerTo gives a request to a transport and returns what it writes when raft has answered.
-func answerTo(t *testing.T, request []byte, answer any) []byte {
+// encodedResponse passes a request to a transport, and returns the bytes that it writes for Raft's response.
+func encodedResponse(t *testing.T, request []byte, resp any) []byte {
 	t.Helper()
 	s, tr := newOneWire(t, request)
 	s.accepted = true
 	written := make(chan []byte, 1)
-	s.accept <- &answering{s.wire, written}
+	s.accept <- &responseRecorder{s.wire, written}
 	select {
 	case rpc := <-tr.Consumer():
 		if rpc.Reader != nil {
 			_, _ = io.Copy(io.Discard, rpc.Reader)
 		}
-		rpc.Respond(answer, nil)
+		rpc.Respond(resp, nil)
 	case <-testContext(t).Done():
 		t.Fatal("the request was not understood")
 	}
@@ -187,19 +187,19 @@ func answerTo(t *testing.T, request []byte, answer any) []byte {
 	}
 }
 
-// answering hands on what is written: raft flushes an answer with one write.
-type answering struct {
+// responseRecorder passes on the written bytes. Raft flushes a response with one write.
+type responseRecorder struct {
 	*wire
 	written chan []byte
 }
 
-func (a *answering) Write(p []byte) (int, error) {
+func (a *responseRecorder) Write(p []byte) (int, error) {
 	a.written <- bytes.Clone(p)
 	return len(p), nil
 }
 
-// The release before opens only stores of the formats that it knows.
-func TestTheStoreHasTheFormatOfTheReleaseBefore(t *testing.T) {
+// The previous release opens only stores in the formats that it knows.
+func TestStoreFormatMatchesPreviousRelease(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		if *rewrite {

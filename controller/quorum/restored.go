@@ -12,14 +12,15 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// A restore forks a cluster under the same cluster id, and rewrites the last transaction markers under their old offsets and leader epochs.
-// Neither Raft nor replication can tell the forks apart, so their nodes must never meet. Each hello response says which fork the node is in,
-// and the caller ends the connection in two cases:
+// A restore from a backup forks a cluster under the same cluster ID, and rewrites the last transaction markers under
+// their old offsets and leader epochs. Neither Raft nor replication can distinguish the forks, so their nodes must
+// never communicate. Each hello response identifies the node's fork, and the caller closes the connection in two cases:
 //
-//   - Both nodes have been in a cluster, and their Timeline.RestoreID differs. A file keeps that id, because a node that starts has no
-//     metadata until it reaches its quorum.
-//   - The caller starts from a restored directory for the first time, and the cluster has not begun at the same restore point, or this broker
-//     has registered there before. Older releases say nothing, so the node also checks the metadata once it has that.
+//   - Both nodes have been in a cluster, and their Timeline.RestoreID differs. A file stores that ID, because a
+//     starting node has no metadata until it reaches its quorum.
+//   - The caller starts from a restored directory for the first time, and the cluster did not begin at the same restore
+//     point, or this broker has registered there before. Older releases do not report their fork, so the node also
+//     checks the metadata once it has received it.
 
 const restoreIDFile = "restore-id"
 
@@ -28,13 +29,13 @@ var errForeignRestore = errors.New("a restored data directory can join only the 
 // restoreGuard keeps the forks of a restored cluster apart.
 type restoreGuard struct {
 	q        *Quorum
-	stored   string      // content of restoreIDFile at the start, or ""
+	stored   string      // content of restoreIDFile at startup, or ""
 	admitted atomic.Bool // admit has succeeded
 }
 
-// load must be called before the first connection.
+// load reads restoreIDFile, if the directory has been in a cluster. It must be called before the first connection.
 func (g *restoreGuard) load() (err error) {
-	if g.q.member() || len(g.q.follower.remembered()) > 0 {
+	if g.q.hasRaftState() || len(g.q.follower.storedAddresses()) > 0 {
 		g.stored, _, err = readMarker(&g.q.options, restoreIDFile)
 	}
 	return err
@@ -48,7 +49,8 @@ func (g *restoreGuard) id() string {
 	return g.stored
 }
 
-// restoredState is equal for a restored image and for the cluster that began from it, until a node's broker registers.
+// restoredState identifies an image's restore point and a node's broker epoch. It is equal for a restored image and for
+// the cluster that began from it, until that node's broker registers.
 func restoredState(image *controller.Image, node int32) string {
 	state := image.Timeline().Fork()
 	if b, ok := image.Broker(node); ok {
@@ -76,15 +78,15 @@ func (g *restoreGuard) checkResponse(address string, response hello) error {
 	}
 	if own := g.id(); own != "" && own != other.id {
 		return fmt.Errorf("%w: %s and this node come from different restores of the cluster (%s and %s); "+
-			"restore all nodes together, and keep the earlier ones shut down", errRefused, address, other.id, own)
+			"restore all nodes together, and keep the earlier ones shut down", errRejected, address, other.id, own)
 	}
 	if err := g.checkFirstStart(other.state); other.state != "" && err != nil {
-		return fmt.Errorf("%w: %w", errRefused, err)
+		return fmt.Errorf("%w: %w", errRejected, err)
 	}
 	return nil
 }
 
-// checkFirstStart compares a cluster's restoredState with this node's, if its logs have just been restored.
+// checkFirstStart compares a cluster's restoredState with this node's, if this node's logs have just been restored.
 func (g *restoreGuard) checkFirstStart(cluster string) error {
 	o := &g.q.options
 	if o.Restored == nil || !o.Restored.Timeline().Pending() || g.admitted.Load() || cluster == restoredState(o.Restored, o.NodeID) {
@@ -99,7 +101,8 @@ func (g *restoreGuard) checkFirstStart(cluster string) error {
 		errForeignRestore, reason)
 }
 
-// admit is called when the node has the committed metadata.
+// admit is called once the node has the committed metadata. It repeats checkFirstStart against that metadata, and
+// stores the restore ID.
 func (g *restoreGuard) admit() error {
 	o := &g.q.options
 	if err := g.checkFirstStart(restoredState(g.q.fsm.image.Load(), o.NodeID)); err != nil {
@@ -108,7 +111,7 @@ func (g *restoreGuard) admit() error {
 	if g.admitted.Swap(true) || g.id() == g.stored {
 		return nil
 	}
-	// A node must be able to start on a full disk.
+	// A failure is only logged, because a node must be able to start on a full disk.
 	if err := env.WritePrivateFile(o.Env.FS, filepath.Join(o.Dir, restoreIDFile), []byte(g.id())); err != nil {
 		o.Logger.Warn("cannot store the restore id, retrying at the next start", "error", err)
 	}

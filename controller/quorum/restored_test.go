@@ -59,7 +59,7 @@ func TestRestoredDirectoryJoinsOnlyItsOwnCluster(t *testing.T) {
 			}
 		}
 
-		// A cluster of an older release says nothing in its hello, so its metadata decides.
+		// A cluster of an older release does not report its fork in its hello, so its metadata decides.
 		joined := &Quorum{options: late.options, fsm: original.fsm}
 		if err := (&restoreGuard{q: joined}).admit(); !errors.Is(err, errForeignRestore) {
 			t.Errorf("with the original's metadata: %v", err)
@@ -74,7 +74,7 @@ func TestRestoredDirectoryJoinsOnlyItsOwnCluster(t *testing.T) {
 			t.Errorf("the stored restore id is %q", got)
 		}
 		for caller, foreign := range map[*Quorum]bool{late: false, original: true, must(start(5, 1000)): true} {
-			conn, _, err := caller.stream.call(restored.options.Advertise, "", purposeProbe, helloTimeout)
+			conn, _, err := caller.stream.dialPeer(restored.options.Advertise, "", purposeProbe, helloTimeout)
 			if err == nil {
 				_ = conn.Close()
 			}

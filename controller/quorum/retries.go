@@ -1,7 +1,8 @@
 package quorum
 
-// retrying reports the failure of a background operation that will be retried, unless the node is stopping.
-func (s *stream) retrying(operation string, err error, attrs ...any) {
+// reportRetry reports the failure of a background operation that will be retried. It does nothing if err is nil or the
+// node is stopping.
+func (s *stream) reportRetry(operation string, err error, attrs ...any) {
 	if err == nil || s.isClosing() {
 		return
 	}

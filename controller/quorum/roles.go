@@ -1,16 +1,19 @@
 package quorum
 
-// Roles: which members vote, and how a change of that survives lost responses and leader changes.
+// Roles: which members are voters, and how a role change survives lost responses and leader changes.
 //
-// A node's role is decided once, when it first becomes a member. Later joins change only its address, so a repeated or delayed join cannot
-// undo a demotion. Two changes need more than one entry in Raft's log, and the leader stores their intended role in the metadata first
-// (controller.SetPendingRole):
+// A node's role is decided once, when it first becomes a member. Later joins change only its address, so a repeated or
+// delayed join cannot undo a demotion. Two changes need more than one entry in the Raft log. For these, the leader
+// first stores the intended role in the metadata, as a pending role (controller.SetPendingRole):
 //
-//   - A new voter is added as a non-voter, and promoted when it has caught up. Whichever node leads then promotes it (finishRoleChanges).
-//   - A node that has lost its directory replaces its old member. The record keeps the role while neither is in the configuration.
+//   - A new voter is added as a non-voter, and promoted when it has caught up. Whichever node leads at that time
+//     promotes it (finishRoleChanges).
+//   - A node that has lost its directory replaces its old member. The pending role preserves its role while neither is
+//     in the configuration.
 //
-// A record is deleted as soon as the configuration agrees with it, and it never takes a vote away. Leaders of releases up to 0.3.0 replay the
-// records but don't update them, so a permanent record could contradict a change that such a leader has made since.
+// A pending role is deleted as soon as the configuration agrees with it, and it never demotes a voter. Leaders of
+// releases up to 0.3.0 replay pending roles but do not update them, so a permanent record could contradict a change
+// that such a leader has made since.
 
 import (
 	"context"
@@ -24,14 +27,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// catchUpRound is how far a member may lag when it is promoted: it has everything that was committed at most this long ago, plus
-// the time that the network takes.
-const catchUpRound = time.Second
+// maxPromotionLag is how far a member may lag when it is promoted: it must have every entry that was committed this
+// long ago, plus the time for the network.
+const maxPromotionLag = time.Second
 
-// changeQueue orders the membership changes of a node.
+// changeQueue serializes the membership changes of a leader.
 type changeQueue struct {
 	slot chan struct{} // holds a token during a change
-	wake chan struct{} // tells finishRoleChanges that a role was stored
+	wake chan struct{} // notifies finishRoleChanges that a pending role was stored
 }
 
 func newChangeQueue() changeQueue {
@@ -41,7 +44,7 @@ func newChangeQueue() changeQueue {
 func (c changeQueue) roleStored() {
 	select {
 	case c.wake <- struct{}{}:
-	default: // an earlier signal is still waiting
+	default: // an earlier signal is still pending
 	}
 }
 
@@ -49,8 +52,8 @@ func (q *Quorum) pendingRoles() map[int32]controller.QuorumRole {
 	return controller.ParsePendingRoles(q.fsm.image.Load().Config(controller.PendingRolesConfig, ""))
 }
 
-// memberChange is the leader's exclusive right to change the membership, together with the state that it decides on. It is valid for one term,
-// because another leader may change that state.
+// memberChange is the leader's exclusive right to change the membership, together with the state that the change is
+// based on. It is valid for one term, because another leader may change that state.
 type memberChange struct {
 	q       *Quorum
 	term    uint64
@@ -58,7 +61,8 @@ type memberChange struct {
 	pending map[int32]controller.QuorumRole
 }
 
-// beginChange waits for the previous change. The caller must call end unless there is an error. errRetry: this node does not lead.
+// beginChange waits for the previous membership change and starts a new one. The caller must call end unless there is
+// an error. The error is errRetry if this node is not the leader.
 func (q *Quorum) beginChange(ctx context.Context) (*memberChange, error) {
 	select {
 	case q.changes.slot <- struct{}{}:
@@ -87,7 +91,7 @@ func (c *memberChange) checkTerm() error {
 	return nil
 }
 
-// configure appends a configuration to Raft's log, and waits until it is committed.
+// configure appends a configuration change to the Raft log, and waits until it is committed.
 func (c *memberChange) configure(command raft.ConfigurationChangeCommand, s raft.Server) error {
 	if err := c.checkTerm(); err != nil {
 		return err
@@ -97,7 +101,7 @@ func (c *memberChange) configure(command raft.ConfigurationChangeCommand, s raft
 	switch command {
 	case raft.AddVoter:
 		future = r.AddVoter(s.ID, s.Address, 0, joinTimeout)
-	case raft.AddNonvoter: // of an existing member it changes only the address
+	case raft.AddNonvoter: // for an existing member, this changes only the address
 		future = r.AddNonvoter(s.ID, s.Address, 0, joinTimeout)
 	case raft.DemoteVoter:
 		future = r.DemoteVoter(s.ID, 0, joinTimeout)
@@ -116,8 +120,8 @@ func (c *memberChange) setPending(node int32, role controller.QuorumRole) error 
 		return err
 	}
 	call := newCall(controller.SetPendingRole{ID: node, Role: role})
-	call.remote = true // the next change reads the newest image, not that of the watchers
-	if err := c.q.askMachine(context.Background(), call).err; err != nil {
+	call.remote = true // the next change reads the latest image, so it need not wait for the watchers
+	if err := c.q.submitToDriver(context.Background(), call).err; err != nil {
 		if err == errRetry {
 			return notController(raft.ErrLeadershipLost)
 		}
@@ -127,7 +131,7 @@ func (c *memberChange) setPending(node int32, role controller.QuorumRole) error 
 	return nil
 }
 
-// memberOf returns the member with a node id, whatever its directory.
+// memberOf returns the member with the given node ID, regardless of its directory ID.
 func (c *memberChange) memberOf(node int32) (raft.Server, bool) {
 	for _, s := range c.members {
 		if id, ok := nodeOf(s.ID); ok && id == node {
@@ -148,7 +152,9 @@ func (c *memberChange) intended() []raft.Server {
 	return members
 }
 
-// roleOfNew returns the role of a node whose directory is not a member yet. A node that was an observer with another directory stays one.
+// roleOfNew returns the role of a node whose directory is not a member yet. The node becomes a voter if it wants to,
+// and if there are fewer than maxVoters others, counting pending promotions. A node that was an observer with a
+// previous directory stays one, so that replacing a disk does not undo a demotion.
 func (c *memberChange) roleOfNew(id raft.ServerID, wantsVote bool) controller.QuorumRole {
 	node, _ := nodeOf(id)
 	_, replaces := c.memberOf(node)
@@ -167,26 +173,28 @@ func (c *memberChange) roleOfNew(id raft.ServerID, wantsVote bool) controller.Qu
 	return controller.VoterRole
 }
 
-// finishRoleChanges completes the stored role changes whenever this node leads, until the quorum closes.
+// finishRoleChanges completes the pending role changes whenever this node leads, until the quorum closes. The index
+// that a new voter must reach is renewed only every maxPromotionLag, because a member might never catch up with a
+// commit index that keeps moving.
 func (q *Quorum) finishRoleChanges() {
-	var need uint64
-	var roundEnd time.Time
-	polls := 0 // since nothing was pending
+	var minIndex uint64
+	var minIndexExpiry time.Time
+	polls := 0 // consecutive passes with pending roles
 	for {
 		q.mu.Lock()
 		leading, leaderChanged := q.leader.leading, q.changed
 		q.mu.Unlock()
 		if leading && len(q.pendingRoles()) > 0 {
-			if now := q.options.Env.Clock.Now(); now.After(roundEnd) {
-				need = q.raft.Load().CommitIndex()
-				roundEnd = now.Add(catchUpRound + 2*q.RoundTrip())
+			if now := q.options.Env.Clock.Now(); now.After(minIndexExpiry) {
+				minIndex = q.raft.Load().CommitIndex()
+				minIndexExpiry = now.Add(maxPromotionLag + 2*q.RoundTrip())
 			}
-			done, err := q.applyPendingRoles(need)
-			pause := backoff.Delay(catchUpPause, catchUpRound/4, polls/100) // a pending voter may be down for long
+			done, err := q.applyPendingRoles(minIndex)
+			pause := backoff.Delay(catchUpPollInterval, maxPromotionLag/4, polls/100) // a pending voter may be down for a long time
 			polls++
 			if err != nil && err != errRetry {
-				q.stream.retrying("quorum_add_member", err)
-				pause = joinPause
+				q.stream.reportRetry("quorum_add_member", err)
+				pause = joinBackoff
 			}
 			if !done {
 				if !q.stream.pause(pause) {
@@ -205,9 +213,9 @@ func (q *Quorum) finishRoleChanges() {
 	}
 }
 
-// applyPendingRoles promotes the pending voters that are running and have the log up to need, and deletes the records that are no longer
-// needed. It returns true if nothing is left for the leader to do.
-func (q *Quorum) applyPendingRoles(need uint64) (done bool, err error) {
+// applyPendingRoles promotes the pending voters that are running and have replicated up to minIndex, and deletes the
+// pending roles that are no longer needed. It reports whether the leader has nothing left to do.
+func (q *Quorum) applyPendingRoles(minIndex uint64) (done bool, err error) {
 	c, err := q.beginChange(context.Background())
 	if err != nil {
 		return false, err
@@ -220,7 +228,7 @@ func (q *Quorum) applyPendingRoles(need uint64) (done bool, err error) {
 		case role == controller.ObserverRole && !isMember:
 			continue // the node has yet to repeat its join
 		case role == controller.VoterRole && isMember && s.Suffrage != raft.Voter:
-			if !c.canVote(s.ID, need) {
+			if !c.canVote(s.ID, minIndex) {
 				done = false
 				continue
 			}
@@ -236,11 +244,12 @@ func (q *Quorum) applyPendingRoles(need uint64) (done bool, err error) {
 	return done, nil
 }
 
-// canVote reports whether a member has the log up to need and still responds. Otherwise commits could have to wait for its vote.
-func (c *memberChange) canVote(id raft.ServerID, need uint64) bool {
+// canVote reports whether a member has replicated up to minIndex and still responds. Promoting any other member could
+// stall commits, because the new majority may need it.
+func (c *memberChange) canVote(id raft.ServerID, minIndex uint64) bool {
 	o := &c.q.options
-	p, ok := c.q.progress.of(id, c.term)
-	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.q.responseWindow()
+	p, ok := c.q.progress.get(id, c.term)
+	return ok && !p.failed && p.match >= minIndex && o.Env.Clock.Now().Sub(p.lastResponse) < c.q.responseWindow()
 }
 
 // notController turns Raft's errors for a membership change into NOT_CONTROLLER, after which the caller retries with the current leader.

@@ -55,7 +55,7 @@ func TestRoleOfNewMember(t *testing.T) {
 }
 
 // The leader has removed the lost directory of an observer, and restarts before it adds the new one.
-func TestInterruptedReplacementOfAnObserverGivesNoVote(t *testing.T) {
+func TestInterruptedReplacementDoesNotPromoteObserver(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		leader := ready(t, n.open())
@@ -90,7 +90,7 @@ func TestDemotionDeletesTheRecordOfThePromotion(t *testing.T) {
 	})
 }
 
-func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
+func TestStoppedPendingVoterIsNotPromoted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
 		l := bubble.Listen(t)

@@ -18,7 +18,8 @@ type roundTrips struct {
 	peers map[raft.ServerID]roundTripSamples
 }
 
-// roundTripSamples has two samples, of which the lower one counts: a single one may include a handshake or a pause of either process.
+// roundTripSamples holds a peer's last two samples. The lower one counts, because a single sample may include a
+// handshake or a pause of either process.
 type roundTripSamples struct {
 	previous, latest time.Duration
 	at               time.Time

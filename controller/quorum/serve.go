@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	maxServed    = 8192 // connections of other nodes, besides raft's: a voter has one of each broker, the leader two
-	maxServedAsk = 256  // requests of one connection that are handled at a time; further ones are read later
+	maxInboundConns    = 8192 // connections from other nodes, excluding Raft's: a voter has one per broker, the leader two
+	maxInboundRequests = 256  // concurrent requests per connection; further ones stay unread
 )
 
-// served is another member's connection to this node.
-type served struct {
+// inboundConn is a connection from another node to this node's cluster listener, other than for Raft.
+type inboundConn struct {
 	q       *Quorum
 	conn    net.Conn
 	caller  hello
-	address string // of its cluster listener, from tellAddress
+	address string // of the caller's cluster listener, from notifyAddress
 
 	writing sync.Mutex
 
@@ -32,45 +32,46 @@ type served struct {
 	id        int32 // the broker that sent the last heartbeat; valid if hasBroker is set
 	epoch     int64
 	hasBroker bool
-	progress  memberProgress // of a follower: its last batch by tellIndex, and its last heartbeat
+	progress  memberProgress // of a metadata follower: its last batch (notifyIndex) and its last heartbeat
 }
 
-// serve answers the requests of another member until its connection ends.
+// serve handles another node's requests until its connection ends. If the connection has carried a broker's heartbeats,
+// its end may mean that the broker has crashed, so serve then starts failure detection (fenceIfDead).
 func (q *Quorum) serve(conn net.Conn, caller hello) {
 	if caller.Purpose == purposeClient {
 		q.serveClient(conn)
 		return
 	}
-	s := &served{q: q, conn: conn, caller: caller}
+	s := &inboundConn{q: q, conn: conn, caller: caller}
 	q.mu.Lock()
-	if len(q.served) >= maxServed || q.stopping {
+	if len(q.inbound) >= maxInboundConns || q.stopping {
 		q.mu.Unlock()
 		_ = conn.Close()
 		return
 	}
-	q.served[s] = true
+	q.inbound[s] = true
 	q.mu.Unlock()
 	if caller.Purpose == purposeFollow {
-		sendEvents(s)
+		serveFollower(s)
 	} else {
 		s.read()
 	}
 	_ = conn.Close()
 	q.mu.Lock()
-	delete(q.served, s)
+	delete(q.inbound, s)
 	q.mu.Unlock()
 	if s.hasBroker {
 		q.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
 	}
 }
 
-func (s *served) read() {
+func (s *inboundConn) read() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer cancel()
-	slots := make(chan struct{}, maxServedAsk)
+	slots := make(chan struct{}, maxInboundRequests)
 	in := bufio.NewReader(s.conn)
 	for {
 		f, err := readFrame(in)
@@ -78,11 +79,11 @@ func (s *served) read() {
 			s.q.stream.closeWithLog(s.conn, "quorum member connection closed", err)
 			return
 		}
-		if f.kind == tellAddress {
+		if f.kind == notifyAddress {
 			s.address = string(f.body)
 			continue
 		}
-		if f.kind == tellIndex {
+		if f.kind == notifyIndex {
 			s.mu.Lock()
 			s.progress.match = f.id
 			s.mu.Unlock()
@@ -95,12 +96,12 @@ func (s *served) read() {
 		}
 		working.Go(func() {
 			defer func() { <-slots }()
-			s.answer(s.handle(ctx, f))
+			s.respond(s.handle(ctx, f))
 		})
 	}
 }
 
-func (s *served) answer(f frame) {
+func (s *inboundConn) respond(f frame) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	_ = s.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
@@ -109,80 +110,81 @@ func (s *served) answer(f frame) {
 	}
 }
 
-func (s *served) handle(ctx context.Context, f frame) frame {
+func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 	switch f.kind {
-	case askCommand:
+	case reqCommand:
 		return s.command(ctx, f)
-	case askDescribe:
+	case reqDescribe:
 		state, err := s.q.describe()
 		if err != nil {
-			return frame{id: f.id, kind: answerNotHere}
+			return frame{id: f.id, kind: respNotLeader}
 		}
-		return answerFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
-	case askPing:
+		return responseFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
+	case reqPing:
 		s.q.stream.standby.reachability.pinged(raft.ServerID(s.caller.serverID()))
-		return answerFrame(f, 0, nil, nil)
-	case askStatus:
+		return responseFrame(f, 0, nil, nil)
+	case reqStatus:
 		return s.status(f)
-	case askJoin, askPlace:
+	case reqJoin, reqJoinOrFollow:
 		return s.q.serveJoin(ctx, f, s.caller)
 	}
-	return answerFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not support request type %d", s.q.options.NodeID, f.kind))
+	return responseFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not support request type %d", s.q.options.NodeID, f.kind))
 }
 
-// command lets this node's machine decide a command. If this node does not lead, the caller has to find the leader.
-func (s *served) command(ctx context.Context, f frame) frame {
+// command executes a forwarded command. If this node is not the active controller, the caller must find the leader and
+// retry. A successful heartbeat associates the connection with its broker, for failure detection.
+func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	if len(f.body) < 4 {
-		return answerFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
+		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
 	c, err := controller.DecodeCommand(f.body[4:])
 	if err != nil {
-		return answerFrame(f, 0, nil, err)
+		return responseFrame(f, 0, nil, err)
 	}
-	if !s.q.leads() {
-		return frame{id: f.id, kind: answerNotHere}
+	if !s.q.isActiveController() {
+		return frame{id: f.id, kind: respNotLeader}
 	}
-	wait := min(time.Duration(binary.BigEndian.Uint32(f.body))*time.Millisecond, maxForward)
+	wait := min(time.Duration(binary.BigEndian.Uint32(f.body))*time.Millisecond, maxForwardTimeout)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	call := newCall(c)
 	call.remote = true
-	o := s.q.decideHere(ctx, call)
+	o := s.q.executeLocal(ctx, call)
 	switch {
 	case o.err == errRetry:
-		return frame{id: f.id, kind: answerNotHere}
-	case o.err == errUnknown, o.err == errClosed:
-		return frame{id: f.id, kind: answerUnknown}
+		return frame{id: f.id, kind: respNotLeader}
+	case o.err == errUnknownOutcome, o.err == errClosed:
+		return frame{id: f.id, kind: respUnknownOutcome}
 	case o.err != nil:
-		return answerFrame(f, o.index, nil, o.err)
+		return responseFrame(f, o.index, nil, o.err)
 	}
-	if beat, ok := c.(controller.BrokerHeartbeat); ok && s.caller.Purpose == purposeAlive {
+	if beat, ok := c.(controller.BrokerHeartbeat); ok && s.caller.Purpose == purposeHeartbeat {
 		s.mu.Lock()
 		s.id, s.epoch, s.hasBroker = beat.ID, beat.Epoch, true
-		if s.progress.answered = s.q.options.Env.Clock.Now(); s.progress.match >= o.index {
-			s.progress.caughtUp = s.progress.answered
+		if s.progress.lastResponse = s.q.options.Env.Clock.Now(); s.progress.match >= o.index {
+			s.progress.caughtUp = s.progress.lastResponse
 		}
 		s.mu.Unlock()
 	}
-	return answerFrame(f, o.index, controller.EncodeAnswer(nil, c, o.value), nil)
+	return responseFrame(f, o.index, controller.EncodeAnswer(nil, c, o.value), nil)
 }
 
-func answerFrame(to frame, index uint64, value []byte, err error) frame {
+func responseFrame(to frame, index uint64, value []byte, err error) frame {
 	body := binary.BigEndian.AppendUint64(nil, index)
 	if err != nil {
-		return frame{to.id, answerFailure, controller.EncodeError(body, err)}
+		return frame{to.id, respFailure, controller.EncodeError(body, err)}
 	}
-	return frame{to.id, answerValue, append(body, value...)}
+	return frame{to.id, respValue, append(body, value...)}
 }
 
-// closeMemberConns closes the connections of other members, and those to the leader. No new ones are accepted.
+// closeMemberConns closes the connections from other nodes and those to the leader, and prevents new ones.
 func (q *Quorum) closeMemberConns() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.stopping = true
-	for s := range q.served {
+	for s := range q.inbound {
 		_ = s.conn.Close()
 	}
-	q.commandLinks.close()
-	q.heartbeatLinks.close()
+	q.commandLink.close()
+	q.heartbeatLink.close()
 }

@@ -20,7 +20,7 @@ type snapshotTrigger struct {
 	due      chan struct{}
 }
 
-// applied counts an entry of raft's log. It does not block.
+// applied counts an applied entry, and signals run if a snapshot is due. It does not block.
 func (t *snapshotTrigger) applied(bytes int) {
 	if t.pending.Add(int64(bytes)) < min(max(t.lastSize.Load(), minSnapshotBytes), maxSnapshotBytes) {
 		return
@@ -37,7 +37,7 @@ func (t *snapshotTrigger) run(r *raft.Raft, stop <-chan struct{}) {
 	for {
 		select {
 		case <-t.due:
-			r.Snapshot() // raft logs a failure
+			r.Snapshot() // Raft logs any failure
 		case <-stop:
 			return
 		}

@@ -18,11 +18,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshots keeps the newest snapshot as one file, DIR/raft/snapshots/TERM-INDEX.snap, which gets that name only once it is complete and
-// durable. One is enough, because the log entries after an older one have been deleted. docs/format/raft.md has the layout.
+// snapshots is the raft.SnapshotStore. It keeps the newest snapshot as one file, DIR/raft/snapshots/TERM-INDEX.snap,
+// which gets that name only once it is complete and durable. One is enough, because the log entries after an older one
+// have been deleted. docs/format/raft.md specifies the layout.
 //
-// Two snapshots can be in progress at once: a lagging follower takes its own while it receives the leader's. Neither may remove the
-// other's unfinished file, and the older one must not replace the newer one, behind which raft has deleted the log.
+// Two snapshots can be in progress at once: a lagging follower takes its own while it receives the leader's. Neither
+// may remove the other's unfinished file, and the older one must not replace the newer one, up to which Raft has
+// deleted the log.
 type snapshots struct {
 	fs    vfs.FS
 	dir   string
@@ -30,17 +32,17 @@ type snapshots struct {
 	taken func(bytes int64, took time.Duration)
 
 	mu         sync.Mutex // guards the fields below, and the set of complete files
-	begun      int        // snapshots so far
-	last       string     // id of the last one that was completed
-	begunAtEnd int        // the value of begun then
+	begun      int        // number of snapshots that were begun
+	last       string     // ID of the last completed snapshot
+	begunAtEnd int        // the value of begun when it was completed
 }
 
 var errSnapshotOvertaken = errors.New("a newer snapshot was completed meanwhile")
 
 const (
-	snapshotMagic  = "SBSNAP01"
-	snapshotSuffix = ".snap"
-	maxSnapshotTop = 1 << 20 // bytes of a header: the configuration of a quorum is far smaller
+	snapshotMagic          = "SBSNAP01"
+	snapshotSuffix         = ".snap"
+	maxSnapshotConfigBytes = 1 << 20 // bytes; the configuration of any real quorum is far smaller
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -60,8 +62,8 @@ func (s *snapshots) sweep(keep string) error {
 		return err
 	}
 	for _, name := range names {
-		whole := strings.HasSuffix(name, snapshotSuffix)
-		if whole == (keep == "") || name == keep+snapshotSuffix {
+		complete := strings.HasSuffix(name, snapshotSuffix)
+		if complete == (keep == "") || name == keep+snapshotSuffix {
 			continue
 		}
 		if err := s.fs.Remove(s.fs.PathJoin(s.dir, name)); err != nil {
@@ -71,7 +73,7 @@ func (s *snapshots) sweep(keep string) error {
 	return nil
 }
 
-// makeDir makes a directory and those above it, each durable in the one that holds it.
+// makeDir creates a directory and its missing parents, and syncs each new entry in its parent.
 func makeDir(fs vfs.FS, dir string) error {
 	parent := fs.PathDir(dir)
 	if _, err := fs.Stat(dir); err == nil || parent == dir {
@@ -94,7 +96,7 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Create is as raft.SnapshotStore says.
+// Create implements raft.SnapshotStore.
 func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if v != 1 {
 		return nil, fmt.Errorf("snapshot version %d is not supported", v)
@@ -109,9 +111,10 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	if err != nil {
 		return nil, err
 	}
-	sum := crc32.New(castagnoli)
-	sink := &snapshotSink{store: s, id: id, number: number, name: name, file: f, sum: sum, started: time.Now()}
-	sink.out = bufio.NewWriterSize(io.MultiWriter(sum, f), 64<<10) // sum first: a vfs.File may change the bytes that it is given
+	crc := crc32.New(castagnoli)
+	sink := &snapshotSink{store: s, id: id, number: number, name: name, file: f, crc: crc, started: time.Now()}
+	// The checksum comes first, because a vfs.File may modify the bytes that it is given.
+	sink.out = bufio.NewWriterSize(io.MultiWriter(crc, f), 64<<10)
 	config := raft.EncodeConfiguration(c)
 	head := append([]byte(snapshotMagic), make([]byte, 28)...)
 	binary.BigEndian.PutUint64(head[8:], term)
@@ -124,7 +127,7 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	return sink, nil
 }
 
-// check reports errors as fatal, except a full disk: the next snapshot may succeed.
+// check reports any error as fatal except a full disk, after which the next snapshot may succeed.
 func (s *snapshots) check(err error) {
 	if err != nil && !errors.Is(err, syscall.ENOSPC) {
 		s.fatal.report(fmt.Errorf("raft snapshot: %w", err))
@@ -138,7 +141,7 @@ type snapshotSink struct {
 	name    string
 	file    vfs.File
 	out     *bufio.Writer
-	sum     hash.Hash32
+	crc     hash.Hash32
 	size    int64
 	started time.Time
 	done    bool
@@ -153,7 +156,7 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Cancel is as raft.SnapshotSink says.
+// Cancel implements raft.SnapshotSink.
 func (s *snapshotSink) Cancel() error {
 	if s.done {
 		return nil
@@ -162,7 +165,7 @@ func (s *snapshotSink) Cancel() error {
 	return errors.Join(s.file.Close(), s.store.fs.Remove(s.name))
 }
 
-// Close makes the snapshot durable and visible, and then removes the one before it.
+// Close makes the snapshot durable and visible, and then removes the previous one.
 func (s *snapshotSink) Close() error {
 	if s.done {
 		return nil
@@ -176,6 +179,9 @@ func (s *snapshotSink) Close() error {
 	fs := s.store.fs
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
+	// This snapshot was overtaken if it was begun before the last one was completed, and is older. IDs sort by term and
+	// index. An older snapshot that was begun afterwards is accepted, because a leader whose snapshot was overtaken
+	// sends it again.
 	if s.number <= s.store.begunAtEnd && s.id < s.store.last {
 		return errors.Join(errSnapshotOvertaken, fs.Remove(s.name))
 	}
@@ -198,7 +204,7 @@ func (s *snapshotSink) finish() error {
 	if err := s.out.Flush(); err != nil {
 		return err
 	}
-	if _, err := s.file.Write(binary.BigEndian.AppendUint32(nil, s.sum.Sum32())); err != nil {
+	if _, err := s.file.Write(binary.BigEndian.AppendUint32(nil, s.crc.Sum32())); err != nil {
 		return err
 	}
 	if err := s.file.Sync(); err != nil {
@@ -207,7 +213,7 @@ func (s *snapshotSink) finish() error {
 	return s.file.Close()
 }
 
-// List is as raft.SnapshotStore says.
+// List implements raft.SnapshotStore. It returns the newest snapshot first.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,20 +241,20 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open is as raft.SnapshotStore says. The whole file is checked first.
+// Open implements raft.SnapshotStore. It verifies the checksum of the whole file first.
 func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	f, meta, body, err := s.open(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	sum := crc32.New(castagnoli)
+	crc := crc32.New(castagnoli)
 	end := body + meta.Size
 	var stored [4]byte
-	_, err = io.Copy(sum, io.NewSectionReader(f, 0, end))
+	_, err = io.Copy(crc, io.NewSectionReader(f, 0, end))
 	if err == nil {
 		_, err = f.ReadAt(stored[:], end)
 	}
-	if err == nil && binary.BigEndian.Uint32(stored[:]) != sum.Sum32() {
+	if err == nil && binary.BigEndian.Uint32(stored[:]) != crc.Sum32() {
 		err = fmt.Errorf("raft snapshot %s: wrong checksum", id)
 	}
 	if err != nil {
@@ -257,7 +263,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, &snapshotReader{Reader: io.NewSectionReader(f, body, meta.Size), file: f}, nil
 }
 
-// snapshotReader may be closed twice: raft does, and so does the FSM.
+// snapshotReader may be closed twice, because both Raft and the FSM close it.
 type snapshotReader struct {
 	io.Reader
 	file vfs.File
@@ -269,7 +275,7 @@ func (r *snapshotReader) Close() (err error) {
 	return err
 }
 
-// open reads a snapshot's header; body is where the image starts.
+// open opens a snapshot and reads its header. body is the file offset at which the image starts.
 func (s *snapshots) open(id string) (f vfs.File, meta *raft.SnapshotMeta, body int64, err error) {
 	f, err = s.fs.Open(s.fs.PathJoin(s.dir, id+snapshotSuffix))
 	if err != nil {
@@ -290,7 +296,7 @@ func (s *snapshots) open(id string) (f vfs.File, meta *raft.SnapshotMeta, body i
 	}
 	n := int64(binary.BigEndian.Uint32(head[32:]))
 	body = int64(len(head)) + n
-	if string(head[:8]) != snapshotMagic || n > maxSnapshotTop || body+4 > info.Size() {
+	if string(head[:8]) != snapshotMagic || n > maxSnapshotConfigBytes || body+4 > info.Size() {
 		return nil, nil, 0, errors.New("unsupported snapshot format")
 	}
 	config := make([]byte, n)
@@ -306,8 +312,8 @@ func (s *snapshots) open(id string) (f vfs.File, meta *raft.SnapshotMeta, body i
 	}, body, nil
 }
 
-// any returns true if there is a snapshot.
-func (s *snapshots) any() (bool, error) {
+// exists reports whether there is a complete snapshot.
+func (s *snapshots) exists() (bool, error) {
 	names, err := s.fs.List(s.dir)
 	return slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, snapshotSuffix) }), err
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// spares are connections that have completed their handshake and are not in use yet (standby.go).
+// spares holds connections that have completed their handshake and are not in use yet (standby.go).
 type spares struct {
 	mu   sync.Mutex
 	idle map[spareKey]*spare

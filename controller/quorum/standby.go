@@ -2,13 +2,20 @@ package quorum
 
 // Standby connections.
 //
-// Opening a connection takes up to five round trips: TCP, TLS, two for the cluster secret, and the hello. On a slow network that is longer
-// than an election timeout, and about as long as a broker session. If nodes connected to a new leader only after its election, it would
-// lose its leadership or fence healthy brokers in the meantime. So the connections that a change of leader needs are opened in advance:
+// Opening a connection takes up to five round trips: TCP, TLS, two for the cluster secret, and the hello. On a slow
+// network that is longer than an election timeout, and about as long as a broker session. For example, at a round-trip
+// time of 1 s, a new leader would need 5 s to reach its followers, but would resign after 1.5 s without a majority. If
+// it survived, it would fence healthy brokers that are still connecting. So the connections that a change of leader
+// needs are opened in advance:
 //
-//   - Every node has a link to each voter. It carries the broker's heartbeats while that voter leads, and pings at all times. The pings
-//     measure the round-trip time, and a link that breaks reveals a dead leader, also to a node that has no broker.
-//   - A member has a spare connection for commands to each voter, and a voter has one for Raft to each member (spares.go).
+//   - Every node has a link to each voter. It carries the broker's heartbeats while that voter leads, the status
+//     requests of an election, and pings at all times. The pings measure the round-trip time, and a link that breaks
+//     reveals a dead leader, even to a node that has no broker.
+//   - A member has a spare connection for commands to each voter, since any voter may become the leader.
+//   - A voter has a spare connection for Raft to each member, for its vote requests and its first entries as the
+//     leader.
+//
+// A spare is idle until it is taken (spares.go), and is then replaced.
 
 import (
 	"context"
@@ -29,7 +36,8 @@ const (
 	pingInterval = time.Second
 	// followerPingInterval is for brokers that are not members (tree.go), of which there may be thousands.
 	followerPingInterval = 5 * time.Second
-	// pingTimeout ends a link. After a network partition, TCP's retransmission backoff could otherwise keep it silent for minutes.
+	// pingTimeout is how long a ping may take before the link is closed. After a network partition, TCP's
+	// retransmission backoff could otherwise keep the link silent for minutes.
 	pingTimeout = 5 * time.Second
 
 	firstReconnect = 10 * time.Millisecond
@@ -38,18 +46,18 @@ const (
 	leaderlessReconnect = 50 * time.Millisecond
 )
 
-// standby keeps these connections open.
+// standby keeps the standby connections open.
 type standby struct {
 	q            *Quorum
 	reachability reachability
 
-	mu       sync.Mutex
-	links    map[raft.ServerID]*link
-	sessions map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
-	refused  map[raft.ServerID]bool          // by the voter's host, in the last attempt to open its link
+	mu           sync.Mutex
+	links        map[raft.ServerID]*link
+	sessions     map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
+	notListening map[raft.ServerID]bool          // the last attempt to open the voter's link got ECONNREFUSED
 }
 
-// standbyTarget identifies one connection.
+// standbyTarget identifies one standby connection.
 type standbyTarget struct {
 	id      raft.ServerID
 	address raft.ServerAddress
@@ -65,10 +73,10 @@ func (s *standby) targets() map[standbyTarget]bool {
 			continue
 		}
 		if other.Suffrage == raft.Voter {
-			targets[standbyTarget{other.ID, other.Address, purposeAlive}] = true
+			targets[standbyTarget{other.ID, other.Address, purposeHeartbeat}] = true
 		}
 		if member && other.Suffrage == raft.Voter {
-			targets[standbyTarget{other.ID, other.Address, purposeAsk}] = true
+			targets[standbyTarget{other.ID, other.Address, purposeRequest}] = true
 		}
 		if member && self.Suffrage == raft.Voter {
 			targets[standbyTarget{other.ID, other.Address, purposeRaft}] = true
@@ -77,7 +85,7 @@ func (s *standby) targets() map[standbyTarget]bool {
 	return targets
 }
 
-// run follows the membership until the quorum closes.
+// run keeps one goroutine running for each target as the membership changes, until the quorum closes.
 func (s *standby) run() {
 	q := s.q
 	running := map[standbyTarget]context.CancelFunc{}
@@ -93,7 +101,7 @@ func (s *standby) run() {
 			if running[t] == nil {
 				ctx, cancel := context.WithCancel(q.stream.lifetime())
 				running[t] = cancel
-				q.spawn(func() { s.keep(ctx, t) })
+				q.spawn(func() { s.maintain(ctx, t) })
 			}
 		}
 		if !q.stream.pause(membershipPoll) {
@@ -102,13 +110,14 @@ func (s *standby) run() {
 	}
 }
 
-// keep reopens one connection whenever it has ended or was used.
-func (s *standby) keep(ctx context.Context, t standbyTarget) {
+// maintain reopens one connection whenever it has ended or was taken, until ctx ends.
+func (s *standby) maintain(ctx context.Context, t standbyTarget) {
 	q := s.q
 	for failures := 0; ctx.Err() == nil; failures++ {
-		// A spare waits for the link, so that an unreachable voter is not dialed three times as often.
+		// A spare to a voter is opened only while the link to it is open, so that an unreachable voter is not dialed
+		// three times as often. There is no link to an observer, so its spare does not wait.
 		other, _ := q.findMember(t.id)
-		if t.purpose == purposeAlive || other.Suffrage != raft.Voter || s.link(t.id) != nil {
+		if t.purpose == purposeHeartbeat || other.Suffrage != raft.Voter || s.link(t.id) != nil {
 			if s.openAndHold(ctx, t) {
 				failures = 0
 			}
@@ -123,26 +132,29 @@ func (s *standby) keep(ctx context.Context, t standbyTarget) {
 	}
 }
 
-// openAndHold returns when the connection has ended. It reports whether the connection was of any use. Errors are not logged, because the
-// requests that need the peer report them.
+// openAndHold opens one connection, and returns when it has ended or was taken. It reports whether the connection was
+// used, which resets the backoff. Errors are not logged, because the requests that need the peer report them.
+//
+// A link that times out suggests a network partition, so the other connections to that voter are dropped too. A link
+// that breaks suggests a crash, and starts failure detection.
 func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 	q := s.q
-	conn, response, err := q.stream.call(string(t.address), string(t.id), t.purpose, dialTimeout)
-	if t.purpose == purposeAlive {
+	conn, response, err := q.stream.dialPeer(string(t.address), string(t.id), t.purpose, dialTimeout)
+	if t.purpose == purposeHeartbeat {
 		s.mu.Lock()
-		s.refused[t.id] = errors.Is(err, syscall.ECONNREFUSED)
+		s.notListening[t.id] = errors.Is(err, syscall.ECONNREFUSED)
 		s.mu.Unlock()
 	}
 	if err != nil {
 		return false
 	}
-	if t.purpose != purposeAlive {
+	if t.purpose != purposeHeartbeat {
 		return q.stream.spares.hold(ctx, string(t.id), t.purpose, conn)
 	}
 	s.recordSession(t.id, response)
 	l := newLink(conn)
 	l.standby = true
-	_ = l.write(ctx, frame{kind: tellAddress, body: []byte(q.options.Advertise)}) // after an error the ping fails, too
+	_ = l.write(ctx, frame{kind: notifyAddress, body: []byte(q.options.Advertise)}) // after an error the ping fails, too
 	s.mu.Lock()
 	s.links[t.id] = l
 	s.mu.Unlock()
@@ -157,21 +169,21 @@ func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 	case ctx.Err() != nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		q.stream.spares.drop(string(t.id))
-		q.commandLinks.drop(string(t.id))
-		q.heartbeatLinks.drop(string(t.id))
+		q.commandLink.drop(string(t.id))
+		q.heartbeatLink.drop(string(t.id))
 	default:
 		q.spawn(func() { q.replaceLeaderIfDead(string(t.id), string(t.address)) })
 	}
 	return responded
 }
 
-// ping uses a link until it fails or ctx ends. The error is os.ErrDeadlineExceeded if the voter is silent.
+// ping sends pings on a link until it fails or ctx ends. The error is os.ErrDeadlineExceeded if the voter is silent.
 func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responded bool, err error) {
 	q := s.q
 	for {
 		sent := time.Now()
 		request, cancel := context.WithTimeout(ctx, max(pingTimeout, q.options.Timeouts.withDefaults().Fetch))
-		_, err := l.ask(request, askPing, nil, q.closing) // an older release responds with an error frame, which serves as well
+		_, err := l.request(request, reqPing, nil, q.closing) // an older release responds with an error frame, which also counts
 		timedOut := request.Err() != nil
 		cancel()
 		if err != nil && timedOut {
@@ -189,7 +201,7 @@ func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responde
 		select {
 		case <-time.After(interval):
 		case <-l.done:
-			return true, errUnknown
+			return true, errUnknownOutcome
 		case <-ctx.Done():
 			return true, ctx.Err()
 		}
@@ -214,7 +226,7 @@ func (q *Quorum) MajorityStopped() bool {
 	defer s.mu.Unlock()
 	stopped := 0
 	for _, voter := range voters {
-		if s.refused[voter.ID] {
+		if s.notListening[voter.ID] {
 			stopped++
 		}
 	}
@@ -228,7 +240,7 @@ const oldDefaultSession = 3 * time.Second
 // configuration, which for an unset property means their own default.
 func (s *standby) recordSession(id raft.ServerID, response hello) {
 	session, ok := response.Info.session, response.Info.hasSession
-	s.reachability.expectPings(id, ok) // both came with the same release
+	s.reachability.expectPings(id, ok) // the same release introduced pings and the session line
 	if !ok {
 		session = s.q.options.Defaults.Session()
 		if s.q.options.DefaultSession {
@@ -242,9 +254,10 @@ func (s *standby) recordSession(id raft.ServerID, response hello) {
 
 // leaseDuration returns the shortest session timeout of this node and the voters.
 //
-// A lease must end before any controller can fence the broker. This node's own timeout is not enough, because voters may have a shorter
-// one during a rolling upgrade or a change of the property. Nor is that of the controller that has responded: another voter may take over
-// a moment later, and apply its own. Only a voter that this process has never reached is not accounted for.
+// A lease must end before any controller can fence the broker. This node's own timeout is not enough, because voters
+// may have a shorter one during a rolling upgrade or a change of the property. The timeout of the controller that has
+// responded is not enough either: another voter may take over a moment later, and apply its own. Only a voter that this
+// process has never reached is not accounted for.
 func (s *standby) leaseDuration() time.Duration {
 	voters := map[raft.ServerID]bool{}
 	for _, v := range votersOf(s.q.servers()) {

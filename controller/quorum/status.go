@@ -12,30 +12,35 @@ import (
 
 const statusTimeout = probeTimeout
 
-// nodeStatus is the response to askStatus, which needs no leader. It is zero for a node of an older release.
+// nodeStatus is the response to reqStatus, which any node serves without a leader. It is zero for a node of a release
+// before 0.4.0.
 type nodeStatus struct {
 	Process   uint64      `json:"process"` // random for each start, never 0
 	Log       logPosition `json:"log"`
 	HasLeader bool        `json:"hasLeader"`
 	// CallerAddress is the caller's address in the quorum's configuration.
 	CallerAddress string `json:"callerAddress"`
-	// CallerEpoch is the latest broker epoch in which the caller has served, according to this node's log. It is set only on request.
+	// CallerEpoch is the latest broker epoch in which the caller was unfenced, according to this node's log. It is set
+	// only on request, and only while this node has no leader (rule 2 in vote_guard.go).
 	CallerEpoch int64 `json:"callerEpoch"`
 }
 
-// logPosition identifies the last entry of a raft log.
+// logPosition identifies the last entry of a Raft log.
 type logPosition struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 }
 
+// before reports whether the log that ends at p is less up to date than the other, by Raft's election rule. The term is
+// compared first, because a longer log with an older last term may end with uncommitted entries of a deposed leader. So
+// (6, 45) is before (7, 40).
 func (p logPosition) before(other logPosition) bool {
 	return cmp.Or(cmp.Compare(p.Term, other.Term), cmp.Compare(p.Index, other.Index)) < 0
 }
 
-// statusOf asks the server at exactly this address.
+// statusOf requests the status of the server at exactly this address, on a new connection.
 func (q *Quorum) statusOf(s raft.Server, withEpoch bool) (status nodeStatus, err error) {
-	conn, _, err := q.stream.callAt(string(s.Address), string(s.ID), purposeAsk, probeTimeout)
+	conn, _, err := q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeRequest, probeTimeout)
 	if err != nil {
 		return status, err
 	}
@@ -51,14 +56,14 @@ func requestStatus(ctx context.Context, l *link, withEpoch bool, abort <-chan st
 	if withEpoch {
 		request = []byte{1}
 	}
-	f, err := l.ask(ctx, askStatus, request, abort)
-	if _, body, ok := f.indexed(); err == nil && ok && f.kind == answerValue {
+	f, err := l.request(ctx, reqStatus, request, abort)
+	if _, body, ok := f.splitIndex(); err == nil && ok && f.kind == respValue {
 		err = json.Unmarshal(body, &status)
 	}
 	return status, err
 }
 
-func (s *served) status(f frame) frame {
+func (s *inboundConn) status(f frame) frame {
 	q := s.q
 	status := nodeStatus{Process: q.options.process, Log: q.store.lastPosition()}
 	_, _, status.HasLeader = q.Leader()
@@ -69,10 +74,10 @@ func (s *served) status(f frame) frame {
 		_, status.CallerEpoch = q.brokerEpochs(s.caller.NodeID)
 	}
 	body, err := json.Marshal(status)
-	return answerFrame(f, 0, body, err)
+	return responseFrame(f, 0, body, err)
 }
 
-// lastPosition is zero if the log has no entries.
+// lastPosition returns the position of the last entry, or zero if the log is empty.
 func (s *store) lastPosition() logPosition {
 	var entry raft.Log
 	if last, _ := s.LastIndex(); last == 0 || s.GetLog(last, &entry) != nil {
@@ -81,8 +86,8 @@ func (s *store) lastPosition() logPosition {
 	return logPosition{entry.Term, entry.Index}
 }
 
-// brokerEpochs returns the latest epochs in which a broker has registered and has been unfenced. It reads the log, because a node
-// applies nothing until it has a leader.
+// brokerEpochs returns the latest epoch in which a broker has registered, and the latest in which it was unfenced. It
+// reads the log backwards in addition to the image, because a restarted node applies no entries until it has a leader.
 func (q *Quorum) brokerEpochs(broker int32) (registered, unfenced int64) {
 	store := q.store
 	var entry raft.Log

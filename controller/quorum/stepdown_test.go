@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-// An active controller that steps down has a successor at once, and what is asked of the three meanwhile is done.
+// An active controller that steps down has a successor at once, and commands that are submitted meanwhile succeed.
 func TestControllerThatStepsDownHasASuccessorAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		quorums := openThree(t)

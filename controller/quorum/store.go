@@ -13,9 +13,9 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 )
 
-// store is raft's log and stable store on one Pebble instance. docs/format/raft.md has the keys and values. Every write is
-// synced before it returns. Other errors than a missing key end the process (fatal), because raft would panic or ignore
-// them.
+// store implements raft.LogStore and raft.StableStore on one Pebble instance. docs/format/raft.md specifies the keys
+// and values. Every write is synced before it returns. Any error other than a missing key is fatal, because Raft would
+// panic or ignore it.
 type store struct {
 	db    pebbledb.Handle
 	fatal *fatal
@@ -23,20 +23,21 @@ type store struct {
 	synced func(time.Duration)
 
 	mu          sync.Mutex
-	first, last uint64 // of the log; 0 if it is empty
+	first, last uint64 // indexes of the log; 0 if it is empty
 
-	// raft's Shutdown does not wait for its metrics goroutine, which reads the log. Pebble panics if it is used after Close.
+	// closeMu guards reads against close. Raft's Shutdown does not wait for its metrics goroutine, which reads the log,
+	// and Pebble panics if it is used after Close.
 	closeMu sync.RWMutex
 	closed  bool
 }
 
-// Keys: the log under 'l' and its index, raft's variables under 's' and their name.
+// Key prefixes. A log entry's key is 'l' and its index, and a Raft variable's key is 's' and its name.
 const (
 	logPrefix    = 'l'
 	stablePrefix = 's'
 )
 
-// errNotFound has the text that raft compares with.
+// errNotFound must have exactly this text, because Raft compares it.
 var errNotFound = errors.New("not found")
 
 const (
@@ -47,8 +48,8 @@ const (
 	storeFiles     = 64
 )
 
-// storeFormat is named, not FormatNewest: a new Pebble must not make directories that the last release can't open. It may only rise
-// when the release before knows the new one.
+// storeFormat is pinned instead of FormatNewest, so that a Pebble upgrade does not create directories that the previous
+// release cannot open. It may be raised only when the previous release supports the new format.
 const storeFormat = pebble.FormatWALSyncChunks
 
 func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
@@ -69,7 +70,7 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		return nil, fmt.Errorf("raft store %s: %w", dir, err)
 	}
 	s := &store{db: pebbledb.NewHandle(db, opts), fatal: f}
-	if err := s.findEnds(); err != nil {
+	if err := s.loadBounds(); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
@@ -84,7 +85,7 @@ func (s *store) close() error {
 	return err
 }
 
-func (s *store) findEnds() error {
+func (s *store) loadBounds() error {
 	it, err := pebbledb.DB(s.db).NewIter(&pebble.IterOptions{LowerBound: []byte{logPrefix}, UpperBound: []byte{logPrefix + 1}})
 	if err != nil {
 		return err
@@ -98,25 +99,26 @@ func (s *store) findEnds() error {
 	return errors.Join(it.Error(), it.Close())
 }
 
-// empty returns true if nothing was ever written to the store.
+// empty reports whether the store has no keys at all.
 func (s *store) empty() bool {
 	it, err := pebbledb.DB(s.db).NewIter(nil)
 	if err != nil {
 		s.fatal.reportAndBlock(err)
 	}
-	any := it.First()
+	hasKeys := it.First()
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		s.fatal.reportAndBlock(err)
 	}
-	return !any
+	return !hasKeys
 }
 
-// bootstrap writes the first configuration of a new quorum. raft.BootstrapCluster does the same in two steps, and a crash
-// between them would leave a directory that has a term but no members and never gets any.
+// bootstrap writes the initial configuration of a new quorum atomically. raft.BootstrapCluster does the same in two
+// steps, and a crash between them would leave a directory that has a term but no members, and never gets any.
 func (s *store) bootstrap(c raft.Configuration) {
 	b := pebbledb.DB(s.db).NewBatch()
 	entry := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
-	if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term == 0 { // a node that waited to join may have voted in a later one
+	// An existing term is kept, because a node that has waited to join may have voted in it.
+	if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term == 0 {
 		s.must(b.Set(stableKey([]byte("CurrentTerm")), binary.BigEndian.AppendUint64(nil, 1), nil))
 	}
 	s.must(b.Set(logKey(1), encodeLog(nil, entry), nil))
@@ -146,21 +148,21 @@ func logKey(index uint64) []byte { return binary.BigEndian.AppendUint64([]byte{l
 
 func stableKey(name []byte) []byte { return append([]byte{stablePrefix}, name...) }
 
-// FirstIndex is as raft.LogStore says.
+// FirstIndex implements raft.LogStore.
 func (s *store) FirstIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.first, nil
 }
 
-// LastIndex is as raft.LogStore says.
+// LastIndex implements raft.LogStore.
 func (s *store) LastIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last, nil
 }
 
-// GetLog is as raft.LogStore says.
+// GetLog implements raft.LogStore.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
 	err := s.readLog(index, l)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -185,10 +187,10 @@ func (s *store) readLog(index uint64, l *raft.Log) error {
 	return errors.Join(decodeLog(v, index, l), closer.Close())
 }
 
-// StoreLog is as raft.LogStore says.
+// StoreLog implements raft.LogStore.
 func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs is as raft.LogStore says.
+// StoreLogs implements raft.LogStore.
 func (s *store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -209,7 +211,8 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange is as raft.LogStore says: raft cuts at the front after a snapshot, and at the end when a new leader has other entries there.
+// DeleteRange implements raft.LogStore. Raft deletes a prefix after a snapshot, and truncates a suffix that conflicts
+// with a new leader's log.
 func (s *store) DeleteRange(low, high uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -217,11 +220,11 @@ func (s *store) DeleteRange(low, high uint64) error {
 	s.must(b.DeleteRange(logKey(low), logKey(high+1), nil))
 	commitBatch(s, b)
 	s.first, s.last = 0, 0
-	s.must(s.findEnds())
+	s.must(s.loadBounds())
 	return nil
 }
 
-// Set is as raft.StableStore says.
+// Set implements raft.StableStore.
 func (s *store) Set(key, value []byte) error {
 	b := pebbledb.DB(s.db).NewBatch()
 	s.must(b.Set(stableKey(key), value, nil))
@@ -229,7 +232,7 @@ func (s *store) Set(key, value []byte) error {
 	return nil
 }
 
-// Get is as raft.StableStore says; the text of the error for a missing key is exactly what raft expects.
+// Get implements raft.StableStore. It returns errNotFound for a missing key.
 func (s *store) Get(key []byte) ([]byte, error) {
 	v, closer, err := pebbledb.DB(s.db).Get(stableKey(key))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -241,7 +244,8 @@ func (s *store) Get(key []byte) ([]byte, error) {
 	return out, nil
 }
 
-// SetUint64 is as raft.StableStore says. It does not write a value that has not changed, which raft does at every start.
+// SetUint64 implements raft.StableStore. It skips the write if the value is unchanged, as the term that Raft stores at
+// every start is.
 func (s *store) SetUint64(key []byte, value uint64) error {
 	if old, err := s.GetUint64(key); err == nil && old == value {
 		return nil
@@ -249,7 +253,7 @@ func (s *store) SetUint64(key []byte, value uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// GetUint64 is as raft.StableStore says.
+// GetUint64 implements raft.StableStore.
 func (s *store) GetUint64(key []byte) (uint64, error) {
 	v, err := s.Get(key)
 	if err != nil {
@@ -276,27 +280,27 @@ func encodeLog(dst []byte, l *raft.Log) []byte {
 	return append(dst, l.Data...)
 }
 
-// decodeLog copies out of v.
+// decodeLog decodes an entry into l. It does not retain v.
 func decodeLog(v []byte, index uint64, l *raft.Log) error {
-	bad := fmt.Errorf("raft store: entry %d can't be read", index)
+	errCorrupt := fmt.Errorf("raft store: entry %d can't be read", index)
 	if len(v) < 2 || v[0] != logVersion {
-		return bad
+		return errCorrupt
 	}
 	*l = raft.Log{Index: index, Type: raft.LogType(v[1])}
 	v = v[2:]
 	term, n := binary.Uvarint(v)
 	if n <= 0 {
-		return bad
+		return errCorrupt
 	}
 	v = v[n:]
 	at, n := binary.Varint(v)
 	if n <= 0 {
-		return bad
+		return errCorrupt
 	}
 	v = v[n:]
 	ext, n := binary.Uvarint(v)
 	if n <= 0 || ext > uint64(len(v)-n) {
-		return bad
+		return errCorrupt
 	}
 	v = v[n:]
 	l.Term = term

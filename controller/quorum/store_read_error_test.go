@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 )
 
-func TestStoreDoesNotTakeAReadErrorForAnEndOfTheLog(t *testing.T) {
+func TestStoreDoesNotMistakeReadErrorForLogEnd(t *testing.T) {
 	const entries = 6
 	open := func(fs *fullFS) (*store, error) {
 		return openStore("/store", fs, newFatal(func(error) {}, slog.New(slog.DiscardHandler)))

@@ -23,8 +23,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// BenchmarkAThousandBrokers measures the process of the active controller, one of three that STREAMBUS_BIN runs, with 1,000,000 partitions of
-// three replicas. The brokers are modelled: each registers and sends heartbeats on a connection of its own, and 32 take the events.
+// BenchmarkAThousandBrokers measures the process of the active controller, one of three that STREAMBUS_BIN runs, with
+// 1,000,000 partitions of three replicas. The brokers are modelled: each registers and sends heartbeats on its own
+// connection, and 32 follow the metadata.
 func BenchmarkAThousandBrokers(b *testing.B) {
 	const brokers, topics, partitions, perRequest, idle = 1000, 10_000, 100, 50, 30 * time.Second
 	c := startControllers(b)
@@ -54,7 +55,7 @@ func BenchmarkAThousandBrokers(b *testing.B) {
 		in := c.follow(leader, m.id, image.LastIndex())
 		running.Go(func() {
 			for f, err := readFrame(in); err == nil; f, err = readFrame(in) {
-				if f.kind == sendBatch {
+				if f.kind == frameBatch {
 					events.Add(int64(len(f.body)))
 				}
 			}
@@ -98,7 +99,7 @@ func BenchmarkAThousandBrokers(b *testing.B) {
 	}
 }
 
-// controllers are processes that are controllers alone.
+// controllers are processes that have only the controller role.
 type controllers struct {
 	b         *testing.B
 	addresses []string
@@ -143,7 +144,7 @@ func (c *controllers) must(err error) {
 // call connects a node to a controller, until the benchmark ends.
 func (c *controllers) call(at int, id int32, purpose byte) (net.Conn, error) {
 	s := stream{net: env.System().Net, self: func(string) hello { return hello{NodeID: id} }}
-	conn, _, err := s.call(c.addresses[at], "", purpose, helloTimeout)
+	conn, _, err := s.dialPeer(c.addresses[at], "", purpose, helloTimeout)
 	if err == nil {
 		context.AfterFunc(c.b.Context(), func() { _ = conn.Close() })
 	}
@@ -153,7 +154,7 @@ func (c *controllers) call(at int, id int32, purpose byte) (net.Conn, error) {
 func (c *controllers) follow(at int, id int32, index uint64) net.Conn {
 	conn, err := c.call(at, id, purposeFollow)
 	c.must(err)
-	_, err = conn.Write(frame{id: index, kind: tellIndex}.bytes())
+	_, err = conn.Write(frame{id: index, kind: notifyIndex}.bytes())
 	c.must(err)
 	return conn
 }
@@ -164,10 +165,10 @@ func (c *controllers) snapshot(at int) *controller.Image {
 	defer conn.Close()
 	in := &io.LimitedReader{R: bufio.NewReader(conn), N: 1 << 40}
 	f, err := readFrame(in)
-	for err == nil && f.kind == sendView {
+	for err == nil && f.kind == frameView {
 		f, err = readFrame(in)
 	}
-	image, bad := controller.ReadSnapshot(&snapshotParts{in: in, part: f.body})
+	image, bad := controller.ReadSnapshot(&snapshotChunkReader{in: in, chunk: f.body})
 	c.must(errors.Join(err, bad))
 	c.b.ReportMetric(float64(1<<40-in.N)/1e6, "snapshot-MB")
 	return image
@@ -189,33 +190,33 @@ func (c *controllers) peakMemory(at int) float64 {
 
 func (c *controllers) numberAfter(file, label string) (n float64) {
 	text, err := os.ReadFile(file)
-	_, rest, _ := strings.Cut(string(text), label)
-	_, bad := fmt.Sscan(rest, &n)
+	_, payload, _ := strings.Cut(string(text), label)
+	_, bad := fmt.Sscan(payload, &n)
 	c.must(errors.Join(err, bad))
 	return n
 }
 
-// modelledBroker is what a controller sees of a broker.
+// modelledBroker sends a controller the requests that a broker would.
 type modelledBroker struct {
 	c     *controllers
 	id    int32
 	epoch int64
-	at    int // the controller that it takes for the active one
+	at    int // the controller that it assumes to be active
 	link  *link
 }
 
 func (m *modelledBroker) register() {
 	rack := fmt.Sprint("rack-", m.id%3)
 	c := controller.RegisterBroker{ID: m.id, Incarnation: [16]byte{1}, Rack: &rack, Features: controller.SupportedFeatures()}
-	answer, ok := m.submit(c).(controller.RegisterBrokerAnswer)
+	resp, ok := m.submit(c).(controller.RegisterBrokerAnswer)
 	if !ok {
 		m.c.b.FailNow()
 	}
-	m.epoch = answer.Epoch
+	m.epoch = resp.Epoch
 	m.submit(controller.UnfenceBroker{ID: m.id, Epoch: m.epoch})
 }
 
-// submit tries the controllers in turn, until one answers.
+// submit tries each controller until one responds.
 func (m *modelledBroker) submit(c controller.Command) any {
 	b := m.c.b
 	body, _ := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, 60_000), c)
@@ -224,17 +225,17 @@ func (m *modelledBroker) submit(c controller.Command) any {
 			return nil
 		}
 		if m.link == nil {
-			conn, err := m.c.call(m.at, m.id, purposeAlive)
+			conn, err := m.c.call(m.at, m.id, purposeHeartbeat)
 			if err != nil {
-				time.Sleep(joinPause)
+				time.Sleep(joinBackoff)
 				continue
 			}
 			m.link = newLink(conn)
 		}
-		f, _ := m.link.ask(b.Context(), askCommand, body, nil)
-		if _, rest, ok := f.indexed(); ok && f.kind == answerValue {
-			answer, _ := controller.DecodeAnswer(c, rest)
-			return answer
+		f, _ := m.link.request(b.Context(), reqCommand, body, nil)
+		if _, payload, ok := f.splitIndex(); ok && f.kind == respValue {
+			resp, _ := controller.DecodeAnswer(c, payload)
+			return resp
 		}
 		m.link.close()
 		m.link = nil

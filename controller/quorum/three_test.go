@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// openThree founds a quorum of three, each on a disk of its own.
+// openThree bootstraps a quorum of three, each on its own disk.
 func openThree(t *testing.T) []*Quorum {
 	t.Helper()
 	_, quorums := openThreeNodes(t)
@@ -30,7 +30,7 @@ func openThreeNodes(t *testing.T) ([]*testNode, []*Quorum) {
 	return openThreeWith(t, nil)
 }
 
-// openThreeWith is openThreeNodes with other options than usual.
+// openThreeWith is openThreeNodes with modified options.
 func openThreeWith(t *testing.T, change func(*Options)) ([]*testNode, []*Quorum) {
 	t.Helper()
 	var voters []Voter
@@ -64,7 +64,7 @@ func openThreeWith(t *testing.T, change func(*Options)) ([]*testNode, []*Quorum)
 	return nodes, quorums
 }
 
-// TestNodeThatMissedTheLogGetsASnapshot: one of three is away while the log that it lacks is cut off.
+// One of three nodes is down while the entries that it lacks are deleted from the log.
 func TestNodeThatMissedTheLogGetsASnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, quorums := openThreeNodes(t)
@@ -78,7 +78,7 @@ func TestNodeThatMissedTheLogGetsASnapshot(t *testing.T) {
 			mustCreate(t, leader, fmt.Sprintf("t%d", i))
 		}
 		for i, q := range quorums {
-			if i != away { // whichever leads when the node comes back has cut its log
+			if i != away { // whichever node leads when it returns has deleted those entries
 				if err := q.raft.Load().Snapshot().Error(); err != nil {
 					t.Fatal(err)
 				}
@@ -94,7 +94,7 @@ func TestNodeThatMissedTheLogGetsASnapshot(t *testing.T) {
 		if n := back.Image().NumTopics(); n != trailingLogs+51 {
 			t.Errorf("%d topics", n)
 		}
-		if any, err := back.snapshots.any(); err != nil || !any {
+		if any, err := back.snapshots.exists(); err != nil || !any {
 			t.Errorf("no snapshot was sent: %v", err)
 		}
 	})
@@ -110,7 +110,7 @@ func listenAt(t *testing.T, address string) net.Listener {
 	return l
 }
 
-// leaderOf waits until one of them takes commands.
+// leaderOf waits until one of the quorums accepts commands, and returns it.
 func leaderOf(t *testing.T, quorums []*Quorum) *Quorum {
 	t.Helper()
 	ctx := testContext(t)
@@ -163,12 +163,12 @@ func TestThreeNodesShareOneImageAndSurviveTheirLeader(t *testing.T) {
 		register(t, first, 1)
 		mustCreate(t, first, "a")
 		made, _ := first.Image().Topic("a")
-		var rest []*Quorum
+		var payload []*Quorum
 		for _, q := range quorums {
 			if q == first {
 				continue
 			}
-			rest = append(rest, q)
+			payload = append(payload, q)
 			if got := awaitTopic(t, q, "a"); got.ID != made.ID {
 				t.Errorf("node %d has topic id %s, not %s", q.options.NodeID, got.ID, made.ID)
 			}
@@ -177,19 +177,19 @@ func TestThreeNodesShareOneImageAndSurviveTheirLeader(t *testing.T) {
 		if err := first.Close(); err != nil {
 			t.Fatal(err)
 		}
-		second := leaderOf(t, rest)
+		second := leaderOf(t, payload)
 		if _, now, _ := second.Leader(); now <= epoch {
 			t.Errorf("epoch %d after %d", now, epoch)
 		}
 		register(t, second, 2)
 		mustCreate(t, second, "after-failover")
-		for _, q := range rest {
+		for _, q := range payload {
 			awaitTopic(t, q, "after-failover")
 		}
 	})
 }
 
-// A batch that a deposed controller decided may be committed by raft all the same. No node may apply it.
+// Raft may commit a batch of a deposed controller. No node may apply it.
 func TestBatchOfADeposedControllerIsIgnoredByAll(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
@@ -219,7 +219,7 @@ func TestBatchOfADeposedControllerIsIgnoredByAll(t *testing.T) {
 		if q.Image().LastIndex() != base {
 			t.Errorf("index %d, was %d", q.Image().LastIndex(), base)
 		}
-		mustCreate(t, q, "b") // the machine goes on
+		mustCreate(t, q, "b") // the machine continues to work
 		if _, ok := q.Image().Topic("ghost"); ok {
 			t.Error("the ghost is there")
 		}
@@ -232,8 +232,8 @@ func TestBatchOfADeposedControllerIsIgnoredByAll(t *testing.T) {
 	})
 }
 
-// When a batch of somebody else gets in between, the commands that were decided on the old image are decided again.
-func TestCommandWhoseBatchTurnedOutStaleIsDecidedAgain(t *testing.T) {
+// If another batch is committed in between, the commands that were executed on the old image are executed again.
+func TestCommandOfStaleBatchIsRetried(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		q := ready(t, n.open())
@@ -252,14 +252,14 @@ func TestCommandWhoseBatchTurnedOutStaleIsDecidedAgain(t *testing.T) {
 	})
 }
 
-func TestCallersThatMeanAnotherNodeAreRefused(t *testing.T) {
+func TestHelloForAnotherNodeIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		q := ready(t, newTestNode(t, fs).open())
-		stranger := hello{Purpose: purposeRaft, ClusterID: "another", NodeID: 9}
+		foreign := hello{Purpose: purposeRaft, ClusterID: "another", NodeID: 9}
 		twin := hello{Purpose: purposeRaft, NodeID: 1, DirectoryID: [16]byte{99}}
 		lost := hello{Purpose: purposeRaft, NodeID: 2, Wanted: "3.x"}
-		for name, caller := range map[string]hello{"other cluster": stranger, "same node id": twin, "other node meant": lost} {
+		for name, caller := range map[string]hello{"other cluster": foreign, "same node id": twin, "other node meant": lost} {
 			c, err := bubble.Dial(t, q.options.Listener.Addr().String())
 			if err != nil {
 				t.Fatal(err)
@@ -267,21 +267,21 @@ func TestCallersThatMeanAnotherNodeAreRefused(t *testing.T) {
 			if err := caller.write(c); err != nil {
 				t.Fatal(err)
 			}
-			answer, err := readHello(c)
-			if err != nil || answer.Refusal == "" {
-				t.Errorf("%s: refusal %q, %v", name, answer.Refusal, err)
+			resp, err := readHello(c)
+			if err != nil || resp.Rejection == "" {
+				t.Errorf("%s: refusal %q, %v", name, resp.Rejection, err)
 			}
 			_ = c.Close()
 		}
-		c, answer, err := q.stream.call(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Minute)
-		if err != nil || answer.ClusterID != q.Image().ClusterID() || answer.NodeID != 1 {
-			t.Errorf("probe: %+v, %v", answer, err)
+		c, resp, err := q.stream.dialPeer(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Minute)
+		if err != nil || resp.ClusterID != q.Image().ClusterID() || resp.NodeID != 1 {
+			t.Errorf("probe: %+v, %v", resp, err)
 		}
 		_ = c.Close()
 	})
 }
 
-func TestGarbageOnTheClusterListenerIsHungUpOn(t *testing.T) {
+func TestClusterListenerClosesConnectionOnGarbage(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		q := ready(t, newTestNode(t, env.NewMem()).open())
 		for _, garbage := range []string{"GET / HTTP/1.1\r\nHost: somewhere.example\r\n\r\n", helloMagic + "\x01\x00\x00\x00\x05" + string(make([]byte, 16)) + "\xff\xff"} {
@@ -309,8 +309,8 @@ func mustCreateNothing(t *testing.T, q *Quorum) {
 	}
 }
 
-// TestFollowersHearAtOnceOfWhatIsCommitted, even if all that comes next changes nothing and so goes through no log.
-func TestFollowersHearAtOnceOfWhatIsCommitted(t *testing.T) {
+// Followers learn of a commit at once, even if all later commands change nothing and so add no log entry.
+func TestCommitIsAnnouncedToFollowersAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeWith(t, func(o *Options) {
 			o.configureRaft = func(c *raft.Config) { c.CommitTimeout = time.Hour } // raft does not announce commits by itself

@@ -16,12 +16,13 @@ type Timeouts struct {
 	Fetch time.Duration
 	// Election is how long a candidate waits for votes. Raft requires at least Fetch, so a lower value is raised.
 	Election time.Duration
-	// Request limits one raft RPC.
+	// Request limits one Raft RPC.
 	Request time.Duration
 }
 
 const (
-	// defaultFetchTimeout is Kafka's. Three quarters of it must exceed the round-trip time plus the scheduling delays of both nodes.
+	// defaultFetchTimeout is Kafka's default for controller.quorum.fetch.timeout.ms. Three quarters of it must exceed
+	// the round-trip time plus the scheduling delays of both nodes.
 	defaultFetchTimeout   = 2 * time.Second
 	defaultRequestTimeout = 10 * time.Second
 )
@@ -33,7 +34,8 @@ func (t Timeouts) withDefaults() Timeouts {
 	return t
 }
 
-// redial is longer than raft's pauses between two heartbeats or elections.
+// redial returns how long claims.redial continues after a refused connection. It is longer than Raft's pauses between
+// two heartbeats or elections, so the probes continue for as long as Raft keeps dialing.
 func (t Timeouts) redial() time.Duration { return max(t.Election*5/2, time.Second) }
 
 // responseWindow is the longest time between two responses of a healthy member to its leader, with a margin. Raft sends a heartbeat at most
@@ -48,18 +50,20 @@ const (
 	syncsPerElection = 2*syncsPerVote + 2 // with a margin
 
 	maxElectionTimeout = 15 * time.Second
-	// latencyLifetime is how long a measurement counts. An idle quorum makes no new ones.
+	// latencyLifetime is how long a latency measurement stays valid. An idle quorum makes no new ones that would
+	// replace it.
 	latencyLifetime = 30 * time.Second
 )
 
-// electionTimeout extends raft's election timeout while disks are slow. With a fixed timeout, each candidate would start a new term
-// before the votes for the last one are durable, and no election would finish.
+// electionTimeout extends Raft's election timeout while disks are slow. With a fixed timeout, each candidate would
+// start a new term before the votes for the previous one are durable, and no election would finish. For example, at 500
+// ms per sync an election takes 3 s, so the default of 2 s is raised to 4 s.
 type electionTimeout struct {
 	mu         sync.Mutex
 	raft       *raft.Raft // nil before start and after stop
 	configured time.Duration
-	local      time.Duration // the last sync of this node
-	remote     time.Duration // that of the last voter, estimated from its response time
+	local      time.Duration // duration of this node's last sync
+	remote     time.Duration // duration of a sync on the last voter, estimated from its response time
 	expiry     *time.Timer
 }
 
@@ -80,7 +84,8 @@ func (e *electionTimeout) localSync() time.Duration {
 	return e.local
 }
 
-// observeVote ignores a vote that the election did not need.
+// observeVote records how long a vote request took. It ignores a response that arrives after the election has ended,
+// since the election did not need it.
 func (e *electionTimeout) observeVote(took time.Duration) {
 	e.update(func() {
 		if e.raft != nil && e.raft.State() == raft.Candidate {
@@ -96,7 +101,7 @@ func (e *electionTimeout) expire() {
 	})
 }
 
-// update runs change under the lock and passes the resulting timeout to raft.
+// update runs change under the lock and passes the resulting timeout to Raft.
 func (e *electionTimeout) update(change func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -109,7 +114,7 @@ func (e *electionTimeout) update(change func()) {
 	}
 	c := e.raft.ReloadableConfig()
 	c.ElectionTimeout = max(e.configured, min(syncsPerElection*max(e.local, e.remote), maxElectionTimeout))
-	_ = e.raft.ReloadConfig(c) // raft has accepted the configured timeout, and has no upper limit
+	_ = e.raft.ReloadConfig(c) // Raft has accepted the configured timeout, and has no upper limit
 	if max(e.local, e.remote) > 0 {
 		e.expiry = time.AfterFunc(latencyLifetime, e.expire)
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A broker sends files only to a connection whose socket it can reach.
-func TestTheLookForAToolLeavesTheSocketWithinReach(t *testing.T) {
+// A broker can use sendfile only on a connection whose socket it can access.
+func TestToolDetectionKeepsRawSocketAccess(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,33 +11,38 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// transport is raft's network transport with five additions: it applies the voteGuard, it tells the stream which server must be at an
-// address, it records how much of the log the other members have (progress), it retries requests (redeliver.go), and it can send this
-// node a message from itself (campaign).
+// transport wraps Raft's network transport. It is where this package influences Raft without changing the library:
+//
+//   - It applies the voteGuard to vote requests and responses.
+//   - It passes the expected server ID to the stream with each address (addressFor).
+//   - It records how much of the log the other members have (progress.go).
+//   - It retries failed requests (redeliver.go).
+//   - It injects messages into the local Raft instance, to start an election or raise the term (campaign, adoptTerm).
 type transport struct {
 	*raft.NetworkTransport
-	q         *Quorum
-	stream    *stream
-	progress  *progress
-	votes     *voteGuard
-	election  electionTimeout
-	elections elections
-	messages  chan raft.RPC
-	closing   chan struct{}
-	once      sync.Once
-	done      chan struct{}
+	q               *Quorum
+	stream          *stream
+	progress        *progress
+	votes           *voteGuard
+	electionTimeout electionTimeout
+	elections       elections
+	messages        chan raft.RPC
+	closing         chan struct{}
+	once            sync.Once
+	done            chan struct{}
 
-	heartbeats sync.RWMutex // read-locked while raft handles one
+	heartbeats sync.RWMutex // read-locked while Raft handles a heartbeat
 	drained    bool
 
 	votesMu      sync.Mutex
-	pendingVotes map[raft.ServerID]int // vote requests without a response
+	pendingVotes map[raft.ServerID]int // vote requests in flight, by voter
 }
 
 const (
-	connectionsPeer = 3
-	// maxPipelined covers a round trip of maxRoundTrip with the empty requests that a leader sends every commitTimeout. With raft's default
-	// of 2, they fill the pipeline on a slow network, and each entry waits an additional round trip.
+	connectionsPerPeer = 3
+	// maxPipelined covers a round trip of maxRoundTrip with the empty requests that a leader sends every commitTimeout.
+	// With Raft's default of 2, they fill the pipeline on a slow network, and each entry waits an additional round
+	// trip.
 	maxPipelined = 48
 )
 
@@ -60,10 +65,11 @@ func newTransport(s *stream, q *Quorum, votes *voteGuard, log hclog.Logger) *tra
 
 func networkTransport(s raft.StreamLayer, log hclog.Logger, timeout time.Duration) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s, MaxPool: connectionsPeer, Timeout: timeout, Logger: log, MsgpackUseNewTimeFormat: true, MaxRPCsInFlight: maxPipelined,
+		Stream: s, MaxPool: connectionsPerPeer, Timeout: timeout, Logger: log, MsgpackUseNewTimeFormat: true, MaxRPCsInFlight: maxPipelined,
 	})
 }
 
+// forward passes incoming requests through the voteGuard to Raft.
 func (t *transport) forward() {
 	defer close(t.done)
 	for {
@@ -81,10 +87,11 @@ func (t *transport) forward() {
 	}
 }
 
-// Consumer is as raft.Transport says.
+// Consumer implements raft.Transport.
 func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
 
-// SetHeartbeatHandler is as raft.Transport says. The handler runs on a connection's goroutine, which raft's Shutdown does not wait for.
+// SetHeartbeatHandler implements raft.Transport. The handler runs on a connection's goroutine, which Raft's Shutdown
+// does not wait for, so drainHeartbeats must be able to stop it.
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		t.heartbeats.RLock()
@@ -102,8 +109,10 @@ func (t *transport) drainHeartbeats() {
 	t.drained = true
 }
 
-// campaign starts an election at once, without waiting for the election timeout: it sends this node raft's TimeoutNow message from itself.
-// It is used when this node is the only voter, which then leads within a fraction of a millisecond, and when the leader is dead.
+// campaign makes this node start an election at once. Raft has no method for that, so the transport injects a
+// TimeoutNow request, as a leader sends for a leadership transfer. Raft then skips its pre-vote, and the voters
+// consider the candidate even if they still know a leader. The caller must therefore have established that there is no
+// working leader. A sole voter calls it at startup, and leads without waiting for a timeout.
 func (t *transport) campaign(id raft.ServerID) {
 	select {
 	case t.messages <- raft.RPC{Command: t.timeoutNow(id), RespChan: make(chan raft.RPCResponse, 1)}:
@@ -111,8 +120,8 @@ func (t *transport) campaign(id raft.ServerID) {
 	}
 }
 
-// adoptTerm makes this node a follower in a higher term. It sends itself a vote request with an empty log, which raft rejects after it has
-// adopted the term. Raft ignores the request if the term is not higher, or if it knows a leader.
+// adoptTerm makes this node a follower in a higher term. It injects a vote request with an empty log, which Raft
+// rejects after it has adopted the term. Raft ignores the request if the term is not higher, or if it knows a leader.
 func (t *transport) adoptTerm(id raft.ServerID, term uint64) {
 	request := &raft.RequestVoteRequest{RPCHeader: t.timeoutNow(id).RPCHeader, Term: term}
 	select {
@@ -121,26 +130,26 @@ func (t *transport) adoptTerm(id raft.ServerID, term uint64) {
 	}
 }
 
-// timeoutNow is the message, from this node, whose receiver starts an election.
+// timeoutNow returns a TimeoutNow request from this node, which makes its receiver start an election.
 func (t *transport) timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
 	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol, ID: []byte(id), Addr: []byte(t.LocalAddr())}}
 }
 
-// Close is as raft.WithClose says.
+// Close implements raft.WithClose.
 func (t *transport) Close() error {
 	t.once.Do(func() { close(t.closing) })
-	t.election.stop()
+	t.electionTimeout.stop()
 	err := t.NetworkTransport.Close()
 	<-t.done
 	return err
 }
 
-// addressFor returns an address that also says which server must be there; stream.Dial checks it.
+// addressFor returns an address that includes the server ID that must respond there. stream.Dial verifies it.
 func addressFor(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + "@" + target
 }
 
-// AppendEntriesPipeline is as raft.Transport says.
+// AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, addressFor(id, target))
 	if err != nil {
@@ -149,22 +158,23 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return t.progress.pipeline(id, p), nil
 }
 
-// AppendEntries is as raft.Transport says.
+// AppendEntries implements raft.Transport. It retries for as long as this node leads and the member is unchanged
+// (redeliver.go).
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	d := delivery{id, target, args.Term}
 	for retries := 0; ; retries++ {
 		sent := t.progress.now()
 		err := t.NetworkTransport.AppendEntries(id, addressFor(id, target), args, resp)
 		if err == nil {
-			t.progress.note(id, sent, args, resp)
+			t.progress.record(id, sent, args, resp)
 			if isHeartbeat(args) {
 				t.q.stream.roundTrips.record(id, t.progress.now().Sub(sent))
 			}
 			return nil
 		}
-		t.progress.noteFailure(id)
-		t.stream.retrying("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", id)
-		if !t.pause(d, retries) {
+		t.progress.recordFailure(id)
+		t.stream.reportRetry("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", id)
+		if !t.awaitRetry(d, retries) {
 			return err
 		}
 	}
@@ -183,37 +193,39 @@ func (t *transport) countVoteRequests(id raft.ServerID, delta int) {
 	t.pendingVotes[id] += delta
 }
 
-// RequestVote is as raft.Transport says.
+// RequestVote implements raft.Transport. Raft counts a candidate's own vote without using the transport, so the
+// voteGuard cannot withhold it. It discards the votes of the others instead, if it does not allow this node's own
+// candidacy.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.countVoteRequests(id, 1)
 	defer t.countVoteRequests(id, -1)
 	sent := time.Now()
 	err := t.retrySlowVote(func() error { return t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp) })
 	if err == nil {
-		t.election.observeVote(time.Since(sent))
+		t.electionTimeout.observeVote(time.Since(sent))
 	}
 	resp.Granted = resp.Granted && t.votes.allows(id, logPosition{args.LastLogTerm, args.LastLogIndex})
 	return err
 }
 
-// RequestPreVote is as raft.WithPreVote says.
+// RequestPreVote implements raft.WithPreVote. It applies the voteGuard as RequestVote does.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	err := retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, addressFor(id, target), args, resp) })
 	resp.Granted = resp.Granted && t.votes.allows(id, logPosition{args.LastLogTerm, args.LastLogIndex})
 	return err
 }
 
-// InstallSnapshot is as raft.Transport says.
+// InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	err := t.NetworkTransport.InstallSnapshot(id, addressFor(id, target), args, resp, data)
 	if err != nil {
-		t.progress.noteFailure(id)
+		t.progress.recordFailure(id)
 		t.awaitHeartbeat(delivery{id, target, args.Term})
 	}
 	return err
 }
 
-// TimeoutNow is as raft.Transport says.
+// TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.NetworkTransport.TimeoutNow(id, addressFor(id, target), args, resp)
 }

@@ -1,18 +1,20 @@
 package quorum
 
-// Metadata followers: brokers that are not Raft members.
+// The distribution tree of metadata followers, which are brokers that are not Raft members.
 //
-// Raft's leader sends its log to each member, so only the voters and a few standbys are members. A broker that joins later is told to follow
-// instead (mustFollow). It gets the committed batches from a source, which is a member or another follower, and passes them on to its own
-// followers: tree_follow.go receives, tree_serve.go sends. It stores no metadata, and fetches a snapshot at each start. Its commands and
-// heartbeats go straight to the active controller.
+// The Raft leader sends its log to each member, which does not scale to a thousand brokers. So only the voters and a
+// few observers are members, and the leader directs any further broker to follow instead (mustFollow). A follower gets
+// the committed batches from a source, which is a member or another follower, and relays them to its own followers:
+// tree_follow.go receives, and tree_serve.go sends. It stores no metadata, and fetches a snapshot at each start. Its
+// commands and heartbeats go directly to the active controller.
 //
-// Sources are not assigned centrally. Each follower computes its own from the members and the registered brokers (sourcesOf). If that one
-// fails, it follows a member until the source is back. Any source is safe: only committed batches are sent, and each applies only on top of
-// its predecessor.
+// Sources are not assigned centrally. Each follower computes its own from the members and the registered brokers
+// (sourcesOf). If that source fails, it follows a member until the source is back. Any source is safe: only committed
+// batches are sent, and each applies only on top of its predecessor, so a bad choice can only delay the metadata.
 //
-// Raft runs on a follower, too, but without members. So a follower can become a voter while it runs: the leader adds it, and once it finds
-// itself in raft's log, it stops following. The batches that it then gets twice are ignored, as their base is not its last batch.
+// Raft also runs on a follower, but without members. A follower can therefore become a voter without a restart: the
+// leader adds it, and once it finds itself in its Raft log, it stops following. The batches that it then receives twice
+// are ignored, because their base is not its last batch.
 
 import (
 	"slices"
@@ -23,18 +25,24 @@ import (
 )
 
 const (
-	maxStandbys = 4  // members without a vote, beyond which brokers follow
-	treeDegree  = 32 // followers of one source, while all sources work
+	maxObserverMembers = 4  // non-voting members; further brokers are metadata followers
+	treeDegree         = 32 // max followers of one source, while all sources work
 )
 
-// mustFollow returns true if the quorum has no room for a node that can follow. A node that is a member stays one.
+// mustFollow reports whether a joining node must be a metadata follower instead of a member. All of these must hold:
+//
+//   - The quorum has no vacancy for it, either as a voter, if it is to be one, or as an observer.
+//   - The cluster's feature level supports Sites. Until then, nodes of older releases may be running, which cannot
+//     serve followers.
+//   - Its node ID is not a member's. A member stays one, even with a new directory.
 func mustFollow(image *controller.Image, servers []raft.Server, id raft.ServerID, vote bool) bool {
 	voters := len(votersOf(servers))
-	room := vote && voters < maxVoters || len(servers)-voters < maxStandbys
-	return !room && image.KnowsSites() && !slices.ContainsFunc(servers, func(s raft.Server) bool { return sameNode(s.ID, id) })
+	vacancy := vote && voters < maxVoters || len(servers)-voters < maxObserverMembers
+	return !vacancy && image.KnowsSites() && !slices.ContainsFunc(servers, func(s raft.Server) bool { return sameNode(s.ID, id) })
 }
 
-// followersOf returns the registered brokers that are no members, sorted by id.
+// followersOf returns the metadata followers, sorted by ID: the registered brokers that have a Site and are not
+// members.
 func followersOf(image *controller.Image, members []raft.Server) (followers []*controller.Broker) {
 	ids := make([]int32, len(members))
 	for i, s := range members {
@@ -48,35 +56,45 @@ func followersOf(image *controller.Image, members []raft.Server) (followers []*c
 	return followers
 }
 
-// serverOf names a follower as raft would name it.
+// serverOf returns the server ID and address that a broker would have in the Raft configuration.
 func serverOf(b *controller.Broker) raft.Server {
 	return raft.Server{Suffrage: raft.Nonvoter, ID: raft.ServerID(serverID(b.ID, b.Site.Directory)), Address: raft.ServerAddress(b.Site.Address)}
 }
 
-// sourcesOf returns the sources of a follower, the best one first. The members serve the followers with the lowest ids, and those serve the
-// next ones. A source has a lower id than its followers, so there is no circle even while nodes have different images. Fenced brokers keep
-// their places: a restart moves only the followers of that broker.
+// sourcesOf returns the sources of a follower in order of preference: its parent in the tree, and then the members as
+// fallbacks.
+//
+// The followers are numbered by position in the order of their IDs. Each member serves treeDegree of the first
+// followers, and each follower serves treeDegree of the later ones. For example, with 7 members:
+//
+//	positions   0 to 223   member (position % 7)
+//	positions 224 to 255   the follower at position 0
+//	positions 256 to 287   the follower at position 1
+//
+// A follower's parent is a member or has a lower ID, so there is no cycle even while nodes have different images. A
+// fenced broker keeps its position, and is only skipped as a parent. Its restart therefore moves only its own
+// followers, instead of shifting the whole tree.
 func sourcesOf(self int32, members []raft.Server, followers []*controller.Broker) (sources []raft.Server) {
-	place := slices.IndexFunc(followers, func(b *controller.Broker) bool { return b.ID == self })
-	if below := place - treeDegree*len(members); below >= 0 && followers[below/treeDegree].Active() {
+	position := slices.IndexFunc(followers, func(b *controller.Broker) bool { return b.ID == self })
+	if below := position - treeDegree*len(members); below >= 0 && followers[below/treeDegree].Active() {
 		sources = append(sources, serverOf(followers[below/treeDegree]))
 	}
-	if place < 0 {
-		place = int(self) // it has not registered yet
+	if position < 0 {
+		position = int(self) // it has not registered yet
 	}
-	first := place % len(members)
+	first := position % len(members)
 	sources = append(sources, members[first])
 	others := slices.Delete(slices.Clone(members), first, first+1)
-	for i := range others { // the followers of a member that fails spread over all others
-		sources = append(sources, others[(place/len(members)+i)%len(others)])
+	for i := range others { // the followers of a failed member spread over all other members
+		sources = append(sources, others[(position/len(members)+i)%len(others)])
 	}
 	return sources
 }
 
-// view is what a follower is told of the quorum.
+// view is the state of the quorum that a source sends to a metadata follower, which has no Raft log to learn it from.
 type view struct {
 	leader  leadership
-	members []raft.Server // with the leader
+	members []raft.Server // including the leader
 }
 
 func (v view) bytes() []byte {
@@ -87,7 +105,7 @@ func (v view) bytes() []byte {
 	return controller.EncodeQuorumState(nil, s)
 }
 
-// parseView returns false if the bytes are no view, or its leader is no member.
+// parseView decodes a view. It returns false if the bytes are malformed, or if the leader is not among the members.
 func parseView(b []byte) (v view, ok bool) {
 	s, err := controller.DecodeQuorumState(b)
 	for _, m := range s.Voters {
@@ -100,7 +118,7 @@ func parseView(b []byte) (v view, ok bool) {
 	return v, err == nil && v.leader.known
 }
 
-// servers returns the members as this node knows them: by its log, or as its source has told it.
+// servers returns the members as this node knows them: from its Raft log or, on a metadata follower, from its view.
 func (q *Quorum) servers() []raft.Server {
 	if v := q.follower.view.Load(); v != nil {
 		return v.members
@@ -113,7 +131,8 @@ func (q *Quorum) servers() []raft.Server {
 	return nil
 }
 
-// admitFollower makes a member of a running follower that is to get a vote.
+// admitFollower adds a running metadata follower as a non-voting member, so that it can be promoted. It does nothing
+// for any other node.
 func (c *memberChange) admitFollower(id raft.ServerID) error {
 	for _, b := range followersOf(c.q.fsm.image.Load(), c.members) {
 		if s := serverOf(b); s.ID == id && !b.Fenced {
@@ -124,23 +143,24 @@ func (c *memberChange) admitFollower(id raft.ServerID) error {
 	return nil
 }
 
-// describeFollowers returns the followers as observers, with what they have told this node, the leader, beside their heartbeats. end is the end
-// of raft's log, of which followers get only the batches.
+// describeFollowers describes the metadata followers as observers, with the progress that they have reported to this
+// leader along with their heartbeats. end is the end offset of the Raft log. Followers receive only the entries that
+// are batches, so one that has the last batch is reported at end.
 func (q *Quorum) describeFollowers(servers []raft.Server, end int64) (observers []controller.QuorumMember) {
-	told := map[int32]memberProgress{}
+	reported := map[int32]memberProgress{}
 	q.mu.Lock()
-	for s := range q.served {
+	for s := range q.inbound {
 		s.mu.Lock()
-		if s.progress.answered.After(told[s.caller.NodeID].answered) {
-			told[s.caller.NodeID] = s.progress
+		if s.progress.lastResponse.After(reported[s.caller.NodeID].lastResponse) {
+			reported[s.caller.NodeID] = s.progress
 		}
 		s.mu.Unlock()
 	}
 	q.mu.Unlock()
 	image := q.fsm.image.Load()
 	for _, b := range followersOf(image, servers) {
-		o, p := quorumMember(serverOf(b)), told[b.ID]
-		o.LastFetch, o.LastCaughtUp = p.answered, p.caughtUp
+		o, p := quorumMember(serverOf(b)), reported[b.ID]
+		o.LastFetch, o.LastCaughtUp = p.lastResponse, p.caughtUp
 		if p.match >= image.LastIndex() {
 			o.LogEndOffset = end
 		} else if p.match > 0 {
@@ -151,7 +171,8 @@ func (q *Quorum) describeFollowers(servers []raft.Server, end int64) (observers 
 	return observers
 }
 
-// Site is what this node's broker registers, so that others find it if it is no member.
+// Site returns the address and directory ID that this node's broker registers, so that other nodes can reach it even if
+// it is not a member.
 func (q *Quorum) Site() controller.Site {
 	return controller.Site{Address: q.options.Advertise, Directory: q.options.DirectoryID}
 }

@@ -19,35 +19,38 @@ import (
 )
 
 const (
-	// sourceSilence is how long a follower stays with a source that is of no use. It must be well below a broker's session: a heartbeat
-	// returns only when its node has the metadata that the answer rests on. It must also exceed the round-trip time.
-	sourceSilence = 2 * time.Second
-	// sourceCheck is how often a follower looks whether its best source is another one, and answers.
-	sourceCheck = 2 * time.Second
+	// sourceTimeout is how long a follower stays with a source that is silent, lagging or without a leader. It must be
+	// well below the broker session timeout, because a heartbeat returns only when its node has the metadata that the
+	// response depends on. It must also exceed the round-trip time.
+	sourceTimeout = 2 * time.Second
+	// sourceCheckInterval is how often a follower checks whether a more preferred source is available.
+	sourceCheckInterval = 2 * time.Second
 )
 
-// followedKey is where the store has the addresses of the members, on a node that follows. With them it finds its cluster after a restart,
-// whatever its configuration names, and never founds another one.
+// followedKey is the store key under which a metadata follower keeps the addresses of the members. With them it finds
+// its cluster after a restart, regardless of its configuration, and never bootstraps another one.
 const followedKey = "FollowedMembers"
 
-var errUselessSource = errors.New("the metadata source has no leader or is lagging")
+var errSourceStalled = errors.New("the metadata source has no leader or is lagging")
 
-// follower gets the metadata of a node that is no member (tree.go).
+// follower receives the metadata on a node that is not a Raft member (tree.go).
 type follower struct {
-	q      *Quorum
-	view   atomic.Pointer[view] // nil: this node does not follow
-	needed atomic.Uint64        // an index that is committed, by an answer of the leader
-	lost   atomic.Bool          // it has no source that works
+	q              *Quorum
+	view           atomic.Pointer[view] // nil unless this node is a metadata follower
+	committedIndex atomic.Uint64        // an index that a response of the leader has shown to be committed
+	sourceLost     atomic.Bool          // no source is working
 }
 
-// remembered returns the addresses of the members that this directory has followed.
-func (f *follower) remembered() []string {
-	text, _ := f.q.store.Get([]byte(followedKey)) // the only error is that there are none
+// storedAddresses returns the members' addresses from the last view that this directory has stored. It is empty if the
+// node has never been a metadata follower.
+func (f *follower) storedAddresses() []string {
+	text, _ := f.q.store.Get([]byte(followedKey)) // the only error is a missing key
 	return strings.Fields(string(text))
 }
 
-// see takes a view, and returns false if it is none or has an earlier leader than the last one.
-func (f *follower) see(body []byte) bool {
+// acceptView adopts an encoded view. It returns false if the view is empty or malformed, or has an older term than the
+// current one.
+func (f *follower) acceptView(body []byte) bool {
 	v, ok := parseView(body)
 	old := f.view.Load()
 	if !ok || old != nil && v.leader.term < old.leader.term {
@@ -66,82 +69,86 @@ func (f *follower) see(body []byte) bool {
 
 func (f *follower) setView(v *view) {
 	f.view.Store(v)
-	f.lost.Store(false)
+	f.sourceLost.Store(false)
 	f.q.driver.wake()
 }
 
-func (f *follower) behind() bool { return f.q.fsm.image.Load().LastIndex() < f.needed.Load() }
+// behind reports whether this node lacks a batch that it knows to be committed.
+func (f *follower) behind() bool { return f.q.fsm.image.Load().LastIndex() < f.committedIndex.Load() }
 
 func (f *follower) sources() []raft.Server {
 	members := f.view.Load().members
 	return sourcesOf(f.q.options.NodeID, members, followersOf(f.q.fsm.image.Load(), members))
 }
 
-// run follows one source after the other, until this node is a member or the quorum closes.
+// run follows the most preferred source that has not failed, until this node is a member or the quorum closes.
 func (f *follower) run() {
 	q := f.q
 	q.options.Logger.Info("metadata quorum has enough members, following it as an observer")
-	var failed []raft.Server // since a source worked last
+	var failed []raft.Server // since a source last worked
 	for !q.joined() {
 		if q.stream.isClosing() || q.fatal.failed() {
 			return
 		}
-		left := slices.DeleteFunc(f.sources(), func(s raft.Server) bool { return slices.Contains(failed, s) })
-		if len(left) == 0 {
-			f.askForMembers()
+		candidates := slices.DeleteFunc(f.sources(), func(s raft.Server) bool { return slices.Contains(failed, s) })
+		if len(candidates) == 0 {
+			f.refreshMembers()
 			failed = nil
 			continue
 		}
 		began := time.Now()
-		err := f.follow(left[0])
-		if worked := !f.lost.Swap(true); worked && time.Since(began) >= sourceCheck {
+		err := f.follow(candidates[0])
+		if worked := !f.sourceLost.Swap(true); worked && time.Since(began) >= sourceCheckInterval {
 			failed = nil
 		}
-		failed = append(failed, left[0])
-		q.options.Logger.Debug("switching metadata source", "source", left[0].ID, "reason", err)
+		failed = append(failed, candidates[0])
+		q.options.Logger.Debug("switching metadata source", "source", candidates[0].ID, "reason", err)
 	}
 	f.setView(nil)
 }
 
-// askForMembers asks the configured addresses for the members when none of the known ones works. All may have been replaced.
-func (f *follower) askForMembers() {
+// refreshMembers requests a new view from the seed addresses when none of the known members works. They may all have
+// been replaced.
+func (f *follower) refreshMembers() {
 	q := f.q
-	q.stream.retrying("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.remembered())
-	q.stream.retrying("quorum_join", q.askToJoin(q.others()))
-	q.stream.pause(joinPause)
+	q.stream.reportRetry("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.storedAddresses())
+	q.stream.reportRetry("quorum_join", q.requestJoin(q.seedAddresses()))
+	q.stream.pause(joinBackoff)
 }
 
-// follow takes the metadata from a source until that fails, or a better one answers.
+// follow receives the metadata from a source until that source fails, or a more preferred one is available.
 func (f *follower) follow(from raft.Server) error {
 	q := f.q
-	conn, _, err := q.stream.call(string(from.Address), string(from.ID), purposeFollow, dialTimeout)
+	conn, _, err := q.stream.dialPeer(string(from.Address), string(from.ID), purposeFollow, dialTimeout)
 	if err != nil {
 		return err
 	}
-	over, watched := make(chan struct{}), make(chan struct{})
+	done, watched := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(watched)
-		f.awaitBetterSource(from, over)
+		f.awaitBetterSource(from, done)
 		_ = conn.Close()
 	}()
 	defer func() {
-		close(over)
+		close(done)
 		<-watched
 	}()
-	if _, err := conn.Write(frame{id: q.fsm.image.Load().LastIndex(), kind: tellIndex}.bytes()); err != nil {
+	if _, err := conn.Write(frame{id: q.fsm.image.Load().LastIndex(), kind: notifyIndex}.bytes()); err != nil {
 		return err
 	}
-	return f.receive(bufio.NewReader(impatientReader{conn}))
+	return f.receive(bufio.NewReader(timeoutReader{conn}))
 }
 
-// awaitBetterSource also returns when over or the quorum is closed.
-func (f *follower) awaitBetterSource(current raft.Server, over <-chan struct{}) {
-	ticker := time.NewTicker(sourceCheck)
+// awaitBetterSource returns when this node should switch to its preferred source: that is not the current one, this
+// node is not in the middle of catching up, and the preferred one knows a leader. It also returns when done is closed
+// or the quorum closes.
+func (f *follower) awaitBetterSource(current raft.Server, done <-chan struct{}) {
+	ticker := time.NewTicker(sourceCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-		case <-over:
+		case <-done:
 			return
 		case <-f.q.closing:
 			return
@@ -152,46 +159,51 @@ func (f *follower) awaitBetterSource(current raft.Server, over <-chan struct{}) 
 	}
 }
 
-// knowsLeader asks a source for its view, and for no events.
+// knowsLeader reports whether a source sends a view with a leader. It requests the batches after the max index, so that
+// none are sent.
 func (f *follower) knowsLeader(s raft.Server) bool {
-	conn, _, err := f.q.stream.call(string(s.Address), string(s.ID), purposeFollow, probeTimeout)
+	conn, _, err := f.q.stream.dialPeer(string(s.Address), string(s.ID), purposeFollow, probeTimeout)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
-	_, _ = conn.Write(frame{id: ^uint64(0), kind: tellIndex}.bytes()) // after an error the read fails, too
-	first, err := readFrame(impatientReader{conn})
+	_, _ = conn.Write(frame{id: ^uint64(0), kind: notifyIndex}.bytes()) // after an error the read fails, too
+	first, err := readFrame(timeoutReader{conn})
 	return err == nil && len(first.body) > 0
 }
 
-// receive applies what a source sends. It returns nil once this node is a member.
+// receive applies the frames from a source. It returns nil once this node is a member.
+//
+// A source must make progress within sourceTimeout. A batch or a snapshot counts as progress. A view counts only if it
+// has a current leader and this node is not behind: a source that is stuck may still send views.
 func (f *follower) receive(in io.Reader) error {
-	for useful := time.Now(); time.Since(useful) < sourceSilence; {
+	for lastProgress := time.Now(); time.Since(lastProgress) < sourceTimeout; {
 		next, err := readFrame(in)
 		if err != nil || f.q.joined() {
 			return err
 		}
-		if next.kind != sendView {
+		if next.kind != frameView {
 			if err := f.apply(next, in); err != nil {
 				return err
 			}
-		} else if !f.see(next.body) || f.behind() {
+		} else if !f.acceptView(next.body) || f.behind() {
 			continue
 		}
-		useful = time.Now()
+		lastProgress = time.Now()
 	}
-	return errUselessSource
+	return errSourceStalled
 }
 
-// apply applies a batch, or the snapshot that begins with this frame. Metadata that this release can't read is fatal, as on a member.
+// apply applies a batch, or the snapshot that begins with this frame. Metadata that this release cannot read is fatal,
+// as on a member.
 func (f *follower) apply(next frame, in io.Reader) (err error) {
 	switch {
-	case next.kind == sendBatch && len(next.body) >= 8:
+	case next.kind == frameBatch && len(next.body) >= 8:
 		err = f.q.fsm.applyBatch(next.id, binary.BigEndian.Uint64(next.body), next.body[8:])
-	case next.kind == sendSnapshot:
-		parts := &snapshotParts{in: in, part: next.body}
-		if err = f.q.fsm.Restore(io.NopCloser(parts)); parts.err != nil {
-			return parts.err
+	case next.kind == frameSnapshot:
+		chunks := &snapshotChunkReader{in: in, chunk: next.body}
+		if err = f.q.fsm.Restore(io.NopCloser(chunks)); chunks.err != nil {
+			return chunks.err
 		}
 	default:
 		return fmt.Errorf("unexpected frame of kind %d with %d bytes", next.kind, len(next.body))
@@ -202,41 +214,42 @@ func (f *follower) apply(next frame, in io.Reader) (err error) {
 	return err
 }
 
-// tellProgress tells the leader, before a heartbeat, how far this node is, if that has changed.
-func (f *follower) tellProgress(ctx context.Context, l *link) {
-	if index := f.q.fsm.image.Load().LastIndex(); f.view.Load() != nil && l.toldIndex.Swap(index) != index {
-		_ = l.write(ctx, frame{id: index, kind: tellIndex}) // the heartbeat meets the same error
+// reportProgress sends a metadata follower's last index to the leader before a heartbeat, if it has changed.
+func (f *follower) reportProgress(ctx context.Context, l *link) {
+	if index := f.q.fsm.image.Load().LastIndex(); f.view.Load() != nil && l.reportedIndex.Swap(index) != index {
+		_ = l.write(ctx, frame{id: index, kind: notifyIndex}) // after an error the heartbeat fails, too
 	}
 }
 
-// impatientReader fails if no byte arrives for sourceSilence.
-type impatientReader struct{ conn net.Conn }
+// timeoutReader fails a read if no byte arrives for sourceTimeout.
+type timeoutReader struct{ conn net.Conn }
 
-func (r impatientReader) Read(b []byte) (int, error) {
-	_ = r.conn.SetReadDeadline(time.Now().Add(sourceSilence))
+func (r timeoutReader) Read(b []byte) (int, error) {
+	_ = r.conn.SetReadDeadline(time.Now().Add(sourceTimeout))
 	return r.conn.Read(b)
 }
 
-// snapshotParts reads a snapshot out of frames. A snapshot marks its own end, so no frame behind it is read.
-type snapshotParts struct {
-	in   io.Reader
-	part []byte
-	err  error // of the connection
+// snapshotChunkReader reads a snapshot from consecutive frames. A snapshot marks its own end, so no frame after it is
+// consumed.
+type snapshotChunkReader struct {
+	in    io.Reader
+	chunk []byte
+	err   error // of the connection
 }
 
-func (s *snapshotParts) Read(b []byte) (int, error) {
-	for len(s.part) == 0 {
+func (s *snapshotChunkReader) Read(b []byte) (int, error) {
+	for len(s.chunk) == 0 {
 		next, err := readFrame(s.in)
-		if err == nil && next.kind != sendSnapshot {
+		if err == nil && next.kind != frameSnapshot {
 			err = fmt.Errorf("unexpected frame of kind %d within a snapshot", next.kind)
 		}
 		if err != nil {
 			s.err = err
 			return 0, err
 		}
-		s.part = next.body
+		s.chunk = next.body
 	}
-	n := copy(b, s.part)
-	s.part = s.part[n:]
+	n := copy(b, s.chunk)
+	s.chunk = s.chunk[n:]
 	return n, nil
 }

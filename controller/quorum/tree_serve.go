@@ -8,30 +8,31 @@ import (
 	"time"
 )
 
-// Kinds of frames that a source sends to a follower. docs/format/follow.md has the bytes.
+// Kinds of frames that a source sends to a follower. docs/format/follow.md specifies the encoding.
 const (
-	sendView     byte = 1
-	sendBatch    byte = 2 // its index is the frame's id; term (8 bytes), batch
-	sendSnapshot byte = 3 // the next part of one; an empty part says that the source is alive
+	frameView     byte = 1
+	frameBatch    byte = 2 // the term (8 bytes), then the batch; the frame's id is its index
+	frameSnapshot byte = 3 // the next chunk of a snapshot; an empty chunk is a keepalive
 )
 
 const (
 	viewInterval = 250 * time.Millisecond
-	// A follower that is further behind than this gets a snapshot.
+	// Limits of recentBatches. A follower that is further behind gets a snapshot.
 	maxRecentBytes   = 8 << 20
 	maxRecentBatches = 4096
-	// maxSnapshotSenders keeps many brokers that start at once from taking all processors of a voter.
+	// maxSnapshotSenders keeps many brokers that start at once from using all processors of a voter.
 	maxSnapshotSenders = 2
-	snapshotPart       = 1 << 20
+	snapshotChunkBytes = 1 << 20
 )
 
-// recentBatches are the last batches that were applied here, without a gap, as the frames that all followers are sent.
+// recentBatches holds the most recently applied batches, without gaps. They are encoded once, as the frames that all
+// followers receive.
 type recentBatches struct {
 	mu      sync.Mutex
 	batches []recentBatch
 	bytes   int
 	last    uint64        // LastIndex of the image
-	grown   chan struct{} // closed when last changes; nil if nobody waits
+	grown   chan struct{} // closed when last changes; nil if no source is waiting
 }
 
 type recentBatch struct {
@@ -39,13 +40,13 @@ type recentBatch struct {
 	frame       []byte
 }
 
-// add notes the batch that was applied next.
+// add appends the batch that was just applied, and evicts the oldest ones beyond the limits.
 func (r *recentBatches) add(index, term uint64, data []byte) {
 	if len(data) > maxRecentBytes {
-		r.restart(index)
+		r.reset(index)
 		return
 	}
-	f := frame{index, sendBatch, append(binary.BigEndian.AppendUint64(nil, term), data...)}.bytes()
+	f := frame{index, frameBatch, append(binary.BigEndian.AppendUint64(nil, term), data...)}.bytes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.batches, r.bytes = append(r.batches, recentBatch{r.last, index, f}), r.bytes+len(f)
@@ -57,8 +58,8 @@ func (r *recentBatches) add(index, term uint64, data []byte) {
 	r.moveTo(index)
 }
 
-// restart forgets all batches, because they don't lead to the image with that index.
-func (r *recentBatches) restart(index uint64) {
+// reset discards all batches, because they do not lead to the image with the given index.
+func (r *recentBatches) reset(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.batches, r.bytes = nil, 0
@@ -73,8 +74,9 @@ func (r *recentBatches) moveTo(index uint64) {
 	}
 }
 
-// after returns the batch that rests on an index. If there is none yet, it returns a channel to wait for. It returns neither if only a snapshot
-// leads on from there.
+// after returns the batch whose base is the given index. If there is none yet, it returns a channel that is closed when
+// one may have been added. It returns neither if the batch is no longer retained, so that the follower needs a
+// snapshot.
 func (r *recentBatches) after(index uint64) (recentBatch, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,30 +92,31 @@ func (r *recentBatches) after(index uint64) (recentBatch, <-chan struct{}) {
 	return recentBatch{}, nil
 }
 
-// source sends the metadata to one follower. It queues nothing: a slow follower holds up only its own goroutine.
+// source sends the metadata to one follower. It has no queue, so a slow follower blocks only its own goroutine.
 type source struct {
-	*served
+	*inboundConn
 	index   uint64 // of the last batch that the follower has
 	ticks   <-chan time.Time
-	changed <-chan struct{} // the leader is not the one in the last view any more
+	changed <-chan struct{} // closed when the leader in the last view may have changed
 }
 
-// sendEvents serves a follower until its connection or the quorum is closed.
-func sendEvents(to *served) {
+// serveFollower serves a metadata follower until its connection or the quorum is closed.
+func serveFollower(to *inboundConn) {
 	_ = to.conn.SetReadDeadline(time.Now().Add(helloTimeout))
 	first, err := readFrame(to.conn)
-	if err != nil || first.kind != tellIndex {
+	if err != nil || first.kind != notifyIndex {
 		return
 	}
 	ticker := time.NewTicker(viewInterval)
 	defer ticker.Stop()
-	s := &source{served: to, index: first.id, ticks: ticker.C}
+	s := &source{inboundConn: to, index: first.id, ticks: ticker.C}
 	for err = s.sendView(); err == nil; {
 		err = s.sendNext()
 	}
 }
 
-// sendNext sends a view if one is due, else what the follower lacks. If there is nothing to send, it waits.
+// sendNext sends a view if one is due, and otherwise the follower's next batch or a snapshot. If there is nothing to
+// send, it waits.
 func (s *source) sendNext() error {
 	select {
 	case <-s.ticks:
@@ -139,20 +142,22 @@ func (s *source) sendNext() error {
 	return s.sendView()
 }
 
-// sendView sends who leads. A source that does not know that, or has lost its own source, sends an empty frame.
+// sendView sends the leader and the members. A source that knows no leader, or has lost its own source, sends an empty
+// frame, so that its followers switch to another.
 func (s *source) sendView() error {
 	q := s.q
 	q.mu.Lock()
 	leader := q.leader
 	s.changed = q.changed
 	q.mu.Unlock()
-	f := frame{kind: sendView}
-	if leader.known && !q.follower.lost.Load() {
+	f := frame{kind: frameView}
+	if leader.known && !q.follower.sourceLost.Load() {
 		f.body = view{leader, q.servers()}.bytes()
 	}
 	return s.send(f.bytes())
 }
 
+// sendSnapshot sends the current image. While it waits for one of the maxSnapshotSenders slots, it sends keepalives.
 func (s *source) sendSnapshot() error {
 	for {
 		select {
@@ -163,20 +168,20 @@ func (s *source) sendSnapshot() error {
 			<-s.q.fsm.snapshotSenders
 			return err
 		case <-s.ticks:
-			if err := s.send(frame{kind: sendSnapshot}.bytes()); err != nil {
+			if err := s.send(frame{kind: frameSnapshot}.bytes()); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// Write sends bytes of a snapshot.
+// Write sends snapshot bytes, split into chunks.
 func (s *source) Write(b []byte) (n int, err error) {
-	for part := range slices.Chunk(b, snapshotPart) {
-		if err := s.send(frame{kind: sendSnapshot, body: part}.bytes()); err != nil {
+	for chunk := range slices.Chunk(b, snapshotChunkBytes) {
+		if err := s.send(frame{kind: frameSnapshot, body: chunk}.bytes()); err != nil {
 			return n, err
 		}
-		n += len(part)
+		n += len(chunk)
 	}
 	return n, nil
 }

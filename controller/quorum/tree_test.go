@@ -31,7 +31,7 @@ func TestEachSourceHasAtMost32Followers(t *testing.T) {
 				followers = append(followers, b)
 			}
 		}
-		busiest := func(down raft.Server) (most int) {
+		busiest := func(down raft.Server) (maxFollowers int) {
 			served := map[raft.Server]int{}
 			for _, b := range followers {
 				source := slices.DeleteFunc(sourcesOf(b.ID, members, followers), func(s raft.Server) bool { return s == down })[0]
@@ -39,9 +39,9 @@ func TestEachSourceHasAtMost32Followers(t *testing.T) {
 					t.Fatalf("%d follows %d, which may follow it", b.ID, id)
 				}
 				served[source]++
-				most = max(most, served[source])
+				maxFollowers = max(maxFollowers, served[source])
 			}
-			return most
+			return maxFollowers
 		}
 		if n := busiest(raft.Server{}); n != treeDegree {
 			t.Errorf("a source has %d followers", n)
@@ -72,7 +72,8 @@ func TestRecentBatchesHaveNoGap(t *testing.T) {
 	}
 }
 
-// addBroker starts a broker that does not want to vote, and registers it. Its clients are told who they are.
+// addBroker starts a broker that joins as an observer, and registers it. It echoes the identity of each forwarded
+// client.
 func addBroker(t *testing.T, id int32, via *Quorum) (*testNode, *Quorum) {
 	t.Helper()
 	n := newTestNode(t, env.NewMem())
@@ -90,20 +91,20 @@ func addBroker(t *testing.T, id int32, via *Quorum) (*testNode, *Quorum) {
 	return n, q
 }
 
-// addStandbys fills the places of members without a vote.
-func addStandbys(t *testing.T, via *Quorum) (standbys []*Quorum) {
-	for id := range int32(maxStandbys) {
+// addObserverMembers fills all vacancies for non-voting members.
+func addObserverMembers(t *testing.T, via *Quorum) (observers []*Quorum) {
+	for id := range int32(maxObserverMembers) {
 		_, q := addBroker(t, 10+id, via)
-		standbys = append(standbys, q)
+		observers = append(observers, q)
 	}
-	return standbys
+	return observers
 }
 
-// sourceOf returns the node that sends a follower the events, nil if none of these does.
+// sourceOf returns the node that sends a follower its metadata, or nil if none of the given nodes does.
 func sourceOf(follower *Quorum, among ...*Quorum) (source *Quorum) {
 	for _, q := range among {
 		q.mu.Lock()
-		for s := range q.served {
+		for s := range q.inbound {
 			if s.caller.Purpose == purposeFollow && s.caller.NodeID == follower.options.NodeID {
 				source = q
 			}
@@ -124,15 +125,15 @@ func awaitSameImage(t *testing.T, a, b *Quorum) {
 func TestAFollowerWorksLikeAMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
-		members := append(addStandbys(t, leader), leader)
+		members := append(addObserverMembers(t, leader), leader)
 		mustCreate(t, leader, "before")
 		for _, q := range members {
 			awaitSameImage(t, q, leader)
-			q.fsm.recent.restart(q.Image().LastIndex()) // so followers begin with a snapshot
+			q.fsm.recent.reset(q.Image().LastIndex()) // so followers begin with a snapshot
 		}
 		n, first := addBroker(t, 20, leader)
 		_, second := addBroker(t, 21, first)
-		if first.member() || second.member() || len(leader.servers()) != len(members) {
+		if first.hasRaftState() || second.hasRaftState() || len(leader.servers()) != len(members) {
 			t.Fatal("the quorum has taken more members")
 		}
 		mustCreate(t, second, "own")
@@ -141,8 +142,8 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 		}
 		b, _ := second.Image().Broker(21)
 		submit[any](t, second, controller.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch})
-		s := awaitMembers(t, first, 1, maxStandbys+2)
-		if o := s.Observers[maxStandbys+1]; o.ID != 21 || o.LogEndOffset != s.HighWatermark || o.LastCaughtUp.IsZero() {
+		s := awaitMembers(t, first, 1, maxObserverMembers+2)
+		if o := s.Observers[maxObserverMembers+1]; o.ID != 21 || o.LogEndOffset != s.HighWatermark || o.LastCaughtUp.IsZero() {
 			t.Errorf("%+v at %d", o, s.HighWatermark)
 		}
 		for _, id := range []int32{10, 20} {
@@ -156,7 +157,7 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 		}
 
 		_ = first.Close()
-		n.change = func(o *Options) { o.MayFollow, o.Observer, o.MustExist = true, true, true } // nobody to join: it must not found a cluster
+		n.change = func(o *Options) { o.MayFollow, o.Observer, o.MustExist = true, true, true } // no address to join: it must not bootstrap a cluster
 		awaitSameImage(t, ready(t, n.open()), leader)
 
 		_ = second.Close()
@@ -167,11 +168,11 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 func TestAFollowerLearnsOfANewLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		voters := openThree(t)
-		addStandbys(t, ready(t, voters[0]))
+		addObserverMembers(t, ready(t, voters[0]))
 		_, follower := addBroker(t, 20, voters[0])
 		_ = leaderOf(t, voters).Close()
 		registerAs(t, follower, 30, 1)
-		if !follower.Image().Active(30) || follower.member() {
+		if !follower.Image().Active(30) || follower.hasRaftState() {
 			t.Error("it lacks its change, or is a member")
 		}
 	})
@@ -181,9 +182,9 @@ func TestAFollowerLearnsOfANewLeader(t *testing.T) {
 func TestTheTreeRepairsItself(t *testing.T) {
 	t.Parallel()
 	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	members := append(addStandbys(t, leader), leader)
+	members := append(addObserverMembers(t, leader), leader)
 	n, parent := addBroker(t, 20, leader)
-	for id := range int32(treeDegree*len(members) - 1) { // brokers that are down take the other places below the members
+	for id := range int32(treeDegree*len(members) - 1) { // stopped brokers fill the other positions below the members
 		submit[any](t, leader, controller.RegisterBroker{ID: 21 + id, Incarnation: [16]byte{1}, Site: parent.Site()})
 	}
 	_, child := addBroker(t, 250, leader)
@@ -211,10 +212,10 @@ func TestTheTreeRepairsItself(t *testing.T) {
 	awaitSameImage(t, child, leader)
 }
 
-func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
+func TestRunningFollowerIsPromotedToVoter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
-		addStandbys(t, leader)
+		addObserverMembers(t, leader)
 		_, follower := addBroker(t, 20, leader)
 		var last uint64
 		follower.Watch(func(img *controller.Image, _ controller.Changes) {
@@ -236,14 +237,14 @@ func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
 		})
 		testwait.Until(t, "it leads", func() bool {
 			leader.StepDown()
-			return follower.leads() && follower.follower.view.Load() == nil
+			return follower.isActiveController() && follower.follower.view.Load() == nil
 		})
 		registerAs(t, follower, 30, 1)
 		awaitSameImage(t, follower, leader)
 	})
 }
 
-func TestNobodyFollowsWhileOlderReleasesMayRun(t *testing.T) {
+func TestNoMetadataFollowersWhileOlderReleasesMayRun(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		if mustFollow(controller.NewImage(), slices.Repeat([]raft.Server{{Suffrage: raft.Nonvoter}}, 20), "7.x", false) {
 			t.Error("a node is told to follow")
@@ -255,10 +256,10 @@ func TestNobodyFollowsWhileOlderReleasesMayRun(t *testing.T) {
 func FuzzFollow(f *testing.F) {
 	var snapshot bytes.Buffer
 	_ = controller.NewImage().WriteSnapshot(&snapshot)
-	f.Add(frame{kind: sendSnapshot, body: snapshot.Bytes()}.bytes())
-	f.Add(frame{kind: sendSnapshot, body: snapshot.Bytes()[:5]}.bytes())
-	f.Add(frame{1, sendBatch, controller.NewImage().Batch(0, nil).Encode(make([]byte, 8))}.bytes())
-	f.Add(frame{kind: sendView, body: view{members: []raft.Server{{ID: "0.x"}}}.bytes()}.bytes())
+	f.Add(frame{kind: frameSnapshot, body: snapshot.Bytes()}.bytes())
+	f.Add(frame{kind: frameSnapshot, body: snapshot.Bytes()[:5]}.bytes())
+	f.Add(frame{1, frameBatch, controller.NewImage().Batch(0, nil).Encode(make([]byte, 8))}.bytes())
+	f.Add(frame{kind: frameView, body: view{members: []raft.Server{{ID: "0.x"}}}.bytes()}.bytes())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		in := bytes.NewReader(data)
 		first, err := readFrame(in)

@@ -1,10 +1,11 @@
 package quorum
 
-// Raft's leader opens the connections to its followers, whereas brokers open those to the active controller. A leader behind a firewall
-// that admits no connections therefore keeps its majority, hears no heartbeat, and fences every other broker for as long as that lasts.
+// The Raft leader opens the connections to its followers, whereas brokers open those to the active controller. A leader
+// behind a firewall that blocks incoming connections therefore keeps its majority, receives no heartbeats, and fences
+// every other broker for as long as that lasts.
 //
-// Each voter pings each other voter (standby.go). If a majority responds to the leader's Raft requests but sends no pings, the leader
-// transfers its leadership, by default after half a broker session. Safety does not depend on this.
+// Each voter pings every other voter (standby.go). If a majority responds to the leader's Raft requests but sends no
+// pings, the leader transfers its leadership, by default after half a broker session. Safety does not depend on this.
 
 import (
 	"sync"
@@ -15,7 +16,7 @@ import (
 
 const reachabilityPoll = 250 * time.Millisecond
 
-// reachability tells whether the other voters can connect to this node.
+// reachability tracks whether the other voters can connect to this node.
 type reachability struct {
 	mu sync.Mutex
 	// unpinged counts each voter's consecutive polls with a Raft response but no ping. Polls are counted instead of time, because a pause
@@ -23,7 +24,8 @@ type reachability struct {
 	unpinged map[raft.ServerID]int
 }
 
-// expectPings is called when a voter's hello shows that it sends pings. Reconnecting to it does not restart the count.
+// expectPings records whether a voter's release sends pings, according to its hello. Reconnecting to the voter does not
+// restart the count.
 func (r *reachability) expectPings(id raft.ServerID, expected bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,7 +47,8 @@ func (r *reachability) pinged(id raft.ServerID) {
 	}
 }
 
-// poll returns how many voters have responded without a ping for more than limit polls.
+// poll counts one poll, and returns how many voters have responded to Raft without sending a ping for more than limit
+// polls.
 func (r *reachability) poll(responds func(raft.ServerID) bool, limit int) (cutOff int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +62,8 @@ func (r *reachability) poll(responds func(raft.ServerID) bool, limit int) (cutOf
 	return cutOff
 }
 
-// resignIfUnreachable applies the rule until the quorum closes.
+// resignIfUnreachable transfers the leadership whenever a majority cannot connect to this node, until the quorum
+// closes.
 func (s *standby) resignIfUnreachable() {
 	q := s.q
 	for q.stream.pause(reachabilityPoll) {
@@ -75,7 +79,8 @@ func (s *standby) resignIfUnreachable() {
 		if cutOff > len(voters)/2 {
 			q.options.Logger.Warn("other voters cannot connect to the active controller, transferring leadership", "address", q.options.Advertise)
 			q.StepDown()
-			s.reachability.poll(func(raft.ServerID) bool { return false }, 0) // a failed transfer is repeated after the same wait
+			// Reset the counts, so that a failed transfer is retried only after the same wait.
+			s.reachability.poll(func(raft.ServerID) bool { return false }, 0)
 		}
 	}
 }

@@ -8,49 +8,87 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft assumes that a voter never forgets. One that was restored from a disk snapshot does: together with a voter that lags, it can elect
-// a leader without entries that it has helped to commit. So from its start until a leader has brought it up to date, a voter polls the
-// other voters, and restricts its vote, also for itself:
+// The vote guard protects against voters that have lost part of their state.
 //
-//  1. It votes for no log that is behind that of a responding voter. This ends after maxVoteDelay, because that voter may be unable to win.
-//  2. A broker applies its registration before it is unfenced. If another log has unfenced it in an epoch that its own log lacks, it was
-//     certainly rolled back. Then it votes only while all voters respond, and rule 1 has no time limit.
-//  3. A rollback within one broker epoch cannot be detected while the voter with the missing entries is down. Before an election without
-//     that voter, the term therefore jumps to one derived from the clock. If a forgotten term were used again, raft would take
-//     different entries for equal when that voter returns, and the nodes' metadata would diverge.
+// Raft assumes that a voter never forgets an entry or a term. A voter that was restored from a disk snapshot does, and
+// it keeps its directory ID. For example, A and B have committed entries up to index 100 while C lags at 90. A is
+// rolled back to 80, and all three restart:
+//
+//	A   last entry (5, 80)    rolled back
+//	B   last entry (5, 100)
+//	C   last entry (5, 90)    lagging
+//
+// Raft compares a candidate's log only with the voter's own, so A would vote for C. C would win, and overwrite the
+// committed entries 91 to 100 on B.
+//
+// A voter cannot know from its own disk whether it was rolled back. So after every start, until it has caught up with a
+// leader, it polls the other voters and restricts its vote, including that for itself:
+//
+//  1. It votes for no log that is behind that of any responding voter. In the example, A sees B's log and rejects C.
+//     This restriction ends after maxVoteDelay, because the voter with the best log may be unable to win.
+//  2. A broker applies its own registration before it is unfenced. So if another voter's log has unfenced this node's
+//     broker in an epoch that the local log has not registered, this node was certainly rolled back. It then votes only
+//     while all voters respond, and rule 1 has no time limit. In the example, if A's broker registered in entry 85 and
+//     was unfenced in entry 86, C's log reveals the rollback even while B is down, and A waits for B.
+//  3. A rollback within one broker epoch cannot be detected while the voter with the missing entries is down, and those
+//     entries are then lost. The logs must still converge when that voter returns. If A has also forgotten a term 6 in
+//     which B got entries, A and C could use term 6 again for different entries. Raft treats entries with the same term
+//     and index as equal, so the nodes' metadata would diverge. Before an election without some voter, the term
+//     therefore jumps to one derived from the clock (clockTerm), which the absent voter cannot have used.
+//
+// Rule 3 needs correct clocks. It has no effect for about 12 days after a quorum recovery, which moves the term
+// recoveredTerms ahead of the clock.
 const (
 	maxVoteDelay = 3 * time.Second
 	// voteDelayRoundTrips extends maxVoteDelay on a slow network, by a poll on a new connection and an election.
 	voteDelayRoundTrips = 10
 	pollInterval        = 50 * time.Millisecond
 
-	// termOrigin is 2026-01-01 in Unix seconds. Terms are controller epochs, which have 31 bits.
+	// termOrigin is 2026-01-01 in Unix seconds. Terms are controller epochs, which have only 31 bits, so the clock's
+	// term counts from this date and is capped at half their range.
 	termOrigin   = 1_767_225_600
 	maxClockTerm = math.MaxInt32 / 2
 )
 
-// voteGuard applies these rules.
+// voteGuard restricts a restarted voter's vote, by the rules above.
 type voteGuard struct {
 	q      *Quorum
-	active bool // the node has started with a raft log
+	active bool // the node has started with Raft state
 
-	mu           sync.Mutex                   // locked before Quorum.mu
-	voters       map[raft.ServerID]*voterPoll // the other voters; nil before the first poll
-	rolledBack   bool
-	termIsFresh  bool
-	firstRefusal time.Time
+	mu     sync.Mutex                   // locked before Quorum.mu
+	voters map[raft.ServerID]*voterPoll // the other voters; nil before the first poll
+	// rolledBack is set once rule 2 has detected a rollback.
+	rolledBack bool
+	// termRaised is set once rule 3 has been applied.
+	termRaised bool
+	// firstRejection is when the time limit of rules 1 and 3 began.
+	firstRejection time.Time
 }
 
-// voterPoll is the result of the latest request to a voter.
+// voterPoll is the result of the latest status request to a voter.
 type voterPoll struct {
 	pending    bool // a request is in flight
 	seen       bool // it has responded at least once
 	responds   bool
-	epochKnown bool // a response has had CallerEpoch
+	epochKnown bool // a response has included CallerEpoch, so it need not be requested again
 	status     nodeStatus
 }
 
-// allows reports whether this node may support a candidate with that log. peer is the candidate, or the voter that this node asks.
+// allows reports whether this node may support a candidate whose log ends at the given position. For an incoming vote
+// request, peer is the candidate. For this node's own candidacy, peer is the voter whose vote is being counted, or this
+// node.
+//
+// The guard is off on a node that started without Raft state, which has nothing to forget, and on one that has caught
+// up with a leader. It is also off if a responding voter runs a release that does not report its log, unless a rollback
+// is certain. Otherwise it uses two conditions:
+//
+//   - upToDate: no responding voter is ahead of the candidate, and peer has responded to the latest poll. A peer that
+//     takes part in the election is running, so its status must be checked for a rollback first.
+//   - allRespond: every other voter has responded to the latest poll, so no better log can be hidden.
+//
+// After a detected rollback, both must hold (rule 2). Otherwise upToDate is enough if all voters respond (rule 1), or
+// once the term has been raised for an election without some voter (rule 3). Any other vote is withheld only until the
+// time limit, so that a mere suspicion cannot leave the quorum without a leader.
 func (g *voteGuard) allows(peer raft.ServerID, log logPosition) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,29 +96,30 @@ func (g *voteGuard) allows(peer raft.ServerID, log logPosition) bool {
 		return true
 	}
 	allRespond := g.voters != nil
-	best := true
+	upToDate := true
 	for id, v := range g.voters {
 		if v.responds && v.status.Process == 0 && !g.rolledBack {
-			return true // an older release does not describe its log
+			return true // an older release does not report its log
 		}
 		allRespond = allRespond && v.responds
 		if v.responds && log.before(v.status.Log) || !v.responds && id == peer {
-			best = false
+			upToDate = false
 		}
 	}
 	if g.rolledBack {
-		return best && allRespond
+		return upToDate && allRespond
 	}
-	if best && (allRespond || g.termIsFresh) {
+	if upToDate && (allRespond || g.termRaised) {
 		return true
 	}
-	if g.firstRefusal.IsZero() {
-		g.firstRefusal = time.Now()
+	if g.firstRejection.IsZero() {
+		g.firstRejection = time.Now()
 	}
-	return time.Since(g.firstRefusal) > maxVoteDelay+voteDelayRoundTrips*g.q.RoundTrip()
+	return time.Since(g.firstRejection) > maxVoteDelay+voteDelayRoundTrips*g.q.RoundTrip()
 }
 
-// filter makes raft refuse a vote that the guard does not allow, by presenting the candidate's log as empty.
+// filter makes Raft reject an incoming vote or pre-vote request that the guard does not allow. Raft has no hook for
+// that, so filter rewrites the request to present the candidate's log as empty.
 func (g *voteGuard) filter(rpc raft.RPC) {
 	check := func(candidate []byte, term, index *uint64) {
 		if !g.allows(raft.ServerID(candidate), logPosition{*term, *index}) {
@@ -110,7 +149,8 @@ func (g *voteGuard) run() {
 	}
 }
 
-// pollAll does not wait for the responses, so that a silent voter delays nothing.
+// pollAll sends a status request to each other voter that has none in flight, unless a leader is known. It does not
+// wait for the responses, so that a silent voter delays nothing.
 func (g *voteGuard) pollAll() {
 	q := g.q
 	servers := votersOf(q.servers())
@@ -135,6 +175,8 @@ func (g *voteGuard) pollAll() {
 	g.voters = voters
 }
 
+// poll requests one voter's status, and checks it for evidence of a rollback (rule 2). Only a log that is ahead of the
+// local one can hold such evidence, so the local log is searched only then.
 func (g *voteGuard) poll(s raft.Server, v *voterPoll) {
 	q := g.q
 	if found := q.stream.addresses.lookup(string(s.ID)); found != "" {
@@ -149,7 +191,7 @@ func (g *voteGuard) poll(s raft.Server, v *voterPoll) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err == nil && !v.seen {
-		g.firstRefusal = time.Time{} // a voter that starts late gets its time to win
+		g.firstRejection = time.Time{} // a voter that starts late gets the full time limit to win
 	}
 	*v = voterPoll{seen: v.seen || err == nil, responds: err == nil, epochKnown: v.epochKnown || err == nil && !status.HasLeader, status: status}
 	if rolledBack && !g.rolledBack {
@@ -166,7 +208,9 @@ func (g *voteGuard) isRolledBack() bool {
 	return g.rolledBack
 }
 
-// electionLacksVoter reports whether rule 3 is due: a majority is running without a leader, and a voter is not.
+// electionLacksVoter reports whether rule 3 is due: the term has not been raised yet, a majority is running, and some
+// voter is not. It is not due if a voter knows a leader, which a higher term would depose, or if a voter runs a release
+// without the guard.
 func (g *voteGuard) electionLacksVoter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -180,15 +224,16 @@ func (g *voteGuard) electionLacksVoter() bool {
 		}
 	}
 	all := len(g.voters) + 1
-	return !g.termIsFresh && running > all/2 && running < all
+	return !g.termRaised && running > all/2 && running < all
 }
 
-// clockTerm returns the term of rule 3.
+// clockTerm returns the term of rule 3: the seconds since termOrigin. Elections are far rarer than one per second, so
+// it exceeds every term that earlier elections have reached.
 func clockTerm(now time.Time) uint64 {
 	return uint64(min(max(now.Unix()-termOrigin, 0), maxClockTerm))
 }
 
-// raiseTerm implements rule 3.
+// raiseTerm implements rule 3, if this node is a voter and Raft knows no leader.
 func (g *voteGuard) raiseTerm() {
 	q := g.q
 	if self, ok := q.findMember(q.id); !ok || self.Suffrage != raft.Voter {
@@ -200,5 +245,5 @@ func (g *voteGuard) raiseTerm() {
 	q.transport.adoptTerm(q.id, clockTerm(q.options.Env.Clock.Now()))
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.termIsFresh = true
+	g.termRaised = true
 }

@@ -19,17 +19,19 @@ import (
 // Adding and removing voters (KIP-853). A removed voter remains an observer, because its broker needs the metadata. The Raft configuration
 // records it as a non-voter, which no join changes (roles.go).
 
-// controllersCanBeRemovedAt is the level of metadata.version that has Kafka's record for it.
-const controllersCanBeRemovedAt = 33
+// minUnregisterControllerLevel is the level of metadata.version that introduces Kafka's record for unregistering a
+// controller.
+const minUnregisterControllerLevel = 33
 
-const handOverPause = 50 * time.Millisecond
+const handOverDelay = 50 * time.Millisecond
 
-// voterChangeWait is how long a change of the voters waits for the previous one, or for a join.
-const voterChangeWait = 2 * time.Second
+// voterChangeTimeout is how long a change of the voters waits for the previous one, or for a join.
+const voterChangeTimeout = 2 * time.Second
 
-// alterMembership executes an operator's membership change on the leader. errRetry: this node does not lead.
+// alterMembership executes an operator's membership change on the leader. It returns errRetry if this node is not the
+// leader.
 func (q *Quorum) alterMembership(ctx context.Context, request controller.AlterQuorum) error {
-	waiting, cancel := context.WithTimeout(ctx, voterChangeWait)
+	waiting, cancel := context.WithTimeout(ctx, voterChangeTimeout)
 	defer cancel()
 	c, err := q.beginChange(waiting)
 	if err != nil {
@@ -48,8 +50,9 @@ func (q *Quorum) alterMembership(ctx context.Context, request controller.AlterQu
 	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not support quorum change type %d", request.Change)
 }
 
-// addVoter gives a vote to a member, once it has caught up. The member keeps the address that it gave itself when it joined: the leader
-// reaches it there. No role is stored: as in Kafka, the operator gets an error for a promotion that is aborted.
+// addVoter promotes a member to a voter, once it has caught up. The member keeps the address from its join request, at
+// which the leader already reaches it. No pending role is stored: as in Kafka, the operator gets an error if the
+// promotion is aborted.
 func (c *memberChange) addVoter(ctx context.Context, id raft.ServerID) error {
 	voters := votersOf(c.members)
 	if slices.ContainsFunc(voters, func(s raft.Server) bool { return sameNode(s.ID, id) }) {
@@ -71,11 +74,11 @@ func (c *memberChange) addVoter(ctx context.Context, id raft.ServerID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	for need := c.q.raft.Load().CommitIndex(); !c.canVote(id, need); {
+	for minIndex := c.q.raft.Load().CommitIndex(); !c.canVote(id, minIndex); {
 		if err := c.checkTerm(); err != nil {
 			return err
 		}
-		if ctx.Err() != nil || !c.q.stream.pause(catchUpPause) {
+		if ctx.Err() != nil || !c.q.stream.pause(catchUpPollInterval) {
 			return lags("it has not replicated all committed metadata")
 		}
 	}
@@ -83,53 +86,56 @@ func (c *memberChange) addVoter(ctx context.Context, id raft.ServerID) error {
 	return c.configure(raft.AddVoter, s)
 }
 
-// removeVoter takes a member's vote, unless the others would have no majority. A leader that takes its own steps down as soon as that is
-// committed, so another one has to stand for election.
+// removeVoter demotes a voter to an observer, unless too few of the remaining voters are reachable to form a majority.
+// A leader that demotes itself steps down as soon as that is committed, so it makes another voter campaign (handOver).
 func (c *memberChange) removeVoter(id raft.ServerID) error {
 	q := c.q
 	voters := votersOf(c.members)
-	rest := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == id })
+	remaining := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == id })
 	node, _ := nodeOf(id)
 	switch s, _ := c.memberOf(node); {
-	case len(rest) == len(voters) && s.ID == id && c.pending[node] == controller.VoterRole:
+	case len(remaining) == len(voters) && s.ID == id && c.pending[node] == controller.VoterRole:
 		q.options.Logger.Info("cancelling the promotion of a quorum member on request", "node", id)
 		return c.setPending(node, controller.NoRole)
-	case len(rest) == len(voters):
+	case len(remaining) == len(voters):
 		return kafkaproto.ErrVoterNotFound.With("Cannot remove voter %s from the set of voters %s", replicaKey(id), replicaKeys(voters))
-	case len(rest) == 0:
+	case len(remaining) == 0:
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
 	}
-	if living, silent := c.q.livingOf(rest); living <= len(rest)/2 {
+	if reachable, silent := c.q.probeMembers(remaining); reachable <= len(remaining)/2 {
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d are reachable. Unreachable: %s",
-			replicaKey(id), living, len(rest), replicaKeys(silent))
+			replicaKey(id), reachable, len(remaining), replicaKeys(silent))
 	}
 	q.options.Logger.Info("removing voter from the metadata quorum on request", "node", id)
-	if err := c.setPending(node, controller.NoRole); err != nil { // the record of its promotion may still exist, and would repeat it
+	// A pending role from its promotion may still exist, and would promote it again.
+	if err := c.setPending(node, controller.NoRole); err != nil {
 		return err
 	}
 	if err := c.configure(raft.DemoteVoter, raft.Server{ID: id}); err != nil {
 		return err
 	}
 	if id == q.id {
-		q.spawn(func() { c.q.handOver(rest) })
+		q.spawn(func() { c.q.handOver(remaining) })
 	}
 	return nil
 }
 
-// handOver lets the voter that has most of the log stand for election at once, instead of after the election timeout. It waits a moment,
-// because whoever waits for this node's answers gives up when there is another leader.
+// handOver makes the voter with the highest match index campaign at once, instead of after the election timeout. It
+// waits briefly first, because callers abandon their pending requests to this node when they learn of another leader.
 func (q *Quorum) handOver(voters []raft.Server) {
-	if !q.stream.pause(handOverPause) {
+	if !q.stream.pause(handOverDelay) {
 		return
 	}
-	next := slices.MaxFunc(voters, func(a, b raft.Server) int { return cmp.Compare(q.progress.last(a.ID), q.progress.last(b.ID)) })
+	next := slices.MaxFunc(voters, func(a, b raft.Server) int {
+		return cmp.Compare(q.progress.matchIndex(a.ID), q.progress.matchIndex(b.ID))
+	})
 	if err := q.transport.TimeoutNow(next.ID, next.Address, q.transport.timeoutNow(q.id), &raft.TimeoutNowResponse{}); err != nil {
 		q.options.Logger.Info("cannot transfer leadership of the metadata quorum", "to", next.ID, "error", err)
 	}
 }
 
-// removeController forgets a member that was a controller and has ended. A node that is registered as a broker stays a member as long as
-// it is.
+// removeController removes a stopped, non-voting controller from the Raft configuration. A node that is registered as a
+// broker remains a member for as long as it is registered.
 func (c *memberChange) removeController(id int32) error {
 	q := c.q
 	image := q.fsm.image.Load()
@@ -137,7 +143,7 @@ func (c *memberChange) removeController(id int32) error {
 	switch _, broker := image.Broker(id); {
 	case id == q.options.NodeID:
 		return kafkaproto.ErrInvalidRequest.With("Controller cannot unregister itself while it is active.")
-	case image.Features()[controller.MetadataVersion] < controllersCanBeRemovedAt:
+	case image.Features()[controller.MetadataVersion] < minUnregisterControllerLevel:
 		return kafkaproto.ErrUnsupportedVersion.With("The current MetadataVersion is too old to support controller unregistration.")
 	case !isMember:
 		return kafkaproto.ErrControllerIDNotRegistered.With("Controller ID %d is not currently registered.", id)
@@ -151,8 +157,9 @@ func (c *memberChange) removeController(id int32) error {
 	return c.removeMember(s)
 }
 
-// forgetBroker removes a member whose broker was unregistered, if it neither votes nor runs: the leader would send it the log for ever.
-func (q *Quorum) forgetBroker(ctx context.Context, id int32) error {
+// removeUnregisteredBroker removes the member of an unregistered broker, if it is neither a voter nor running. The
+// leader would otherwise try to replicate to it forever.
+func (q *Quorum) removeUnregisteredBroker(ctx context.Context, id int32) error {
 	c, err := q.beginChange(ctx)
 	if err == nil {
 		defer c.end()
@@ -166,17 +173,18 @@ func (q *Quorum) forgetBroker(ctx context.Context, id int32) error {
 	return nil
 }
 
-// responds probes a non-voter that an operator wants to remove. Unlike hasEnded it needs no proof of death, which the address of a deleted
-// machine never gives: no majority depends on the member, and it joins again if it was only unreachable (rejoin.go).
+// responds probes a non-voter that an operator wants to remove. Unlike hasStopped it needs no proof of death, which the
+// address of a deleted machine never gives. That is safe because no majority depends on the member, and it joins again
+// if it was only unreachable (rejoin.go).
 func (q *Quorum) responds(s raft.Server) bool {
-	c, _, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+	c, _, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = c.Close()
 	}
 	return err == nil
 }
 
-// removeMember forgets a member and its role. If the node joins again, it is a new one.
+// removeMember removes a member and its pending role. If the node joins again, it is treated as a new member.
 func (c *memberChange) removeMember(s raft.Server) error {
 	node, _ := nodeOf(s.ID)
 	if err := c.setPending(node, controller.NoRole); err != nil {
@@ -186,39 +194,39 @@ func (c *memberChange) removeMember(s raft.Server) error {
 	return c.configure(raft.RemoveServer, s)
 }
 
-// hasEnded returns true if a member's process has certainly ended: no process listens at its address, or another node does. If the address
-// can't be reached, the member must have been silent for silentAfter.
-func (q *Quorum) hasEnded(s raft.Server) bool {
-	c, _, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
+// hasStopped reports whether a member's process has stopped: no process listens at its address, or another node does.
+// If the address is unreachable, the member must have been silent for silentAfter.
+func (q *Quorum) hasStopped(s raft.Server) bool {
+	c, _, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
 	if err == nil {
 		_ = c.Close()
 		return false
 	}
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRefused) || q.isSilent(s.ID)
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRejected) || q.isSilent(s.ID)
 }
 
-// livingOf asks members whether they run. It returns how many do, and the others.
-func (q *Quorum) livingOf(servers []raft.Server) (living int, silent []raft.Server) {
-	var nodes []founder
+// probeMembers probes the given members. It returns how many respond, and those that do not.
+func (q *Quorum) probeMembers(servers []raft.Server) (reachable int, silent []raft.Server) {
+	var nodes []probeTarget
 	for _, s := range servers {
 		id, _ := nodeOf(s.ID)
-		nodes = append(nodes, founder{id, string(s.Address)})
+		nodes = append(nodes, probeTarget{id, string(s.Address)})
 	}
-	for i, a := range q.founding.probe(nodes) {
+	for i, a := range q.bootstrapper.probe(nodes) {
 		if a.err == nil && a.serverID() == string(servers[i].ID) {
-			living++
+			reachable++
 		} else {
 			silent = append(silent, servers[i])
 		}
 	}
-	return living, silent
+	return reachable, silent
 }
 
 func votersOf(servers []raft.Server) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
-// replicaKey writes a member as Kafka's messages do.
+// replicaKey formats a server ID as Kafka's messages do.
 func replicaKey(id raft.ServerID) string {
 	node, directory, _ := strings.Cut(string(id), ".")
 	return fmt.Sprintf("ReplicaKey(id=%s, directoryId=%s)", node, directory)

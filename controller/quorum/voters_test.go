@@ -27,8 +27,8 @@ func mustAlter(t *testing.T, via *Quorum, c controller.AlterQuorum) {
 	}
 }
 
-// mustRefuse fails unless the command gets this error, and its message has this text.
-func mustRefuse(t *testing.T, via *Quorum, c controller.AlterQuorum, want error, text string) {
+// mustReject fails unless the command returns this error, with this text in its message.
+func mustReject(t *testing.T, via *Quorum, c controller.AlterQuorum, want error, text string) {
 	t.Helper()
 	_, err := via.Submit(testContext(t), c)
 	if !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
@@ -36,7 +36,7 @@ func mustRefuse(t *testing.T, via *Quorum, c controller.AlterQuorum, want error,
 	}
 }
 
-func TestAVoterGoesOnWithoutItsVoteAndGetsItBack(t *testing.T) {
+func TestVoterIsDemotedAndPromotedWhileRunning(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		register(t, leaderOf(t, quorums), 1)
@@ -47,28 +47,28 @@ func TestAVoterGoesOnWithoutItsVoteAndGetsItBack(t *testing.T) {
 			if s.LeaderID == voter.options.NodeID || s.Observers[0].ID != voter.options.NodeID {
 				t.Errorf("node %d has no vote: %+v", voter.options.NodeID, s)
 			}
-			mustRefuse(t, voter, alter(controller.RemoveVoter, voter), kafkaproto.ErrVoterNotFound, "Cannot remove voter ReplicaKey(id=")
-			mustCreate(t, voter, "by-"+string(voter.id)) // its broker still gives commands and sees what they do
+			mustReject(t, voter, alter(controller.RemoveVoter, voter), kafkaproto.ErrVoterNotFound, "Cannot remove voter ReplicaKey(id=")
+			mustCreate(t, voter, "by-"+string(voter.id)) // its broker still submits commands and sees their effects
 			mustAlter(t, voter, alter(controller.AddVoter, voter))
 			awaitMembers(t, others[0], 3, 0)
-			mustRefuse(t, others[0], alter(controller.AddVoter, voter), kafkaproto.ErrDuplicateVoter, "is already part of the set of voters [ReplicaKey(id=")
+			mustReject(t, others[0], alter(controller.AddVoter, voter), kafkaproto.ErrDuplicateVoter, "is already part of the set of voters [ReplicaKey(id=")
 		}
 	})
 }
 
-func TestVotersThatCantBeAddedOrRemoved(t *testing.T) {
+func TestInvalidVoterChangesAreRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, member := leaderOf(t, quorums), followerOf(t, quorums)
 		other := alter(controller.RemoveVoter, member)
 		other.Directory[0]++
-		mustRefuse(t, leader, other, kafkaproto.ErrVoterNotFound, "")
+		mustReject(t, leader, other, kafkaproto.ErrVoterNotFound, "")
 		other.Change = controller.AddVoter // whatever its directory
-		mustRefuse(t, leader, other, kafkaproto.ErrDuplicateVoter, "")
-		mustRefuse(t, leader, controller.AlterQuorum{Change: controller.AddVoter, ID: 9, Directory: [16]byte{9}}, kafkaproto.ErrRequestTimedOut, "it has not joined the cluster")
-		mustRefuse(t, leader, controller.AlterQuorum{Change: 99}, kafkaproto.ErrUnsupportedVersion, "")
+		mustReject(t, leader, other, kafkaproto.ErrDuplicateVoter, "")
+		mustReject(t, leader, controller.AlterQuorum{Change: controller.AddVoter, ID: 9, Directory: [16]byte{9}}, kafkaproto.ErrRequestTimedOut, "it has not joined the cluster")
+		mustReject(t, leader, controller.AlterQuorum{Change: 99}, kafkaproto.ErrUnsupportedVersion, "")
 		alone := ready(t, newTestNode(t, env.NewMem()).open())
-		mustRefuse(t, alone, alter(controller.RemoveVoter, alone), kafkaproto.ErrInvalidRequest, "it is the only one")
+		mustReject(t, alone, alter(controller.RemoveVoter, alone), kafkaproto.ErrInvalidRequest, "it is the only one")
 	})
 }
 
@@ -77,13 +77,13 @@ func TestOneChangeOfTheQuorumAtATime(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, member := leaderOf(t, quorums), followerOf(t, quorums)
 		leader.changes.slot <- struct{}{}
-		mustRefuse(t, member, alter(controller.RemoveVoter, member), kafkaproto.ErrRequestTimedOut, "previous voter change request")
+		mustReject(t, member, alter(controller.RemoveVoter, member), kafkaproto.ErrRequestTimedOut, "previous voter change request")
 		<-leader.changes.slot
 		mustAlter(t, member, alter(controller.RemoveVoter, member))
 	})
 }
 
-func TestAVoterStaysWhereTheOthersWouldHaveNoMajority(t *testing.T) {
+func TestRemoveVoterRequiresReachableMajority(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, dead := leaderOf(t, quorums), followerOf(t, quorums)
@@ -92,32 +92,32 @@ func TestAVoterStaysWhereTheOthersWouldHaveNoMajority(t *testing.T) {
 		}
 		living := quorums[slices.IndexFunc(quorums, func(q *Quorum) bool { return q != leader && q != dead })]
 		for _, voter := range []*Quorum{living, leader} {
-			mustRefuse(t, living, alter(controller.RemoveVoter, voter), kafkaproto.ErrInvalidRequest, "only 1 of 2 are reachable. Unreachable: ["+replicaKey(dead.id))
+			mustReject(t, living, alter(controller.RemoveVoter, voter), kafkaproto.ErrInvalidRequest, "only 1 of 2 are reachable. Unreachable: ["+replicaKey(dead.id))
 		}
 		awaitMembers(t, living, 3, 0)
 		mustAlter(t, living, alter(controller.RemoveVoter, dead))
 		mustAlter(t, living, alter(controller.RemoveController, dead))
 		awaitMembers(t, living, 2, 0)
-		mustRefuse(t, living, alter(controller.RemoveController, dead), kafkaproto.ErrControllerIDNotRegistered, "Controller ID")
+		mustReject(t, living, alter(controller.RemoveController, dead), kafkaproto.ErrControllerIDNotRegistered, "Controller ID")
 	})
 }
 
-func TestControllersThatAreNeededStay(t *testing.T) {
+func TestNeededControllersCannotBeUnregistered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, member := leaderOf(t, quorums), followerOf(t, quorums)
-		mustRefuse(t, member, alter(controller.RemoveController, leader), kafkaproto.ErrInvalidRequest, "while it is active")
-		mustRefuse(t, leader, alter(controller.RemoveController, member), kafkaproto.ErrInvalidRequest, "remove the voter ReplicaKey(id=")
+		mustReject(t, member, alter(controller.RemoveController, leader), kafkaproto.ErrInvalidRequest, "while it is active")
+		mustReject(t, leader, alter(controller.RemoveController, member), kafkaproto.ErrInvalidRequest, "remove the voter ReplicaKey(id=")
 		mustAlter(t, leader, alter(controller.RemoveVoter, member))
-		mustRefuse(t, leader, alter(controller.RemoveController, member), kafkaproto.ErrInvalidRequest, "stop it first")
+		mustReject(t, leader, alter(controller.RemoveController, member), kafkaproto.ErrInvalidRequest, "stop it first")
 		registerAs(t, leader, member.options.NodeID, 1)
-		mustAlter(t, leader, alter(controller.RemoveController, member)) // it is a broker, and no controller any more
+		mustAlter(t, leader, alter(controller.RemoveController, member)) // it is a broker, and no longer a controller
 		awaitMembers(t, leader, 2, 1)
 	})
 }
 
-// A vote that was taken is not given back to a node that comes with a new address, or without its directory.
-func TestANodeWithoutAVoteHasNoneWhenItComesBack(t *testing.T) {
+// A demoted node stays an observer when it returns with a new address or a new directory.
+func TestDemotedNodeRejoinsAsObserver(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, quorums := openThreeNodes(t)
 		leader, demoted := leaderOf(t, quorums), followerOf(t, quorums)
@@ -162,8 +162,8 @@ func awaitMember(t *testing.T, leader, q *Quorum) {
 	}
 }
 
-// A broker that is unregistered after its end is no member any more. If it comes back, it joins again by itself.
-func TestAnUnregisteredBrokerIsForgottenAndMayComeBack(t *testing.T) {
+// A stopped broker that is unregistered is no longer a member. If it returns, it joins again by itself.
+func TestUnregisteredBrokerIsRemovedAndMayRejoin(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := ready(t, newTestNode(t, env.NewMem()).open())
 		register(t, first, 1)

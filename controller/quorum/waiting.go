@@ -11,12 +11,12 @@ import (
 
 // Wait explains why a node has no metadata yet, or no active controller.
 //
-// It never suggests `cluster recover`: a node cannot tell voters that are lost from voters that are still starting, and that command cannot
-// be undone.
+// It never suggests `cluster recover`: a node cannot distinguish lost voters from voters that are still starting, and
+// that command cannot be undone.
 type Wait struct {
 	// Reason names no nodes or addresses, so it may be shown without authentication.
 	Reason string
-	// Detail says which nodes respond, and what to check.
+	// Detail lists which nodes respond, and what to check.
 	Detail error
 }
 
@@ -29,13 +29,13 @@ const (
 	reasonNotJoined  = "this node has not joined a cluster"
 )
 
-// ExplainWait asks the other nodes for their state. A silent one delays it by a few seconds.
+// ExplainWait probes the other nodes to determine why this node is waiting. A silent node delays it by a few seconds.
 func (q *Quorum) ExplainWait() Wait {
 	w := q.waitReason()
 	if q.transport.votes.isRolledBack() {
 		w.Detail = fmt.Errorf("%w; %s", w.Detail, rolledBackHint)
 	}
-	if last := q.stream.refused.Load(); last != nil {
+	if last := q.stream.lastRejection.Load(); last != nil {
 		w.Detail = fmt.Errorf("%w; last rejection: %w", w.Detail, *last)
 	}
 	return w
@@ -43,44 +43,45 @@ func (q *Quorum) ExplainWait() Wait {
 
 func (q *Quorum) waitReason() Wait {
 	if q.follower.view.Load() != nil {
-		return Wait{reasonCatchingUp, fmt.Errorf("it has joined, but has not received the metadata from any of %v", q.follower.remembered())}
+		return Wait{reasonCatchingUp, fmt.Errorf("it has joined, but has not received the metadata from any of %v", q.follower.storedAddresses())}
 	}
 	if leader, _, known := q.Leader(); known {
 		return Wait{reasonCatchingUp, fmt.Errorf("node %d is the active controller", leader)}
 	}
 	voters := votersOf(q.servers())
-	var nodes []founder
+	var nodes []probeTarget
 	for _, s := range voters {
 		id, _ := nodeOf(s.ID)
-		nodes = append(nodes, founder{id, string(s.Address)})
+		nodes = append(nodes, probeTarget{id, string(s.Address)})
 	}
 	if len(voters) == 0 {
-		for _, address := range q.others() {
-			nodes = append(nodes, founder{-1, address})
+		for _, address := range q.seedAddresses() {
+			nodes = append(nodes, probeTarget{-1, address})
 		}
 	}
-	who, responding := q.whoResponds(nodes)
+	reachability, responding := q.describeReachability(nodes)
 	for _, s := range responding {
 		if status, err := q.statusOf(s, false); err == nil && status.HasLeader {
 			return Wait{reasonNotReached, fmt.Errorf("%s. The cluster has an active controller, which must be able to connect to %s. "+
-				"A cached DNS entry expires by itself; otherwise check cluster.advertised.listener and the firewall", who, q.options.Advertise)}
+				"A cached DNS entry expires by itself; otherwise check cluster.advertised.listener and the firewall", reachability, q.options.Advertise)}
 		}
 	}
 	if len(voters) == 0 {
 		return Wait{reasonNotJoined, fmt.Errorf("%s. The quorum has no leader until a majority of its voters is running: start them. "+
-			"To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters (--quorum)", who)}
+			"To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters (--quorum)", reachability)}
 	}
 	running := len(responding)
 	if self, ok := q.findMember(q.id); ok && self.Suffrage == raft.Voter {
 		running++
 	}
 	if running > len(voters)/2 {
-		return Wait{reasonElecting, errors.New(who)}
+		return Wait{reasonElecting, errors.New(reachability)}
 	}
-	return Wait{reasonNoMajority, fmt.Errorf("%s. Start or reconnect them; docs/recovery.md covers voters that are permanently lost", who)}
+	return Wait{reasonNoMajority, fmt.Errorf("%s. Start or reconnect them; docs/recovery.md covers voters that are permanently lost", reachability)}
 }
 
-// notReady adds to an error of WaitReady what this node has waited for, unless the caller has only cancelled the wait.
+// notReady adds the explanation from ExplainWait to an error of WaitReady, unless the wait was cancelled, or the quorum
+// has failed or closed.
 func (q *Quorum) notReady(err error) error {
 	if q.fatal.failed() || errors.Is(err, errClosed) || errors.Is(err, context.Canceled) {
 		return err
@@ -89,10 +90,11 @@ func (q *Quorum) notReady(err error) error {
 	return fmt.Errorf("%w; %s: %w", err, wait.Reason, wait.Detail)
 }
 
-// whoResponds probes the nodes. It returns a text that says for each whether it responds, and the other nodes that do.
-func (q *Quorum) whoResponds(nodes []founder) (text string, responding []raft.Server) {
+// describeReachability probes the nodes. It returns a description of each node's result, and the other nodes that
+// respond.
+func (q *Quorum) describeReachability(nodes []probeTarget) (text string, responding []raft.Server) {
 	var list []string
-	for i, a := range q.founding.probe(nodes) {
+	for i, a := range q.bootstrapper.probe(nodes) {
 		name := nodes[i].address
 		if nodes[i].id >= 0 {
 			name = fmt.Sprintf("%d@%s", nodes[i].id, name)

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-// awaitImage waits until a node has an image that fits.
+// awaitImage waits until a node's image satisfies a condition.
 func awaitImage(t *testing.T, q *Quorum, what string, fits func(*controller.Image) bool) {
 	t.Helper()
 	seen := make(chan struct{}, 1)
@@ -35,13 +35,13 @@ func fenced(id int32) func(*controller.Image) bool {
 	}
 }
 
-// beat sends a heartbeat of a node's broker, over the connection that says it lives.
+// beat sends a heartbeat for a node's broker over its heartbeat connection.
 func beat(t *testing.T, q *Quorum, epoch int64) controller.BrokerHeartbeatAnswer {
 	t.Helper()
 	return submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: epoch})
 }
 
-func TestDeadBrokerIsFencedLongBeforeItsSessionRunsOut(t *testing.T) {
+func TestDeadBrokerIsFencedBeforeSessionTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, follower := leaderOf(t, quorums), followerOf(t, quorums)
@@ -61,36 +61,36 @@ func TestBrokerThatDiesWithTheActiveControllerIsFencedByTheNext(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		first := leaderOf(t, quorums)
-		var rest []*Quorum
+		var payload []*Quorum
 		for _, q := range quorums {
 			beat(t, q, register(t, q, 1))
 			if q != first {
-				rest = append(rest, q)
+				payload = append(payload, q)
 			}
 		}
 		if err := first.Close(); err != nil {
 			t.Fatal(err)
 		}
-		for _, q := range rest {
+		for _, q := range payload {
 			awaitImage(t, q, "the dead controller's broker fenced", fenced(first.options.NodeID))
 		}
-		img := rest[0].Image()
-		if fenced(rest[0].options.NodeID)(img) || fenced(rest[1].options.NodeID)(img) {
+		img := payload[0].Image()
+		if fenced(payload[0].options.NodeID)(img) || fenced(payload[1].options.NodeID)(img) {
 			t.Error("a broker that lives was fenced")
 		}
 	})
 }
 
-// A connection that breaks proves nothing while the process still listens.
-func TestBrokerWhoseConnectionBreaksButWhoListensStays(t *testing.T) {
+// A broken connection proves nothing while the process still listens.
+func TestBrokenConnectionDoesNotFenceListeningBroker(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, follower := leaderOf(t, quorums), followerOf(t, quorums)
 		epoch := register(t, follower, 1)
 		beat(t, follower, epoch)
-		follower.heartbeatLinks.mu.Lock()
-		l := follower.heartbeatLinks.current
-		follower.heartbeatLinks.mu.Unlock()
+		follower.heartbeatLink.mu.Lock()
+		l := follower.heartbeatLink.current
+		follower.heartbeatLink.mu.Unlock()
 		if l == nil {
 			t.Skip("the leader moved meanwhile")
 		}
@@ -104,8 +104,8 @@ func TestBrokerWhoseConnectionBreaksButWhoListensStays(t *testing.T) {
 	})
 }
 
-// While there is no majority, a heartbeat must not be answered by whoever believes to lead: the answer is a lease.
-func TestHeartbeatIsNotAnsweredWithoutAMajority(t *testing.T) {
+// A leader without a majority must not acknowledge a heartbeat, because the response grants a lease.
+func TestHeartbeatIsNotAcknowledgedWithoutMajority(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader := leaderOf(t, quorums)

@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// Limits of log lines that would be written again and again: a member can't be reached, a client uses the wrong port.
+// Limits for log messages that would otherwise repeat endlessly, such as those about an unreachable member or a client
+// on the wrong port.
 const (
-	repeatPause = 10 * time.Second
-	maxRepeats  = 1024 // messages that are remembered; when there are more, all are forgotten
+	repeatInterval = 10 * time.Second
+	maxRepeats     = 1024 // distinct messages that are tracked; beyond that, the limiter is reset
 )
 
-// repeatLimiter lets the same message be logged only once in repeatPause.
+// repeatLimiter allows each log message once per repeatInterval.
 type repeatLimiter struct {
 	now func() time.Time
 
@@ -24,13 +25,13 @@ type loggedMessage struct {
 	skipped int
 }
 
-// allow returns whether to log a message now, and how many times it was skipped since it was last logged.
+// allow reports whether to log a message now, and how many times it was suppressed since it was last logged.
 func (s *repeatLimiter) allow(text string) (skipped int, ok bool) {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m := s.messages[text]; m != nil {
-		if now.Sub(m.last) < repeatPause {
+		if now.Sub(m.last) < repeatInterval {
 			m.skipped++
 			return 0, false
 		}

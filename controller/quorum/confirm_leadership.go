@@ -7,17 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader with more than manyConnections from other nodes collects answers for confirmPause before it confirms its leadership. The heartbeats
-// of a thousand brokers would otherwise cost 2,000 rounds to all voters a second.
+// A leader with more than manyConnections inbound connections collects callers for confirmDelay before it confirms its
+// leadership. The heartbeats of a thousand brokers would otherwise cost 2,000 round trips to all voters per second.
 const (
 	manyConnections = 64
-	confirmPause    = 20 * time.Millisecond
+	confirmDelay    = 20 * time.Millisecond
 )
 
-// confirmations lets callers share one confirmLeadership.
+// confirmations lets concurrent callers share one confirmLeadership.
 type confirmations struct {
 	mu   sync.Mutex
-	next *confirmation // has not begun; nil if nobody waits
+	next *confirmation // the one that has not begun yet; nil if no caller is waiting
 }
 
 type confirmation struct {
@@ -25,10 +25,11 @@ type confirmation struct {
 	leads bool
 }
 
-// await returns the result of a confirmLeadership that began after the call.
+// await returns the result of a confirmLeadership that began after the call. One that is already running would prove
+// nothing about the time of the call.
 func (c *confirmations) await(q *Quorum) bool {
 	q.mu.Lock()
-	many := len(q.served) > manyConnections
+	many := len(q.inbound) > manyConnections
 	q.mu.Unlock()
 	if !many {
 		return q.confirmLeadership()
@@ -43,7 +44,7 @@ func (c *confirmations) await(q *Quorum) bool {
 	c.next = own
 	c.mu.Unlock()
 	defer close(own.done)
-	q.stream.pause(confirmPause)
+	q.stream.pause(confirmDelay)
 	c.mu.Lock()
 	c.next = nil
 	c.mu.Unlock()
@@ -51,29 +52,33 @@ func (c *confirmations) await(q *Quorum) bool {
 	return own.leads
 }
 
-// confirmPoll is how often a confirmation checks the responses to raft's periodic heartbeats. VerifyLeader is usually faster, but it
-// waits while the leader syncs its log.
+// confirmPoll is how often a confirmation checks the responses to Raft's periodic heartbeats. VerifyLeader is usually
+// faster, but it waits while the leader syncs its log.
 const confirmPoll = 100 * time.Millisecond
 
 // verifyTries limits how often VerifyLeader is called. On a slow network, the responses to earlier requests use up all tries before the first
 // response to a later one arrives. The confirmation then continues by polling.
 const verifyTries = 5
 
-// confirmLeadership returns true if, after the call, a majority of the voters still accepted this node as leader. raft's VerifyLeader
-// counts all answers that arrive after it was called. That is not enough: a process that was paused finds old answers in its sockets. So
-// confirmLeadership also requires that the answered requests were sent after the call.
+// confirmLeadership reports whether a majority of the voters still accepted this node as the leader at some time after
+// the call.
+//
+// Raft's VerifyLeader counts all responses that arrive after it was called, which is not enough. For example, a leader
+// sends heartbeats and is then paused for ten seconds, during which the others elect a successor. When it resumes, it
+// finds the old responses in its sockets, and VerifyLeader succeeds. So confirmLeadership also requires that the
+// acknowledged requests were sent after the call.
 func (q *Quorum) confirmLeadership() bool {
 	began := q.options.Env.Clock.Now()
 	r := q.raft.Load()
 	term := r.CurrentTerm()
-	answer := make(chan error, 1)
-	verify := func() { answer <- awaitFuture(r.VerifyLeader(), q.closing) }
+	verified := make(chan error, 1)
+	verify := func() { verified <- awaitFuture(r.VerifyLeader(), q.closing) }
 	go verify()
 	poll := time.NewTicker(confirmPoll)
 	defer poll.Stop()
 	for tries := 1; ; {
 		select {
-		case err := <-answer:
+		case err := <-verified:
 			if err != nil {
 				return false
 			}
@@ -107,8 +112,8 @@ func (q *Quorum) confirmedSince(term uint64, began time.Time) bool {
 	voters := votersOf(members.Configuration().Servers)
 	confirmed := 0
 	for _, s := range voters {
-		p, ok := q.progress.of(s.ID, term)
-		if s.ID == q.id || ok && !p.asked.Before(began) {
+		p, ok := q.progress.get(s.ID, term)
+		if s.ID == q.id || ok && !p.ackedSendTime.Before(began) {
 			confirmed++
 		}
 	}
