@@ -56,7 +56,7 @@ func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
 		flags []string
 		want  string
 	}{
-		{[]string{"--data-dir", stranger.dir, "--node-id", "2", "--join", member.cluster}, "refused: INCONSISTENT_CLUSTER_ID: this node belongs to cluster "},
+		{[]string{"--data-dir", stranger.dir, "--node-id", "2", "--join", member.cluster}, "rejected: INCONSISTENT_CLUSTER_ID: this node belongs to cluster "},
 		{[]string{"--data-dir", stranger.dir, "--node-id", "3", "--join", member.cluster}, "has node ID 2, but this is node 3"},
 		{[]string{"--data-dir", member.dir, "--node-id", "1"}, "in use"},
 		{[]string{"--data-dir", t.TempDir(), "--node-id", "1", "--join", member.cluster}, "node id 1 is taken"},

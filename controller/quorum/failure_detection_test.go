@@ -124,7 +124,7 @@ func TestHeartbeatIsNotAcknowledgedWithoutMajority(t *testing.T) {
 		defer cancel()
 		_, err := leader.Submit(ctx, controller.BrokerHeartbeat{ID: leader.options.NodeID, Epoch: epoch})
 		if err == nil || !leader.Lease().Equal(before) {
-			t.Errorf("answered %v, and the lease moved by %v", err, leader.Lease().Sub(before))
+			t.Errorf("returned %v, and the lease moved by %v", err, leader.Lease().Sub(before))
 		}
 	})
 }

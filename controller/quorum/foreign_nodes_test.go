@@ -287,7 +287,7 @@ func TestDeposedControllerGrantsNoLeaseAndExecutesNothing(t *testing.T) {
 		heartbeat := controller.BrokerHeartbeat{ID: old.options.NodeID, Epoch: epoch}
 		for _, c := range []controller.Command{heartbeat, controller.UnregisterBroker{ID: 9}} {
 			if f := requestDirectly(t, old, c); f.kind != respNotLeader {
-				t.Errorf("%T: answered %+v", c, f)
+				t.Errorf("%T: responded %+v", c, f)
 			}
 		}
 		if o := old.executeLocal(testContext(t), newCall(heartbeat)); o.err != errRetry {
@@ -298,7 +298,7 @@ func TestDeposedControllerGrantsNoLeaseAndExecutesNothing(t *testing.T) {
 		}
 		beat(t, old, epoch) // the new leader acknowledges it
 		if !old.Lease().After(lease) {
-			t.Error("the new controller's answer is no lease")
+			t.Error("the new controller's response granted no lease")
 		}
 	})
 }

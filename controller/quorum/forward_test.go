@@ -48,7 +48,7 @@ func TestForwardedCommandIsVisibleLocallyOnReturn(t *testing.T) {
 		all.Wait()
 		follower := followerOf(t, quorums)
 		if err := createTopic(follower, testContext(t), "t0-0"); !errors.Is(err, kafkaproto.ErrTopicAlreadyExists) || kafkaproto.Message(err) == nil {
-			t.Errorf("an error inside an answer came as %v", err)
+			t.Errorf("an error inside a response came as %v", err)
 		}
 		_, err := follower.Submit(testContext(t), controller.BrokerHeartbeat{ID: 1, Epoch: 99})
 		if !errors.Is(err, kafkaproto.ErrStaleBrokerEpoch) || kafkaproto.Message(err) == nil {

@@ -27,7 +27,7 @@ import (
 // DUPLICATE_BROKER_REGISTRATION.
 
 // errHolderUncertain means that a takeover can be neither accepted nor rejected yet.
-var errHolderUncertain = kafkaproto.ErrRequestTimedOut.With("cannot tell whether the node still runs at its previous address")
+var errHolderUncertain = kafkaproto.ErrRequestTimedOut.With("cannot determine whether the node still runs at its previous address")
 
 func errIdentityTaken(holder raft.Server) error {
 	node, _ := nodeOf(holder.ID)

@@ -64,7 +64,7 @@ type stream struct {
 
 // errRejected means that the other node responded to the handshake with a rejection, or that it is not the intended
 // node. Unlike ECONNREFUSED, it shows that a process is listening.
-var errRejected = errors.New("refused")
+var errRejected = errors.New("rejected")
 
 func newStream(q *Quorum) *stream {
 	o := q.options

@@ -35,7 +35,7 @@ func (q *Quorum) rejoin() {
 			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
 			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
 		} else if address := q.findMemberWithWrongAddress(); address != "" {
-			q.options.Logger.Warn("the quorum has another address for this node, asking to correct it", "member", address)
+			q.options.Logger.Warn("the quorum has another address for this node, requesting a correction", "member", address)
 			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
 		}
 	}

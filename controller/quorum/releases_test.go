@@ -143,7 +143,7 @@ func TestRaftMessagesMatchPreviousRelease(t *testing.T) {
 		s, caller := newOneWire(t, golden[m.name][1])
 		blank := reflect.New(reflect.TypeOf(m.resp).Elem()).Interface()
 		if err := m.send(caller, blank); !*rewrite && (err != nil || !reflect.DeepEqual(blank, m.resp)) {
-			t.Errorf("%s: the answer of the release before is read as %+v, %v", m.name, blank, err)
+			t.Errorf("%s: the response of the previous release is read as %+v, %v", m.name, blank, err)
 		}
 		request := bytes.Clone(s.written.Bytes())
 		if !*rewrite && !bytes.Equal(request, golden[m.name][0]) {
@@ -151,7 +151,7 @@ func TestRaftMessagesMatchPreviousRelease(t *testing.T) {
 		}
 		resp := encodedResponse(t, request, m.resp)
 		if !*rewrite && !bytes.Equal(resp, golden[m.name][1]) {
-			t.Errorf("%s is answered with\n%x, not with\n%x", m.name, resp, golden[m.name][1])
+			t.Errorf("the response to %s is\n%x, want\n%x", m.name, resp, golden[m.name][1])
 		}
 		fmt.Fprintf(&now, "%s %x %x\n", m.name, request, resp)
 	}
@@ -182,7 +182,7 @@ func encodedResponse(t *testing.T, request []byte, resp any) []byte {
 	case b := <-written:
 		return b
 	case <-testContext(t).Done():
-		t.Fatal("no answer")
+		t.Fatal("no response")
 		return nil
 	}
 }

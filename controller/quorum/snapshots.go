@@ -255,7 +255,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		_, err = f.ReadAt(stored[:], end)
 	}
 	if err == nil && binary.BigEndian.Uint32(stored[:]) != crc.Sum32() {
-		err = fmt.Errorf("raft snapshot %s: wrong checksum", id)
+		err = fmt.Errorf("raft snapshot %s: checksum mismatch", id)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())

@@ -282,7 +282,7 @@ func encodeLog(dst []byte, l *raft.Log) []byte {
 
 // decodeLog decodes an entry into l. It does not retain v.
 func decodeLog(v []byte, index uint64, l *raft.Log) error {
-	errCorrupt := fmt.Errorf("raft store: entry %d can't be read", index)
+	errCorrupt := fmt.Errorf("raft store: entry %d is corrupt or has an unsupported version", index)
 	if len(v) < 2 || v[0] != logVersion {
 		return errCorrupt
 	}

@@ -269,7 +269,7 @@ func TestHelloForAnotherNodeIsRejected(t *testing.T) {
 			}
 			resp, err := readHello(c)
 			if err != nil || resp.Rejection == "" {
-				t.Errorf("%s: refusal %q, %v", name, resp.Rejection, err)
+				t.Errorf("%s: rejection %q, %v", name, resp.Rejection, err)
 			}
 			_ = c.Close()
 		}

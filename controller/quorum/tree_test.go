@@ -138,7 +138,7 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 		}
 		mustCreate(t, second, "own")
 		if second.Image().NumTopics() != 2 {
-			t.Error("a follower is answered before it has seen its change")
+			t.Error("Submit returned on a follower before it had seen its change")
 		}
 		b, _ := second.Image().Broker(21)
 		submit[any](t, second, controller.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch})
