@@ -276,8 +276,8 @@ func (r *snapshotReader) Close() (err error) {
 }
 
 // open opens a snapshot and reads its header. body is the file offset at which the image starts.
-func (s *snapshots) open(id string) (f vfs.File, meta *raft.SnapshotMeta, body int64, err error) {
-	f, err = s.fs.Open(s.fs.PathJoin(s.dir, id+snapshotSuffix))
+func (s *snapshots) open(id string) (_ vfs.File, meta *raft.SnapshotMeta, body int64, err error) {
+	f, err := s.fs.Open(s.fs.PathJoin(s.dir, id+snapshotSuffix))
 	if err != nil {
 		return nil, nil, 0, err
 	}

@@ -1,7 +1,9 @@
 package quorum
 
 import (
+	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -56,5 +58,25 @@ func TestOverlappingSnapshotsKeepTheNewest(t *testing.T) {
 			}
 			checkKept(5)
 		})
+	}
+}
+
+func TestCorruptSnapshotHeaderIsAnError(t *testing.T) {
+	for _, size := range []int{0, 10, 100} {
+		fs := vfs.NewMem()
+		s, err := openSnapshots(fs, "/snapshots", newFatal(func(error) {}, slog.New(slog.DiscardHandler)), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, err := fs.Create("/snapshots/zeros"+snapshotSuffix, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.Write(make([]byte, size)); errors.Join(err, f.Close()) != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.List(); err == nil || !strings.Contains(err.Error(), "raft snapshot zeros") {
+			t.Errorf("a snapshot of %d zero bytes: error %v, want one that names it", size, err)
+		}
 	}
 }
