@@ -160,7 +160,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	case leader.leading:
 		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == reqJoinOrFollow)
 		if err == errQuorumFull {
-			return responseFrame(f, q.fsm.image.Load().LastIndex(), view{leader, q.servers()}.bytes(), nil)
+			return responseFrame(f, q.fsm.image.Load().LastIndex(), q.currentView(leader).bytes(), nil)
 		}
 		if err == errRetry {
 			break

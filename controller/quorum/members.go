@@ -7,7 +7,7 @@ import (
 )
 
 // Members maps the node IDs of the quorum's members to whether they are voters, according to this node's log. Unlike
-// Describe it needs no leader. On a metadata follower, it reports all members in the last view as voters.
+// Describe it needs no leader. A metadata follower reports its last view.
 func (q *Quorum) Members() map[int32]bool {
 	members := map[int32]bool{}
 	for _, s := range q.servers() {

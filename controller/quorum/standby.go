@@ -220,6 +220,9 @@ func (s *standby) link(id raft.ServerID) *link {
 
 // MajorityStopped reports whether so many voters refuse standby connections that no controller can be active. It does not block.
 func (q *Quorum) MajorityStopped() bool {
+	if v := q.follower.view.Load(); v != nil && !v.rolesKnown {
+		return false // the stopped members may be observers
+	}
 	voters := votersOf(q.servers())
 	s := q.stream.standby
 	s.mu.Lock()

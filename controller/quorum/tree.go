@@ -95,12 +95,35 @@ func sourcesOf(self int32, members []raft.Server, followers []*controller.Broker
 type view struct {
 	leader  leadership
 	members []raft.Server // including the leader
+	// rolesKnown is false if the view has passed through a node of release 0.4.0 or older. All members then look like
+	// voters.
+	rolesKnown bool
 }
 
+// viewWithRoles is the version of a view that also lists the non-voting members. It is sent in the otherwise unused
+// high watermark field.
+const viewWithRoles = 1
+
+// currentView returns the view that this node sends to others.
+func (q *Quorum) currentView(leader leadership) view {
+	if v := q.follower.view.Load(); v != nil {
+		return view{leader: leader, members: v.members, rolesKnown: v.rolesKnown}
+	}
+	return view{leader: leader, members: q.servers(), rolesKnown: true}
+}
+
+// bytes encodes the view as a QuorumState. Its Voters are all members, because older releases read only that list, and
+// all nodes must compute the same tree from it. Its Observers repeat the non-voting ones.
 func (v view) bytes() []byte {
 	s := controller.QuorumState{LeaderID: v.leader.id, LeaderEpoch: int32(v.leader.term)}
+	if v.rolesKnown {
+		s.HighWatermark = viewWithRoles
+	}
 	for _, server := range v.members {
 		s.Voters = append(s.Voters, quorumMember(server))
+		if v.rolesKnown && server.Suffrage != raft.Voter {
+			s.Observers = append(s.Observers, quorumMember(server))
+		}
 	}
 	return controller.EncodeQuorumState(nil, s)
 }
@@ -108,9 +131,18 @@ func (v view) bytes() []byte {
 // parseView decodes a view. It returns false if the bytes are malformed, or if the leader is not among the members.
 func parseView(b []byte) (v view, ok bool) {
 	s, err := controller.DecodeQuorumState(b)
+	v.rolesKnown = s.HighWatermark >= viewWithRoles
+	nonvoters := map[string]bool{}
+	for _, m := range s.Observers {
+		nonvoters[serverID(m.ID, m.DirectoryID)] = true
+	}
 	for _, m := range s.Voters {
 		id := serverID(m.ID, m.DirectoryID)
-		v.members = append(v.members, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(m.Address)})
+		server := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(m.Address)}
+		if nonvoters[id] {
+			server.Suffrage = raft.Nonvoter
+		}
+		v.members = append(v.members, server)
 		if m.ID == s.LeaderID {
 			v.leader = leadership{id: m.ID, term: uint64(s.LeaderEpoch), known: true, server: id, address: m.Address}
 		}

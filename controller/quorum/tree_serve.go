@@ -152,7 +152,7 @@ func (s *source) sendView() error {
 	q.mu.Unlock()
 	f := frame{kind: frameView}
 	if leader.known && !q.follower.sourceLost.Load() {
-		f.body = view{leader, q.servers()}.bytes()
+		f.body = q.currentView(leader).bytes()
 	}
 	return s.send(f.bytes())
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"log/slog"
 	"net"
 	"slices"
@@ -273,4 +274,46 @@ func FuzzFollow(f *testing.F) {
 		q.fsm = newFSM(func(*controller.Image, controller.Changes) {}, q.fatal)
 		_ = (&follower{q: q}).apply(first, in)
 	})
+}
+
+// A leader without a lease may serve if no controller can be active, so stopped observers must not count as a lost majority.
+func TestFollowerCountsOnlyVotersInAStoppedMajority(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		voters := openThree(t)
+		observers := addObserverMembers(t, ready(t, voters[0]))
+		_, follower := addBroker(t, 20, voters[0])
+		testwait.Until(t, "the follower has a view of all members", func() bool { return len(follower.Members()) == len(voters)+len(observers) })
+		if got, want := follower.Members(), voters[0].Members(); !maps.Equal(got, want) {
+			t.Errorf("the follower has the roles %v, want %v", got, want)
+		}
+		for _, q := range observers {
+			_ = q.Close()
+		}
+		time.Sleep(2 * pingTimeout)
+		if follower.MajorityStopped() {
+			t.Error("a majority counts as stopped while all voters run")
+		}
+		_ = voters[0].Close()
+		_ = voters[1].Close()
+		testwait.Until(t, "the follower detects the stopped majority", follower.MajorityStopped)
+	})
+}
+
+func TestViewWithoutRolesProvesNoStoppedMajority(t *testing.T) {
+	members := []raft.Server{{ID: raft.ServerID(serverID(1, [16]byte{1}))}, {ID: raft.ServerID(serverID(2, [16]byte{2})), Suffrage: raft.Nonvoter}}
+	for _, rolesKnown := range []bool{false, true} {
+		body := view{leader: leadership{id: 1}, members: members, rolesKnown: rolesKnown}.bytes()
+		if state, err := controller.DecodeQuorumState(body); err != nil || len(state.Voters) != len(members) {
+			t.Fatalf("release 0.4.0 would read the members %v, error %v", state.Voters, err)
+		}
+		v, ok := parseView(body)
+		if !ok {
+			t.Fatal("the view does not parse")
+		}
+		q := &Quorum{stream: &stream{standby: &standby{notListening: map[raft.ServerID]bool{members[0].ID: true, members[1].ID: true}}}}
+		q.follower.view.Store(&v)
+		if got := q.MajorityStopped(); got != rolesKnown {
+			t.Errorf("with roles known: %t, MajorityStopped returned %t", rolesKnown, got)
+		}
+	}
 }
