@@ -7,29 +7,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// batchBytes is about how large a batch becomes, before compression. The records of one step stay in one batch, so that they are
-// written all or none, unless the step allows to write them in parts (Result.Loose).
+// batchBytes is the approximate maximum size of a batch before compression. The records of one step always stay in one
+// batch, so that they are written atomically, unless the step allows them to be split (Result.Loose).
 const batchBytes = 512 << 10
 
-// keptBytes is the size up to which buffers are used again.
-const keptBytes = 1 << 20
+// maxPooledBytes is the capacity of the largest buffer that is returned to the pool.
+const maxPooledBytes = 1 << 20
 
-// batches are the records of steps that are to be appended together.
+// batches accumulates the records of several steps, so that they can be appended to the log together.
 type batches struct {
 	codec    kafkaproto.Codec
-	builder  *kafkaproto.Builder // of the last batch
-	producer machine.Producer    // of the last batch
-	data     []byte              // the batches before the last
+	builder  *kafkaproto.Builder // builds the current batch
+	producer machine.Producer    // the producer of the current batch
+	data     []byte              // the finished batches, encoded
 	records  int
 	steps    int
-	awaited  bool // not all steps have set Result.Unawaited
+	awaited  bool // at least one step did not set Result.Unawaited
 }
 
-var buffers sync.Pool // of *[]byte
+var buffers sync.Pool // holds *[]byte
 
 func (b *batches) empty() bool { return b.records == 0 }
 
-// bytes is about how large all batches are.
+// bytes returns the approximate total size of the batches.
 func (b *batches) bytes() int {
 	if b.builder == nil {
 		return len(b.data)
@@ -37,7 +37,7 @@ func (b *batches) bytes() int {
 	return len(b.data) + b.builder.Len()
 }
 
-// add takes the records of one step. Those of a transaction make a batch of their own.
+// add adds the records of one step. The records of a transactional step get a batch of their own.
 func (b *batches) add(records []machine.Record, p machine.Producer, now kafkaproto.Timestamp) error {
 	b.steps++
 	if b.builder != nil && b.builder.Count() > 0 && (p != b.producer || p.ID >= 0 || b.builder.Len() >= batchBytes) {
@@ -56,8 +56,8 @@ func (b *batches) add(records []machine.Record, p machine.Producer, now kafkapro
 	return nil
 }
 
-// firstPart is as many of the records as fit into a batch.
-func firstPart(records []machine.Record) []machine.Record {
+// firstChunk returns the shortest prefix of records that fills a batch, or all of them if they do not fill one.
+func firstChunk(records []machine.Record) []machine.Record {
 	size := 0
 	for i := range records {
 		if size += len(records[i].Key) + len(records[i].Value); size >= batchBytes {
@@ -67,19 +67,20 @@ func firstPart(records []machine.Record) []machine.Record {
 	return records
 }
 
-// beginBatch sets whose the batch is. The log does not check a coordinator's sequence numbers; 0 is what Kafka writes.
+// beginBatch sets the producer of the current batch. The log does not check a coordinator's sequence numbers, so a
+// transactional batch always has sequence 0, as in Kafka.
 func (b *batches) beginBatch(p machine.Producer) {
 	b.producer = p
-	to := b.builder
-	to.Codec, to.ProducerID, to.ProducerEpoch = b.codec, kafkaproto.NoProducerID, kafkaproto.NoProducerEpoch
-	to.BaseSequence, to.Transactional = -1, false
+	builder := b.builder
+	builder.Codec, builder.ProducerID, builder.ProducerEpoch = b.codec, kafkaproto.NoProducerID, kafkaproto.NoProducerEpoch
+	builder.BaseSequence, builder.Transactional = -1, false
 	if p.ID >= 0 {
-		to.ProducerID, to.ProducerEpoch = kafkaproto.ProducerID(p.ID), kafkaproto.ProducerEpoch(p.Epoch)
-		to.BaseSequence, to.Transactional = 0, true
+		builder.ProducerID, builder.ProducerEpoch = kafkaproto.ProducerID(p.ID), kafkaproto.ProducerEpoch(p.Epoch)
+		builder.BaseSequence, builder.Transactional = 0, true
 	}
 }
 
-// endBatch encodes the last batch.
+// endBatch encodes the current batch and appends it to b.data.
 func (b *batches) endBatch() error {
 	if b.data == nil {
 		b.data = newBuffer()
@@ -90,7 +91,7 @@ func (b *batches) endBatch() error {
 	return err
 }
 
-// take gives all batches away, with how many records and steps they are.
+// take returns the encoded batches with their numbers of records and steps, and empties b. The caller owns data.
 func (b *batches) take() (data []byte, records, steps int, err error) {
 	if b.builder != nil && b.builder.Count() > 0 {
 		err = b.endBatch()
@@ -98,13 +99,13 @@ func (b *batches) take() (data []byte, records, steps int, err error) {
 	data, records, steps = b.data, b.records, b.steps
 	b.data, b.records, b.steps, b.awaited = nil, 0, 0, false
 	if b.builder != nil && b.builder.Len() == 0 && records > 1000 {
-		b.builder = nil // its memory is larger than what is usual
+		b.builder = nil // free its unusually large buffer
 	}
 	return data, records, steps, err
 }
 
-// forget drops what was gathered.
-func (b *batches) forget() { *b = batches{codec: b.codec} }
+// reset discards the accumulated records.
+func (b *batches) reset() { *b = batches{codec: b.codec} }
 
 func newBuffer() []byte {
 	if b, ok := buffers.Get().(*[]byte); ok {
@@ -114,7 +115,7 @@ func newBuffer() []byte {
 }
 
 func freeBuffer(b []byte) {
-	if cap(b) <= keptBytes {
+	if cap(b) <= maxPooledBytes {
 		buffers.Put(&b)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// coordinator is a node on a real disk whose shards are group coordinators.
+// coordinator starts a node on a real disk whose shards are group coordinators.
 func coordinator(t testing.TB, partitions int) *node {
 	n := startNode(t, func(n *node) {
 		n.clock, n.disk = nil, t.TempDir()
@@ -34,12 +34,12 @@ func (n *node) member(group string, partitions int32) (p int32, id string, gener
 	n.t.Helper()
 	p = kafkaproto.CoordinatorPartition(group, partitions)
 	protocols := []classic.Protocol{{Name: "range", Metadata: []byte("m")}}
-	a := n.ask(p, classic.JoinGroup{
+	a := n.request(p, classic.JoinGroup{
 		Group: group, NewMemberID: "member-" + group, ProtocolType: "consumer", Protocols: protocols,
 		SessionTimeout: 45 * time.Second, RebalanceTimeout: time.Minute,
 	}).(classic.JoinGroupAnswer)
 	n.must(a.Err)
-	s := n.ask(p, classic.SyncGroup{Group: group, MemberID: a.MemberID, Generation: a.Generation,
+	s := n.request(p, classic.SyncGroup{Group: group, MemberID: a.MemberID, Generation: a.Generation,
 		Assignments: []classic.Assignment{{MemberID: a.MemberID, Data: []byte("a")}}}).(classic.SyncGroupAnswer)
 	n.must(s.Err)
 	return p, a.MemberID, a.Generation
@@ -82,20 +82,20 @@ func commitOf(group string, offset int) groups.OffsetCommit {
 	}}
 }
 
-// Serial commits, each with its own sync, beside a loop that writes as much to a file and syncs it.
+// Measures serial commits, each with its own sync, against a loop that writes and syncs the same amount of data.
 func BenchmarkSerialCommit(b *testing.B) {
 	n := coordinator(b, 50)
 	p := kafkaproto.CoordinatorPartition("g", 50)
-	n.ask(p, commitOf("g", 0))
+	n.request(p, commitOf("g", 0))
 	done := make(chan error, 1)
 	times := make([]time.Duration, 0, b.N)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		began := time.Now()
+		started := time.Now()
 		n.host.Submit(p, commitOf("g", i), func(_ any, err error) { done <- err })
 		n.must(<-done)
-		times = append(times, time.Since(began))
+		times = append(times, time.Since(started))
 	}
 	b.StopTimer()
 	report(b, times, "commit")
@@ -108,7 +108,7 @@ func report(b *testing.B, times []time.Duration, what string) {
 	b.ReportMetric(float64(times[len(times)*99/100].Microseconds()), what+"-p99-µs")
 }
 
-// bareLoop writes as much as a commit takes into a preallocated file and syncs it, again and again.
+// bareLoop repeatedly writes the size of one commit to a preallocated file and syncs it.
 func bareLoop(b *testing.B, rounds int) (times []time.Duration) {
 	fs := env.System().FS
 	f, err := fs.Create(filepath.Join(b.TempDir(), "bare"))
@@ -124,28 +124,28 @@ func bareLoop(b *testing.B, rounds int) (times []time.Duration) {
 		b.Fatal(err)
 	}
 	for i := range rounds {
-		began := time.Now()
+		started := time.Now()
 		if _, err := f.WriteVAt([][]byte{make([]byte, size)}, int64(i)*size); err != nil {
 			b.Fatal(err)
 		}
 		if err := f.SyncData(); err != nil {
 			b.Fatal(err)
 		}
-		times = append(times, time.Since(began))
+		times = append(times, time.Since(started))
 	}
 	return times
 }
 
-// Commits of many groups at a time: they share batches and syncs.
+// Measures concurrent commits of many groups, which share batches and syncs.
 func BenchmarkConcurrentCommits(b *testing.B) {
 	n := coordinator(b, 50)
 	const inFlight = 256
-	room := make(chan struct{}, inFlight)
+	slots := make(chan struct{}, inFlight)
 	failed := make(chan error, 1)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		room <- struct{}{}
+		slots <- struct{}{}
 		group := fmt.Sprint("group-", i%1000)
 		n.host.Submit(kafkaproto.CoordinatorPartition(group, 50), commitOf(group, i), func(_ any, err error) {
 			if err != nil {
@@ -154,11 +154,11 @@ func BenchmarkConcurrentCommits(b *testing.B) {
 				default:
 				}
 			}
-			<-room
+			<-slots
 		})
 	}
 	for range inFlight {
-		room <- struct{}{}
+		slots <- struct{}{}
 	}
 	b.StopTimer()
 	select {
@@ -169,25 +169,25 @@ func BenchmarkConcurrentCommits(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "commits/s")
 }
 
-// A restart with 10,000 groups behind it: from the first look at the metadata until each has answered.
+// Measures a restart with 10,000 groups, from the first metadata update until every shard has replied.
 func BenchmarkLoad(b *testing.B) {
 	n := coordinator(b, 50)
 	const many = 10_000
-	room := make(chan struct{}, 512)
+	slots := make(chan struct{}, 512)
 	for round := range 5 {
 		for i := range many {
-			room <- struct{}{}
+			slots <- struct{}{}
 			group := fmt.Sprint("group-", i)
 			n.host.Submit(kafkaproto.CoordinatorPartition(group, 50), commitOf(group, round), func(_ any, err error) {
 				if err != nil {
 					b.Error(err)
 				}
-				<-room
+				<-slots
 			})
 		}
 	}
-	for range cap(room) {
-		room <- struct{}{}
+	for range cap(slots) {
+		slots <- struct{}{}
 	}
 	b.ResetTimer()
 	for range b.N {
@@ -198,7 +198,7 @@ func BenchmarkLoad(b *testing.B) {
 		n.open()
 		for i := range many {
 			group := fmt.Sprint("group-", i)
-			a := n.ask(kafkaproto.CoordinatorPartition(group, 50), groups.OffsetFetch{Group: group, Topics: []groups.OffsetFetchTopic{
+			a := n.request(kafkaproto.CoordinatorPartition(group, 50), groups.OffsetFetch{Group: group, Topics: []groups.OffsetFetchTopic{
 				{Topic: "orders", Partitions: []kafkaproto.PartitionID{0}}}}).(groups.OffsetFetchAnswer)
 			if got := a.Topics[0].Partitions[0].Offset; got != 4 {
 				b.Fatalf("%s is at %d, want 4", group, got)

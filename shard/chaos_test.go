@@ -13,15 +13,16 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// Everything at once: writers, readers, transactions, timers, messages that get lost, panics, a disk that is full now and then,
-// and leadership that moves. Each input is answered once, what was acknowledged stays, a message arrives if and only if its
-// record stays, and in the end nothing is held.
+// Combines writers, readers, transactions, timers, lost messages, panics, an intermittently full disk and leader
+// changes. Every request gets exactly one reply, acknowledged records survive, a message arrives if and only if its
+// record survives, and nothing is left in flight at the end.
 //
-// No synctest bubble: its time passes only when all goroutines are blocked, and the faults must interrupt work in progress.
+// There is no synctest bubble: its time passes only when all goroutines are blocked, and the faults must interrupt work
+// in progress.
 func TestChaosLosesNothingThatWasAcknowledged(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel() // an engine needs a second to see that a disk has room again
+			t.Parallel() // the engine takes a second to notice that the disk has free space again
 			mail := &lossyPost{rng: rand.New(rand.NewPCG(seed, 98)), received: map[machine.Send]int{}}
 			n := startNode(t, func(n *node) { n.clock, n.options.Courier = nil, mail })
 			n.topic(2)
@@ -57,23 +58,23 @@ type chaos struct {
 	twice atomic.Int64
 }
 
-// ask submits and waits for the answer, and counts a second one.
-func (c *chaos) ask(p int32, input any) answered {
-	ch := make(chan answered, 1)
+// request submits an input and waits for the reply. It counts duplicate replies.
+func (c *chaos) request(p int32, input any) result {
+	ch := make(chan result, 1)
 	var once atomic.Bool
 	c.n.host.Submit(p, input, func(value any, err error) {
 		if once.Swap(true) {
 			c.twice.Add(1)
 			return
 		}
-		ch <- answered{value, err}
+		ch <- result{value, err}
 	})
 	select {
 	case a := <-ch:
 		return a
 	case <-time.After(20 * time.Second):
 		c.n.t.Errorf("%T was never answered", input)
-		return answered{}
+		return result{}
 	}
 }
 
@@ -87,24 +88,24 @@ func (c *chaos) work(w int, rng *rand.Rand) {
 		p, key := int32(rng.IntN(2)), fmt.Sprintf("%d/%d", w, i)
 		switch rng.IntN(40) {
 		case 0:
-			c.ask(p, crash{})
+			c.request(p, crash{})
 		case 1:
-			c.ask(p, timed{key, time.Now().Add(time.Duration(rng.IntN(3)) * time.Millisecond)})
+			c.request(p, timed{key, time.Now().Add(time.Duration(rng.IntN(3)) * time.Millisecond)})
 		case 2:
 			c.transaction(p, machine.Producer{ID: int64(w)}, key, rng.IntN(2) == 0)
 		case 3:
-			c.ask(p, get(key))
+			c.request(p, get(key))
 		case 4, 5, 6:
-			c.ask(p, letter(key))
+			c.request(p, letter(key))
 		default:
 			c.write(p, two{key + "#", "x"})
 		}
 	}
 }
 
-// write notes what was acknowledged.
+// write submits a write and records it if it is acknowledged.
 func (c *chaos) write(p int32, in two) {
-	if a := c.ask(p, in); a.err == nil {
+	if a := c.request(p, in); a.err == nil {
 		c.mu.Lock()
 		c.acked[in.key+"1"], c.acked[in.key+"2"] = p, p
 		c.mu.Unlock()
@@ -114,19 +115,19 @@ func (c *chaos) write(p int32, in two) {
 }
 
 func (c *chaos) transaction(p int32, producer machine.Producer, key string, commit bool) {
-	if a := c.ask(p, inTxn{producer, key, "x"}); a.err != nil {
+	if a := c.request(p, inTxn{producer, key, "x"}); a.err != nil {
 		return
 	}
-	told := make(chan error, 1)
-	c.n.host.AppendMarker(p, markerOf(producer, 1, commit), func(err error) { told <- err })
-	if err := <-told; err == nil && commit {
+	done := make(chan error, 1)
+	c.n.host.AppendMarker(p, markerOf(producer, 1, commit), func(err error) { done <- err })
+	if err := <-done; err == nil && commit {
 		c.mu.Lock()
 		c.acked[key] = p
 		c.mu.Unlock()
 	}
 }
 
-// disturb moves the leadership, or fills the disk or makes room again.
+// disturb moves the leadership, fills the disk, or frees space on it.
 func (c *chaos) disturb(rng *rand.Rand) {
 	switch rng.IntN(5) {
 	case 0:
@@ -157,14 +158,14 @@ func (c *chaos) check(t *testing.T) {
 	}
 	for p := range int32(2) {
 		s := c.n.host.view.Load().shards[p]
-		testwait.Until(t, "all are answered", func() bool { return s.unanswered.Load() == 0 })
+		testwait.Until(t, "all are answered", func() bool { return s.inFlight.Load() == 0 })
 	}
 }
 
-// lookup asks until the shard serves again.
+// lookup reads a key, retrying until the shard is available.
 func (c *chaos) lookup(p int32, key string) any {
 	for range 20_000 {
-		if a := c.ask(p, get(key)); a.err == nil {
+		if a := c.request(p, get(key)); a.err == nil {
 			return a.value
 		}
 		time.Sleep(time.Millisecond)

@@ -1,10 +1,17 @@
-// Package shard is the coordinator runtime. A coordinator's state is stored in a partition of an internal topic, whose leader runs a pure
-// state machine. A Host holds this node's shards of one topic. On becoming leader, a shard replays the log. It then processes inputs one at a
-// time, appends the resulting records, and releases responses when those records are committed.
+// Package shard is the coordinator runtime, the counterpart of Kafka's CoordinatorRuntime. The group, transaction and
+// share coordinators all run on it.
 //
-// It knows neither the machines' semantics nor the wire protocol. It is called by the metadata watcher (Host.Apply, after
-// partition.Manager.Apply), by requests (Submit, Each), on high watermark changes, and by timers. An idle shard has no goroutine.
+// A coordinator's state is stored in a partition of an internal topic. The leader of that partition runs a shard: a
+// pure state machine (Machine) and the event loop that drives it. A Host holds this node's shards of one topic. When
+// the node becomes leader, the shard loads its machine by replaying the log. It then processes inputs one at a time,
+// appends the resulting records, and parks each reply until the high watermark has passed the records that it depends
+// on. When the node loses leadership, the shard is unloaded.
 //
-// Read machine.go for the interface, then shard.go. run.go is the event loop, load.go replays logs, fail.go unloads a shard, and sends.go
-// delivers messages to other nodes.
+// The package knows neither the machines' semantics nor the wire protocol. It is driven by the metadata watcher
+// (Host.Apply, after partition.Manager.Apply), by requests (Host.Submit, Host.Each), by high watermark changes, and by
+// timers. An idle shard has no goroutine.
+//
+// Read machine.go for the interface, then shard.go, which explains the rules with an example. run.go is the event loop,
+// load.go replays the log, fail.go handles failures and unloading, and sends.go delivers messages to the leaders of
+// other partitions.
 package shard

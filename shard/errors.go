@@ -7,13 +7,13 @@ import (
 )
 
 var (
-	errOutOfStep = errors.New("unexpected log end offset: another writer appended to the coordinator's partition")
-	errNoCourier = errors.New("the machine sends messages, and Options.Courier is not set")
-	errNowhere   = errors.New("the coordinator's partition is not available")
+	errUnexpectedLogEnd     = errors.New("unexpected log end offset: another writer appended to the coordinator's partition")
+	errNoCourier            = errors.New("the machine sends messages, and Options.Courier is not set")
+	errPartitionUnavailable = errors.New("the coordinator's partition is not available")
 )
 
-// coordinatorCode turns an error of the log into one that clients of coordinators know, as Kafka does
-// (CoordinatorOperationExceptionHelper). Any other error is UNKNOWN_SERVER_ERROR.
+// coordinatorCode maps a log error to an error that a coordinator's clients understand, as Kafka's
+// CoordinatorOperationExceptionHelper does. Any other error becomes UNKNOWN_SERVER_ERROR.
 func coordinatorCode(err error) *kafkaproto.Error {
 	switch kafkaproto.ErrorForCode(kafkaproto.Code(err)) {
 	case kafkaproto.ErrUnknownTopicOrPartition, kafkaproto.ErrNotEnoughReplicas, kafkaproto.ErrNotEnoughReplicasAfterAppend,
@@ -23,13 +23,13 @@ func coordinatorCode(err error) *kafkaproto.Error {
 		kafkaproto.ErrUnknownLeaderEpoch, kafkaproto.ErrUnknownTopicID, kafkaproto.ErrNotCoordinator:
 		return kafkaproto.ErrNotCoordinator
 	}
-	if errors.Is(err, errOutOfStep) {
+	if errors.Is(err, errUnexpectedLogEnd) {
 		return kafkaproto.ErrNotCoordinator
 	}
 	return kafkaproto.ErrUnknownServerError
 }
 
-// plain hides the Kafka code of an error and keeps its text.
-type plain struct{ err error }
+// withoutCode keeps the text of an error but hides its Kafka error code, so that the code of a wrapping error applies.
+type withoutCode struct{ err error }
 
-func (p plain) Error() string { return p.err.Error() }
+func (p withoutCode) Error() string { return p.err.Error() }

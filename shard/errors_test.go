@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestErrorsOfTheLogBecomeThoseOfCoordinators(t *testing.T) {
+func TestLogErrorsMapToCoordinatorErrors(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want *kafkaproto.Error
@@ -17,7 +17,7 @@ func TestErrorsOfTheLogBecomeThoseOfCoordinators(t *testing.T) {
 		{kafkaproto.ErrKafkaStorageError.With("disk %d", 3), kafkaproto.ErrNotCoordinator},
 		{kafkaproto.ErrFencedLeaderEpoch, kafkaproto.ErrNotCoordinator},
 		{kafkaproto.ErrUnknownLeaderEpoch, kafkaproto.ErrNotCoordinator},
-		{fmt.Errorf("batch: %w", errOutOfStep), kafkaproto.ErrNotCoordinator},
+		{fmt.Errorf("batch: %w", errUnexpectedLogEnd), kafkaproto.ErrNotCoordinator},
 		{kafkaproto.ErrUnknownTopicOrPartition, kafkaproto.ErrCoordinatorNotAvailable},
 		{kafkaproto.ErrNotEnoughReplicas, kafkaproto.ErrCoordinatorNotAvailable},
 		{kafkaproto.ErrRequestTimedOut, kafkaproto.ErrCoordinatorNotAvailable},

@@ -10,25 +10,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// After a first failure the next machine is loaded at once. If that fails soon, too, the next one waits for retryFirst, which doubles
-// each time.
+// Backoff between reloads. After the first failure, the machine is reloaded immediately. If it fails again soon, the
+// next reload waits for minReloadBackoff, which doubles with each further failure.
 const (
-	retryFirst = 100 * time.Millisecond
-	retryMost  = time.Second      // the longest wait if the log could be read: one client's input must not stop others for long
-	retryLoad  = 30 * time.Second // the longest wait if the log could not be read
-	retryCalm  = time.Minute      // after so long without a failure the next one counts as the first
+	minReloadBackoff = 100 * time.Millisecond
+	// maxReloadBackoff applies if the last load succeeded. It is short, because one client's bad input must not block
+	// the other clients for long.
+	maxReloadBackoff = time.Second
+	// maxLoadFailureBackoff applies if the log could not be loaded.
+	maxLoadFailureBackoff = 30 * time.Second
+	// failureResetInterval is the time without a failure after which the next failure counts as the first.
+	failureResetInterval = time.Minute
 )
 
-// retry counts failures in a row.
-type retry struct {
+// reloadBackoff counts consecutive failures, and holds the timer of the next reload.
+type reloadBackoff struct {
 	count int
 	last  time.Time
 	timer interface{ Stop() bool }
 }
 
-// after counts a failure, and returns how long to wait before the next try, which is no longer than most.
-func (r *retry) after(now time.Time, most time.Duration) time.Duration {
-	if r.count > 0 && now.Sub(r.last) > retryCalm {
+// next records a failure and returns the delay before the next load, which is at most limit.
+func (r *reloadBackoff) next(now time.Time, limit time.Duration) time.Duration {
+	if r.count > 0 && now.Sub(r.last) > failureResetInterval {
 		r.count = 0
 	}
 	r.last = now
@@ -36,44 +40,49 @@ func (r *retry) after(now time.Time, most time.Duration) time.Duration {
 	if r.count == 1 {
 		return 0
 	}
-	return backoff.Delay(retryFirst, most, r.count-2)
+	return backoff.Delay(minReloadBackoff, limit, r.count-2)
 }
 
-// dropMachine drops the machine and has another one loaded. The caller runs the loop, and must leave it when this returns.
+// dropMachine discards the machine after a failure and starts or schedules the load of a new one. The caller must own
+// the loop, and must leave it when dropMachine returns.
+//
+// Replies that earlier iterations have parked stay parked. The log has accepted their records, so they are still
+// released when those are committed. Parked messages are dropped, because their outcomes would have no machine to
+// return to.
 func (s *shard) dropMachine(err error) {
-	if s.hasEnded() {
-		s.finish()
+	if s.isUnloaded() {
+		s.shutdown()
 		return
 	}
-	most := retryMost
+	limit := maxReloadBackoff
 	if s.machine == nil {
-		most = retryLoad
+		limit = maxLoadFailureBackoff
 	}
-	wait := s.retry.after(s.host.o.Env.Clock.Now(), most)
+	wait := s.reload.next(s.host.o.Env.Clock.Now(), limit)
 	s.logFailure(err, wait)
 	s.mu.Lock()
-	if s.state != ended {
+	if s.state != unloaded {
 		if s.state = loading; wait > 0 {
-			s.state = failing
+			s.state = backingOff
 		}
 	}
 	s.writeError, s.alarmFired = nil, false
 	s.incarnation++
 	s.writtenTo = kafkaproto.NoOffset
-	s.waitingSends = nil // the next machine decides by itself what is to be sent
+	s.parkedSends = nil // the next machine derives from the log what to send
 	s.mu.Unlock()
-	s.forgetMachine(err)
+	s.clearMachine(err)
 	if wait == 0 {
 		go s.load()
 		return
 	}
-	s.retryLater(wait)
+	s.reloadLater(wait)
 }
 
 func (s *shard) logFailure(err error, wait time.Duration) {
 	level := slog.LevelError
 	if coordinatorCode(err) == kafkaproto.ErrNotCoordinator {
-		level = slog.LevelWarn // the leadership has gone, and the metadata that says so is on its way
+		level = slog.LevelWarn // leadership is lost, and the metadata update is on its way
 	}
 	s.host.log.Log(context.Background(), level, "coordinator failed, reloading", "topic", s.host.o.Topic,
 		"partition", int32(s.id.Partition), "epoch", int32(s.epoch), "in", wait, "error", err)
@@ -82,111 +91,123 @@ func (s *shard) logFailure(err error, wait time.Duration) {
 	}
 }
 
-// retryLater loads the next machine after a time. Until then nobody runs the loop, so that end can.
-func (s *shard) retryLater(wait time.Duration) {
+// reloadLater loads the next machine after a delay. It gives up the loop for that time, so that unload can claim it and
+// need not wait for the backoff.
+func (s *shard) reloadLater(wait time.Duration) {
 	s.mu.Lock()
-	if s.state == ended {
+	if s.state == unloaded {
 		s.mu.Unlock()
-		s.finish()
+		s.shutdown()
 		return
 	}
 	s.running = false
-	s.retry.timer = s.host.o.Env.Clock.AfterFunc(wait, func() {
+	s.reload.timer = s.host.o.Env.Clock.AfterFunc(wait, func() {
 		s.mu.Lock()
-		again := s.state == failing && !s.running
-		if again {
+		reload := s.state == backingOff && !s.running
+		if reload {
 			s.state, s.running = loading, true
 		}
 		s.mu.Unlock()
-		if again {
+		if reload {
 			s.load()
 		}
 	})
 	s.mu.Unlock()
 }
 
-// forgetMachine drops the machine with all that belongs to it, and answers everybody who waits for it. The input that the machine
-// failed with gets UNKNOWN_SERVER_ERROR, answers whose records were not written the log's error, and all others NOT_COORDINATOR, upon
-// which clients ask again.
-func (s *shard) forgetMachine(err error) {
-	told := coordinatorCode(err)
-	if told == kafkaproto.ErrUnknownServerError && s.currentTicket != 0 {
-		told = kafkaproto.ErrNotCoordinator
+// clearMachine discards the machine with its unappended records and its timers, and fails every request that depends on
+// it:
+//
+//   - The input that the machine failed on gets UNKNOWN_SERVER_ERROR.
+//   - The replies of the current iteration, which are not parked yet, get the coordinator's code for err. If that is
+//     UNKNOWN_SERVER_ERROR and one input is to blame, they get NOT_COORDINATOR instead.
+//   - Requests that the machine has not replied to yet get NOT_COORDINATOR, which makes clients retry.
+//   - Queued requests are rejected by rejectQueued.
+func (s *shard) clearMachine(err error) {
+	replyErr := coordinatorCode(err)
+	if replyErr == kafkaproto.ErrUnknownServerError && s.currentRequestID != 0 {
+		replyErr = kafkaproto.ErrNotCoordinator
 	}
-	answers := s.answers
-	s.answers, s.sends = nil, nil
-	refuseAll(answers, told)
-	for t, who := range s.tickets {
-		if t == s.currentTicket {
-			who.done(nil, kafkaproto.ErrUnknownServerError)
+	replies := s.replies
+	s.replies, s.sends = nil, nil
+	failReplies(replies, replyErr)
+	for t, c := range s.callers {
+		if t == s.currentRequestID {
+			c.done(nil, kafkaproto.ErrUnknownServerError)
 		} else {
-			who.done(nil, kafkaproto.ErrNotCoordinator)
+			c.done(nil, kafkaproto.ErrNotCoordinator)
 		}
 	}
-	s.machine, s.tickets, s.currentTicket = nil, nil, 0
-	s.unappended.forget()
+	s.machine, s.callers, s.currentRequestID = nil, nil, 0
+	s.unappended.reset()
 	s.timers = timers{}
 	if s.alarm.timer != nil {
 		s.alarm.timer.Stop()
 	}
 	s.alarm.at = time.Time{}
-	s.refuseQueue()
+	s.rejectQueued()
 }
 
-// refuseQueue answers all that is queued. Inputs that nobody waits for, such as deleted topics, stay for the next machine.
-func (s *shard) refuseQueue() {
+// rejectQueued rejects all queued requests and drops the queued outcomes, which belong to the old machine.
+// Notifications, such as deleted topics, stay in the queue for the next machine.
+func (s *shard) rejectQueued() {
 	s.mu.Lock()
 	queue := s.queue
 	s.queue = nil
-	why := s.whyUnavailable()
+	err := s.unavailableError()
 	for _, in := range queue {
 		switch {
 		case in.outcome:
-			s.unanswered.Add(-1)
-		case in.done == nil && s.state != ended:
+			s.inFlight.Add(-1)
+		case in.done == nil && s.state != unloaded:
 			s.queue = append(s.queue, in)
 		}
 	}
 	s.mu.Unlock()
 	for _, in := range queue {
 		if in.done != nil {
-			in.done(nil, why)
+			in.done(nil, err)
 		}
 	}
 }
 
-// finish is the end of a shard's loop, which keeps running set, so that no other goroutine begins it.
-func (s *shard) finish() {
+// shutdown is the last action of an unloaded shard's loop. It leaves running set, so that no other goroutine can start
+// the loop again.
+func (s *shard) shutdown() {
 	if s.part != nil {
 		s.part.Unwait(s.waiter)
 	}
-	if s.retry.timer != nil {
-		s.retry.timer.Stop()
+	if s.reload.timer != nil {
+		s.reload.timer.Stop()
 	}
-	s.forgetMachine(kafkaproto.ErrNotCoordinator)
+	s.clearMachine(kafkaproto.ErrNotCoordinator)
 	s.mu.Lock()
-	waiting := s.waitingAnswers
-	s.waitingAnswers = nil
+	waiting := s.parkedReplies
+	s.parkedReplies = nil
 	s.mu.Unlock()
-	refuseAll(waiting, kafkaproto.ErrNotCoordinator)
+	failReplies(waiting, kafkaproto.ErrNotCoordinator)
 	s.host.shards.Done()
 }
 
-// writeFailed is called by the log when it could not write records that it had taken, from base on. When this returns, the log may
-// give the same offsets to other records. So all answers that wait for them are refused here.
+// writeFailed is called by the log when it had accepted the records from offset base on but could not write them. Once
+// it returns, the log may assign the same offsets to other records. It must therefore fail the replies that wait for
+// those offsets itself, and cannot leave that to the loop: the high watermark could pass them first.
+//
+// A reply with requiredOffset <= base depends only on earlier records, and stays parked. The machine is dropped only if
+// it is still the one that produced the records (incarnation).
 func (s *shard) writeFailed(incarnation uint64, base kafkaproto.Offset, err error) {
 	s.mu.Lock()
 	keep := 0
-	for keep < len(s.waitingAnswers) && s.waitingAnswers[keep].waitsFor <= base {
+	for keep < len(s.parkedReplies) && s.parkedReplies[keep].requiredOffset <= base {
 		keep++
 	}
-	failed := s.waitingAnswers[keep:]
-	s.waitingAnswers = s.waitingAnswers[:keep:keep]
-	s.waitingSends = slices.DeleteFunc(s.waitingSends, func(w waitingSend) bool { return w.waitsFor > base })
-	if s.incarnation == incarnation && s.writeError == nil && s.state != ended {
+	failed := s.parkedReplies[keep:]
+	s.parkedReplies = s.parkedReplies[:keep:keep]
+	s.parkedSends = slices.DeleteFunc(s.parkedSends, func(w pendingSend) bool { return w.requiredOffset > base })
+	if s.incarnation == incarnation && s.writeError == nil && s.state != unloaded {
 		s.writeError = err
 		s.startLoop()
 	}
 	s.mu.Unlock()
-	refuseAll(failed, coordinatorCode(err).With("%w", plain{err}))
+	failReplies(failed, coordinatorCode(err).With("%w", withoutCode{err}))
 }

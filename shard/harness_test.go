@@ -24,15 +24,15 @@ import (
 
 const topicName = "__states"
 
-// node is node 1 over a disk in memory, with a real engine and partitions, metadata that the test makes up, and a Host of
+// node is node 1 on an in-memory disk, with a real engine and partitions, metadata supplied by the test, and a Host of
 // toy machines.
 type node struct {
 	t      testing.TB
 	mem    *env.MemFS
 	faults *env.FaultFS
-	clock  *env.FakeClock // nil: the real one
-	disk   string         // a directory of the real disk to be used instead
-	// newMachine makes other machines than toys.
+	clock  *env.FakeClock // nil for the real clock
+	disk   string         // if set, a directory on the real disk to use instead
+	// newMachine, if set, replaces the toy machines.
 	newMachine func(int32) Machine
 	verifier   partition.Verifier
 	img        *controller.Image
@@ -143,7 +143,7 @@ func (n *node) advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// restart starts the node anew over what fs holds, under new leader epochs.
+// restart restarts the node on the contents of fs, with new leader epochs.
 func (n *node) restart(fs *env.MemFS) {
 	n.t.Helper()
 	n.close()
@@ -159,8 +159,8 @@ func (n *node) must(err error) {
 	}
 }
 
-// happen replays metadata events and has partitions and shards follow.
-func (n *node) happen(events ...controller.Event) {
+// applyEvents replays metadata events and applies the result to the partitions and shards.
+func (n *node) applyEvents(events ...controller.Event) {
 	n.t.Helper()
 	next, changes, err := n.img.Replay(events)
 	n.must(err)
@@ -180,11 +180,11 @@ func (n *node) topic(partitions int) kafkaproto.TopicID {
 			ID: kafkaproto.PartitionID(i), Replicas: []int32{1}, ISR: []int32{1}, Leader: 1,
 		}})
 	}
-	n.happen(events...)
+	n.applyEvents(events...)
 	return id
 }
 
-// changed are the events that change every partition of the topic.
+// changed returns the events that apply a change to every partition of the topic.
 func (n *node) changed(change func(*controller.Partition)) (events []controller.Event) {
 	t, _ := n.img.Topic(topicName)
 	for _, p := range t.Partitions {
@@ -207,10 +207,10 @@ func (n *node) elected(img *controller.Image) *controller.Image {
 // lead moves the leadership of all partitions to a node, in a new epoch.
 func (n *node) lead(id int32) {
 	n.t.Helper()
-	n.happen(n.changed(func(p *controller.Partition) { p.Leader = id })...)
+	n.applyEvents(n.changed(func(p *controller.Partition) { p.Leader = id })...)
 }
 
-// part is a partition of the topic.
+// part returns a partition of the topic.
 func (n *node) part(i int) *partition.Partition {
 	n.t.Helper()
 	t, _ := n.img.Topic(topicName)
@@ -231,37 +231,37 @@ func (n *node) loaded() string {
 	return strings.Join(n.loads, " ")
 }
 
-// reply is an answer, some day.
+// reply is the future result of a submitted input.
 type reply struct {
 	t  testing.TB
-	ch chan answered
+	ch chan result
 }
 
-type answered struct {
+type result struct {
 	value any
 	err   error
 }
 
-// submit gives an input to a partition's machine.
+// submit submits an input to a partition's machine.
 func (n *node) submit(p int32, input any) *reply {
-	r := &reply{t: n.t, ch: make(chan answered, 2)}
-	n.host.Submit(p, input, func(value any, err error) { r.ch <- answered{value, err} })
+	r := &reply{t: n.t, ch: make(chan result, 2)}
+	n.host.Submit(p, input, func(value any, err error) { r.ch <- result{value, err} })
 	return r
 }
 
-// parked checks that so many answers of the idle shard wait for the high watermark.
-func (n *node) parked(p int32, answers int) {
+// parked checks how many replies of the idle shard are waiting for the high watermark.
+func (n *node) parked(p int32, replies int) {
 	n.t.Helper()
 	s := n.host.view.Load().shards[p]
-	testwait.Idle(n.t, fmt.Sprintf("%d answers are parked", answers), func() bool {
+	testwait.Idle(n.t, fmt.Sprintf("%d answers are parked", replies), func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return !s.running && len(s.waitingAnswers) == answers
+		return !s.running && len(s.parkedReplies) == replies
 	})
 }
 
-// ask submits until the shard is loaded, and gives what is answered.
-func (n *node) ask(p int32, input any) any {
+// request submits an input, retrying until the shard is loaded, and returns the reply's value.
+func (n *node) request(p int32, input any) any {
 	n.t.Helper()
 	for {
 		a := n.submit(p, input).wait()
@@ -274,14 +274,14 @@ func (n *node) ask(p int32, input any) any {
 	}
 }
 
-func (r *reply) wait() answered {
+func (r *reply) wait() result {
 	r.t.Helper()
 	select {
 	case a := <-r.ch:
 		return a
 	case <-time.After(20 * time.Second):
 		r.t.Fatal("no answer")
-		return answered{}
+		return result{}
 	}
 }
 
@@ -299,8 +299,8 @@ func (r *reply) fails(want *kafkaproto.Error) {
 	}
 }
 
-// silent checks that there is no answer once the node is idle.
-func (r *reply) silent() {
+// pending checks that no reply has arrived once the node is idle.
+func (r *reply) pending() {
 	r.t.Helper()
 	synctest.Wait()
 	select {
@@ -337,34 +337,34 @@ func (l testLog) Write(p []byte) (int, error) {
 
 // Inputs of a toy.
 type (
-	set   struct{ key, value string } // answered with the offset that it got
-	get   string                      // answered with the value
-	wait  string                      // answered when somebody calls
-	call  string                      // answers those who wait, and itself
+	set   struct{ key, value string } // returns the record's offset
+	get   string                      // returns the value
+	wait  string                      // gets its reply at the next call
+	call  string                      // completes the waiting requests and itself
 	timed struct {
 		key string
 		at  time.Time
 	}
-	fired string // a timer: notes itself as a value, without a record
+	fired string // an expired timer; stored as a value, without a record
 	inTxn struct {
 		producer   machine.Producer
 		key, value string
 	}
-	crash  struct{}                    // panics
-	news   string                      // published
-	told   struct{}                    // answered with what was published, and the last of it before Loaded
-	two    struct{ key, value string } // two records in one step
-	forget string                      // not answered
-	count  struct{}                    // how many records were replayed
-	loose  struct{ n, bytes int }      // so many records of a size, which may be parted
+	crash        struct{}                    // panics
+	news         string                      // published
+	getPublished struct{}                    // returns the published values, and the last one before Loaded
+	two          struct{ key, value string } // two records in one step
+	forget       string                      // a notification, without a reply
+	count        struct{}                    // returns the number of records replayed
+	loose        struct{ n, bytes int }      // n records of the given size, which may be split
 
-	letter     string   // a record, and a message that is sent until it is answered
-	unanswered struct{} // how many letters have no answer
-	allLetters struct{} // the names of all
+	letter       string   // a record, and a message that is resent until it is acknowledged
+	countUnacked struct{} // returns the number of unacknowledged letters
+	allLetters   struct{} // returns the names of all letters
 )
 
-// mailPlace is where all letters go.
-var mailPlace = machine.Place{Topic: "mail", Partition: 3}
+// mailDestination is the destination of all letters.
+var mailDestination = machine.Place{Topic: "mail", Partition: 3}
 
 // toy is a machine with a map: its records are keys and values.
 type toy struct {
@@ -376,7 +376,7 @@ type toy struct {
 	replayed  int
 	leads     int
 	news      []string
-	atLoad    int // how much of news had come before Loaded
+	atLoad    int // how many values were published before Loaded
 }
 
 func newToy(p int32) *toy {
@@ -384,26 +384,26 @@ func newToy(p int32) *toy {
 }
 
 func (m *toy) Step(now time.Time, t machine.Ticket, input any) (r machine.Result[machine.Record]) {
-	answer := func(v any) { r.Replies = append(r.Replies, machine.Reply{Ticket: t, Value: v}) }
+	respond := func(v any) { r.Replies = append(r.Replies, machine.Reply{Ticket: t, Value: v}) }
 	record := func(k, v string) {
 		r.Records = append(r.Records, machine.Record{Key: []byte(k), Value: []byte(v)})
 	}
 	switch in := input.(type) {
 	case set:
 		record(in.key, in.value)
-		answer(m.offset + 1)
+		respond(m.offset + 1)
 	case two:
 		record(in.key+"1", in.value)
 		record(in.key+"2", in.value)
-		answer(m.offset + 2)
+		respond(m.offset + 2)
 	case loose:
 		for i := range in.n {
 			record(fmt.Sprint("loose", i), string(make([]byte, in.bytes)))
 		}
 		r.Loose = true
-		answer(m.offset + int64(in.n))
+		respond(m.offset + int64(in.n))
 	case get:
-		answer(m.values[string(in)])
+		respond(m.values[string(in)])
 	case wait:
 		m.waiting[string(in)] = append(m.waiting[string(in)], t)
 	case call:
@@ -411,14 +411,14 @@ func (m *toy) Step(now time.Time, t machine.Ticket, input any) (r machine.Result
 			r.Replies = append(r.Replies, machine.Reply{Ticket: w, Value: "called"})
 		}
 		delete(m.waiting, string(in))
-		answer("called")
+		respond("called")
 	case timed:
 		r.Timers = []machine.Timer{{Key: in.key, At: in.at}}
-		answer("set")
+		respond("set")
 	case letter:
 		record("letter "+string(in), "open")
-		r.Sends = append(r.Sends, machine.Send{To: mailPlace, Message: string(in)})
-		answer("posted")
+		r.Sends = append(r.Sends, machine.Send{To: mailDestination, Message: string(in)})
+		respond("posted")
 	case machine.Outcome:
 		name := in.Send.Message.(string)
 		if in.Err != nil {
@@ -426,30 +426,30 @@ func (m *toy) Step(now time.Time, t machine.Ticket, input any) (r machine.Result
 			break
 		}
 		record("letter "+name, in.Answer.(string))
-	case unanswered:
-		answer(len(m.letters(true)))
+	case countUnacked:
+		respond(len(m.letters(true)))
 	case allLetters:
-		answer(m.letters(false))
+		respond(m.letters(false))
 	case fired:
 		if name, ok := strings.CutPrefix(string(in), "letter "); ok {
-			r.Sends = []machine.Send{{To: mailPlace, Message: name}}
+			r.Sends = []machine.Send{{To: mailDestination, Message: name}}
 			break
 		}
 		m.values["fired"] += string(in) + " "
 	case inTxn:
 		r.Producer = &in.producer
 		record(in.key, in.value)
-		answer("pending")
+		respond("pending")
 	case forget:
 		delete(m.values, string(in))
 	case count:
-		answer(m.replayed)
+		respond(m.replayed)
 	case crash:
 		panic("a bug")
 	case news:
 		m.news = append(m.news, string(in))
-	case told:
-		answer(fmt.Sprint(m.news, " ", m.atLoad))
+	case getPublished:
+		respond(fmt.Sprint(m.news, " ", m.atLoad))
 	}
 	return r
 }
@@ -488,12 +488,12 @@ func (m *toy) Loaded(time.Time) (r machine.Result[machine.Record]) {
 	m.leads++
 	m.atLoad = len(m.news)
 	for _, name := range m.letters(true) {
-		r.Sends = append(r.Sends, machine.Send{To: mailPlace, Message: name})
+		r.Sends = append(r.Sends, machine.Send{To: mailDestination, Message: name})
 	}
 	return r
 }
 
-// letters are the names of all letters, or of those without an answer, in order.
+// letters returns the sorted names of all letters, or only of the unacknowledged ones.
 func (m *toy) letters(open bool) (names []string) {
 	for key, value := range m.values {
 		if name, ok := strings.CutPrefix(key, "letter "); ok && (value == "open" || !open) {
@@ -504,7 +504,7 @@ func (m *toy) letters(open bool) (names []string) {
 	return names
 }
 
-// markerOf ends a transaction of version 1.
+// markerOf returns a marker for transaction version 1.
 func markerOf(p machine.Producer, coordinatorEpoch int32, commit bool) partition.Marker {
 	return partition.Marker{
 		ProducerID: kafkaproto.ProducerID(p.ID), ProducerEpoch: kafkaproto.ProducerEpoch(p.Epoch), CoordinatorEpoch: coordinatorEpoch, Commit: commit,

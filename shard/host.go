@@ -13,35 +13,35 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Defaults and bounds of Options.
+// Defaults of Options.
 const (
 	defaultCommitTimeout = 5 * time.Second
 	defaultLoadBytes     = 5 << 20
 	defaultQueueLimit    = 100_000
 )
 
-// Host holds the shards of one topic that this node leads.
+// Host holds this node's shards of one internal topic: one for each partition that the node leads.
 type Host struct {
 	o     Options
 	log   *slog.Logger
-	loads chan struct{} // a load takes a place in here; there are as many as processors
+	loads chan struct{} // semaphore that limits concurrent loads to GOMAXPROCS
 	view  atomic.Pointer[view]
-	// published is what Publish was last called with.
+	// published is the latest value passed to Publish.
 	published atomic.Pointer[any]
 
-	applying sync.Mutex     // one Apply or Close at a time
+	applying sync.Mutex     // serializes Apply and Close
 	closed   bool           // guarded by applying
-	shards   sync.WaitGroup // that have not finished
+	shards   sync.WaitGroup // counts the shards that have not shut down
 }
 
-// view is the topic as this node knows it at one moment. It is immutable.
+// view is an immutable snapshot of the topic and its shards.
 type view struct {
 	topic  kafkaproto.TopicID
-	count  int32    // partitions of the topic; 0: it does not exist
-	shards []*shard // by partition; nil where this node does not lead
+	count  int32    // number of partitions; 0 if the topic does not exist
+	shards []*shard // indexed by partition; nil where this node is not the leader
 }
 
-// NewHost makes a Host without shards: Apply brings them.
+// NewHost returns a Host without shards. Apply creates them.
 func NewHost(o Options) *Host {
 	if o.CommitTimeout <= 0 {
 		o.CommitTimeout = defaultCommitTimeout
@@ -60,12 +60,13 @@ func NewHost(o Options) *Host {
 	return h
 }
 
-// Submit gives an input to the shard of a partition. done is called once, from any goroutine, perhaps before Submit returns. It must
-// neither block nor submit anything, because the goroutine may be the storage engine's. An input that the machine never answers is
-// answered when the shard ends.
+// Submit passes an input to the shard of a partition. done is called exactly once, on any goroutine, possibly before
+// Submit returns. It must neither block nor submit another input, because it may run on the storage engine's goroutine.
+// If the machine never replies to the input, done gets an error when the machine is dropped or the shard is unloaded.
 //
-// Errors beside the machine's own: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, and COORDINATOR_NOT_AVAILABLE if the topic is missing,
-// too many inputs wait, or the records were not replicated in time.
+// Besides the machine's own errors, done may get NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or
+// COORDINATOR_NOT_AVAILABLE. The last means that the topic does not exist, the queue is full, or the records were not
+// replicated in time.
 func (h *Host) Submit(partition int32, input any, done func(value any, err error)) {
 	s, err := h.shard(partition)
 	if err != nil {
@@ -75,8 +76,9 @@ func (h *Host) Submit(partition int32, input any, done func(value any, err error
 	s.submit(queued{input: input, done: done})
 }
 
-// SubmitContinued is Submit for somebody who only goes on with an append that the records of the input precede (Partition.Precedes): the
-// answer comes as soon as they are written.
+// SubmitContinued is like Submit, but releases the reply as soon as the input's records are written, without waiting
+// for them to be committed. The caller may use the reply only to continue with an append that cannot become durable
+// before those records (see Partition.Precedes). One sync then covers both writes.
 func (h *Host) SubmitContinued(partition int32, input any, done func(value any, err error)) {
 	s, err := h.shard(partition)
 	if err != nil {
@@ -86,21 +88,22 @@ func (h *Host) SubmitContinued(partition int32, input any, done func(value any, 
 	s.submit(queued{input: input, done: done, continued: true})
 }
 
-// SubmitInTransaction is Submit for an input whose records are to be part of a producer's transaction (Result.Producer). First the
-// partition finds out whether that transaction is open and has this partition. Another error than those of Submit is the one for the
-// producer.
+// SubmitInTransaction is like Submit, for an input whose records belong to a producer's transaction (Result.Producer),
+// such as a transactional offset commit. The partition first verifies that the transaction is open and includes it.
+// Besides the errors of Submit, done may get the verification error, which is meant for the producer.
 func (h *Host) SubmitInTransaction(partition int32, txn partition.VerifyRequest, input any, done func(value any, err error)) {
 	s, err := h.shard(partition)
 	if err == nil {
-		err = s.enter(txn, input, done)
+		err = s.submitVerified(txn, input, done)
 	}
 	if err != nil {
 		done(nil, err)
 	}
 }
 
-// AppendMarker ends a producer's transaction in a partition. The marker goes through the shard's queue like an input, so that it is
-// behind everything in the log that was decided before it. done is as for Submit, and is called when the marker is committed.
+// AppendMarker ends a producer's transaction in a partition. The marker goes through the shard's queue like an input,
+// so that it follows the records of all earlier inputs in the log. done is called when the marker is committed, under
+// the same rules as for Submit.
 func (h *Host) AppendMarker(partition int32, m partition.Marker, done func(error)) {
 	s, err := h.shard(partition)
 	if err != nil {
@@ -110,24 +113,25 @@ func (h *Host) AppendMarker(partition int32, m partition.Marker, done func(error
 	s.submit(queued{marker: &m, done: func(_ any, err error) { done(err) }})
 }
 
-// Tell gives an input that is not answered to every shard on this node. A shard that is being loaded gets it afterwards. Tell never runs
-// a machine inline, so that a watcher of the metadata may call it.
+// Tell broadcasts a notification, an input without a reply, to every shard on this node. A shard that is loading
+// receives it after the load, and a shard whose queue is full drops it. Tell never runs a machine inline, so a metadata
+// watcher may call it.
 func (h *Host) Tell(input any) {
 	for _, s := range h.view.Load().shards {
 		if s != nil {
-			s.queueUnanswered(input)
+			s.queueNotification(input)
 		}
 	}
 }
 
-// Publish gives a value to all machines as an input that is not answered: what the cluster is like now. Only the newest one counts. A
-// machine gets it before its next input, and one that is being loaded gets it before Loaded. Nothing runs because of it, so Publish costs
-// nothing, however many machines there are.
+// Publish makes a snapshot of cluster state available to all machines, as an input without a reply. Only the latest
+// value matters. A machine receives it before its next input, and a loading machine receives it before Loaded. Publish
+// wakes no shard, so its cost does not depend on the number of shards.
 func (h *Host) Publish(value any) { h.published.Store(&value) }
 
-// Each gives an input to every shard on this node and collects the answers, in the order of partitions. While a shard is being loaded
-// the answer is COORDINATOR_LOAD_IN_PROGRESS. A shard that ends meanwhile is left out. Without the topic there are no answers. done is as
-// for Submit.
+// Each submits an input to every shard on this node and collects the replies in partition order. It fails with
+// COORDINATOR_LOAD_IN_PROGRESS if any shard is loading. A shard that is unloaded in the meantime is left out. If the
+// topic does not exist, the result is empty. done is called under the same rules as for Submit.
 func (h *Host) Each(input any, done func(values []any, err error)) {
 	c := &collection{done: done}
 	for _, s := range h.view.Load().shards {
@@ -139,34 +143,34 @@ func (h *Host) Each(input any, done func(values []any, err error)) {
 		done(nil, nil)
 		return
 	}
-	c.answers, c.left = make([]any, len(c.shards)), len(c.shards)
+	c.replies, c.remaining = make([]any, len(c.shards)), len(c.shards)
 	for i, s := range c.shards {
 		s.submit(queued{input: input, done: func(value any, err error) { c.add(i, value, err) }})
 	}
 }
 
-// collection gathers the answers to Each.
+// collection gathers the replies for one call of Each.
 type collection struct {
 	shards []*shard
 	done   func([]any, error)
 
-	mu      sync.Mutex
-	answers []any
-	left    int
-	err     error
+	mu        sync.Mutex
+	replies   []any
+	remaining int
+	err       error
 }
 
 func (c *collection) add(i int, value any, err error) {
 	c.mu.Lock()
 	switch {
 	case err == nil:
-		c.answers[i] = value
-	case errors.Is(err, kafkaproto.ErrNotCoordinator): // another node coordinates it from now on
+		c.replies[i] = value
+	case errors.Is(err, kafkaproto.ErrNotCoordinator): // the partition has moved to another coordinator
 	case c.err == nil:
 		c.err = err
 	}
-	c.left--
-	last := c.left == 0
+	c.remaining--
+	last := c.remaining == 0
 	c.mu.Unlock()
 	if !last {
 		return
@@ -175,8 +179,8 @@ func (c *collection) add(i int, value any, err error) {
 		c.done(nil, c.err)
 		return
 	}
-	values := c.answers[:0]
-	for _, v := range c.answers {
+	values := c.replies[:0]
+	for _, v := range c.replies {
 		if v != nil {
 			values = append(values, v)
 		}
@@ -184,13 +188,13 @@ func (c *collection) add(i int, value any, err error) {
 	c.done(values, nil)
 }
 
-// Partitions is how many partitions the topic has; not ok while it does not exist.
+// Partitions returns the number of partitions of the topic. ok is false if the topic does not exist.
 func (h *Host) Partitions() (n int32, ok bool) {
 	v := h.view.Load()
 	return v.count, v.count > 0
 }
 
-// shard finds the shard of a partition, or returns why this node can't ask it.
+// shard returns the shard of a partition, or the error to return to the client if this node cannot serve it.
 func (h *Host) shard(partition int32) (*shard, error) {
 	v := h.view.Load()
 	switch {
@@ -204,12 +208,14 @@ func (h *Host) shard(partition int32) (*shard, error) {
 	return v.shards[partition], nil
 }
 
-// confirmed reports whether this node may act as the leader of a partition. The lease saves the lookup.
+// confirmed reports whether this node may act as the leader of a partition. While the node's lease is valid, it need
+// not look up the partition.
 func (h *Host) confirmed(id kafkaproto.TopicPartition) bool {
 	return h.o.Lease == nil || h.o.Env.Clock.Now().Before(h.o.Lease()) || h.o.Partitions.Authority(id) == replication.Confirmed
 }
 
-// Close ends all shards. Everybody who waits is answered with NOT_COORDINATOR. Close returns when no shard runs any more.
+// Close unloads all shards and fails their pending requests with NOT_COORDINATOR. It returns when every shard has shut
+// down.
 func (h *Host) Close() {
 	h.applying.Lock()
 	h.closed = true
@@ -217,7 +223,7 @@ func (h *Host) Close() {
 	h.applying.Unlock()
 	for _, s := range old.shards {
 		if s != nil {
-			s.end()
+			s.unload()
 		}
 	}
 	h.shards.Wait()

@@ -14,12 +14,13 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// unwrittenPause is how long a load waits for the log to write records of the machine before, if it is not told earlier.
-const unwrittenPause = time.Millisecond
+// writtenPollInterval is how long a load waits for the log to write the previous machine's records before it checks
+// again, unless the partition wakes it earlier.
+const writtenPollInterval = time.Millisecond
 
-var errEnded = errors.New("the coordinator was unloaded")
+var errUnloaded = errors.New("the coordinator was unloaded")
 
-// start loads a new shard. Most partitions are empty, and loaded inline.
+// start loads a new shard. Most partitions are empty and are loaded inline. The others are loaded on a new goroutine.
 func (s *shard) start() {
 	if err := s.findPartition(); err == nil {
 		if ends, err := s.part.LogEnds(s.epoch); err == nil && ends.Start == ends.Next {
@@ -30,29 +31,30 @@ func (s *shard) start() {
 	go s.load()
 }
 
-// load makes a new machine of the log, and then runs the loop. The caller has set running.
+// load builds a new machine from the log and then runs the loop. The caller has set running.
 func (s *shard) load() {
 	s.host.log.Debug("loading coordinator", "topic", s.host.o.Topic, "partition", int32(s.id.Partition), "epoch", int32(s.epoch))
-	began := s.host.o.Env.Clock.Now()
-	m, end, records, err := s.read()
+	started := s.host.o.Env.Clock.Now()
+	m, end, records, err := s.replayLog()
 	if err != nil {
 		s.dropMachine(err)
 		return
 	}
-	s.activate(m, end, records, began)
+	s.activate(m, end, records, started)
 }
 
-// activate gives the machine the inputs that came meanwhile.
-func (s *shard) activate(m Machine, end kafkaproto.Offset, records int, began time.Time) {
+// activate installs a loaded machine, starts accepting requests, and processes the notifications that were queued
+// during the load. end is the log end offset that the machine has replayed up to.
+func (s *shard) activate(m Machine, end kafkaproto.Offset, records int, started time.Time) {
 	now := s.host.o.Env.Clock.Now()
-	s.machine, s.published, s.tickets = m, nil, make(map[machine.Ticket]asker)
+	s.machine, s.published, s.callers = m, nil, make(map[machine.Ticket]caller)
 	s.logEnd, s.highWatermark = end, kafkaproto.NoOffset
 	s.mu.Lock()
-	if s.state != ended {
+	if s.state != unloaded {
 		s.state = active
 	}
 	s.mu.Unlock()
-	s.logLoaded(records, now.Sub(began))
+	s.logLoaded(records, now.Sub(started))
 	if err := s.startMachine(now); err != nil {
 		s.dropMachine(err)
 		return
@@ -72,10 +74,11 @@ func (s *shard) logLoaded(records int, took time.Duration) {
 	}
 }
 
-// startMachine tells the machine that this node leads.
+// startMachine passes the published value to the machine, calls Loaded, and applies the results like any other
+// iteration.
 func (s *shard) startMachine(now time.Time) (err error) {
 	defer recoverPanic(&err)
-	if err := s.takePublished(now); err != nil {
+	if err := s.stepPublished(now); err != nil {
 		return err
 	}
 	if err := s.apply(now, s.machine.Loaded(now)); err != nil {
@@ -84,20 +87,27 @@ func (s *shard) startMachine(now time.Time) (err error) {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.finishTurn(now)
+	s.finishIteration(now)
 	return nil
 }
 
-// recoverPanic turns a machine's panic into an error.
+// recoverPanic converts a panic in the machine into an error. It must be deferred.
 func recoverPanic(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 	}
 }
 
-// read makes a machine of the whole log. Records that are not committed yet count, too: they were decided upon, and answers that rest
-// on them will wait for them.
-func (s *shard) read() (m Machine, at kafkaproto.Offset, records int, err error) {
+// replayLog creates a machine and replays the whole log into it. It returns the machine, the log end offset and the
+// number of records replayed.
+//
+// Records above the high watermark are replayed too. They are in this leader's log, so they will be committed unless
+// the node loses leadership, and the machine must not make decisions that contradict them. No client can observe them
+// early, because every reply and message waits until the high watermark reaches the log end offset.
+//
+// After dropMachine, the log may still hold records of the previous machine that it has accepted but not written (from
+// ends.Written to ends.Next). They cannot be read yet, so the load waits until they are written or discarded.
+func (s *shard) replayLog() (m Machine, at kafkaproto.Offset, records int, err error) {
 	defer recoverPanic(&err)
 	if err := s.findPartition(); err != nil {
 		return nil, 0, 0, err
@@ -112,8 +122,8 @@ func (s *shard) read() (m Machine, at kafkaproto.Offset, records int, err error)
 	}
 	r := replayer{m: s.host.o.New(int32(s.id.Partition), s.epoch)}
 	for {
-		if s.hasEnded() {
-			return nil, 0, 0, errEnded
+		if s.isUnloaded() {
+			return nil, 0, 0, errUnloaded
 		}
 		if ends, err = s.part.LogEnds(s.epoch); err != nil {
 			return nil, 0, 0, err
@@ -132,44 +142,45 @@ func (s *shard) read() (m Machine, at kafkaproto.Offset, records int, err error)
 	}
 }
 
-// findPartition finds the partition, if it has not been found before.
+// findPartition looks up the partition and subscribes to its high watermark, unless an earlier load has done so.
 func (s *shard) findPartition() error {
 	if s.part != nil {
 		return nil
 	}
 	part, err := s.host.o.Partitions.Partition(s.id)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNowhere, err)
+		return fmt.Errorf("%w: %w", errPartitionUnavailable, err)
 	}
-	s.part, s.waiter = part, partition.NewWaiter(s.highWatermarkMoved)
-	part.Wait(s.waiter) // until the shard ends: answers of a dropped machine may still wait
+	s.part, s.waiter = part, partition.NewWaiter(s.onHighWatermarkChange)
+	// The subscription lasts until shutdown, because the replies of a dropped machine may still be parked.
+	part.Wait(s.waiter)
 	return nil
 }
 
-func (s *shard) hasEnded() bool {
+func (s *shard) isUnloaded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.state == ended
+	return s.state == unloaded
 }
 
-// awaitWritten waits until the log is written further than at.
+// awaitWritten waits until the log is written past offset at, but no longer than writtenPollInterval.
 func (s *shard) awaitWritten(at kafkaproto.Offset) {
-	news := make(chan struct{}, 1)
-	w := partition.NewWaiter(func() { news <- struct{}{} })
+	woken := make(chan struct{}, 1)
+	w := partition.NewWaiter(func() { woken <- struct{}{} })
 	s.part.Wait(w)
 	defer s.part.Unwait(w)
 	if ends, err := s.part.LogEnds(s.epoch); err != nil || ends.Written > at || ends.Next <= at {
 		return
 	}
-	t := s.host.o.Env.Clock.NewTimer(unwrittenPause)
+	t := s.host.o.Env.Clock.NewTimer(writtenPollInterval)
 	defer t.Stop()
 	select {
 	case <-t.C():
-	case <-news:
+	case <-woken:
 	}
 }
 
-// readFrom replays one read's worth, and returns where the next one begins.
+// readFrom reads and replays up to Options.LoadBytes from offset at, and returns the next offset to read.
 func (s *shard) readFrom(r *replayer, at kafkaproto.Offset) (kafkaproto.Offset, error) {
 	read, err := s.part.ReadLog(s.epoch, at, s.host.o.LoadBytes, &r.cursor)
 	if err != nil {
@@ -188,7 +199,7 @@ func (s *shard) readFrom(r *replayer, at kafkaproto.Offset) (kafkaproto.Offset, 
 	return read.Next, nil
 }
 
-// replayer gives what was read to a machine.
+// replayer decodes the batches read from the log and replays them into a machine.
 type replayer struct {
 	m       Machine
 	records int
@@ -196,7 +207,7 @@ type replayer struct {
 	cursor  log.Cursor
 }
 
-// replay replays whole batches, without their records below from.
+// replay replays the whole batches in buf, skipping records below offset from.
 func (r *replayer) replay(buf []byte, from kafkaproto.Offset) error {
 	for len(buf) > 0 {
 		b, rest, err := kafkaproto.NextBatch(buf)

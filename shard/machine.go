@@ -10,54 +10,64 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Machine is the pure machine that a shard drives. Its methods are never called at the same time.
+// Machine is the pure state machine that a shard drives, the counterpart of Kafka's CoordinatorShard. Its methods are
+// never called concurrently.
 type Machine interface {
-	// Step decides. t addresses the answer, which may come with a later step.
+	// Step processes one input. t is the request ID that the reply must carry, or 0 if no reply is expected. The reply
+	// may be part of a later step's result.
 	Step(now time.Time, t machine.Ticket, input any) machine.Result[machine.Record]
-	// Replay takes a record of the log: at load, and right after the Step that decided it. The record's bytes are the
-	// machine's to read until it returns. An error ends the load.
+	// Replay applies one log record. It is called during the load, and for each new record right after the Step that
+	// produced it. The record's bytes are valid only until Replay returns. After an error, the machine is discarded.
 	Replay(offset int64, p machine.Producer, r machine.Record) error
-	// ReplayMarker ends the transaction that p has open in this partition.
+	// ReplayMarker commits or aborts the transaction that p has open in this partition.
 	ReplayMarker(offset int64, p machine.Producer, commit bool)
-	// Loaded is called once, when the whole log was replayed and this node leads. Before it comes a Step with what was published, if
-	// anything was.
+	// Loaded is called once, after the whole log has been replayed and before the first request. If a value was
+	// published (Host.Publish), a Step with that value precedes it.
 	Loaded(now time.Time) machine.Result[machine.Record]
 }
 
-// Options is what a Host is made of. The first six must be set.
+// Options configures a Host. The first six fields are required.
 type Options struct {
 	Env        env.Env
 	NodeID     int32
-	Topic      string // whose partitions hold the records, "__consumer_offsets"
+	Topic      string // the internal topic, such as "__consumer_offsets"
 	Partitions *partition.Manager
 	New        func(partition int32, epoch kafkaproto.LeaderEpoch) Machine
-	Timer      func(key string) any // makes the input that the timer of that key asked for
-	// Writes tells inputs that always lead to records. While the disk is full they are refused before the machine sees them. Else the log
-	// would refuse the records, the machine would be dropped, and all its clients would wait for the next load. May be nil.
+	Timer      func(key string) any // builds the input for an expired timer
+	// Writes reports whether an input always produces records. While the disk is full, the shard rejects such inputs
+	// before the machine sees them. Otherwise the log would reject the records, the machine would be dropped, and all
+	// its clients would have to wait for a reload. Writes may be nil.
 	Writes func(input any) bool
-	// Lease is the partition.Options.Lease of Partitions. After it has expired, a coordinator serves only while the followers of its
-	// partition confirm it, because a successor may know more. It is called for each input.
+	// Lease is the partition.Options.Lease of Partitions. Once the lease has expired, a coordinator serves requests
+	// only while the followers of its partition confirm its leadership, because a successor may have newer state. Lease
+	// is called for every input.
 	Lease func() time.Time
 
-	// Courier delivers what machines send; nil if they send nothing.
+	// Courier delivers the machines' messages, such as transaction markers. It may be nil if they send none.
 	Courier Courier
 
-	Codec         kafkaproto.Codec // of the batches that are written (offsets.topic.compression.codec)
-	CommitTimeout time.Duration    // how long an answer waits for the high watermark (offsets.commit.timeout.ms); 0: 5 s
-	LoadBytes     int              // read at once at load (offsets.load.buffer.size); 0: 5 MiB
-	QueueLimit    int              // inputs that wait or are not answered yet, for each shard; 0: 100,000
-	Logger        *slog.Logger
-	Events        Events
+	Codec kafkaproto.Codec // compression of new batches (offsets.topic.compression.codec)
+	// CommitTimeout is how long a reply waits for the high watermark (offsets.commit.timeout.ms). The default is 5 s.
+	CommitTimeout time.Duration
+	// LoadBytes is the size of one read during a load (offsets.load.buffer.size). The default is 5 MiB.
+	LoadBytes int
+	// QueueLimit is the maximum number of requests per shard that are queued or await their reply. The default is
+	// 100,000.
+	QueueLimit int
+	Logger     *slog.Logger
+	Events     Events
 }
 
-// Events tell what happens. Each may be nil; none may block.
+// Events holds callbacks for metrics and logging. Any of them may be nil, and none may block.
 type Events struct {
-	// Loaded: a shard was loaded, in took by the clock of Env.
+	// Loaded is called when a shard has been loaded. took is measured with the clock of Env.
 	Loaded func(partition int32, records int, took time.Duration)
-	// Failed: a shard could not be loaded, or its machine was dropped because an append failed or it panicked.
+	// Failed is called when a shard could not be loaded, or when its machine was dropped after a failed append or a
+	// panic.
 	Failed func(partition int32, err error)
-	// Appended: a batch of so many records, the decisions of so many steps, was given to the log.
+	// Appended is called after each append to the log, with the number of records and of the steps that produced them.
 	Appended func(partition int32, records, steps int)
-	// Retrying: a message such as a transaction marker could not be delivered. The machine decides whether to resend it. attrs are slog attributes.
+	// Retrying is called when a message, such as a transaction marker, could not be delivered. The machine decides
+	// whether to resend it. attrs are slog attributes.
 	Retrying func(operation string, err error, attrs ...any)
 }

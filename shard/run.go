@@ -12,26 +12,28 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// The loop runs inline, on the goroutine that brought an input, or is handed over to a goroutine of its own. Inline a heartbeat
-// needs no other thread; but that goroutine's connection has more requests, so it hands the loop over after inlineTurns.
+// The loop runs either inline, on the goroutine that submitted an input, or on a goroutine of its own. Running inline
+// saves a goroutine switch for requests such as heartbeats. But the submitter's connection has other requests to serve,
+// so the submitter hands the loop over after maxInlineIterations.
 const (
-	inline      = true
-	handedOver  = false
-	inlineTurns = 4
+	inline              = true
+	handedOver          = false
+	maxInlineIterations = 4
 )
 
-// run is the loop: it takes what is queued, turn by turn, until nothing is. The caller has claimed it.
+// run is the event loop. Each iteration processes everything that is queued, and run returns when the queue is empty.
+// The caller must have claimed the loop (claimLoop).
 func (s *shard) run(inline bool) {
-	for turns := 0; ; turns++ {
-		if inline && turns == inlineTurns {
+	for iterations := 0; ; iterations++ {
+		if inline && iterations == maxInlineIterations {
 			go s.run(handedOver)
 			return
 		}
 		s.mu.Lock()
 		switch {
-		case s.state == ended:
+		case s.state == unloaded:
 			s.mu.Unlock()
-			s.finish()
+			s.shutdown()
 			return
 		case s.writeError != nil:
 			err := s.writeError
@@ -47,7 +49,7 @@ func (s *shard) run(inline bool) {
 		inputs, fire := s.queue, s.alarmFired
 		s.queue, s.alarmFired, s.spareQueue = s.spareQueue[:0], false, nil
 		s.mu.Unlock()
-		if err := s.turn(inputs, fire); err != nil {
+		if err := s.iterate(inputs, fire); err != nil {
 			s.dropMachine(err)
 			return
 		}
@@ -59,20 +61,20 @@ func (s *shard) run(inline bool) {
 	}
 }
 
-// turn gives the machine all inputs, fires timers if the alarm has gone off, and appends what was decided. An error means that
-// the machine must be dropped.
-func (s *shard) turn(inputs []queued, fire bool) (err error) {
+// iterate runs one iteration: it steps the machine through all inputs, fires the due timers if the alarm has gone off,
+// and appends the resulting records. After an error, the machine must be dropped.
+func (s *shard) iterate(inputs []queued, fire bool) (err error) {
 	next := 0
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 		if err != nil {
-			s.putBack(inputs[next:])
+			s.requeue(inputs[next:])
 		}
 	}()
 	now := s.host.o.Env.Clock.Now()
-	if err := s.takePublished(now); err != nil {
+	if err := s.stepPublished(now); err != nil {
 		return err
 	}
 	for next < len(inputs) {
@@ -85,8 +87,8 @@ func (s *shard) turn(inputs []queued, fire bool) (err error) {
 			return err
 		}
 	}
-	// Timers come after the inputs. While the log took nothing, heartbeats that came in time may have waited here; nobody is to lose
-	// his session for that.
+	// Timers fire after the inputs. If an append has stalled the loop, heartbeats that arrived in time may have been
+	// waiting in the queue, and their sessions must not expire because of the stall.
 	if fire {
 		if err := s.fireTimers(now); err != nil {
 			return err
@@ -95,12 +97,12 @@ func (s *shard) turn(inputs []queued, fire bool) (err error) {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.finishTurn(now)
+	s.finishIteration(now)
 	return nil
 }
 
-// takePublished gives the machine what Host.Publish was last called with, unless it has that already.
-func (s *shard) takePublished(now time.Time) error {
+// stepPublished passes the latest value of Host.Publish to the machine, unless the machine has already seen it.
+func (s *shard) stepPublished(now time.Time) error {
 	v := s.host.published.Load()
 	if v == s.published {
 		return nil
@@ -109,50 +111,52 @@ func (s *shard) takePublished(now time.Time) error {
 	return s.apply(now, s.machine.Step(now, 0, *v))
 }
 
-// putBack returns inputs that the machine has not seen to the queue, where dropMachine answers them.
-func (s *shard) putBack(rest []queued) {
+// requeue returns unprocessed inputs to the front of the queue, where dropMachine finds them.
+func (s *shard) requeue(unprocessed []queued) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queue = append(append([]queued(nil), rest...), s.queue...)
+	s.queue = append(append([]queued(nil), unprocessed...), s.queue...)
 }
 
-// handle gives the machine one input.
+// handle processes one queued input or marker.
 func (s *shard) handle(now time.Time, in queued) error {
-	if in.done != nil && s.hasNoRoomFor(in.input) {
-		s.answers = append(s.answers, answer{waitsFor: s.logEnd, asker: asker{done: in.done}, err: coordinatorCode(kafkaproto.ErrKafkaStorageError)})
+	if in.done != nil && s.diskFullFor(in.input) {
+		s.replies = append(s.replies, pendingReply{requiredOffset: s.logEnd, caller: caller{done: in.done}, err: coordinatorCode(kafkaproto.ErrKafkaStorageError)})
 		return nil
 	}
 	if in.outcome {
-		s.unanswered.Add(-1)
+		s.inFlight.Add(-1)
 	}
 	var t machine.Ticket
 	if in.done != nil {
-		s.lastTicket++
-		t = s.lastTicket
-		s.tickets[t] = asker{in.done, in.continued}
+		s.lastRequestID++
+		t = s.lastRequestID
+		s.callers[t] = caller{in.done, in.continued}
 	}
 	if in.marker != nil {
 		return s.appendMarker(now, t, in.marker)
 	}
-	if in.in != nil && s.part.TxnState(in.in.ProducerID, in.in.ProducerEpoch) != partition.TxnOpen {
-		s.noteAnswer(t, nil, kafkaproto.ErrInvalidTxnState.With("the transaction has ended"))
+	if in.txn != nil && s.part.TxnState(in.txn.ProducerID, in.txn.ProducerEpoch) != partition.TxnOpen {
+		s.addReply(t, nil, kafkaproto.ErrInvalidTxnState.With("the transaction has ended"))
 		return nil
 	}
-	s.currentTicket = t // if this fails, it was the fault of this input
+	s.currentRequestID = t // a failure from here on is blamed on this input
 	err := s.apply(now, s.machine.Step(now, t, in.input))
 	if err == nil {
-		s.currentTicket = 0
+		s.currentRequestID = 0
 	}
 	return err
 }
 
-// hasNoRoomFor tells whether the input would have something written while the disk is full: see Options.Writes.
-func (s *shard) hasNoRoomFor(input any) bool {
+// diskFullFor reports whether the disk is full and the input would write records. See Options.Writes.
+func (s *shard) diskFullFor(input any) bool {
 	writes := s.host.o.Writes
 	return writes != nil && input != nil && writes(input) && s.part.Full()
 }
 
-// apply carries out what a machine has decided: records are gathered and replayed, answers and messages noted, timers set.
+// apply carries out the result of a step: it buffers and replays the records, buffers the replies and messages, and
+// sets the timers. The records come first, so that s.logEnd includes them when it becomes the required offset of the
+// replies and messages.
 func (s *shard) apply(now time.Time, r machine.Result[machine.Record]) error {
 	if len(r.Sends) > 0 && s.host.o.Courier == nil {
 		return errNoCourier
@@ -162,29 +166,29 @@ func (s *shard) apply(now time.Time, r machine.Result[machine.Record]) error {
 		p = *r.Producer
 	}
 	for records := r.Records; len(records) > 0; {
-		part := records
+		chunk := records
 		if r.Loose {
-			part = firstPart(records)
+			chunk = firstChunk(records)
 		}
 		s.unappended.awaited = s.unappended.awaited || !r.Unawaited
-		if err := s.write(now, part, p); err != nil {
+		if err := s.write(now, chunk, p); err != nil {
 			return err
 		}
-		if records = records[len(part):]; len(records) > 0 {
+		if records = records[len(chunk):]; len(records) > 0 {
 			if err := s.flush(); err != nil {
 				return err
 			}
 		}
 	}
 	for _, reply := range r.Replies {
-		s.noteAnswer(reply.Ticket, reply.Value, reply.Err)
+		s.addReply(reply.Ticket, reply.Value, reply.Err)
 	}
 	for _, n := range r.Notes {
 		s.host.log.Info(n.Text, n.Attrs...)
 	}
 	for _, send := range r.Sends {
-		s.sends = append(s.sends, waitingSend{
-			waitsFor: s.logEnd, continued: s.host.o.Courier.Precedes(s.part, send.To), send: send,
+		s.sends = append(s.sends, pendingSend{
+			requiredOffset: s.logEnd, continued: s.host.o.Courier.Precedes(s.part, send.To), send: send,
 		})
 	}
 	for _, t := range r.Timers {
@@ -193,7 +197,8 @@ func (s *shard) apply(now time.Time, r machine.Result[machine.Record]) error {
 	return nil
 }
 
-// write gathers records that are written all or none, and replays them.
+// write buffers records that must be written atomically, and replays them into the machine with the offsets that they
+// will get.
 func (s *shard) write(now time.Time, records []machine.Record, p machine.Producer) error {
 	if err := s.unappended.add(records, p, kafkaproto.Timestamp(now.UnixMilli())); err != nil {
 		return err
@@ -207,15 +212,15 @@ func (s *shard) write(now time.Time, records []machine.Record, p machine.Produce
 	return nil
 }
 
-// noteAnswer keeps an answer until the end of the turn. An unknown ticket was answered before, or belongs to an input that nobody
-// waits for.
-func (s *shard) noteAnswer(t machine.Ticket, value any, err error) {
-	who, ok := s.tickets[t]
+// addReply buffers a reply until the end of the iteration. It ignores an unknown request ID, which belongs to a request
+// that already has its reply, or to an input that expects none.
+func (s *shard) addReply(t machine.Ticket, value any, err error) {
+	c, ok := s.callers[t]
 	if !ok {
 		return
 	}
-	delete(s.tickets, t)
-	s.answers = append(s.answers, answer{waitsFor: s.logEnd, asker: who, value: value, err: err})
+	delete(s.callers, t)
+	s.replies = append(s.replies, pendingReply{requiredOffset: s.logEnd, caller: c, value: value, err: err})
 }
 
 func (s *shard) flushIfLarge() error {
@@ -225,7 +230,10 @@ func (s *shard) flushIfLarge() error {
 	return s.flush()
 }
 
-// flush appends what was gathered.
+// flush appends the buffered records to the log. It does not wait for them to be synced or replicated.
+//
+// The append is marked as unawaited, which lets the log delay its sync, in two cases: all steps have allowed that, or a
+// continued reply or message is about to cause another append, whose sync covers both.
 func (s *shard) flush() error {
 	if s.unappended.empty() {
 		return nil
@@ -246,7 +254,9 @@ func (s *shard) flush() error {
 	return nil
 }
 
-// append gives batches to the log, where they must get the offsets from base to s.logEnd.
+// append passes batches to the log, which must assign them the offsets from base up to s.logEnd. The machine has
+// already replayed the records with those offsets. Any other offsets mean that another writer has appended records that
+// the machine has not seen, so the machine must be reloaded.
 func (s *shard) append(base kafkaproto.Offset, r partition.CoordinatorAppend) error {
 	incarnation, end := s.incarnation, s.logEnd
 	r.Epoch, r.Inline = s.epoch, true
@@ -264,51 +274,53 @@ func (s *shard) append(base kafkaproto.Offset, r partition.CoordinatorAppend) er
 		return err
 	}
 	if got != base || next != s.logEnd {
-		return fmt.Errorf("%w (at %d to %d, expected %d to %d)", errOutOfStep, got, next, base, s.logEnd)
+		return fmt.Errorf("%w (at %d to %d, expected %d to %d)", errUnexpectedLogEnd, got, next, base, s.logEnd)
 	}
 	return nil
 }
 
-// isContinued returns whether answers or messages of this turn leave when the records from base on are written. What follows them is flushed
-// with these records.
+// isContinued reports whether a continued reply or message of this iteration waits for the records from offset base on.
+// The append that it causes is synced together with these records.
 func (s *shard) isContinued(base kafkaproto.Offset) bool {
-	return slices.ContainsFunc(s.answers, func(a answer) bool { return a.continued && a.waitsFor > base }) ||
-		slices.ContainsFunc(s.sends, func(w waitingSend) bool { return w.continued && w.waitsFor > base })
+	return slices.ContainsFunc(s.replies, func(r pendingReply) bool { return r.continued && r.requiredOffset > base }) ||
+		slices.ContainsFunc(s.sends, func(w pendingSend) bool { return w.continued && w.requiredOffset > base })
 }
 
-// finishTurn lets answers go that need not wait, keeps the others until their records are committed, and sets the alarm.
-func (s *shard) finishTurn(now time.Time) {
-	due := s.committedAnswers()
+// finishIteration releases the replies whose records are already committed, parks the other replies and all messages,
+// and sets the alarm.
+func (s *shard) finishIteration(now time.Time) {
+	due := s.committedReplies()
 	s.mu.Lock()
-	// If a write has failed, the offsets that the answers wait for may be given to other records. So nothing of this turn may wait;
-	// dropMachine or finish, which is next, answers.
-	failed := s.writeError != nil || s.state == ended
-	waiting := len(s.answers) - due + len(s.sends)
+	// After a failed write, the log may reuse the offsets that these replies wait for, and writeFailed has already
+	// scanned the parked replies. After unload, no high watermark update would release them. In both cases nothing may
+	// be parked. The loop calls dropMachine or shutdown next, which fails the replies.
+	failed := s.writeError != nil || s.state == unloaded
+	waiting := len(s.replies) - due + len(s.sends)
 	if !failed {
-		for _, a := range s.answers[due:] {
-			a.deadline = now.Add(s.host.o.CommitTimeout)
-			s.waitingAnswers = append(s.waitingAnswers, a)
+		for _, r := range s.replies[due:] {
+			r.deadline = now.Add(s.host.o.CommitTimeout)
+			s.parkedReplies = append(s.parkedReplies, r)
 		}
-		s.waitingSends = append(s.waitingSends, s.sends...)
+		s.parkedSends = append(s.parkedSends, s.sends...)
 	}
 	s.mu.Unlock()
 	if failed {
 		return
 	}
-	for i := range s.answers[:due] {
-		a := &s.answers[i]
-		done := a.done
-		a.done = nil // a panic below must not have it called again
-		done(a.value, a.err)
+	for i := range s.replies[:due] {
+		r := &s.replies[i]
+		done := r.done
+		r.done = nil // after a panic, clearMachine must not call it again
+		done(r.value, r.err)
 	}
-	s.answers, s.sends = reuse(s.answers), reuse(s.sends)
+	s.replies, s.sends = reuse(s.replies), reuse(s.sends)
 	if waiting > 0 {
-		s.release(inline) // the records may be written or committed already
+		s.release(inline) // the records may have been written or committed before the replies were parked
 	}
 	s.setAlarm(now)
 }
 
-// reuse empties a list and keeps its memory, unless that is large.
+// reuse empties a slice and keeps its memory, unless it is large.
 func reuse[T any](list []T) []T {
 	clear(list)
 	if cap(list) > 4096 {
@@ -317,18 +329,19 @@ func reuse[T any](list []T) []T {
 	return list[:0]
 }
 
-// committedAnswers counts the answers of the turn whose records are committed. They come first: answers are in the order of what
-// they wait for.
-func (s *shard) committedAnswers() int {
-	n := len(s.answers)
+// committedReplies returns how many replies of this iteration depend only on committed records. They form a prefix of
+// s.replies, which is ordered by required offset. The partition is queried only if the cached high watermark is too
+// low.
+func (s *shard) committedReplies() int {
+	n := len(s.replies)
 	if planted.Is(planted.AnswersEarly) {
 		return n
 	}
-	if n > 0 && s.answers[n-1].waitsFor > s.highWatermark {
+	if n > 0 && s.replies[n-1].requiredOffset > s.highWatermark {
 		if high, err := s.part.Committed(s.epoch); err == nil {
 			s.highWatermark = max(s.highWatermark, high)
 		}
-		for n > 0 && s.answers[n-1].waitsFor > s.highWatermark {
+		for n > 0 && s.replies[n-1].requiredOffset > s.highWatermark {
 			n--
 		}
 	}

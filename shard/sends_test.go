@@ -15,17 +15,17 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// post is a courier that hands messages to the test.
+// post is a Courier that hands messages to the test.
 type post chan delivery
 
 type delivery struct {
 	send machine.Send
-	done func(answer any, err error)
+	done func(resp any, err error)
 }
 
 func (p post) Deliver(sends []machine.Send, _ bool, done func(int, any, error)) {
 	for i, s := range sends {
-		p <- delivery{s, func(answer any, err error) { done(i, answer, err) }}
+		p <- delivery{s, func(resp any, err error) { done(i, resp, err) }}
 	}
 }
 
@@ -53,7 +53,7 @@ func withPost(n *node) post {
 	return p
 }
 
-func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing.T) {
+func TestMessageWaitsForCommitWithoutTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail = withPost(n) })
@@ -62,7 +62,7 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 		posted := n.submit(0, letter("a"))
 		n.parked(0, 1)
 		n.advance(time.Minute)
-		posted.fails(kafkaproto.ErrCoordinatorNotAvailable) // an answer does not wait that long
+		posted.fails(kafkaproto.ErrCoordinatorNotAvailable) // the reply times out, unlike the message
 		mail.nothing(t)
 		release()
 		d := mail.next(t)
@@ -70,37 +70,37 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 			t.Errorf("sent %v, want %v", d.send, want)
 		}
 		d.done("thanks", nil)
-		testwait.Idle(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+		testwait.Idle(t, "the machine knows", func() bool { return n.request(0, get("letter a")) == "thanks" })
 	})
 }
 
-// neighbours is a post to places that the coordinator's records precede.
-type neighbours struct{ post }
+// localPost is a post whose destinations share the coordinator's write-ahead log.
+type localPost struct{ post }
 
-func (neighbours) Precedes(*partition.Partition, machine.Place) bool { return true }
+func (localPost) Precedes(*partition.Partition, machine.Place) bool { return true }
 
-func TestWhatIsContinuedLeavesWhenItsRecordsAreWritten(t *testing.T) {
+func TestContinuedRepliesAndMessagesAreReleasedOnWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) {
 			mail = withPost(n)
-			n.options.Courier = neighbours{mail}
+			n.options.Courier = localPost{mail}
 		})
 		n.topic(1)
 		release := n.holdSyncs()
 		posted := n.submit(0, letter("a"))
 		mail.next(t)
-		n.parked(0, 1) // the answer waits for the sync, though the message has left
-		continued := &reply{t: t, ch: make(chan answered, 2)}
-		n.host.SubmitContinued(0, set{"key", "x"}, func(value any, err error) { continued.ch <- answered{value, err} })
+		n.parked(0, 1) // the reply waits for the sync, although the message was sent
+		continued := &reply{t: t, ch: make(chan result, 2)}
+		n.host.SubmitContinued(0, set{"key", "x"}, func(value any, err error) { continued.ch <- result{value, err} })
 		continued.ok(int64(1))
 		release()
-		n.submit(0, set{"key", "y"}).ok(int64(2)) // which is flushed with all before it
+		n.submit(0, set{"key", "y"}).ok(int64(2)) // its sync covers all earlier records
 		posted.ok("posted")
 	})
 }
 
-func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
+func TestFullQueueAcceptsOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail, n.options.QueueLimit = withPost(n), 3 })
@@ -109,7 +109,7 @@ func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
 		d := mail.next(t)
 		n.submit(0, wait("bell"))
 		n.submit(0, wait("bell"))
-		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the place is taken
+		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the message in flight occupies the slot
 		d.done("thanks", nil)
 		testwait.Idle(t, "the machine knows", func() bool {
 			a := n.submit(0, get("letter a")).wait()
@@ -118,7 +118,7 @@ func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
 	})
 }
 
-func TestAnOutcomeIsOnlyForTheMachineThatSent(t *testing.T) {
+func TestOutcomeForDroppedMachineIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail = withPost(n) })
@@ -126,17 +126,17 @@ func TestAnOutcomeIsOnlyForTheMachineThatSent(t *testing.T) {
 		n.submit(0, letter("a")).ok("posted")
 		first := mail.next(t)
 		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-		second := mail.next(t) // the next machine finds in its log what is to be sent
+		second := mail.next(t) // the next machine derives from the log what to send
 		first.done("too late", nil)
 		n.lead(1)
 		third := mail.next(t)
 		second.done("too late", nil)
-		if got := n.ask(0, get("letter a")); got != "open" {
+		if got := n.request(0, get("letter a")); got != "open" {
 			t.Errorf("the letter is %q", got)
 		}
 		third.done("thanks", nil)
-		testwait.Idle(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
-		testwait.Idle(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
+		testwait.Idle(t, "the machine knows", func() bool { return n.request(0, get("letter a")) == "thanks" })
+		testwait.Idle(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].inFlight.Load() == 0 })
 	})
 }
 
@@ -151,7 +151,7 @@ func TestAMachineThatSendsWithoutACourierFails(t *testing.T) {
 	})
 }
 
-// lossyPost loses messages and answers, and brings the rest sooner or later.
+// lossyPost loses some messages and responses, and delivers the others after a random delay.
 type lossyPost struct {
 	mu       sync.Mutex
 	rng      *rand.Rand
@@ -168,32 +168,32 @@ func (p *lossyPost) Deliver(sends []machine.Send, _ bool, done func(int, any, er
 		if luck > 1 {
 			p.received[s]++
 		}
-		tell := func() {
-			if luck <= 3 { // 2 and 3: only the answer is lost
+		report := func() {
+			if luck <= 3 { // 2 and 3: only the response is lost
 				done(i, nil, errLost)
 				return
 			}
 			done(i, "thanks", nil)
 		}
 		if luck == 9 {
-			go tell()
+			go report()
 			continue
 		}
-		time.AfterFunc(wait, tell)
+		time.AfterFunc(wait, report)
 	}
 }
 
 func (*lossyPost) Precedes(*partition.Partition, machine.Place) bool { return false }
 
-// check holds what was received against the letters in the logs: all that are there arrived, and none that isn't.
+// check verifies that exactly the letters in the logs were received.
 func (p *lossyPost) check(t *testing.T, n *node) {
 	letters := map[string]bool{}
 	for i := range int32(2) {
 		testwait.Until(t, fmt.Sprintf("all letters of partition %d are answered", i), func() bool {
-			a := n.submit(i, unanswered{}).wait()
+			a := n.submit(i, countUnacked{}).wait()
 			return a.err == nil && a.value == 0
 		})
-		for _, key := range n.ask(i, allLetters{}).([]string) {
+		for _, key := range n.request(i, allLetters{}).([]string) {
 			letters[key] = true
 		}
 	}
@@ -208,7 +208,7 @@ func (p *lossyPost) check(t *testing.T, n *node) {
 		}
 	}
 	for key := range letters {
-		if p.received[machine.Send{To: mailPlace, Message: key}] == 0 {
+		if p.received[machine.Send{To: mailDestination, Message: key}] == 0 {
 			t.Errorf("letter %s was never received", key)
 		}
 	}

@@ -12,97 +12,113 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// state is where a shard stands.
+// state is a shard's lifecycle state, like CoordinatorState in Kafka's runtime.
 type state int
 
 const (
-	loading state = iota // a machine is being made of the log, or is about to be
-	failing              // that has failed, and is tried again later
+	loading    state = iota // the log is being replayed, or is about to be
+	backingOff              // the machine has failed repeatedly, and a reload is scheduled
 	active
-	ended // this node does not lead in that epoch any more
+	unloaded // this node no longer leads in the shard's epoch; final
 )
 
-// shard is a partition that this node leads in one leader epoch, and its machine.
+// shard runs the machine of one partition for one leader epoch of this node. Kafka's counterpart is
+// CoordinatorRuntime's CoordinatorContext.
 //
-// An input goes this way:
+// A request takes these steps:
 //
-//  1. submit puts it into the queue. If no goroutine runs the loop, this one does, inline (run).
-//  2. A turn takes the whole queue. For each input the machine decides (Step), and its records are replayed into it at once.
-//  3. At the end of the turn the records of all steps go to the log as few batches (flush).
-//  4. Each answer notes where the log ended at its step. It leaves when the high watermark has got there (finishTurn,
-//     highWatermarkMoved). So do messages to other nodes.
+//  1. submit queues it. If no goroutine is running the loop, the submitter runs it inline (run).
+//  2. An iteration takes the whole queue. For each input it calls Machine.Step and immediately replays the resulting
+//     records into the machine, so that the next step sees their effect.
+//  3. At the end of the iteration, flush appends the records of all steps to the log in as few batches as possible.
+//  4. Each reply carries a required offset: the log end offset after its step. It is parked until the high watermark
+//     reaches that offset (finishIteration, release). Messages to other partitions wait in the same way.
 //
-// What follows from that:
+// The machine's state thus runs ahead of the committed log, but no client can observe uncommitted state. For example,
+// the log end offset and the high watermark are both 10, and one iteration handles three requests:
 //
-//   - A machine has replayed records that the log may still refuse, or fail to write. It can't take them back. So it is dropped, and
-//     a new one is made of the log (dropMachine).
-//   - After a failed write the log gives the same offsets to other records. Whoever waits for such an offset must be refused before
-//     (writeFailed), or somebody else's record would acknowledge his.
-//   - An answer without records of its own may rest on what others have written: it waits for them, too.
-//   - Where the receiver of an answer or a message does nothing but append to the same write-ahead log, the order of writes is the order
-//     in which they become durable. So it is continued: it leaves when the records are written (Precedes), and one sync serves both.
-//   - An answer may leave on the storage engine's goroutine. Whoever gets one must not submit anything there: that may append, and
-//     wait for the engine.
+//	request                 records   required offset   released
+//	A: fetch offsets        none      10                immediately
+//	B: commit two offsets   10, 11    12                at high watermark 12
+//	C: fetch offsets        none      12                at high watermark 12
 //
-// The goroutine that has set running owns the fields below the blank line after waiter. mu is held for moments only, and nothing
-// outside of this package is called with it held.
+// C writes nothing, but it has seen B's records, which a failover could still truncate, so it waits like B. Kafka
+// instead serves reads from a snapshot of the state at the last committed offset.
+//
+// This design has four consequences:
+//
+//   - The machine has replayed records that the log may still reject or fail to write, and it has no snapshots to roll
+//     back to. After such a failure the shard drops the machine and loads a new one from the log (dropMachine).
+//   - After a failed write, the log reuses the offsets. If offsets 10 and 11 are assigned to other records and
+//     committed, B would be acknowledged although its records are lost. So writeFailed fails B and C before the log
+//     continues.
+//   - If the receiver of a reply or message only appends to the same write-ahead log, and neither partition has other
+//     replicas, its append cannot become durable before the coordinator's records. Such a reply or message is called
+//     continued. It is released as soon as the records are written, and one sync covers both writes
+//     (Partition.Precedes).
+//   - A reply may be released on the storage engine's goroutine. Its callback must not submit an input, because that
+//     may append and then wait for the engine.
+//
+// Locking: mu guards the fields from state to parkedSends. The goroutine that has set running owns the fields from
+// machine on, and sets part and waiter during the first load. mu is held only briefly, and never while calling the
+// machine, the partition or a callback.
 type shard struct {
-	host       *Host
-	id         kafkaproto.TopicPartition
-	epoch      kafkaproto.LeaderEpoch
-	unanswered atomic.Int64 // inputs without an answer, and messages without an outcome
+	host     *Host
+	id       kafkaproto.TopicPartition
+	epoch    kafkaproto.LeaderEpoch
+	inFlight atomic.Int64 // requests without a reply plus messages without an outcome
 
-	mu             sync.Mutex
-	state          state
-	running        bool // a goroutine runs the loop, or loads
-	queue          []queued
-	alarmFired     bool
-	writeError     error             // records were given to the log, and could not be written
-	incarnation    uint64            // how many machines were dropped
-	writtenTo      kafkaproto.Offset // the end of what is written of the present machine's records, as far as that is known
-	waitingAnswers []answer          // for the high watermark, in order
-	waitingSends   []waitingSend     // the same, of the present machine
-	part           *partition.Partition
-	waiter         *partition.Waiter // nil until the first load
+	mu            sync.Mutex
+	state         state
+	running       bool // a goroutine is running the loop or loading
+	queue         []queued
+	alarmFired    bool
+	writeError    error             // why the log failed to write records that it had accepted
+	incarnation   uint64            // number of machines dropped; identifies the current one
+	writtenTo     kafkaproto.Offset // the current machine's records are known to be written up to here
+	parkedReplies []pendingReply    // waiting for the high watermark, ordered by requiredOffset
+	parkedSends   []pendingSend     // likewise, but only those of the current machine
+	part          *partition.Partition
+	waiter        *partition.Waiter // nil until the first load
 
-	machine       Machine
-	published     *any // what the machine has seen of Host.Publish
-	tickets       map[machine.Ticket]asker
-	lastTicket    machine.Ticket
-	currentTicket machine.Ticket    // of the input that the machine is looking at
-	logEnd        kafkaproto.Offset // with the records in unappended
-	highWatermark kafkaproto.Offset // as last seen
-	unappended    batches
-	answers       []answer      // of this turn
-	sends         []waitingSend // of this turn
-	spareQueue    []queued      // memory for the next queue
-	timers        timers
-	alarm         alarm
-	retry         retry
+	machine          Machine
+	published        *any // the last value of Host.Publish that the machine has seen
+	callers          map[machine.Ticket]caller
+	lastRequestID    machine.Ticket
+	currentRequestID machine.Ticket    // the request that the machine is processing; 0 if none
+	logEnd           kafkaproto.Offset // the log end offset, including the records in unappended
+	highWatermark    kafkaproto.Offset // cached, so it may lag
+	unappended       batches
+	replies          []pendingReply // produced by the current iteration
+	sends            []pendingSend  // produced by the current iteration
+	spareQueue       []queued       // reusable memory for the next queue
+	timers           timers
+	alarm            alarm
+	reload           reloadBackoff
 }
 
-// queued is one input, or a marker.
+// queued is an entry of a shard's queue: an input or a transaction marker.
 type queued struct {
 	input   any
-	in      *partition.VerifyRequest // the transaction that the input's records are to be part of; nil: none
+	txn     *partition.VerifyRequest // the transaction that the input's records belong to; nil if none
 	marker  *partition.Marker
-	done    func(any, error) // nil: not answered
-	outcome bool             // input is a machine.Outcome, for the present machine only
-	// continued: the answer may leave when the records are written; see SubmitContinued.
+	done    func(any, error) // nil if no reply is expected
+	outcome bool             // input is a machine.Outcome, valid for the current machine only
+	// continued allows the reply to be released as soon as the records are written. See Host.SubmitContinued.
 	continued bool
 }
 
-// asker waits for the answer to an input.
-type asker struct {
+// caller is the submitter of a request, which waits for the reply.
+type caller struct {
 	done      func(any, error)
 	continued bool
 }
 
-// answer leaves when the high watermark has reached an offset.
-type answer struct {
-	waitsFor kafkaproto.Offset
-	deadline time.Time
-	asker
+// pendingReply is a reply that is released when the high watermark reaches requiredOffset, or fails at its deadline.
+type pendingReply struct {
+	requiredOffset kafkaproto.Offset
+	deadline       time.Time
+	caller
 	value any
 	err   error
 }
@@ -114,16 +130,16 @@ func newShard(h *Host, id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoc
 	return s
 }
 
-// submit queues an input, and runs the loop if nobody does.
+// submit queues a request, and runs the loop inline unless another goroutine is running it.
 func (s *shard) submit(in queued) {
-	if err := s.reservePlace(); err != nil {
+	if err := s.reserveSlot(); err != nil {
 		in.done(nil, err)
 		return
 	}
 	done := in.done
-	in.done = func(value any, err error) { s.callBack(done, value, err) }
+	in.done = func(value any, err error) { s.complete(done, value, err) }
 	s.mu.Lock()
-	if err := s.whyUnavailable(); err != nil {
+	if err := s.unavailableError(); err != nil {
 		s.mu.Unlock()
 		in.done(nil, err)
 		return
@@ -136,9 +152,10 @@ func (s *shard) submit(in queued) {
 	}
 }
 
-// callBack gives an answer to whoever asked. The goroutine may be the storage engine's, which must survive a panic in there.
-func (s *shard) callBack(done func(any, error), value any, err error) {
-	s.unanswered.Add(-1)
+// complete passes a reply to the submitter's callback. It recovers from a panic in the callback, because it may be
+// running on the storage engine's goroutine, which must survive.
+func (s *shard) complete(done func(any, error), value any, err error) {
+	s.inFlight.Add(-1)
 	defer func() {
 		if p := recover(); p != nil {
 			s.host.log.Error("panic in a coordinator response callback", "topic", s.host.o.Topic,
@@ -148,17 +165,18 @@ func (s *shard) callBack(done func(any, error), value any, err error) {
 	done(value, err)
 }
 
-// reservePlace counts one more input, unless there are too many.
-func (s *shard) reservePlace() error {
-	if s.unanswered.Add(1) > int64(s.host.o.QueueLimit) {
-		s.unanswered.Add(-1)
+// reserveSlot counts a new request against Options.QueueLimit, or returns an error if the limit is reached.
+func (s *shard) reserveSlot() error {
+	if s.inFlight.Add(1) > int64(s.host.o.QueueLimit) {
+		s.inFlight.Add(-1)
 		return kafkaproto.ErrCoordinatorNotAvailable.With("coordinator queue is full (%d requests)", s.host.o.QueueLimit)
 	}
 	return nil
 }
 
-// whyUnavailable is the error for an input that can't be taken; nil if it can. mu is held.
-func (s *shard) whyUnavailable() error {
+// unavailableError returns the error for a request in the shard's current state, or nil if the shard accepts requests.
+// s.mu must be held.
+func (s *shard) unavailableError() error {
 	switch s.state {
 	case active:
 		return nil
@@ -169,10 +187,11 @@ func (s *shard) whyUnavailable() error {
 	}
 }
 
-// queueUnanswered queues an input that nobody waits for, also while the shard is being loaded: the machine that is loaded gets it.
-func (s *shard) queueUnanswered(input any) {
+// queueNotification queues an input that expects no reply. Unlike a request, it is accepted during a load, and the
+// loaded machine receives it.
+func (s *shard) queueNotification(input any) {
 	s.mu.Lock()
-	if s.state == ended || len(s.queue) >= s.host.o.QueueLimit {
+	if s.state == unloaded || len(s.queue) >= s.host.o.QueueLimit {
 		s.mu.Unlock()
 		return
 	}
@@ -181,104 +200,115 @@ func (s *shard) queueUnanswered(input any) {
 	s.mu.Unlock()
 }
 
-// claimLoop makes the caller the one who runs the loop; false if another goroutine does. mu is held.
+// claimLoop makes the caller the owner of the loop. It returns false if another goroutine owns it, or if the shard is
+// waiting to reload. s.mu must be held.
 func (s *shard) claimLoop() bool {
-	if s.running || s.state == failing {
+	if s.running || s.state == backingOff {
 		return false
 	}
 	s.running = true
 	return true
 }
 
-// startLoop has a goroutine of its own run the loop, if none does. mu is held.
+// startLoop runs the loop on a new goroutine if it can be claimed. s.mu must be held.
 func (s *shard) startLoop() {
 	if s.claimLoop() {
 		go s.run(handedOver)
 	}
 }
 
-// end is called when this node does not lead the partition any more. Everybody who waits is told.
-func (s *shard) end() {
+// unload stops the shard when this node no longer leads the partition in the shard's epoch. It fails the parked replies
+// with NOT_COORDINATOR, although their records may still be committed by the next leader. The owner of the loop then
+// calls shutdown, which fails all other requests. If the loop has no owner, unload runs it.
+func (s *shard) unload() {
 	s.mu.Lock()
-	if s.state == ended {
+	if s.state == unloaded {
 		s.mu.Unlock()
 		return
 	}
-	s.state = ended
-	waiting := s.waitingAnswers
-	s.waitingAnswers, s.waitingSends = nil, nil
+	s.state = unloaded
+	waiting := s.parkedReplies
+	s.parkedReplies, s.parkedSends = nil, nil
 	run := !s.running
 	s.running = true
 	s.mu.Unlock()
-	refuseAll(waiting, kafkaproto.ErrNotCoordinator)
+	failReplies(waiting, kafkaproto.ErrNotCoordinator)
 	if run {
 		s.run(inline)
 	}
 }
 
-func refuseAll(answers []answer, err error) {
-	for _, a := range answers {
-		if a.done != nil {
-			a.done(nil, err)
+func failReplies(replies []pendingReply, err error) {
+	for _, r := range replies {
+		if r.done != nil {
+			r.done(nil, err)
 		}
 	}
 }
 
-// highWatermarkMoved is called by the partition when its high watermark or its leadership may have changed.
-func (s *shard) highWatermarkMoved() {
+// onHighWatermarkChange is called by the partition when its high watermark or its leadership may have changed.
+func (s *shard) onHighWatermarkChange() {
 	s.waiter.Arm()
 	s.release(handedOver)
 }
 
-// release lets those answers and messages go that need not wait any longer. With inline this goroutine may append and wait for the engine. The
-// high watermark is asked for by leader epoch: between two epochs of this node another one may have led and written.
+// release completes the parked replies and sends the parked messages that need not wait any longer. If inline is true,
+// the calling goroutine may append and wait for the storage engine.
+//
+// The high watermark is queried for the shard's leader epoch. If this node has lost and regained leadership, another
+// leader may have replaced the records at the awaited offsets, so the high watermark of a later epoch proves nothing
+// about them. The query then fails, and so do all parked replies.
 func (s *shard) release(inline bool) {
 	high, err := s.part.Committed(s.epoch)
 	s.mu.Lock()
-	due, incarnation := s.waitingAnswers, s.incarnation
+	due, incarnation := s.parkedReplies, s.incarnation
 	var sends []machine.Send
 	if err == nil {
-		due = s.dueAnswers(high)
-		sends = s.dueSends(high)
+		due = s.takeDueReplies(high)
+		sends = s.takeDueSends(high)
 	} else {
-		s.waitingAnswers = nil
+		s.parkedReplies = nil
 	}
 	s.mu.Unlock()
 	if err != nil {
-		refuseAll(due, coordinatorCode(err))
+		failReplies(due, coordinatorCode(err))
 		return
 	}
-	for _, a := range due {
-		a.done(a.value, a.err)
+	for _, r := range due {
+		r.done(r.value, r.err)
 	}
 	s.deliver(incarnation, sends, inline)
 }
 
-// dueAnswers takes out the answers that may leave: those whose records are committed, and those that are continued and written. mu is held.
-func (s *shard) dueAnswers(high kafkaproto.Offset) []answer {
-	all := s.waitingAnswers
+// takeDueReplies removes and returns the parked replies that may be released: those whose records are committed, and
+// continued ones whose records are written. The second kind can exist only while the log is written beyond the high
+// watermark. s.mu must be held.
+func (s *shard) takeDueReplies(high kafkaproto.Offset) []pendingReply {
+	all := s.parkedReplies
 	n := 0
-	for n < len(all) && all[n].waitsFor <= high {
+	for n < len(all) && all[n].requiredOffset <= high {
 		n++
 	}
-	due, rest := all[:n:n], all[n:]
+	due, parked := all[:n:n], all[n:]
 	if s.writtenTo > high {
-		rest = slices.DeleteFunc(rest, func(a answer) bool {
-			if a.continued && a.waitsFor <= s.writtenTo {
-				due = append(due, a)
+		parked = slices.DeleteFunc(parked, func(r pendingReply) bool {
+			if r.continued && r.requiredOffset <= s.writtenTo {
+				due = append(due, r)
 				return true
 			}
 			return false
 		})
 	}
-	if len(rest) == 0 {
-		rest = nil
+	if len(parked) == 0 {
+		parked = nil
 	}
-	s.waitingAnswers = rest
+	s.parkedReplies = parked
 	return due
 }
 
-// written is called by the log when records are written, up to an offset. If another goroutine has written them, the loop's may be gone.
+// written is called by the log when the records up to offset to have been written. It releases the continued replies
+// and messages that are parked, because the loop may have exited by now. It does so on a new goroutine, because the
+// caller may be the storage engine's writer, which must not block.
 func (s *shard) written(incarnation uint64, to kafkaproto.Offset) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,8 +316,8 @@ func (s *shard) written(incarnation uint64, to kafkaproto.Offset) {
 		return
 	}
 	s.writtenTo = to
-	if slices.ContainsFunc(s.waitingAnswers, func(a answer) bool { return a.continued }) ||
-		slices.ContainsFunc(s.waitingSends, func(w waitingSend) bool { return w.continued }) {
+	if slices.ContainsFunc(s.parkedReplies, func(r pendingReply) bool { return r.continued }) ||
+		slices.ContainsFunc(s.parkedSends, func(w pendingSend) bool { return w.continued }) {
 		go s.release(inline)
 	}
 }

@@ -22,18 +22,18 @@ import (
 
 var errNoSpace = error(syscall.ENOSPC)
 
-func TestAnAnswerWaitsUntilItsRecordsAreCommitted(t *testing.T) {
+func TestReplyWaitsForHighWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
 		release := n.holdSyncs()
 		write := n.submit(0, set{"a", "2"})
-		read := n.submit(0, get("a")) // has seen what is not committed
+		read := n.submit(0, get("a")) // reads uncommitted state
 		p := n.part(0)
 		testwait.Idle(t, "the record is written", func() bool { return p.Status().Written == 2 })
-		write.silent()
-		read.silent()
+		write.pending()
+		read.pending()
 		release()
 		write.ok(int64(1))
 		read.ok("2")
@@ -41,7 +41,7 @@ func TestAnAnswerWaitsUntilItsRecordsAreCommitted(t *testing.T) {
 	})
 }
 
-func TestAnAnswerWithoutRecordsIsGivenAtOnceWhenAllIsCommitted(t *testing.T) {
+func TestReadOfCommittedStateRepliesImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -66,7 +66,7 @@ func TestWithoutTheTopicThereIsNoCoordinator(t *testing.T) {
 		n.submit(-1, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable)
 		n.submit(2, get("a")).ok("")
 		id, _ := n.img.Topic(topicName)
-		n.happen(&controller.TopicDeleted{ID: id.ID})
+		n.applyEvents(&controller.TopicDeleted{ID: id.ID})
 		n.submit(2, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable)
 	})
 }
@@ -80,38 +80,38 @@ func TestAMachineIsLoadedFromItsLog(t *testing.T) {
 		}
 		n.submit(1, two{"k", "y"}).ok(int64(1))
 		n.restart(n.mem.CrashClone(vfs.CrashCloneCfg{}))
-		if got := n.ask(0, count{}); got != 100 {
+		if got := n.request(0, count{}); got != 100 {
 			t.Errorf("%v records were replayed, want 100", got)
 		}
-		if got := n.ask(1, get("k2")); got != "y" {
+		if got := n.request(1, get("k2")); got != "y" {
 			t.Errorf("k2 is %q, want y", got)
 		}
-		if got := n.ask(0, set{"100", "x"}); got != int64(100) {
+		if got := n.request(0, set{"100", "x"}); got != int64(100) {
 			t.Errorf("the next record has offset %v, want 100", got)
 		}
 	})
 }
 
-func TestAMachineKnowsTheNewestOfWhatWasPublished(t *testing.T) {
+func TestMachineSeesLatestPublishedValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.host.Publish(news("old"))
 		n.host.Publish(news("first"))
 		n.topic(2)
-		n.submit(0, told{}).ok("[first] 1")
+		n.submit(0, getPublished{}).ok("[first] 1")
 		n.host.Publish(news("second"))
 		n.host.Publish(news("third"))
-		n.submit(0, told{}).ok("[first third] 1")
-		n.submit(0, told{}).ok("[first third] 1")
+		n.submit(0, getPublished{}).ok("[first third] 1")
+		n.submit(0, getPublished{}).ok("[first third] 1")
 		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-		if got := n.ask(0, told{}); got != "[third] 1" {
+		if got := n.request(0, getPublished{}); got != "[third] 1" {
 			t.Errorf("the machine that was loaded anew knows %v", got)
 		}
-		n.submit(1, told{}).ok("[first third] 1")
+		n.submit(1, getPublished{}).ok("[first third] 1")
 	})
 }
 
-func TestRecordsOfOneTurnAreAppendedTogether(t *testing.T) {
+func TestRecordsOfOneIterationAreAppendedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var batches, steps atomic.Int64
 		n := startNode(t, nil)
@@ -119,7 +119,7 @@ func TestRecordsOfOneTurnAreAppendedTogether(t *testing.T) {
 		n.topic(1)
 		s := n.host.view.Load().shards[0]
 		s.mu.Lock()
-		s.running = true // the loop is ours: inputs gather
+		s.running = true // claim the loop, so that inputs accumulate
 		s.mu.Unlock()
 		var replies []*reply
 		for i := range 50 {
@@ -135,7 +135,7 @@ func TestRecordsOfOneTurnAreAppendedTogether(t *testing.T) {
 	})
 }
 
-func TestTransactionsAreLoadedAsTheyStand(t *testing.T) {
+func TestLoadRestoresTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -148,14 +148,14 @@ func TestTransactionsAreLoadedAsTheyStand(t *testing.T) {
 			p      machine.Producer
 			commit bool
 		}{{done, true}, {undone, false}} {
-			told := make(chan error, 1)
-			n.host.AppendMarker(0, markerOf(m.p, 7, m.commit), func(err error) { told <- err })
-			n.must(<-told)
+			done := make(chan error, 1)
+			n.host.AppendMarker(0, markerOf(m.p, 7, m.commit), func(err error) { done <- err })
+			n.must(<-done)
 		}
 		look := func() {
 			t.Helper()
 			for key, want := range map[string]string{"txn0": "", "txn1": "x", "txn2": "", "plain": "x"} {
-				if got := n.ask(0, get(key)); got != want {
+				if got := n.request(0, get(key)); got != want {
 					t.Errorf("%s is %q, want %q", key, got, want)
 				}
 			}
@@ -163,15 +163,15 @@ func TestTransactionsAreLoadedAsTheyStand(t *testing.T) {
 		look()
 		n.restart(n.mem.CrashClone(vfs.CrashCloneCfg{}))
 		look()
-		told := make(chan error, 1)
-		n.host.AppendMarker(0, markerOf(open, 8, true), func(err error) { told <- err })
-		n.must(<-told)
-		if got := n.ask(0, get("txn0")); got != "x" {
+		markerErr := make(chan error, 1)
+		n.host.AppendMarker(0, markerOf(open, 8, true), func(err error) { markerErr <- err })
+		n.must(<-markerErr)
+		if got := n.request(0, get("txn0")); got != "x" {
 			t.Errorf("txn0 is %q after its commit, want x", got)
 		}
-		told = make(chan error, 1)
-		n.host.AppendMarker(0, markerOf(done, 6, true), func(err error) { told <- err }) // of an older coordinator
-		if err := <-told; kafkaproto.Code(err) != kafkaproto.ErrTransactionCoordinatorFenced.Num {
+		markerErr = make(chan error, 1)
+		n.host.AppendMarker(0, markerOf(done, 6, true), func(err error) { markerErr <- err }) // from an older coordinator
+		if err := <-markerErr; kafkaproto.Code(err) != kafkaproto.ErrTransactionCoordinatorFenced.Num {
 			t.Errorf("a marker of an old coordinator: %v, want TRANSACTION_COORDINATOR_FENCED", err)
 		}
 		if len(n.failed()) > 0 {
@@ -180,21 +180,21 @@ func TestTransactionsAreLoadedAsTheyStand(t *testing.T) {
 	})
 }
 
-func TestAfterALostAppendTheMachineIsLoadedAnew(t *testing.T) {
+func TestRejectedAppendReloadsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
 		pending := n.submit(0, wait("bell"))
-		n.happen(n.changed(func(p *controller.Partition) { // two replicas must be in sync, and one is
+		n.applyEvents(n.changed(func(p *controller.Partition) { // the ISR has one replica, and the minimum is two
 			p.LeaderEpoch--
 			p.Replicas = []int32{1, 2}
 		})...)
-		n.happen(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: topicName},
+		n.applyEvents(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: topicName},
 			Key: "min.insync.replicas", Value: ptr("2")})
 		n.submit(0, set{"a", "2"}).fails(kafkaproto.ErrCoordinatorNotAvailable)
 		pending.fails(kafkaproto.ErrNotCoordinator)
-		if got := n.ask(0, get("a")); got != "1" {
+		if got := n.request(0, get("a")); got != "1" {
 			t.Errorf("a is %v after the append failed, want 1", got)
 		}
 		if len(n.failed()) != 1 || n.loaded() != "0:0 0:1" {
@@ -205,7 +205,7 @@ func TestAfterALostAppendTheMachineIsLoadedAnew(t *testing.T) {
 
 func ptr(s string) *string { return &s }
 
-func TestAFullDiskCostsTheRecordsThatWereNotWritten(t *testing.T) {
+func TestFullDiskFailsUnwrittenRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -215,13 +215,13 @@ func TestAFullDiskCostsTheRecordsThatWereNotWritten(t *testing.T) {
 		})
 		n.submit(0, set{"a", "2"}).fails(kafkaproto.ErrNotCoordinator)
 		n.faults.Change(func(h *env.FaultHooks) { h.WriteVAt = nil })
-		if got := n.ask(0, get("a")); got != "1" {
+		if got := n.request(0, get("a")); got != "1" {
 			t.Errorf("a is %v after the write failed, want 1", got)
 		}
 	})
 }
 
-func TestSomebodyElsesRecordsMakeTheMachineLoadAnew(t *testing.T) {
+func TestForeignAppendReloadsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -235,16 +235,16 @@ func TestSomebodyElsesRecordsMakeTheMachineLoadAnew(t *testing.T) {
 			Done: func(r partition.AppendResult) { done <- r }})
 		n.must((<-done).Err)
 		n.submit(0, set{"b", "2"}).fails(kafkaproto.ErrNotCoordinator)
-		if got := n.ask(0, get("a")); got != "foreign" {
+		if got := n.request(0, get("a")); got != "foreign" {
 			t.Errorf("a is %v, want what was written past the machine", got)
 		}
-		if got := n.ask(0, set{"c", "3"}); got != int64(3) { // the record of b is in the log
+		if got := n.request(0, set{"c", "3"}); got != int64(3) { // the record of b is in the log
 			t.Errorf("the next offset is %v, want 3", got)
 		}
 	})
 }
 
-func TestLeadershipThatGoesTakesTheAnswersAlong(t *testing.T) {
+func TestLostLeadershipFailsPendingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -257,10 +257,10 @@ func TestLeadershipThatGoesTakesTheAnswersAlong(t *testing.T) {
 		n.submit(0, get("a")).fails(kafkaproto.ErrNotCoordinator)
 		release()
 		n.lead(1)
-		if got := n.ask(0, get("a")); got != "1" {
+		if got := n.request(0, get("a")); got != "1" {
 			t.Errorf("a is %q, want 1: the record was in the log", got)
 		}
-		parked.silent()
+		parked.pending()
 	})
 }
 
@@ -272,7 +272,7 @@ func TestANewLeaderEpochIsANewShard(t *testing.T) {
 		joined := n.submit(0, wait("bell"))
 		n.lead(1)
 		joined.fails(kafkaproto.ErrNotCoordinator)
-		if got := n.ask(0, get("a")); got != "1" {
+		if got := n.request(0, get("a")); got != "1" {
 			t.Errorf("a is %q, want 1", got)
 		}
 		n.mu.Lock()
@@ -310,7 +310,7 @@ func TestTimersFireOnTheClock(t *testing.T) {
 	})
 }
 
-func TestAnAnswerThatIsNotCommittedInTimeIsGivenUp(t *testing.T) {
+func TestUncommittedReplyTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.options.CommitTimeout = 3 * time.Second })
 		n.topic(1)
@@ -322,7 +322,7 @@ func TestAnAnswerThatIsNotCommittedInTimeIsGivenUp(t *testing.T) {
 		n.parked(0, 2)
 		n.advance(time.Second)
 		first.fails(kafkaproto.ErrCoordinatorNotAvailable)
-		second.silent()
+		second.pending()
 		n.parked(0, 1)
 		n.advance(2 * time.Second)
 		second.fails(kafkaproto.ErrCoordinatorNotAvailable)
@@ -343,18 +343,18 @@ func TestTheQueueHasALimit(t *testing.T) {
 			waiting = append(waiting, n.submit(0, wait("bell")))
 		}
 		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable)
-		n.host.Tell(forget("a")) // what needs no answer still gets in
+		n.host.Tell(forget("a")) // a notification is still accepted
 		n.lead(1)
 		for _, w := range waiting {
 			w.fails(kafkaproto.ErrNotCoordinator)
 		}
-		if got := n.ask(0, get("a")); got != "" {
+		if got := n.request(0, get("a")); got != "" {
 			t.Errorf("a is %v", got)
 		}
 	})
 }
 
-func TestAPanicCostsTheMachineOnly(t *testing.T) {
+func TestMachinePanicReloadsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(2)
@@ -363,18 +363,18 @@ func TestAPanicCostsTheMachineOnly(t *testing.T) {
 		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
 		joined.fails(kafkaproto.ErrNotCoordinator)
 		n.submit(1, get("a")).ok("")
-		if got := n.ask(0, get("a")); got != "1" {
+		if got := n.request(0, get("a")); got != "1" {
 			t.Errorf("a is %v after the panic, want 1", got)
 		}
 	})
 }
 
-func TestALoadThatFailsIsTriedAgainLater(t *testing.T) {
+func TestFailedLoadIsRetriedWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
-		n.submit(0, set{"bad", "1"}).fails(kafkaproto.ErrUnknownServerError) // replay refuses it before it is written
-		if got := n.ask(0, count{}); got != 0 {
+		n.submit(0, set{"bad", "1"}).fails(kafkaproto.ErrUnknownServerError) // Replay rejects it before it is written
+		if got := n.request(0, count{}); got != 0 {
 			t.Fatalf("%v records were replayed, want none", got)
 		}
 		for i := range 40 {
@@ -398,43 +398,43 @@ func TestALoadThatFailsIsTriedAgainLater(t *testing.T) {
 	})
 }
 
-func TestEachAsksEveryShard(t *testing.T) {
+func TestEachQueriesEveryShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
-		ask := func(in any) ([]any, error) {
-			ch := make(chan answered, 1)
-			n.host.Each(in, func(values []any, err error) { ch <- answered{values, err} })
+		request := func(in any) ([]any, error) {
+			ch := make(chan result, 1)
+			n.host.Each(in, func(values []any, err error) { ch <- result{values, err} })
 			a := <-ch
 			values, _ := a.value.([]any)
 			return values, a.err
 		}
-		if values, err := ask(count{}); len(values) != 0 || err != nil {
+		if values, err := request(count{}); len(values) != 0 || err != nil {
 			t.Errorf("without a topic: %v, %v", values, err)
 		}
 		n.topic(3)
 		n.submit(1, two{"a", "1"}).ok(int64(1))
-		if values, err := ask(count{}); err != nil || fmt.Sprint(values) != "[0 2 0]" {
+		if values, err := request(count{}); err != nil || fmt.Sprint(values) != "[0 2 0]" {
 			t.Errorf("answers are %v, %v, want [0 2 0]", values, err)
 		}
-		n.host.loads <- struct{}{} // nobody gets to load
+		n.host.loads <- struct{}{} // block all loads
 		for range cap(n.host.loads) - 1 {
 			n.host.loads <- struct{}{}
 		}
 		n.lead(1)
-		if _, err := ask(count{}); kafkaproto.Code(err) != kafkaproto.ErrCoordinatorLoadInProgress.Num {
+		if _, err := request(count{}); kafkaproto.Code(err) != kafkaproto.ErrCoordinatorLoadInProgress.Num {
 			t.Errorf("while one is being loaded: %v", err)
 		}
 		n.host.Tell(forget("a1"))
 		for range cap(n.host.loads) {
 			<-n.host.loads
 		}
-		if got := n.ask(1, get("a1")); got != "" {
+		if got := n.request(1, get("a1")); got != "" {
 			t.Errorf("a1 is %q: what was told during the load is lost", got)
 		}
 	})
 }
 
-func TestManySubmitAtTheSameTime(t *testing.T) {
+func TestConcurrentSubmits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.clock = nil })
 		n.topic(4)
@@ -459,7 +459,7 @@ func TestManySubmitAtTheSameTime(t *testing.T) {
 		}
 		wg.Wait()
 		for p := range got {
-			if c := n.ask(int32(p), count{}); c != int(got[p].Load()) {
+			if c := n.request(int32(p), count{}); c != int(got[p].Load()) {
 				t.Errorf("partition %d has replayed %v records, %d were acknowledged", p, c, got[p].Load())
 			}
 		}
@@ -469,9 +469,11 @@ func TestManySubmitAtTheSameTime(t *testing.T) {
 	})
 }
 
-// Epochs change while many submit: each input is answered once, and what was acknowledged is there.
+// Leader epochs change during concurrent submits. Every request gets exactly one reply, and acknowledged records
+// survive.
 //
-// No synctest bubble: its time passes only when all goroutines are blocked, and the elections must interrupt work in progress.
+// There is no synctest bubble: its time passes only when all goroutines are blocked, and the elections must interrupt
+// work in progress.
 func TestNothingAcknowledgedIsLostWhenLeadershipMoves(t *testing.T) {
 	n := startNode(t, func(n *node) { n.clock = nil })
 	n.topic(2)
@@ -515,7 +517,7 @@ func TestNothingAcknowledgedIsLostWhenLeadershipMoves(t *testing.T) {
 	for p, keys := range acked {
 		total += len(keys)
 		for key := range keys {
-			if n.ask(p, get(key)) != "x" {
+			if n.request(p, get(key)) != "x" {
 				t.Errorf("partition %d has lost %s", p, key)
 			}
 		}
@@ -524,16 +526,17 @@ func TestNothingAcknowledgedIsLostWhenLeadershipMoves(t *testing.T) {
 		t.Error("nothing was acknowledged at all")
 	}
 	for p := range int32(2) {
-		if s := n.host.view.Load().shards[p]; s.unanswered.Load() != 0 {
-			t.Errorf("%d inputs are held though all are answered", s.unanswered.Load())
+		if s := n.host.view.Load().shards[p]; s.inFlight.Load() != 0 {
+			t.Errorf("%d inputs are held though all are answered", s.inFlight.Load())
 		}
 	}
 }
 
-// The power goes under load, and of what was not synced any part survives.
+// Power fails under load, and an arbitrary part of the unsynced data survives.
 //
-// No synctest bubble: its time passes only when all goroutines are blocked, and the crashes must interrupt work in progress.
-func TestNothingAcknowledgedIsLostWhenPowerGoes(t *testing.T) {
+// There is no synctest bubble: its time passes only when all goroutines are blocked, and the crashes must interrupt
+// work in progress.
+func TestNothingAcknowledgedIsLostOnPowerFailure(t *testing.T) {
 	n := startNode(t, func(n *node) { n.clock = nil })
 	n.topic(2)
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -582,14 +585,14 @@ func TestNothingAcknowledgedIsLostWhenPowerGoes(t *testing.T) {
 			var w int
 			_, err := fmt.Sscanf(key, "%d/", &w)
 			n.must(err)
-			if n.ask(int32(w%2), get(key)) != "x" {
+			if n.request(int32(w%2), get(key)) != "x" {
 				t.Errorf("crash %d: %s, which was acknowledged, is gone", i, key)
 			}
 		}
 	}
 }
 
-func TestCloseAnswersAllAndEndsAll(t *testing.T) {
+func TestCloseFailsRequestsAndUnloadsShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(2)
@@ -605,11 +608,11 @@ func TestCloseAnswersAllAndEndsAll(t *testing.T) {
 	})
 }
 
-func TestAPanicOfWhoAskedStaysHis(t *testing.T) {
+func TestCallbackPanicIsContained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
-		n.host.Submit(0, set{"a", "1"}, func(any, error) { panic("a bug of a handler") }) // answered by the engine's goroutine
+		n.host.Submit(0, set{"a", "1"}, func(any, error) { panic("a bug of a handler") }) // called on the engine's goroutine
 		testwait.Idle(t, "the record is committed", func() bool { return n.part(0).Status().HighWatermark == 1 })
 		n.host.Submit(0, get("a"), func(any, error) { panic("another") })
 		n.submit(0, get("a")).ok("1")
@@ -619,9 +622,9 @@ func TestAPanicOfWhoAskedStaysHis(t *testing.T) {
 	})
 }
 
-// What a machine decides in one step is one batch, in the codec that was asked for.
+// The records of one step form one batch, compressed with the configured codec.
 //
-// No synctest bubble: pooled zstd coders contain channels, which two bubbles must not share.
+// There is no synctest bubble: pooled zstd coders contain channels, which two bubbles must not share.
 func TestBatchesAreCompressedAsConfigured(t *testing.T) {
 	n := startNode(t, func(n *node) { n.options.Codec = kafkaproto.CodecZstd })
 	n.topic(1)
@@ -638,13 +641,13 @@ func TestBatchesAreCompressedAsConfigured(t *testing.T) {
 		t.Errorf("the batch has codec %v and %d records, and %d bytes follow", b.Codec(), b.NumRecords(), len(rest))
 	}
 	n.restart(n.mem)
-	if got := n.ask(0, get("a2")); got != "1" {
+	if got := n.request(0, get("a2")); got != "1" {
 		t.Errorf("a2 is %v after a restart, want 1", got)
 	}
 }
 
-// More than one batch's worth in a turn becomes several appends; nobody loses an answer.
-func TestALargeTurnIsAppendedInPieces(t *testing.T) {
+// An iteration that produces more than one batch makes several appends, and every request gets its reply.
+func TestLargeIterationMakesSeveralAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -663,14 +666,14 @@ func TestALargeTurnIsAppendedInPieces(t *testing.T) {
 		}
 		n.submit(0, set{"huge", string(make([]byte, 3<<20))}).ok(int64(20))
 		n.restart(n.mem)
-		if got := n.ask(0, count{}); got != 21 {
+		if got := n.request(0, count{}); got != 21 {
 			t.Errorf("%v records after a restart, want 21", got)
 		}
 	})
 }
 
-// What was given to the log before a machine failed is still committed, and acknowledged when it is.
-func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
+// Records that were appended before a machine failed are still committed and then acknowledged.
+func TestParkedRepliesOutliveTheirMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -678,9 +681,9 @@ func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
 		release := n.holdSyncs()
 		parked := n.submit(0, set{"a", "1"})
 		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-		n.advance(unwrittenPause)
+		n.advance(writtenPollInterval)
 		testwait.Idle(t, "the machine is loaded anew", func() bool { return n.loaded() == "0:0 0:2" })
-		parked.silent()
+		parked.pending()
 		read := n.submit(0, get("a"))
 		release()
 		parked.ok(int64(1))
@@ -688,8 +691,8 @@ func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
 	})
 }
 
-// On a full disk what would be written is refused, and the machine stays: it answers whatever needs no room.
-func TestAFullDiskRefusesWritesAndKeepsTheMachine(t *testing.T) {
+// On a full disk, writes are rejected and the machine keeps serving requests that write nothing.
+func TestFullDiskRejectsWritesAndKeepsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) {
 			n.options.Writes = func(input any) bool { _, ok := input.(set); return ok }

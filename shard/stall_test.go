@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What may be parted is written in parts, so that it may be more than the log takes at once.
-func TestRecordsThatMayBePartedAreWrittenInParts(t *testing.T) {
+// A loose result is split into several appends, so it may exceed the log's limit for one append.
+func TestLooseRecordsAreSplitAcrossAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
@@ -38,22 +38,22 @@ func TestRecordsThatMayBePartedAreWrittenInParts(t *testing.T) {
 			t.Errorf("%d batches", batches)
 		}
 		n.restart(n.mem)
-		if got := n.ask(0, count{}); got != records {
+		if got := n.request(0, count{}); got != records {
 			t.Errorf("%v records after a restart, want %d", got, records)
 		}
 	})
 }
 
-// A shard that stood still, because the log took nothing, looks at what came meanwhile before it lets time pass: whoever sent
-// a heartbeat in time is not to lose his session for it.
-func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
+// After a stalled append, the shard processes its queue before it fires timers, so that a member whose heartbeat
+// arrived in time keeps its session.
+func TestQueuedInputsPrecedeTimersAfterStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, timed{"session", n.clock.Now().Add(time.Second)}).ok("set")
 		s := n.host.view.Load().shards[0]
 		s.mu.Lock()
-		s.running = true // whoever runs the loop hangs in an append
+		s.running = true // simulate a loop that is blocked in an append
 		s.mu.Unlock()
 		beat := n.submit(0, timed{"session", n.clock.Now().Add(3 * time.Second)})
 		n.advance(2 * time.Second)
@@ -66,6 +66,6 @@ func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
 		beat.ok("set")
 		n.submit(0, get("fired")).ok("")
 		n.advance(2 * time.Second)
-		testwait.Idle(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.ask(0, get("fired"))) == "session " })
+		testwait.Idle(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.request(0, get("fired"))) == "session " })
 	})
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// timers are those that a machine has asked for.
+// timers holds the timers that a machine has set.
 //
-// Each heartbeat sets its member's timer to a later time, and the timer nearly never fires. So a timer that is set to a later time stays
-// in its place in the heap, and is moved only when its old time has come.
+// Every heartbeat postpones its member's timer, and the timer almost never fires. To make that cheap, a postponed timer
+// keeps its position in the heap, and is moved only when its old time arrives.
 type timers struct {
 	byKey map[string]*timer
 	heap  timerHeap
@@ -19,8 +19,8 @@ type timers struct {
 
 type timer struct {
 	key   string
-	fires time.Time // when it is to fire
-	at    time.Time // what the heap is sorted by, never after fires
+	fires time.Time // when the timer is due
+	at    time.Time // the heap's sort key; never after fires
 	pos   int
 }
 
@@ -49,7 +49,7 @@ func (t *timers) set(key string, at time.Time) {
 	}
 }
 
-// takeDue removes a timer whose time has come.
+// takeDue removes one timer that is due and returns its key.
 func (t *timers) takeDue(now time.Time) (key string, ok bool) {
 	for len(t.heap) > 0 && !t.heap[0].at.After(now) {
 		e := t.heap[0]
@@ -65,7 +65,7 @@ func (t *timers) takeDue(now time.Time) (key string, ok bool) {
 	return "", false
 }
 
-// first is when takeDue has to be called next; zero: never.
+// first returns the time at which takeDue must be called next, or the zero time if there are no timers.
 func (t *timers) first() time.Time {
 	if len(t.heap) == 0 {
 		return time.Time{}
@@ -73,7 +73,7 @@ func (t *timers) first() time.Time {
 	return t.heap[0].at
 }
 
-// timerHeap is a container/heap by time.
+// timerHeap implements heap.Interface, ordered by timer.at.
 type timerHeap []*timer
 
 func (h timerHeap) Len() int           { return len(h) }
@@ -96,20 +96,20 @@ func (h *timerHeap) Pop() any {
 	return e
 }
 
-// alarm is the one timer of the clock that a shard uses. It goes off for the first of the machine's timers, or for an answer that has
-// waited too long.
+// alarm is the only clock timer that an active shard uses. It goes off for the machine's earliest timer or for the
+// earliest deadline of a parked reply, whichever comes first.
 type alarm struct {
 	timer env.Timer
-	at    time.Time // zero: it is not set
+	at    time.Time // zero if the alarm is not set
 }
 
-// setAlarm sets the alarm to the earliest time at which something is due. An alarm that is set to an earlier time stays: it is set anew
-// when it goes off.
+// setAlarm sets the alarm to the earliest time at which something is due. An alarm that is already set to an earlier
+// time is left alone, and is set again after it goes off.
 func (s *shard) setAlarm(now time.Time) {
 	at := s.timers.first()
 	s.mu.Lock()
-	if len(s.waitingAnswers) > 0 && (at.IsZero() || s.waitingAnswers[0].deadline.Before(at)) {
-		at = s.waitingAnswers[0].deadline
+	if len(s.parkedReplies) > 0 && (at.IsZero() || s.parkedReplies[0].deadline.Before(at)) {
+		at = s.parkedReplies[0].deadline
 	}
 	s.mu.Unlock()
 	if at.IsZero() || !s.alarm.at.IsZero() && !at.Before(s.alarm.at) {
@@ -138,10 +138,10 @@ func (s *shard) onAlarm() {
 	}
 }
 
-// fireTimers gives the machine the timers that are due, and refuses answers that have waited too long.
+// fireTimers fails the replies that have timed out, and steps the machine for each timer that is due.
 func (s *shard) fireTimers(now time.Time) error {
 	s.alarm.at = time.Time{}
-	s.expireAnswers(now)
+	s.expireReplies(now)
 	for {
 		key, ok := s.timers.takeDue(now)
 		if !ok {
@@ -156,16 +156,16 @@ func (s *shard) fireTimers(now time.Time) error {
 	}
 }
 
-// expireAnswers refuses answers whose records were not committed in time. The records stay in the log and may still be committed, as in
-// Kafka.
-func (s *shard) expireAnswers(now time.Time) {
+// expireReplies fails the replies whose records were not committed within Options.CommitTimeout. As in Kafka, the
+// records stay in the log and may still be committed.
+func (s *shard) expireReplies(now time.Time) {
 	s.mu.Lock()
 	n := 0
-	for n < len(s.waitingAnswers) && !s.waitingAnswers[n].deadline.After(now) {
+	for n < len(s.parkedReplies) && !s.parkedReplies[n].deadline.After(now) {
 		n++
 	}
-	late := s.waitingAnswers[:n:n]
-	s.waitingAnswers = s.waitingAnswers[n:]
+	late := s.parkedReplies[:n:n]
+	s.parkedReplies = s.parkedReplies[n:]
 	s.mu.Unlock()
-	refuseAll(late, kafkaproto.ErrCoordinatorNotAvailable.With("the records were not committed within %v", s.host.o.CommitTimeout))
+	failReplies(late, kafkaproto.ErrCoordinatorNotAvailable.With("the records were not committed within %v", s.host.o.CommitTimeout))
 }

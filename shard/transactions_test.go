@@ -8,29 +8,29 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// questions keeps what partitions ask the coordinators of transactions, until the test answers.
-type questions chan func(error)
+// heldVerifications holds the partitions' verification requests until the test completes them.
+type heldVerifications chan func(error)
 
-func (q questions) Verify(_ partition.VerifyRequest, done func(error)) { q <- done }
+func (q heldVerifications) Verify(_ partition.VerifyRequest, done func(error)) { q <- done }
 
-// enter gives an input to a partition's machine as part of producer 7's transaction.
+// enter submits an input to a partition's machine as part of producer 7's transaction.
 func (n *node) enter(p int32, input any) *reply {
-	r := &reply{t: n.t, ch: make(chan answered, 2)}
+	r := &reply{t: n.t, ch: make(chan result, 2)}
 	n.host.SubmitInTransaction(p, partition.VerifyRequest{TransactionalID: "mover", ProducerID: 7}, input,
-		func(value any, err error) { r.ch <- answered{value, err} })
+		func(value any, err error) { r.ch <- result{value, err} })
 	return r
 }
 
-func TestLeadershipThatGoesWhileATransactionIsLookedUpIsToldAsACoordinators(t *testing.T) {
+func TestLostLeadershipDuringVerificationIsNotCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		asked := make(questions, 1)
-		n := startNode(t, func(n *node) { n.verifier = asked })
+		verifications := make(heldVerifications, 1)
+		n := startNode(t, func(n *node) { n.verifier = verifications })
 		n.topic(1)
 		waiting := n.enter(0, set{"a", "1"})
-		answer := <-asked
+		complete := <-verifications
 		n.lead(2)
 		waiting.fails(kafkaproto.ErrNotCoordinator)
-		answer(nil)
+		complete(nil)
 		n.enter(0, set{"a", "1"}).fails(kafkaproto.ErrNotCoordinator)
 	})
 }

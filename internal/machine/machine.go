@@ -1,61 +1,68 @@
-// Package machine has the types that all pure state machines of StreamBus share: the controller, the group coordinators and the
-// transaction coordinator. A machine decides (Step) and applies records (Replay); its driver does everything else. Nothing in here has
-// a goroutine, a clock, a lock or a socket, and no machine may have one either: time, ids and randomness come in as arguments.
+// Package machine defines the types shared by StreamBus's pure state machines: the controller and the group, share and
+// transaction coordinators. A machine makes decisions (Step) and applies records (Replay), and its driver does all I/O.
+// Neither this package nor any machine may use a goroutine, clock, lock or socket: time, IDs and randomness are passed
+// in as arguments.
 //
-// Drivers: controller/quorum (over raft) and shard (over a partition). Read Result first.
+// The drivers are controller/quorum, over Raft, and shard, over a partition. Read Result in machine.go first. step.go,
+// session.go and timer_key.go have helpers for building a Result.
 package machine
 
 import "time"
 
-// Ticket says which input a Reply answers. The driver gives each input a ticket. The Reply may be in the Result of a later input: a
-// JoinGroup is answered by the step of the last member that joins.
+// Ticket is a request ID: the driver assigns one to each input, and the Reply carries it. The Reply may be in the
+// Result of a later input. For example, every JoinGroup of a rebalance gets its reply in the step of the last member to
+// join.
 type Ticket uint64
 
-// Reply is an answer to the input that came with Ticket. It leaves when the Records of the same Result are committed, and all records
-// before them: so nobody is told anything that a failover takes back.
+// Reply is the result of the request identified by Ticket. The driver releases it when the Records of the same Result
+// and all earlier records are committed, so a client never learns anything that a failover could undo.
 type Reply struct {
 	Ticket Ticket
-	Value  any   // what the machine's package says the input is answered with; nil if Err is set
-	Err    error // carries its Kafka code (kafkaproto.Code)
+	Value  any   // the type is documented with the input; nil if Err is set
+	Err    error // carries a Kafka error code (kafkaproto.Code)
 }
 
-// Timer asks for an input at a time. A second timer with the same key replaces the first; a zero At removes it.
+// Timer schedules an input for the time At. It replaces any earlier timer with the same key. A zero At cancels the
+// timer.
 type Timer struct {
 	Key string
 	At  time.Time
 }
 
-// Place names whoever leads a partition.
+// Place is a topic partition, identified by topic name. As the destination of a Send, it stands for the partition's
+// current leader.
 type Place struct {
 	Topic     string
 	Partition int32
 }
 
-// Send is a message to whoever leads a place. It leaves when the Records of the same Result are committed, like a Reply, however
-// long that takes. The driver tries once; the machine that decided it gets an Outcome as an input. If that machine is dropped
-// before, nothing may have been sent: the next one decides from its log what is to be sent again.
+// Send is a message to the leader of a partition. Like a Reply, it is held until the Records of the same Result are
+// committed, but it never times out. The driver makes one delivery attempt and returns an Outcome to the machine as an
+// input. If the machine is dropped first, the message may never be sent, so the next machine must derive from the log
+// what to resend.
 type Send struct {
 	To      Place
-	Message any // what the driver's courier can carry
+	Message any // a type that the driver's shard.Courier can deliver
 }
 
-// Outcome is the input that tells what became of a Send. To try again is the machine's to decide.
+// Outcome is the input that reports the result of a Send. The machine decides whether to retry.
 type Outcome struct {
 	Send   Send
-	Answer any   // what came back; nil if Err is set
-	Err    error // why there is no answer. The message may have arrived all the same
+	Answer any   // the response; nil if Err is set
+	Err    error // why delivery failed; the message may still have arrived
 }
 
-// Result is all that one Step decided. R is the machine's type of records. They are written to the log and given to Replay, which is the
-// only way to change the state that survives a failover.
+// Result is the output of one Step. R is the machine's record type. The driver writes the Records to the log and passes
+// them to Replay. Only state changes that are expressed as records survive a failover.
 type Result[R any] struct {
 	Records []R
-	// Producer is set when the Records belong to a transaction: they count when its commit marker is replayed.
+	// Producer is set if the Records belong to a transaction. They take effect when its commit marker is replayed.
 	Producer *Producer
-	// Loose allows to write the Records in parts, of which a crash may lose the last. It is for steps that decide more than fits into a batch, and
-	// whose first records are valid without the others. All other Records are written all or none.
+	// Loose allows the driver to split the Records into several batches, so that a crash may lose a suffix of them. It
+	// is for steps that produce more than fits into one batch, and whose records are valid without those that follow.
+	// By default, the Records are written atomically.
 	Loose bool
-	// Unawaited allows to flush the Records a moment later. It is for those that nobody asks for soon.
+	// Unawaited allows the driver to delay syncing the Records for a moment, because no request is waiting for them.
 	Unawaited bool
 	Replies   []Reply
 	Timers    []Timer
@@ -63,23 +70,24 @@ type Result[R any] struct {
 	Notes     []Note
 }
 
-// Note is something that operators may want to read. The driver logs it, at level info.
+// Note is a log message for operators. The driver logs it at level info.
 type Note struct {
 	Text  string
-	Attrs []any // keys and values by turns, as package slog takes them
+	Attrs []any // alternating keys and values, as in package slog
 }
 
-// Record is an entry of a coordinator's log, key and value in Kafka's own formats. A nil Value is a tombstone.
+// Record is an entry in a coordinator's log. Key and Value use Kafka's formats. A nil Value is a tombstone.
 type Record struct {
 	Key   []byte
 	Value []byte
 }
 
-// Producer is whose transaction a record of a coordinator's log belongs to.
+// Producer is a producer ID and epoch. For a record in a coordinator's log, it identifies the transaction that the
+// record belongs to.
 type Producer struct {
-	ID    int64 // -1: none, the record counts at once
+	ID    int64 // -1 if there is no producer: the record takes effect immediately
 	Epoch int16
 }
 
-// NoProducer belongs to a record outside of any transaction.
+// NoProducer is the Producer of a non-transactional record.
 var NoProducer = Producer{ID: -1, Epoch: -1}

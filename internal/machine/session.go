@@ -2,16 +2,16 @@ package machine
 
 import "time"
 
-// Session is the time that somebody has for his next request. Each request extends it, and most sessions never end. So the timer stays as it
-// is when the session is extended, and is set again if it fires too early.
+// Session tracks the deadline for a client's next request. Every request extends it, and few sessions ever expire.
+// Extending a session therefore leaves its timer unchanged, and the timer is set again if it fires too early.
 type Session struct {
-	Key string    // of the timer; set before the first Extend
-	End time.Time // zero: the session does not end
-	// TimerAt is when the timer fires, which is never after End; zero: there is no timer.
+	Key string    // the timer's key; must be set before the first Extend
+	End time.Time // the deadline; zero if the session is not running
+	// TimerAt is when the timer fires, which is never after End. It is zero if no timer is set.
 	TimerAt time.Time
 }
 
-// Extend lets the session end in d from now.
+// Extend sets the deadline to d from now.
 func (x *Session) Extend(s *Step, d time.Duration) {
 	x.End = s.Now.Add(d)
 	if x.TimerAt.IsZero() || x.End.Before(x.TimerAt) {
@@ -20,7 +20,7 @@ func (x *Session) Extend(s *Step, d time.Duration) {
 	}
 }
 
-// Stop removes the timer: nobody waits for a request any more.
+// Stop clears the deadline and cancels the timer.
 func (x *Session) Stop(s *Step) {
 	if !x.TimerAt.IsZero() {
 		s.Timer(x.Key, time.Time{})
@@ -28,10 +28,11 @@ func (x *Session) Stop(s *Step) {
 	x.End, x.TimerAt = time.Time{}, time.Time{}
 }
 
-// HasEnded is called when the session's timer has fired. If the session was extended meanwhile, the timer is set again.
+// HasEnded reports whether the session has expired. The machine calls it when the session's timer fires. If the session
+// has been extended, HasEnded sets the timer again.
 func (x *Session) HasEnded(s *Step) bool {
 	if x.TimerAt.IsZero() || s.Now.Before(x.TimerAt) {
-		return false // the timer was set anew while it fired
+		return false // the timer was canceled or reset while it fired
 	}
 	x.TimerAt = time.Time{}
 	if s.Now.Before(x.End) {

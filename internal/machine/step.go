@@ -2,32 +2,33 @@ package machine
 
 import "time"
 
-// Step is one step of a coordinator's machine while it is being decided. The machine hands it to each of its parts that has a
-// say, and what they call here becomes the step's Result. A machine keeps one Step for its whole life: Begin, then End.
+// Step accumulates the Result of the current step of a coordinator's machine. The machine passes it to each component
+// that takes part in the step. A machine reuses one Step for its whole life, calling Begin and End for each input.
 type Step struct {
 	Now time.Time
-	// BatchBytes is how large the records may be that are written all or none, keys and values together.
+	// BatchBytes is the maximum total size of the keys and values that can be written atomically.
 	BatchBytes int
-	// Result is what has been decided so far.
+	// Result is the output of the step so far.
 	Result Result[Record]
 
-	replies []Reply // memory for the next results
+	replies []Reply // preallocated memory for later results
 }
 
-// replyBlock is how many replies are allocated at once: most steps have one.
+// replyBlock is the number of replies allocated at once. Most steps have exactly one, so this saves an allocation per
+// step.
 const replyBlock = 64
 
-// Begin starts a step at a time.
+// Begin starts a step at the given time.
 func (s *Step) Begin(now time.Time) { s.Now = now }
 
-// End gives away what was decided.
+// End returns the step's Result and resets it for the next step.
 func (s *Step) End() Result[Record] {
 	r := s.Result
 	s.Result = Result[Record]{}
 	return r
 }
 
-// Answer answers the input that came with a ticket, in this step or an earlier one.
+// Answer adds the reply to request t, which may have arrived in this step or an earlier one.
 func (s *Step) Answer(t Ticket, value any, err error) {
 	if s.Result.Replies == nil {
 		if len(s.replies) == 0 {
@@ -38,13 +39,13 @@ func (s *Step) Answer(t Ticket, value any, err error) {
 	s.Result.Replies = append(s.Result.Replies, Reply{Ticket: t, Value: value, Err: err})
 }
 
-// Record writes a record.
+// Record adds a record to write.
 func (s *Step) Record(r Record) { s.Result.Records = append(s.Result.Records, r) }
 
-// Size is how large the records are that were written so far.
+// Size returns the total size of the step's records so far.
 func (s *Step) Size() int { return SizeOf(s.Result.Records) }
 
-// SizeOf is how large records are, keys and values together.
+// SizeOf returns the total size of the records' keys and values.
 func SizeOf(records []Record) (n int) {
 	for _, r := range records {
 		n += len(r.Key) + len(r.Value)
@@ -52,20 +53,21 @@ func SizeOf(records []Record) (n int) {
 	return n
 }
 
-// AllowParts lets records that do not fit into one batch be written in several. It is for steps whose first records are valid without the others.
+// AllowParts sets Result.Loose if the records so far exceed BatchBytes. Each record must be valid without those that
+// follow it.
 func (s *Step) AllowParts() { s.Result.Loose = s.Result.Loose || s.Size() > s.BatchBytes }
 
-// Note tells operators of something. attrs are keys and values by turns.
+// Note adds a log message for operators. attrs are alternating keys and values.
 func (s *Step) Note(text string, attrs ...any) {
 	s.Result.Notes = append(s.Result.Notes, Note{Text: text, Attrs: attrs})
 }
 
-// Timer sets the timer of a key; a zero time removes it.
+// Timer sets the timer with the given key. A zero time cancels it.
 func (s *Step) Timer(key string, at time.Time) {
 	s.Result.Timers = append(s.Result.Timers, Timer{Key: key, At: at})
 }
 
-// Send sends a message to whoever leads a place.
+// Send adds a message for the leader of a partition.
 func (s *Step) Send(to Place, message any) {
 	s.Result.Sends = append(s.Result.Sends, Send{To: to, Message: message})
 }

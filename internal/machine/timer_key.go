@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// TimerKinds are what the keys of the timers of one kind of groups begin with: those of a whole group, which have its id behind that, and those of
-// members (MemberTimer).
+// TimerKinds lists the timer key prefixes of one group type. Each prefix ends with a space. A prefix in OfGroup is
+// followed by the group ID, and a prefix in OfMember by the group and member IDs (see MemberTimer).
 type TimerKinds struct{ OfGroup, OfMember []string }
 
-// Parse reads a timer's key; false if it is none of these.
+// Parse splits a timer key into its parts. ok is false if the key is malformed or has none of the prefixes.
 func (k *TimerKinds) Parse(key string) (kind, group, member string, ok bool) {
 	end := strings.IndexByte(key, ' ') + 1
 	kind, rest := key[:end], key[end:]
@@ -24,12 +24,13 @@ func (k *TimerKinds) Parse(key string) (kind, group, member string, ok bool) {
 	return "", "", "", false
 }
 
-// MemberTimer is the key of a timer that belongs to a member of a group: "session 5:group member". Both ids may have any characters.
+// MemberTimer returns the key of a group member's timer, such as "session 5:group member". The group ID is prefixed
+// with its length, because both IDs may contain any character.
 func MemberTimer(kind, group, member string) string {
 	return kind + strconv.Itoa(len(group)) + ":" + group + " " + member
 }
 
-// parseMember reads what MemberTimer has made, without the kind.
+// parseMember parses the part of a MemberTimer key that follows the kind.
 func parseMember(rest string) (group, member string, ok bool) {
 	digits, rest, _ := strings.Cut(rest, ":")
 	if n, err := strconv.Atoi(digits); err == nil && n >= 0 && n < len(rest) {
