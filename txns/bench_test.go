@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// BenchmarkTransaction is one transaction of one partition, from its first record to its last marker.
+// BenchmarkTransaction measures a transaction with one partition, from its first record to its last marker.
 func BenchmarkTransaction(b *testing.B) {
 	m := New(Options{Version: 2, MaxTimeout: time.Hour}, 1)
 	now := time.UnixMilli(1_700_000_000_000)
@@ -26,12 +26,12 @@ func BenchmarkTransaction(b *testing.B) {
 	}
 }
 
-// BenchmarkReplay is a record of the log at load.
+// BenchmarkReplay measures the replay of one record during a load.
 func BenchmarkReplay(b *testing.B) {
 	var log []machine.Record
 	for i := range 10_000 {
 		s := status{producer: machine.Producer{ID: int64(i)}, partitions: []machine.Place{{Topic: "orders", Partition: int32(i)}}, timeout: time.Minute}
-		s = s.with(nil, 2, 1)
+		s = s.withPartitions(nil, 2, 1)
 		log = append(log, record(fmt.Sprint("transactional-id-", i%1000), &s, 2))
 	}
 	m := New(Options{}, 1)

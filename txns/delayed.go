@@ -7,60 +7,65 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxWaiting bounds the requests that wait for one transaction; a client has one at a time.
-const maxWaiting = 16
+// maxDelayed limits the delayed requests of one transactional ID. A well-behaved client has only one at a time.
+const maxDelayed = 16
 
-// waiter is a request that may have to wait until a transaction is complete.
-type waiter struct {
-	ticket machine.Ticket
-	input  any
-	until  time.Time // zero: it has not waited yet
+// request is an input with its request ID. It may be delayed until a transaction is complete.
+type request struct {
+	id       machine.Ticket
+	input    any
+	deadline time.Time // zero until the request is first delayed
 }
 
-// wait keeps a request for when the transaction is complete. Its patience counts from when it came.
-func (m *Machine) wait(t *transaction, w waiter) {
-	if !t.ending() { // it had no partitions, and is complete already
-		m.take(w)
+// delay parks a request until the transaction is complete. A client gets its EndTxn response before the markers are
+// written, so the first request of its next transaction often finds a Prepare state. Waiting here saves it the backoff
+// after CONCURRENT_TRANSACTIONS.
+//
+// The request still gets that error after Options.Patience, or if too many are waiting. A request that is resumed and
+// delayed again keeps its first deadline.
+func (m *Machine) delay(t *transaction, req request) {
+	if !t.preparing() { // the transaction had no partitions, so it is already complete
+		m.dispatch(req)
 		return
 	}
-	if w.until.IsZero() {
-		w.until = m.now.Add(m.o.Patience)
+	if req.deadline.IsZero() {
+		req.deadline = m.now.Add(m.o.Patience)
 	}
-	if !m.now.Before(w.until) || len(t.waiting) >= maxWaiting {
-		m.answer(w.ticket, nil, kafkaproto.ErrConcurrentTransactions)
+	if !m.now.Before(req.deadline) || len(t.delayed) >= maxDelayed {
+		m.reply(req.id, nil, kafkaproto.ErrConcurrentTransactions)
 		return
 	}
-	t.waiting = append(t.waiting, w)
-	if len(t.waiting) == 1 {
-		m.timer(waitKind+t.id, w.until)
-	}
-}
-
-// goOn takes up the requests that have waited for the transaction, in the order in which they came.
-func (m *Machine) goOn(t *transaction) {
-	if len(t.waiting) == 0 {
-		return
-	}
-	list := t.waiting
-	t.waiting = nil
-	m.timer(waitKind+t.id, time.Time{})
-	for _, w := range list {
-		m.take(w)
+	t.delayed = append(t.delayed, req)
+	if len(t.delayed) == 1 {
+		m.setTimer(delayKind+t.id, req.deadline)
 	}
 }
 
-// waitEnds sends away who has waited for long enough.
-func (m *Machine) waitEnds(t *transaction) {
-	var rest []waiter
-	for _, w := range t.waiting {
-		if m.now.Before(w.until) {
-			rest = append(rest, w)
+// resumeDelayed handles the requests that were waiting for the transaction to complete, in arrival order.
+func (m *Machine) resumeDelayed(t *transaction) {
+	if len(t.delayed) == 0 {
+		return
+	}
+	list := t.delayed
+	t.delayed = nil
+	m.setTimer(delayKind+t.id, time.Time{})
+	for _, req := range list {
+		m.dispatch(req)
+	}
+}
+
+// expireDelayed fails the delayed requests whose deadline has passed, and sets the timer for the next one.
+func (m *Machine) expireDelayed(t *transaction) {
+	var remaining []request
+	for _, req := range t.delayed {
+		if m.now.Before(req.deadline) {
+			remaining = append(remaining, req)
 			continue
 		}
-		m.answer(w.ticket, nil, kafkaproto.ErrConcurrentTransactions)
+		m.reply(req.id, nil, kafkaproto.ErrConcurrentTransactions)
 	}
-	t.waiting = rest
-	if len(rest) > 0 {
-		m.timer(waitKind+t.id, rest[0].until)
+	t.delayed = remaining
+	if len(remaining) > 0 {
+		m.setTimer(delayKind+t.id, remaining[0].deadline)
 	}
 }

@@ -9,14 +9,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// stateNames are Kafka's, by state.
+// stateNames maps each state to Kafka's name for it.
 var stateNames = [...]string{
 	kmsg.TransactionStateEmpty: "Empty", kmsg.TransactionStateOngoing: "Ongoing",
 	kmsg.TransactionStatePrepareCommit: "PrepareCommit", kmsg.TransactionStatePrepareAbort: "PrepareAbort",
 	kmsg.TransactionStateCompleteCommit: "CompleteCommit", kmsg.TransactionStateCompleteAbort: "CompleteAbort",
 }
 
-// KnownState tells whether a filter names a state that there is. Dead and PrepareEpochFence are Kafka's, and never seen here.
+// KnownState reports whether name is a valid state filter for ListTransactions. Dead and PrepareEpochFence are valid
+// because Kafka has them, but they never occur here.
 func KnownState(name string) bool {
 	return slices.Contains(stateNames[:], name) || name == "Dead" || name == "PrepareEpochFence"
 }
@@ -25,13 +26,13 @@ func (m *Machine) describe(id string) (Description, error) {
 	if id == "" {
 		return Description{}, kafkaproto.ErrInvalidRequest
 	}
-	t := m.all[id]
+	t := m.transactions[id]
 	if t == nil {
 		return Description{}, kafkaproto.ErrTransactionalIDNotFound
 	}
 	d := t.describe()
-	if d.Partitions = slices.Clone(t.partitions); t.ending() {
-		d.Partitions = slices.SortedFunc(maps.Keys(t.unwritten), comparePlaces)
+	if d.Partitions = slices.Clone(t.partitions); t.preparing() {
+		d.Partitions = slices.SortedFunc(maps.Keys(t.pendingMarkers), comparePartitions)
 	}
 	return d, nil
 }
@@ -43,15 +44,16 @@ func (t *transaction) describe() Description {
 func (m *Machine) list(in *List) []Description {
 	out := []Description{}
 	for _, t := range m.sorted() {
-		if in.passes(t, m.time()) {
+		if in.selects(t, m.timestamp()) {
 			out = append(out, t.describe())
 		}
 	}
 	return out
 }
 
-// passes applies the filters. As in Kafka an id without a transaction counts as one that began at -1.
-func (in *List) passes(t *transaction, now kafkaproto.Timestamp) bool {
+// selects reports whether t passes all filters. As in Kafka, an ID without a transaction has the start time -1, so it
+// passes the duration filter.
+func (in *List) selects(t *transaction, now kafkaproto.Timestamp) bool {
 	return (len(in.ProducerIDs) == 0 || slices.Contains(in.ProducerIDs, t.producer.ID)) &&
 		(len(in.States) == 0 || slices.Contains(in.States, stateNames[t.state])) &&
 		(in.LongerThan < 0 || int64(now-t.startedAt) > in.LongerThan.Milliseconds()) &&

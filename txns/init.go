@@ -6,40 +6,44 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// initProducerID gives the id's next producer to a client. If a transaction is open, that is aborted first: the request waits for it,
-// and then finds it complete.
-func (m *Machine) initProducerID(w waiter, in *InitProducerID) {
+// initProducerID gives the client the next producer ID and epoch of a transactional ID, which fences all earlier
+// producers.
+//
+// If a transaction is open, it is aborted first. The request waits for the markers and is then handled again, in state
+// CompleteAbort. For example, if 1000/4 has an open transaction when a second instance starts, the abort markers carry
+// 1000/5 and the new instance gets 1000/6.
+func (m *Machine) initProducerID(req request, in *InitProducerID) {
 	if err := m.checkInit(in); err != nil {
-		m.answer(w.ticket, nil, err)
+		m.reply(req.id, nil, err)
 		return
 	}
-	t := m.all[in.TransactionalID]
+	t := m.transactions[in.TransactionalID]
 	if t == nil {
 		t = m.add(in.TransactionalID)
-		t.status = status{producer: machine.Producer{ID: m.newID(&in.NewID), Epoch: machine.NoProducer.Epoch}, previousID: NoProducerID, nextID: NoProducerID}
+		t.status = status{producer: machine.Producer{ID: m.takeProducerID(&in.NewID), Epoch: machine.NoProducer.Epoch}, previousID: NoProducerID, nextID: NoProducerID}
 	}
-	if t.ending() {
-		m.wait(t, w)
+	if t.preparing() {
+		m.delay(t, req)
 		return
 	}
-	if !t.mayBe(in.Producer) {
-		m.answer(w.ticket, nil, kafkaproto.ErrProducerFenced)
+	if !t.acceptsProducerID(in.Producer) {
+		m.reply(req.id, nil, kafkaproto.ErrProducerFenced)
 		return
 	}
 	if !t.idle() {
-		m.abort(t, &in.NewID)
-		w.input = *in
-		m.wait(t, w)
+		m.fenceAndAbort(t, &in.NewID)
+		req.input = *in
+		m.delay(t, req)
 		return
 	}
-	p, before, err := m.nextProducer(t, in)
+	p, previousEpoch, err := m.nextProducer(t, in)
 	if err != nil {
-		m.answer(w.ticket, nil, err)
+		m.reply(req.id, nil, err)
 		return
 	}
-	t.epochBefore = before
-	m.write(t, t.initialized(p, in.Timeout, m.time()))
-	m.answer(w.ticket, p, nil)
+	t.previousEpoch = previousEpoch
+	m.write(t, t.initialized(p, in.Timeout, m.timestamp()))
+	m.reply(req.id, p, nil)
 }
 
 func (m *Machine) checkInit(in *InitProducerID) error {
@@ -54,33 +58,48 @@ func (m *Machine) checkInit(in *InitProducerID) error {
 	return nil
 }
 
-// mayBe tells whether a client that says who it is can be the id's producer. Its epoch is looked at when the next one is given out.
-func (t *transaction) mayBe(p machine.Producer) bool {
+// acceptsProducerID reports whether an InitProducerID request that specifies p may proceed, like Kafka's
+// isValidProducerId. nextProducer checks the epoch later. The request is accepted if:
+//
+//   - it specifies no producer, as a new instance does, which is entitled to fence the current one;
+//   - the transactional ID is new or has expired (its epoch is negative), so there is nothing to compare with;
+//   - it has the current producer ID; or
+//   - it has the previous ID with an exhausted epoch, so the client has missed the response that replaced its ID.
+func (t *transaction) acceptsProducerID(p machine.Producer) bool {
 	return p == machine.NoProducer || t.producer.Epoch < 0 || p.ID == t.producer.ID ||
-		p.ID == t.previousID && p.Epoch >= lastEpoch // it asks again after its ids have changed
+		p.ID == t.previousID && p.Epoch >= maxClientEpoch
 }
 
-// nextProducer is the id and epoch to give out, and the epoch with which the client may ask for the same again.
-func (m *Machine) nextProducer(t *transaction, in *InitProducerID) (p machine.Producer, before int16, err error) {
-	asked, says := in.Producer.Epoch, in.Producer != machine.NoProducer
+// nextProducer returns the producer ID and epoch for an InitProducerID request, and the new value of previousEpoch. It
+// follows KIP-360:
+//
+//   - A request without a producer bumps the epoch. No earlier epoch stays valid, so the old instance cannot take the
+//     ID back.
+//   - A request with the current epoch bumps it, and that epoch stays valid for a retry.
+//   - A request with previousEpoch has missed the last bump, and gets the current producer again.
+//   - A request with any other epoch is fenced.
+//
+// If the epochs are exhausted, a bump yields a new producer ID with epoch 0.
+func (m *Machine) nextProducer(t *transaction, in *InitProducerID) (p machine.Producer, previousEpoch int16, err error) {
+	requestEpoch, hasProducer := in.Producer.Epoch, in.Producer != machine.NoProducer
 	switch {
-	case says && t.producer.Epoch >= 0 && asked != t.producer.Epoch:
-		if asked != t.epochBefore {
+	case hasProducer && t.producer.Epoch >= 0 && requestEpoch != t.producer.Epoch:
+		if requestEpoch != t.previousEpoch {
 			return p, 0, kafkaproto.ErrProducerFenced
 		}
-		m.keepID(&in.NewID)
-		return t.producer, t.epochBefore, nil // the answer was lost
-	case says:
-		before = t.producer.Epoch
+		m.keepSpareID(&in.NewID)
+		return t.producer, t.previousEpoch, nil // the client has missed the last bump
+	case hasProducer:
+		previousEpoch = t.producer.Epoch
 	default:
-		before = machine.NoProducer.Epoch
+		previousEpoch = machine.NoProducer.Epoch
 	}
-	if t.usedUp() {
-		return machine.Producer{ID: m.newID(&in.NewID), Epoch: 0}, before, nil
+	if t.epochExhausted() {
+		return machine.Producer{ID: m.takeProducerID(&in.NewID), Epoch: 0}, previousEpoch, nil
 	}
 	if planted.Is(planted.NoNewEpoch) {
-		return machine.Producer{ID: t.producer.ID, Epoch: max(t.producer.Epoch, 0)}, before, nil
+		return machine.Producer{ID: t.producer.ID, Epoch: max(t.producer.Epoch, 0)}, previousEpoch, nil
 	}
-	m.keepID(&in.NewID)
-	return machine.Producer{ID: t.producer.ID, Epoch: t.producer.Epoch + 1}, before, nil
+	m.keepSpareID(&in.NewID)
+	return machine.Producer{ID: t.producer.ID, Epoch: t.producer.Epoch + 1}, previousEpoch, nil
 }

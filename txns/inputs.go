@@ -7,85 +7,88 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, and the responses returned in Reply.Value. A waiting request keeps its input, so nothing in it may point into a
-// buffer that is used again.
+// This file defines the inputs of Machine.Step and the values of their replies. A delayed request keeps its input, so
+// an input must not point into a buffer that is reused.
 
-// NoProducerID stands where there is no producer id.
+// NoProducerID means that there is no producer ID.
 const NoProducerID = -1
 
-// InitProducerID begins a producer's life under a transactional id (key 22): it ends what the producer before has left open, and
-// keeps it from writing any more. Answered with the machine.Producer to use.
+// InitProducerID registers a producer under a transactional ID (API key 22). It aborts any transaction that the
+// previous producer has left open, and fences that producer. The reply is the machine.Producer to use.
 type InitProducerID struct {
 	TransactionalID string
-	Timeout         time.Duration // of each transaction
-	// Producer is what the client believes to be, from version 3 on; machine.NoProducer if it says nothing.
+	Timeout         time.Duration // the transaction timeout
+	// Producer is the client's current ID and epoch, which requests carry from version 3 on. It is machine.NoProducer
+	// if the client specifies none.
 	Producer machine.Producer
-	// NewID is an id that nobody has been given yet.
+	// NewID is an unused producer ID, in case the machine needs one.
 	NewID int64
 }
 
-// AddPartitions adds partitions to the transaction, and begins it if none is open (keys 24 and 25). Answered with nil. That the
-// partitions exist was asked before.
+// AddPartitions adds partitions to the transaction, and begins one if none is open (API keys 24 and 25). The reply is
+// nil. The caller has checked that the partitions exist.
 type AddPartitions struct {
 	TransactionalID string
 	Producer        machine.Producer
 	Partitions      []machine.Place
-	Version         int16 // of transactions, as the client's request implies
-	// AtOnce: the request does not wait for the markers of the transaction before. Whoever has sent it asks again.
+	Version         int16 // the transaction version that the client's request implies
+	// AtOnce makes the request fail immediately with CONCURRENT_TRANSACTIONS instead of waiting for the markers of the
+	// previous transaction. It is for senders that retry on their own.
 	AtOnce bool
 }
 
-// VerifyPartitions asks whether partitions belong to the open transaction (key 24, version 4, VerifyOnly). Answered with []error, one
-// for each partition in order.
+// VerifyPartitions checks whether partitions belong to the open transaction (API key 24, version 4, VerifyOnly). The
+// reply is an []error with one element for each partition, in order.
 type VerifyPartitions struct {
 	TransactionalID string
 	Producer        machine.Producer
 	Partitions      []machine.Place
 }
 
-// EndTxn commits or aborts (key 26). Answered with the machine.Producer to use from now on; under version 1 that is
-// machine.NoProducer, for it stays the same.
+// EndTxn commits or aborts a transaction (API key 26). The reply is the machine.Producer to use for the next
+// transaction. Under transaction version 1 the producer does not change, and the reply is machine.NoProducer.
 type EndTxn struct {
 	TransactionalID string
 	Producer        machine.Producer
 	Commit          bool
 	Version         int16
-	// NewID is an id that nobody has been given yet. It is needed once in 32766 transactions: without it the answer may be
-	// ErrNeedsID, and the request is to be made again with one.
+	// NewID is an unused producer ID, or NoProducerID. The machine needs one only when the epochs are exhausted, about
+	// once in 32,767 transactions. If it then has none, the reply is ErrNeedsID, and the caller must retry with an ID.
 	NewID int64
 }
 
-// Describe asks for one transactional id (key 65). Answered with Description.
+// Describe requests the state of one transactional ID (API key 65). The reply is a Description.
 type Describe struct{ TransactionalID string }
 
-// Description is what is known of a transactional id.
+// Description is the state of a transactional ID.
 type Description struct {
 	TransactionalID string
-	State           string // as Kafka names it: Empty, Ongoing, PrepareCommit ...
+	State           string // Kafka's name: Empty, Ongoing, PrepareCommit, and so on
 	Producer        machine.Producer
 	Timeout         time.Duration
-	StartedAt       kafkaproto.Timestamp // -1: there is no transaction
-	Partitions      []machine.Place      // in order; once the outcome is decided, those without their marker
+	StartedAt       kafkaproto.Timestamp // -1 if no transaction has begun
+	Partitions      []machine.Place      // sorted; in a Prepare state, only those that still lack a marker
 }
 
-// List asks for all transactional ids of this partition that pass its filters (key 66). Answered with []Description, in order of
-// their ids and without partitions.
+// List requests the transactional IDs of this coordinator that pass all filters (API key 66). The reply is a
+// []Description, sorted by ID and without partitions.
 type List struct {
-	ProducerIDs []int64           // none: all
-	States      []string          // none: all
-	LongerThan  time.Duration     // below 0: all
-	Matches     func(string) bool // nil: all
+	ProducerIDs []int64           // empty matches all
+	States      []string          // empty matches all
+	LongerThan  time.Duration     // negative matches all
+	Matches     func(string) bool // filters by transactional ID; nil matches all
 }
 
-// TopicsDeleted tells that topics are gone: nobody can write a marker there any more. Answered with nil.
+// TopicsDeleted notifies the machine that topics were deleted, so that it stops waiting for their markers. The reply is
+// nil.
 type TopicsDeleted struct{ Names []string }
 
-// TimerFired is the end of a timer that a Result has asked for.
+// TimerFired is the input for an expired timer that a Result has set.
 type TimerFired struct{ Key string }
 
-// Marker is the message of a machine.Send: the place it goes to needs a marker that ends the producer's transaction there. The
-// outcome has no error once the marker is committed; ErrNoPartition if whoever delivers it is certain that the partition does not
-// exist.
+// Marker is the message of a machine.Send. It requests a marker that ends the producer's transaction in the destination
+// partition. The outcome has no error once the marker is committed, and has ErrNoPartition if the sender is certain
+// that the partition does not exist.
 type Marker struct {
 	TransactionalID  string
 	Producer         machine.Producer
@@ -94,7 +97,8 @@ type Marker struct {
 	Version          int16
 }
 
-// Writes tells inputs that have a record written whenever they succeed.
+// Writes reports whether an input is of a kind that writes a record when it succeeds. It is meant for
+// shard.Options.Writes.
 func Writes(input any) bool {
 	switch input.(type) {
 	case InitProducerID, AddPartitions, EndTxn:

@@ -11,82 +11,87 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Options are what the broker's configuration says. As an input they count from then on; they are not answered.
+// Options holds the coordinator's configuration. It is also an input, which replaces the configuration and has no
+// reply.
 type Options struct {
-	Version     int16         // the cluster's transaction.version: what the coordinator itself aborts under
+	Version     int16         // the cluster's transaction.version, used when the coordinator itself aborts
 	MaxTimeout  time.Duration // transaction.max.timeout.ms
-	Expiration  time.Duration // transactional.id.expiration.ms: how long an id without a transaction is remembered
+	Expiration  time.Duration // transactional.id.expiration.ms: how long an idle ID is kept
 	ExpiryCheck time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
-	// Patience is how long a request waits for the markers of the transaction before; 0: not at all.
+	// Patience is the timeout for a request that waits for the markers of the previous transaction. If it is 0, the
+	// request fails immediately with CONCURRENT_TRANSACTIONS, as in Kafka.
 	Patience time.Duration
 }
 
-// Machine is the coordinator of all transactional ids of one partition of __transaction_state.
+// Machine coordinates the transactional IDs of one partition of __transaction_state. It implements shard.Machine.
 type Machine struct {
-	o     Options
-	epoch int32 // of this coordinator: the leader epoch of its partition
-	all   map[string]*transaction
-	leads bool // Loaded was called
+	o            Options
+	epoch        int32 // the coordinator epoch, which is the leader epoch of its partition
+	transactions map[string]*transaction
+	loaded       bool // Loaded has been called
 
 	now     time.Time
-	spareID int64 // brought by an input that did not need it; NoProducerID if there is none
+	spareID int64 // an unused producer ID left over from an input, or NoProducerID
 	res     machine.Result[machine.Record]
 }
 
-// New makes a machine that knows of no transactional id. epoch fences the coordinators before.
+// New returns an empty machine. epoch is the coordinator epoch, which markers carry so that partitions can fence
+// earlier coordinators.
 func New(o Options, epoch int32) *Machine {
-	return &Machine{o: o, epoch: epoch, all: map[string]*transaction{}, spareID: NoProducerID}
+	return &Machine{o: o, epoch: epoch, transactions: map[string]*transaction{}, spareID: NoProducerID}
 }
 
-// Step decides what an input leads to. If its Records can't be made durable, the machine is to be thrown away.
+// Step processes one input and updates the state immediately. If the Result's records cannot be made durable, the
+// caller must discard the machine.
 func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Result[machine.Record] {
 	m.now = now
-	m.take(waiter{ticket: t, input: input})
+	m.dispatch(request{id: t, input: input})
 	return m.result()
 }
 
-// take handles an input, which may have waited.
-func (m *Machine) take(w waiter) {
-	switch in := w.input.(type) {
+// dispatch handles an input, which is either new or a delayed request that is being resumed.
+func (m *Machine) dispatch(req request) {
+	switch in := req.input.(type) {
 	case InitProducerID:
-		m.initProducerID(w, &in)
+		m.initProducerID(req, &in)
 	case Usage:
-		m.answer(w.ticket, m.usage(), nil)
+		m.reply(req.id, m.usage(), nil)
 	case AddPartitions:
-		m.addPartitions(w, &in)
+		m.addPartitions(req, &in)
 	case VerifyPartitions:
 		errs, err := m.verifyPartitions(&in)
-		m.answerList(w.ticket, errs, err)
+		m.replyList(req.id, errs, err)
 	case EndTxn:
-		m.endTxn(w, &in)
+		m.endTxn(req, &in)
 	case machine.Outcome:
-		m.markerReturned(in)
+		m.handleMarkerOutcome(in)
 	case TimerFired:
 		m.timerFired(in.Key)
 	case Describe:
 		d, err := m.describe(in.TransactionalID)
-		m.answer(w.ticket, d, err)
+		m.reply(req.id, d, err)
 	case List:
-		m.answer(w.ticket, m.list(&in), nil)
+		m.reply(req.id, m.list(&in), nil)
 	case TopicsDeleted:
 		m.topicsDeleted(in.Names)
-		m.answer(w.ticket, nil, nil)
+		m.reply(req.id, nil, nil)
 	case Options:
 		m.o = in
 	default:
-		m.answer(w.ticket, nil, fmt.Errorf("txns: unknown input %T", w.input))
+		m.reply(req.id, nil, fmt.Errorf("txns: unknown input %T", req.input))
 	}
 }
 
-// Loaded tells that replay has reached the end of the log and that this node leads: it sends the markers of what was decided, and gives
-// open transactions the rest of their time.
+// Loaded is called when the whole log has been replayed and this node is the coordinator. It resends all markers of the
+// transactions in a Prepare state, because the log does not record which were written. It also sets the timeout timers
+// of Ongoing transactions, which keep their original deadlines.
 func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
-	m.now, m.leads = now, true
+	m.now, m.loaded = now, true
 	for _, t := range m.sorted() {
-		if t.ending() && !planted.Is(planted.MarkersForgotten) {
+		if t.preparing() && !planted.Is(planted.MarkersForgotten) {
 			m.sendMarkers(t)
 		} else {
-			m.watchTimeout(t)
+			m.armTimeout(t)
 		}
 	}
 	m.armExpiry()
@@ -101,45 +106,47 @@ func (m *Machine) result() machine.Result[machine.Record] {
 }
 
 func (m *Machine) add(id string) *transaction {
-	t := &transaction{id: id, epochBefore: machine.NoProducer.Epoch}
-	m.all[id] = t
+	t := &transaction{id: id, previousEpoch: machine.NoProducer.Epoch}
+	m.transactions[id] = t
 	return t
 }
 
-// sorted is for what must not hang on the order of a map.
+// sorted returns all transactions ordered by ID, so that results do not depend on map iteration order.
 func (m *Machine) sorted() []*transaction {
-	out := make([]*transaction, 0, len(m.all))
-	for _, id := range slices.Sorted(maps.Keys(m.all)) {
-		out = append(out, m.all[id])
+	out := make([]*transaction, 0, len(m.transactions))
+	for _, id := range slices.Sorted(maps.Keys(m.transactions)) {
+		out = append(out, m.transactions[id])
 	}
 	return out
 }
 
-// write makes s what is so.
+// write makes s the state of t, and adds the record for it to the result.
 func (m *Machine) write(t *transaction, s status) {
 	t.status = s
 	m.res.Records = append(m.res.Records, record(t.id, &s, m.o.Version))
 }
 
-func (m *Machine) answer(t machine.Ticket, value any, err error) {
+func (m *Machine) reply(t machine.Ticket, value any, err error) {
 	if err != nil {
 		value = nil
 	}
 	m.res.Replies = append(m.res.Replies, machine.Reply{Ticket: t, Value: value, Err: err})
 }
 
-func (m *Machine) answerList(t machine.Ticket, errs []error, err error) { m.answer(t, errs, err) }
+func (m *Machine) replyList(t machine.Ticket, errs []error, err error) { m.reply(t, errs, err) }
 
-func (m *Machine) timer(key string, at time.Time) {
+func (m *Machine) setTimer(key string, at time.Time) {
 	m.res.Timers = append(m.res.Timers, machine.Timer{Key: key, At: at})
 }
 
-func (m *Machine) time() kafkaproto.Timestamp { return kafkaproto.Timestamp(m.now.UnixMilli()) }
+func (m *Machine) timestamp() kafkaproto.Timestamp { return kafkaproto.Timestamp(m.now.UnixMilli()) }
 
-// newID takes the id that an input has brought, or else the spare one. The input has it no more: it may wait, and be taken up again.
-func (m *Machine) newID(brought *int64) int64 {
-	from := brought
-	if *brought == NoProducerID {
+// takeProducerID consumes and returns the unused producer ID that an input has supplied, or else the spare one. It
+// returns NoProducerID if there is neither. The ID is cleared at its source, so that a delayed request cannot use it a
+// second time when it is resumed.
+func (m *Machine) takeProducerID(supplied *int64) int64 {
+	from := supplied
+	if *supplied == NoProducerID {
 		from = &m.spareID
 	}
 	id := *from
@@ -147,9 +154,10 @@ func (m *Machine) newID(brought *int64) int64 {
 	return id
 }
 
-// keepID keeps an id that was not needed for a timeout, which brings none.
-func (m *Machine) keepID(brought *int64) {
+// keepSpareID saves a supplied producer ID that was not needed. A later abort after a timeout may need one, and a timer
+// supplies none.
+func (m *Machine) keepSpareID(supplied *int64) {
 	if m.spareID == NoProducerID {
-		m.spareID, *brought = *brought, NoProducerID
+		m.spareID, *supplied = *supplied, NoProducerID
 	}
 }

@@ -11,15 +11,20 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What failed is sent again after minBackoff, and after twice as long each time, up to maxBackoff.
+// A failed marker is resent after minBackoff. The delay doubles with each retry, up to maxBackoff. Retries never stop,
+// because the decision is final and the partition's last stable offset cannot advance without the marker.
 const (
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = time.Second
 )
 
-// sendMarkers has every partition of a decided transaction told. Without partitions it is complete.
+// sendMarkers sends a marker to every partition of a transaction in a Prepare state. A transaction without partitions
+// completes immediately.
+//
+// This file tracks and retries the markers, and package courier routes and batches them. Together they correspond to
+// Kafka's TransactionMarkerChannelManager.
 func (m *Machine) sendMarkers(t *transaction) {
-	t.unwritten, t.repeats = make(map[machine.Place]delivery, len(t.partitions)), 0
+	t.pendingMarkers, t.retries = make(map[machine.Place]markerState, len(t.partitions)), 0
 	for _, p := range t.partitions {
 		m.sendMarker(t, p)
 	}
@@ -27,73 +32,84 @@ func (m *Machine) sendMarkers(t *transaction) {
 }
 
 func (m *Machine) sendMarker(t *transaction, to machine.Place) {
-	t.unwritten[to] = underWay
+	t.pendingMarkers[to] = markerInFlight
 	m.res.Sends = append(m.res.Sends, machine.Send{To: to, Message: Marker{
-		TransactionalID: t.id, Producer: t.producer, Commit: t.commits(), CoordinatorEpoch: m.epoch, Version: t.version,
+		TransactionalID: t.id, Producer: t.producer, Commit: t.isCommit(), CoordinatorEpoch: m.epoch, Version: t.version,
 	}})
 }
 
-// markerReturned looks at what became of a marker.
-func (m *Machine) markerReturned(o machine.Outcome) {
+// handleMarkerOutcome processes the result of one attempt to write a marker, like Kafka's
+// TransactionMarkerRequestCompletionHandler. The partition is done if the marker was committed or is unnecessary. After
+// any other error, except for a fenced coordinator, the marker is resent. A failed attempt may still have written the
+// marker, but a duplicate has no effect while the producer has no open transaction in the partition. Under version 2,
+// the partition also rejects a duplicate that arrives during the next transaction, by its epoch.
+//
+// An outcome can be stale, because topicsDeleted stops waiting for markers that are still in flight. By the time it
+// arrives, the ID may have expired (t is nil), the transaction may be complete (not preparing), a later transaction may
+// be in its Prepare state (another producer epoch), or only the other partitions may be pending.
+func (m *Machine) handleMarkerOutcome(o machine.Outcome) {
 	marker := o.Send.Message.(Marker)
-	t := m.all[marker.TransactionalID]
-	if t == nil || !t.ending() || t.producer != marker.Producer {
-		return // of a transaction that is complete
+	t := m.transactions[marker.TransactionalID]
+	if t == nil || !t.preparing() || t.producer != marker.Producer {
+		return // the marker's transaction is already complete
 	}
-	if _, missing := t.unwritten[o.Send.To]; !missing {
+	if _, pending := t.pendingMarkers[o.Send.To]; !pending {
 		return
 	}
-	if o.Err == nil || needsNone(o.Err) {
-		delete(t.unwritten, o.Send.To)
+	if o.Err == nil || markerUnnecessary(o.Err) {
+		delete(t.pendingMarkers, o.Send.To)
 		m.completeIfWritten(t)
 		return
 	}
 	if errors.Is(o.Err, kafkaproto.ErrTransactionCoordinatorFenced) {
-		return // another coordinator has taken over, and this machine is about to be dropped
+		return // a newer coordinator has taken over and resends the markers; this one is about to be unloaded
 	}
-	t.unwritten[o.Send.To] = toBeRepeated
-	m.armRepeat(t)
+	t.pendingMarkers[o.Send.To] = markerFailed
+	m.armRetry(t)
 }
 
-// needsNone tells whether a partition can do without the marker: it is gone, has a newer producer, or is of a kind that never had
-// a record of the transaction.
-func needsNone(err error) bool {
+// markerUnnecessary reports whether err shows that the partition does not need the marker: the partition was deleted,
+// it has already seen a newer producer epoch, or its message format cannot hold transactional records. A retry could
+// never succeed in these cases.
+func markerUnnecessary(err error) bool {
 	return errors.Is(err, ErrNoPartition) || errors.Is(err, kafkaproto.ErrInvalidProducerEpoch) ||
 		errors.Is(err, kafkaproto.ErrUnsupportedForMessageFormat)
 }
 
-// completeIfWritten completes a transaction whose partitions have all got their markers, and lets go on who has waited for that.
+// completeIfWritten writes the Complete record once no marker is pending, and resumes the requests that were waiting
+// for it. The record is marked as unawaited, because losing it only causes the markers to be resent. Machine.result
+// clears that mark if the step also has replies.
 func (m *Machine) completeIfWritten(t *transaction) {
-	if len(t.unwritten) > 0 {
+	if len(t.pendingMarkers) > 0 {
 		return
 	}
-	t.unwritten = nil
-	m.write(t, t.completed(m.time()))
+	t.pendingMarkers = nil
+	m.write(t, t.completed(m.timestamp()))
 	m.res.Unawaited = true
-	m.goOn(t)
+	m.resumeDelayed(t)
 }
 
-// repeatMarkers sends again what has failed.
-func (m *Machine) repeatMarkers(t *transaction) {
-	for _, p := range slices.SortedFunc(maps.Keys(t.unwritten), comparePlaces) {
-		if t.unwritten[p] == toBeRepeated {
+// resendMarkers resends the markers whose last attempt failed. It leaves those in flight alone.
+func (m *Machine) resendMarkers(t *transaction) {
+	for _, p := range slices.SortedFunc(maps.Keys(t.pendingMarkers), comparePartitions) {
+		if t.pendingMarkers[p] == markerFailed {
 			m.sendMarker(t, p)
 		}
 	}
 }
 
-// topicsDeleted takes partitions that are gone from what markers are awaited of.
+// topicsDeleted stops waiting for markers in the partitions of deleted topics.
 func (m *Machine) topicsDeleted(names []string) {
 	if planted.Is(planted.DeletedAwaited) {
 		return
 	}
 	for _, t := range m.sorted() {
-		if !t.ending() {
-			continue // its end will find out
+		if !t.preparing() {
+			continue // if it is Ongoing, its markers will fail with ErrNoPartition
 		}
-		for p := range t.unwritten {
+		for p := range t.pendingMarkers {
 			if slices.Contains(names, p.Topic) {
-				delete(t.unwritten, p)
+				delete(t.pendingMarkers, p)
 			}
 		}
 		m.completeIfWritten(t)

@@ -10,10 +10,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// TestWhatWasAnsweredIsWhatThePartitionsAreTold drives clients that begin, add, end and repeat in any order, two of them under each
-// id, while markers fail and coordinators change. Whatever happens: a commit that was answered has a commit marker in each of its partitions and
-// never an abort, an epoch is never given out twice, and when the failures end nothing stays open.
-func TestWhatWasAnsweredIsWhatThePartitionsAreTold(t *testing.T) {
+// TestMarkersMatchAcknowledgedOutcomes drives two clients per transactional ID that initialize, add partitions, end
+// transactions and retry in random order, while markers fail and coordinators change. An acknowledged commit must have
+// a commit marker, and never an abort marker, in each of its partitions. No epoch is given out twice, and no
+// transaction stays open once the failures stop.
+func TestMarkersMatchAcknowledgedOutcomes(t *testing.T) {
 	for seed := range uint64(300) {
 		newRandomWorld(t, seed).run(400)
 	}
@@ -25,8 +26,8 @@ type randomWorld struct {
 	seed    uint64
 	rng     *rand.Rand
 	clients []*randomClient
-	given   map[machine.Producer]bool // out to clients, by InitProducerID
-	markers map[markerAt]bool         // written: committed or not
+	given   map[machine.Producer]bool // returned to clients by InitProducerID
+	markers map[markerAt]bool         // the written markers; true for a commit
 }
 
 type markerAt struct {
@@ -34,7 +35,7 @@ type markerAt struct {
 	producer machine.Producer
 }
 
-// randomClient is an instance of an application. Its ended transaction is to be found in its partitions.
+// randomClient is an application instance. Each transaction that it ends must reach its partitions.
 type randomClient struct {
 	id         string
 	producer   machine.Producer
@@ -74,12 +75,12 @@ func (w *randomWorld) run(steps int) {
 			}
 		}
 	}
-	for len(w.sends) > 0 || len(w.timersOf(repeatKind)) > 0 {
+	for len(w.sends) > 0 || len(w.timersOf(retryKind)) > 0 {
 		w.deliver(true)
 		w.advance(time.Second)
 	}
-	for id, tx := range w.m.all {
-		if tx.ending() {
+	for id, tx := range w.m.transactions {
+		if tx.preparing() {
 			w.t.Fatalf("seed %d: %s stays %s", w.seed, id, stateNames[tx.state])
 		}
 	}
@@ -94,12 +95,12 @@ func (w *randomWorld) timersOf(kind string) (out []string) {
 	return out
 }
 
-// ask gives the machine a request and finds its answer, if there is one yet.
-func (w *randomWorld) ask(input any) (machine.Reply, bool) {
+// request steps the machine with a request and returns the reply, if the step has one.
+func (w *randomWorld) request(input any) (machine.Reply, bool) {
 	w.last++
 	w.waiting[w.last] = "random"
 	r := w.m.Step(w.now, w.last, input)
-	w.take(r)
+	w.apply(r)
 	for _, a := range r.Replies {
 		if a.Ticket == w.last {
 			return a, true
@@ -110,7 +111,7 @@ func (w *randomWorld) ask(input any) (machine.Reply, bool) {
 
 func (w *randomWorld) begin(c *randomClient) {
 	w.lastID++
-	a, ok := w.ask(InitProducerID{TransactionalID: c.id, Timeout: time.Minute, Producer: machine.NoProducer, NewID: w.lastID})
+	a, ok := w.request(InitProducerID{TransactionalID: c.id, Timeout: time.Minute, Producer: machine.NoProducer, NewID: w.lastID})
 	if !ok || a.Err != nil {
 		return
 	}
@@ -124,7 +125,7 @@ func (w *randomWorld) begin(c *randomClient) {
 
 func (w *randomWorld) add(c *randomClient) {
 	to := machine.Place{Topic: "t", Partition: int32(w.rng.IntN(5))}
-	a, ok := w.ask(AddPartitions{TransactionalID: c.id, Producer: c.producer, Partitions: []machine.Place{to}, Version: w.o.Version})
+	a, ok := w.request(AddPartitions{TransactionalID: c.id, Producer: c.producer, Partitions: []machine.Place{to}, Version: w.o.Version})
 	if ok && a.Err == nil {
 		c.partitions = append(c.partitions, to)
 	}
@@ -132,7 +133,7 @@ func (w *randomWorld) add(c *randomClient) {
 
 func (w *randomWorld) end(c *randomClient, commit bool) {
 	before := c.producer
-	a, ok := w.ask(EndTxn{TransactionalID: c.id, Producer: before, Commit: commit, Version: w.o.Version, NewID: NoProducerID})
+	a, ok := w.request(EndTxn{TransactionalID: c.id, Producer: before, Commit: commit, Version: w.o.Version, NewID: NoProducerID})
 	if !ok || a.Err != nil {
 		return
 	}
@@ -147,7 +148,8 @@ func (w *randomWorld) end(c *randomClient, commit bool) {
 	c.partitions = nil
 }
 
-// expect notes what a partition is to be told. Under version 1 an epoch has many transactions, so only one outcome can be compared.
+// expect records the marker that a partition must receive. Under version 1 many transactions share an epoch, so only
+// one outcome can be compared.
 func (w *randomWorld) expect(at markerAt, commit bool) {
 	if w.o.Version < 2 {
 		return
@@ -158,7 +160,7 @@ func (w *randomWorld) expect(at markerAt, commit bool) {
 	w.markers[at] = commit
 }
 
-// deliver answers some of the markers that are under way.
+// deliver completes some of the markers in flight.
 func (w *randomWorld) deliver(well bool) {
 	all := w.sends
 	w.sends = nil

@@ -11,13 +11,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Versions of keys and values. Value 1 knows the ids before and after, and is written from transaction.version 1 on.
+// Versions of the record key and value. Value version 1 adds the previous and next producer IDs, and is written from
+// transaction.version 1 on.
 const (
 	keyVersion         = 0
 	latestValueVersion = 1
 )
 
-// record states all of a transactional id.
+// record encodes the complete state of a transactional ID. level is the cluster's transaction.version.
 func record(id string, s *status, level int16) machine.Record {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = min(level, latestValueVersion)
@@ -37,7 +38,8 @@ func key(id string) []byte {
 	return k.AppendTo(make([]byte, 0, 4+len(id)))
 }
 
-// topics groups partitions, which are in order, by their topic. It is never nil: the record tells none from unknown.
+// topics groups sorted partitions by topic. The result is never nil, because the record format distinguishes an empty
+// list from null.
 func topics(partitions []machine.Place) []kmsg.TxnMetadataValueTopic {
 	out := []kmsg.TxnMetadataValueTopic{}
 	for _, p := range partitions {
@@ -50,31 +52,31 @@ func topics(partitions []machine.Place) []kmsg.TxnMetadataValueTopic {
 	return out
 }
 
-// Replay takes in a record that the log holds, before Loaded. What Step has written needs no replay: Step has changed the state already,
-// and a record states all of it, so that it would change nothing. Nothing of the record's memory is kept.
+// Replay applies a record from the log during the load. After Loaded it does nothing, because Step has already applied
+// the state that it writes. Replay keeps no reference to the record's memory.
 func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) error {
-	if m.leads {
+	if m.loaded {
 		return nil
 	}
 	if len(r.Key) < 2 {
 		return fmt.Errorf("txns: record %d has a truncated key of %d bytes", offset, len(r.Key))
 	}
 	if binary.BigEndian.Uint16(r.Key) > keyVersion {
-		return nil // as in Kafka: of a later release that was tried here
+		return nil // as in Kafka, skip records that a later release wrote before a downgrade
 	}
 	var k kmsg.TxnMetadataKey
 	if err := k.UnsafeReadFrom(r.Key); err != nil {
 		return fmt.Errorf("txns: key of record %d: %w", offset, err)
 	}
 	if r.Value == nil {
-		delete(m.all, k.TransactionalID)
+		delete(m.transactions, k.TransactionalID)
 		return nil
 	}
 	s, err := readStatus(r.Value)
 	if err != nil {
 		return fmt.Errorf("txns: value of record %d: %w", offset, err)
 	}
-	t := m.all[k.TransactionalID]
+	t := m.transactions[k.TransactionalID]
 	if t == nil {
 		t = m.add(string([]byte(k.TransactionalID)))
 	}
@@ -82,7 +84,7 @@ func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) err
 	return nil
 }
 
-// ReplayMarker is for logs that are part of transactions. This one never is.
+// ReplayMarker does nothing, because the records of __transaction_state are never transactional.
 func (m *Machine) ReplayMarker(int64, machine.Producer, bool) {}
 
 func readStatus(value []byte) (status, error) {
@@ -110,6 +112,6 @@ func readStatus(value []byte) (status, error) {
 			s.partitions = append(s.partitions, machine.Place{Topic: t.Topic, Partition: p})
 		}
 	}
-	s.partitions = union(nil, s.partitions) // Kafka keeps no order
+	s.partitions = union(nil, s.partitions) // Kafka writes them unsorted
 	return s, nil
 }

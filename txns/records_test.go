@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-func TestRecordsOfLaterReleasesAreLeftOut(t *testing.T) {
+func TestReplaySkipsUnknownKeyVersions(t *testing.T) {
 	for _, test := range []struct {
 		key  string
 		read bool
@@ -15,7 +15,7 @@ func TestRecordsOfLaterReleasesAreLeftOut(t *testing.T) {
 		if err := m.Replay(0, machine.NoProducer, machine.Record{Key: []byte(test.key), Value: []byte{0, 7}}); (err == nil) != test.read {
 			t.Errorf("%q: %v", test.key, err)
 		}
-		if len(m.all) != 0 {
+		if len(m.transactions) != 0 {
 			t.Errorf("%q: has made an id", test.key)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The scripts in testdata drive a machine and print what it writes, sends and answers. After each command the machine is compared with one
-// that has only replayed what was written. -rewrite writes what the machine says.
+// The scripts in testdata drive a machine and print its records, messages and replies. After each command, the machine
+// is compared with one that has only replayed the log. -rewrite updates the expected output.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := newScript()
@@ -25,7 +25,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// script is a driver: it keeps the log, the timers and the markers that nobody has answered.
+// script is a driver that keeps the log, the timers and the markers in flight.
 type script struct {
 	o       Options
 	m       *Machine
@@ -48,11 +48,11 @@ func newScript() *script {
 	return s
 }
 
-// load is what happens when another node begins to lead.
+// load simulates a coordinator failover.
 func (s *script) load() {
 	s.epoch++
 	s.m, s.timers, s.waiting, s.sends = s.replayed(), map[string]time.Time{}, map[machine.Ticket]string{}, nil
-	s.take(s.m.Loaded(s.now))
+	s.apply(s.m.Loaded(s.now))
 }
 
 func (s *script) replayed() *Machine {
@@ -70,11 +70,11 @@ func (s *script) step(name string, input any) {
 	if name != "" {
 		s.waiting[s.last] = name
 	}
-	s.take(s.m.Step(s.now, s.last, input))
+	s.apply(s.m.Step(s.now, s.last, input))
 }
 
-// take does what a driver does with a result, and prints it.
-func (s *script) take(r machine.Result[machine.Record]) {
+// apply carries out a result as a driver would, and prints it.
+func (s *script) apply(r machine.Result[machine.Record]) {
 	for _, rec := range r.Records {
 		fmt.Fprintln(&s.out, "write", showRecord(rec))
 		if err := s.m.Replay(int64(len(s.log)), machine.NoProducer, rec); err != nil {
@@ -108,7 +108,7 @@ func (s *script) take(r machine.Result[machine.Record]) {
 	}
 }
 
-// advance lets time pass and fires what is due on the way.
+// advance moves the clock forward and fires the timers that become due.
 func (s *script) advance(d time.Duration) {
 	end := s.now.Add(d)
 	for {
@@ -142,9 +142,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.lastID++
 		s.step(name, InitProducerID{TransactionalID: id, Timeout: a.duration("timeout", time.Minute), Producer: a.producer(), NewID: s.lastID})
 	case "add":
-		s.step(name, AddPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.places("to"), Version: a.version()})
+		s.step(name, AddPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.partitions("to"), Version: a.version()})
 	case "verify":
-		s.step(name, VerifyPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.places("in")})
+		s.step(name, VerifyPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.partitions("in")})
 	case "commit", "abort":
 		in := EndTxn{TransactionalID: id, Producer: a.producer(), Commit: d.Cmd == "commit", Version: a.version(), NewID: NoProducerID}
 		if d.HasArg("with-id") {
@@ -183,9 +183,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	return s.out.String()
 }
 
-// setEpoch writes a record with another epoch, as tens of thousands of transactions would have.
+// setEpoch writes a record with another epoch, in place of tens of thousands of transactions.
 func (s *script) setEpoch(id string, epoch int16) {
-	st := s.m.all[id].status
+	st := s.m.transactions[id].status
 	st.producer.Epoch = epoch
 	s.log = append(s.log, record(id, &st, s.o.Version))
 	s.load()
@@ -199,7 +199,7 @@ func (s *script) options(a args) {
 	s.m.Step(s.now, 0, s.o)
 }
 
-// marker answers the markers that are under way to a place: "marker all", "marker orders-0 error=NOT_LEADER_OR_FOLLOWER".
+// marker completes the markers in flight to a partition: "marker all", "marker orders-0 error=NOT_LEADER_OR_FOLLOWER".
 func (s *script) marker(a args) {
 	place, code := a.d.CmdArgs[0].Key, a.text("error")
 	var err error
@@ -228,20 +228,20 @@ func (s *script) marker(a args) {
 	}
 }
 
-// compare holds the machine against one that knows no more than the log.
+// compare checks the machine against one that was loaded from the log.
 func (s *script) compare(t *testing.T, d *datadriven.TestData) {
 	other := s.replayed()
-	if len(other.all) != len(s.m.all) {
-		d.Fatalf(t, "%d ids, and %d after a replay", len(s.m.all), len(other.all))
+	if len(other.transactions) != len(s.m.transactions) {
+		d.Fatalf(t, "%d ids, and %d after a replay", len(s.m.transactions), len(other.transactions))
 	}
-	for id, tx := range s.m.all {
-		if again := other.all[id]; again == nil || !reflect.DeepEqual(again.status, tx.status) {
+	for id, tx := range s.m.transactions {
+		if again := other.transactions[id]; again == nil || !reflect.DeepEqual(again.status, tx.status) {
 			d.Fatalf(t, "%s is %+v, and after a replay %+v", id, tx.status, again)
 		}
 	}
 }
 
-// args reads what a command says.
+// args parses the arguments of a command.
 type args struct {
 	t *testing.T
 	d *datadriven.TestData
@@ -276,7 +276,7 @@ func (a args) duration(name string, otherwise time.Duration) time.Duration {
 	return d
 }
 
-// producer is written as id/epoch.
+// producer parses a producer written as id/epoch.
 func (a args) producer() machine.Producer {
 	id, epoch, ok := strings.Cut(a.text("as"), "/")
 	if !ok {
@@ -292,8 +292,8 @@ func (a args) version() int16 {
 	return 2
 }
 
-// places are all the values of an argument: to=(orders-0, orders-1).
-func (a args) places(name string) (out []machine.Place) {
+// partitions parses all values of an argument, such as to=(orders-0, orders-1).
+func (a args) partitions(name string) (out []machine.Place) {
 	for _, arg := range a.d.CmdArgs {
 		if arg.Key != name {
 			continue
@@ -316,7 +316,7 @@ func showPlaces(places []machine.Place) string {
 	return "[" + strings.Join(out, " ") + "]"
 }
 
-// showRecord leaves out times: what they do shows in the timers.
+// showRecord formats a record without its timestamps, whose effect shows in the timers.
 func showRecord(r machine.Record) string {
 	id := string(r.Key[4:])
 	if r.Value == nil {

@@ -13,11 +13,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Keys of timers: a kind and a transactional id, or the check for expired ids.
+// Timer keys. A key is either one of the three kinds followed by a transactional ID, or expiryKey for the periodic
+// check for expired IDs.
 const (
 	timeoutKind = "timeout "
-	repeatKind  = "markers "
-	waitKind    = "patience "
+	retryKind   = "markers "
+	delayKind   = "patience "
 	expiryKey   = "expire"
 )
 
@@ -27,32 +28,37 @@ func (m *Machine) timerFired(key string) {
 		return
 	}
 	kind, id, _ := strings.Cut(key, " ")
-	t := m.all[id]
+	t := m.transactions[id]
 	if t == nil {
 		return
 	}
 	switch kind + " " {
 	case timeoutKind:
 		m.timeoutFired(t)
-	case repeatKind:
-		m.repeatFired(t)
-	case waitKind:
-		m.waitEnds(t)
+	case retryKind:
+		m.retryFired(t)
+	case delayKind:
+		m.expireDelayed(t)
 	}
 }
 
-// deadline is when an open transaction is aborted.
+// deadline returns the time at which an Ongoing transaction is aborted. It counts from the start of the transaction, so
+// neither adding partitions nor a coordinator failover extends it.
 func (t *transaction) deadline() time.Time { return time.UnixMilli(int64(t.startedAt)).Add(t.timeout) }
 
-// watchTimeout sees to it that an open transaction has a timer. Most transactions end long before: so the timer stays where it is, and
-// is set again if it fires too early.
-func (m *Machine) watchTimeout(t *transaction) {
+// armTimeout ensures that a timer fires no later than the deadline of an Ongoing transaction. Kafka instead scans all
+// transactions periodically.
+//
+// Most transactions end long before their deadline, so the timer is not canceled or moved for each one. For example,
+// with a timeout of 60 s, a transaction at 0 s sets the timer to 60 s. If another one that began at 59 s is open when
+// it fires, timeoutFired sets it again, to 119 s.
+func (m *Machine) armTimeout(t *transaction) {
 	if t.state != kmsg.TransactionStateOngoing || t.timeout == math.MaxInt32*time.Millisecond {
-		return // for ever: a transaction of another system's two-phase commit
+		return // the maximum timeout marks an external two-phase commit, which never times out
 	}
 	if at := t.deadline(); t.timeoutAt.IsZero() || at.Before(t.timeoutAt) {
 		t.timeoutAt = at
-		m.timer(timeoutKind+t.id, at)
+		m.setTimer(timeoutKind+t.id, at)
 	}
 }
 
@@ -62,48 +68,50 @@ func (m *Machine) timeoutFired(t *transaction) {
 		return
 	}
 	if m.now.Before(t.deadline()) {
-		m.watchTimeout(t)
+		m.armTimeout(t)
 		return
 	}
-	none := int64(NoProducerID)
-	m.abort(t, &none)
+	noID := int64(NoProducerID)
+	m.fenceAndAbort(t, &noID)
 }
 
-// armRepeat waits before markers are sent again.
-func (m *Machine) armRepeat(t *transaction) {
-	if t.repeating {
+// armRetry schedules the resending of failed markers with exponential backoff. All partitions of a transaction share
+// one timer.
+func (m *Machine) armRetry(t *transaction) {
+	if t.retryArmed {
 		return
 	}
-	t.repeating = true
-	m.timer(repeatKind+t.id, m.now.Add(backoff.Delay(minBackoff, maxBackoff, t.repeats)))
-	t.repeats++
+	t.retryArmed = true
+	m.setTimer(retryKind+t.id, m.now.Add(backoff.Delay(minBackoff, maxBackoff, t.retries)))
+	t.retries++
 }
 
-func (m *Machine) repeatFired(t *transaction) {
-	t.repeating = false
-	if t.ending() {
-		m.repeatMarkers(t)
+func (m *Machine) retryFired(t *transaction) {
+	t.retryArmed = false
+	if t.preparing() {
+		m.resendMarkers(t)
 	}
 }
 
 func (m *Machine) armExpiry() {
 	if m.o.ExpiryCheck > 0 {
-		m.timer(expiryKey, m.now.Add(m.o.ExpiryCheck))
+		m.setTimer(expiryKey, m.now.Add(m.o.ExpiryCheck))
 	}
 }
 
-// expire forgets ids that were not used for long. A crash may lose some of the tombstones: the next check finds those again.
+// expire deletes the IDs that have been idle for Options.Expiration. The tombstones need not be written atomically: if
+// a crash loses some, the next check finds those IDs again.
 func (m *Machine) expire() {
-	last := kafkaproto.Timestamp(m.now.Add(-m.o.Expiration).UnixMilli())
+	cutoff := kafkaproto.Timestamp(m.now.Add(-m.o.Expiration).UnixMilli())
 	var expired []string
-	for id, t := range m.all {
-		if t.idle() && t.updatedAt <= last {
+	for id, t := range m.transactions {
+		if t.idle() && t.updatedAt <= cutoff {
 			expired = append(expired, id)
 		}
 	}
 	slices.Sort(expired)
 	for _, id := range expired {
-		delete(m.all, id)
+		delete(m.transactions, id)
 		m.res.Records = append(m.res.Records, machine.Record{Key: key(id)})
 	}
 	m.res.Loose = len(m.res.Records) > 0

@@ -12,92 +12,101 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// lastEpoch is the last epoch that a client is given. The one above it is left for the coordinator, to fence that client.
-const lastEpoch = math.MaxInt16 - 1
+// maxClientEpoch is the highest epoch that a client is given. The one above it is reserved, so that the coordinator can
+// always bump the epoch once more for the markers.
+//
+// When the epochs are exhausted, the transactional ID moves to a new producer ID. For example, 1000/32766 commits under
+// version 2. The Prepare record and the markers have 1000/32767, because the partitions know the transaction by its old
+// ID. The record also has nextID 1001, so that the choice survives a failover, and the client is given 1001/0. The
+// Complete record has 1001/0 and previousID 1000, by which a retry is recognized.
+const maxClientEpoch = math.MaxInt16 - 1
 
-// status is what the log says of a transactional id: one record states all of it. It is a value: a step derives the next one and
-// writes it. partitions is never changed in place.
+// status is the durable state of a transactional ID, the content of one record (Kafka's TransactionMetadata). It is
+// used as a value: a step derives the next status and writes it. The partitions slice is never modified in place.
 type status struct {
 	producer   machine.Producer
-	previousID int64 // the producer id before the last change of state; often the same
-	nextID     int64 // what the client was told to go on with, if the epochs of producer are used up; else NoProducerID
+	previousID int64 // the producer ID before the last transition; usually the same as the current one
+	nextID     int64 // in a Prepare state, the ID that replaces an exhausted one; otherwise NoProducerID
 	timeout    time.Duration
 	state      kmsg.TransactionState
-	partitions []machine.Place // in order
+	partitions []machine.Place // sorted
 	startedAt  kafkaproto.Timestamp
 	updatedAt  kafkaproto.Timestamp
-	version    int16 // of transactions, that the last change was made under
+	version    int16 // the transaction version of the last AddPartitions or decision
 }
 
-// transaction is a transactional id with all that this coordinator knows of it.
+// transaction is the coordinator's complete state for one transactional ID.
 type transaction struct {
 	id string
 	status
 
-	// What no record knows, and what begins anew with the next coordinator:
+	// The remaining fields are not persisted, and start from scratch on a new coordinator.
 
-	// epochBefore is the epoch that the client had before its last InitProducerID, which it may repeat; -1 if there was none.
-	epochBefore int16
-	unwritten   map[machine.Place]delivery // partitions without their marker, in a Prepare state
-	repeats     int                        // how often markers were sent again
-	repeating   bool                       // there is a timer for it
-	waiting     []waiter
-	timeoutAt   time.Time // when the timer of the transaction's timeout fires; zero: there is none
+	// previousEpoch is the epoch before the last bump, which InitProducerID still accepts from a client that has missed
+	// the bump (Kafka's lastProducerEpoch). It is -1 if no earlier epoch is accepted.
+	previousEpoch  int16
+	pendingMarkers map[machine.Place]markerState // in a Prepare state, the partitions that still lack their marker
+	retries        int                           // number of marker retries, for the backoff
+	retryArmed     bool                          // the retry timer is set
+	delayed        []request
+	timeoutAt      time.Time // when the timeout timer fires; zero if it is not set
 }
 
-// delivery is where a marker is.
-type delivery int
+// markerState is the delivery state of a pending marker.
+type markerState int
 
 const (
-	underWay delivery = iota
-	toBeRepeated
+	markerInFlight markerState = iota
+	markerFailed
 )
 
-// ending: the outcome is decided, and markers are missing.
-func (s *status) ending() bool {
+// preparing reports whether the state is PrepareCommit or PrepareAbort: the outcome is decided, and markers are
+// pending.
+func (s *status) preparing() bool {
 	return s.state == kmsg.TransactionStatePrepareCommit || s.state == kmsg.TransactionStatePrepareAbort
 }
 
-// idle: no transaction is open.
-func (s *status) idle() bool { return s.state != kmsg.TransactionStateOngoing && !s.ending() }
+// idle reports whether no transaction is in progress: the state is Empty, CompleteCommit or CompleteAbort.
+func (s *status) idle() bool { return s.state != kmsg.TransactionStateOngoing && !s.preparing() }
 
-// usedUp: the producer id has no epoch left that a client may be given.
-func (s *status) usedUp() bool { return s.producer.Epoch >= lastEpoch }
+// epochExhausted reports whether another bump would exceed maxClientEpoch.
+func (s *status) epochExhausted() bool { return s.producer.Epoch >= maxClientEpoch }
 
-// next is the status with another state, as of now.
-func (s status) next(state kmsg.TransactionState, now kafkaproto.Timestamp) status {
+// transition returns s in the given state, updated at now.
+func (s status) transition(state kmsg.TransactionState, now kafkaproto.Timestamp) status {
 	s.previousID, s.state, s.updatedAt = s.producer.ID, state, now
 	return s
 }
 
-// initialized belongs to a producer that has just begun, or begun again.
+// initialized returns the Empty status for a newly initialized producer.
 func (s status) initialized(p machine.Producer, timeout time.Duration, now kafkaproto.Timestamp) status {
-	s = s.next(kmsg.TransactionStateEmpty, now)
+	s = s.transition(kmsg.TransactionStateEmpty, now)
 	s.producer, s.nextID, s.timeout, s.partitions, s.startedAt = p, NoProducerID, timeout, nil, kafkaproto.NoTimestamp
 	return s
 }
 
-// with has more partitions. A transaction begins with its first ones.
-func (s status) with(added []machine.Place, version int16, now kafkaproto.Timestamp) status {
+// withPartitions returns the Ongoing status with the partitions added. If the ID was idle, the transaction begins now.
+func (s status) withPartitions(added []machine.Place, version int16, now kafkaproto.Timestamp) status {
 	if s.idle() {
 		s.startedAt = now
 	}
-	s = s.next(kmsg.TransactionStateOngoing, now)
+	s = s.transition(kmsg.TransactionStateOngoing, now)
 	s.partitions = union(s.partitions, added)
 	s.version = version
 	return s
 }
 
-// decided is the outcome, committed or aborted. Version 2 raises the epoch; nextID is for a producer id that has none left.
-func (s status) decided(commit bool, version int16, nextID int64, now kafkaproto.Timestamp) status {
+// prepared returns the PrepareCommit or PrepareAbort status. Version 2 bumps the epoch, unless that would overflow.
+// nextID is the replacement for an exhausted producer ID, or NoProducerID.
+func (s status) prepared(commit bool, version int16, nextID int64, now kafkaproto.Timestamp) status {
 	if s.idle() {
-		s.startedAt = now // aborted without a partition: when it began is not known
+		s.startedAt = now // an abort without partitions has no recorded start time
 	}
 	state := kmsg.TransactionStatePrepareAbort
 	if commit {
 		state = kmsg.TransactionStatePrepareCommit
 	}
-	s = s.next(state, now)
+	s = s.transition(state, now)
 	s.nextID, s.version = nextID, version
 	if version >= 2 && s.producer.Epoch < math.MaxInt16 {
 		s.producer.Epoch++
@@ -105,50 +114,50 @@ func (s status) decided(commit bool, version int16, nextID int64, now kafkaproto
 	return s
 }
 
-// completed follows when all partitions have their markers.
+// completed returns the CompleteCommit or CompleteAbort status, which follows when all markers are written.
 func (s status) completed(now kafkaproto.Timestamp) status {
 	state := kmsg.TransactionStateCompleteAbort
 	if s.state == kmsg.TransactionStatePrepareCommit {
 		state = kmsg.TransactionStateCompleteCommit
 	}
-	p := s.afterwards()
-	s = s.next(state, now)
+	p := s.producerAfterEnd()
+	s = s.transition(state, now)
 	s.producer, s.nextID, s.partitions = p, NoProducerID, nil
 	return s
 }
 
-// afterwards is the producer that the client goes on as once a decided transaction is complete.
-func (s *status) afterwards() machine.Producer {
+// producerAfterEnd returns the producer that the client uses once the prepared transaction is complete.
+func (s *status) producerAfterEnd() machine.Producer {
 	if s.version >= 2 && s.nextID != NoProducerID {
 		return machine.Producer{ID: s.nextID, Epoch: 0}
 	}
 	return s.producer
 }
 
-func comparePlaces(a, b machine.Place) int {
+func comparePartitions(a, b machine.Place) int {
 	if c := strings.Compare(a.Topic, b.Topic); c != 0 {
 		return c
 	}
 	return int(a.Partition) - int(b.Partition)
 }
 
-// has tells whether all of some are among the transaction's partitions.
-func (s *status) has(some []machine.Place) bool {
-	for _, p := range some {
-		if _, ok := slices.BinarySearchFunc(s.partitions, p, comparePlaces); !ok {
+// hasPartitions reports whether the transaction includes all the given partitions.
+func (s *status) hasPartitions(partitions []machine.Place) bool {
+	for _, p := range partitions {
+		if _, ok := slices.BinarySearchFunc(s.partitions, p, comparePartitions); !ok {
 			return false
 		}
 	}
 	return true
 }
 
-// union is a new list, in order, of what is in either; nil if that is nothing.
+// union returns a new sorted slice of the distinct partitions in both arguments, or nil if there are none.
 func union(sorted, added []machine.Place) []machine.Place {
 	if len(sorted)+len(added) == 0 {
 		return nil
 	}
 	all := make([]machine.Place, 0, len(sorted)+len(added))
 	all = append(append(all, sorted...), added...)
-	slices.SortFunc(all, comparePlaces)
+	slices.SortFunc(all, comparePartitions)
 	return slices.Compact(all)
 }

@@ -1,12 +1,12 @@
 package txns
 
-// Usage requests the estimated memory of each transactional id. The response is a map[string]int64 of bytes by id.
+// Usage requests the estimated memory use of each transactional ID. The reply is a map[string]int64 from ID to bytes.
 type Usage struct{}
 
 func (m *Machine) usage() map[string]int64 {
 	const idBytes, partitionBytes = 320, 24
-	usage := make(map[string]int64, len(m.all))
-	for id, t := range m.all {
+	usage := make(map[string]int64, len(m.transactions))
+	for id, t := range m.transactions {
 		usage[id] = int64(idBytes + len(id) + partitionBytes*len(t.partitions))
 	}
 	return usage

@@ -1,10 +1,13 @@
-// Package courier sends transaction markers and partition verification requests between transaction coordinators and partition leaders, local
-// or remote. Its only state is the requests in flight.
+// Package courier carries requests between transaction coordinators and partition leaders, whether they are on the same
+// node or not. It sends markers from coordinators to partitions, like Kafka's TransactionMarkerChannelManager. It sends
+// verification requests, which check or add a transaction's partitions, in the other direction, like Kafka's
+// AddPartitionsToTxnManager. Its only state is the requests in flight.
 //
-// Package shard calls Deliver for coordinators, package partition calls Verify for a transaction's first batch, and package broker calls
-// WriteMarkers and AddPartitions for requests from other nodes.
+// Package shard calls Deliver for a coordinator's markers, package partition calls Verify for the first batch of a
+// transaction, and package broker calls WriteMarkers and AddPartitions for requests from the network.
 //
-// Read courier.go for routing, then outbox.go, markers.go, questions.go, and serve.go for the receiving side.
+// Read courier.go for routing, then outbox.go for batching, markers.go and verification.go for the two kinds of
+// request, and serve.go for the receiving side.
 package courier
 
 import (
@@ -21,54 +24,60 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Courier is a shard.Courier for the coordinators of transactions, and a partition.Verifier. All fields must be set before the first
-// call, but for those that say otherwise.
+// Courier is a node's sender of transaction markers and verification requests. It implements shard.Courier for the
+// transaction coordinators, and partition.Verifier. All exported fields must be set before the first call.
 type Courier struct {
 	Clock  env.Clock
 	NodeID int32
-	// Image is the newest metadata that this node knows.
+	// Image returns this node's latest metadata.
 	Image func() *controller.Image
-	// Peers asks other nodes; a peer.Pool.
+	// Peers sends requests to other nodes. It is normally a peer.Pool.
 	Peers interface {
 		Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
 	}
 	Partitions *partition.Manager
-	// Transactions are the coordinators of transactions on this node, Groups those of groups; each is a shard.Host.
+	// Transactions is the shard.Host of this node's transaction coordinators, and Groups is that of its group
+	// coordinators.
 	Transactions interface {
 		markerWriter
 		Submit(partition int32, input any, done func(value any, err error))
 		SubmitContinued(partition int32, input any, done func(value any, err error))
 	}
 	Groups markerWriter
-	// Settings are read for each question.
+	// Settings returns the current settings. It is called for every request, so changes apply immediately.
 	Settings func() Settings
 
-	gathered  gathered
-	questions outbox[string, *question]
-	markers   outbox[producerAt, marker]
+	gathered      gathered
+	verifications outbox[string, *verification]
+	markers       outbox[markerKey, marker]
 }
 
-// markerWriter writes markers to the partitions of a coordinators' topic, between the coordinators' own records.
+// markerWriter writes markers to the partitions of a coordinator topic, in order with the coordinator's own records.
 type markerWriter interface {
 	AppendMarker(partition int32, m partition.Marker, done func(error))
 }
 
-// Settings are the broker's properties for transactions that the partitions' side has.
+// Settings holds the broker properties for verification and for writing markers.
 type Settings struct {
-	// VerifyClients: a client that says by itself that a partition is in its transaction is checked (transaction.partition.verification.enable).
+	// VerifyClients enables verification for clients that add their partitions themselves, under transaction version 1
+	// (transaction.partition.verification.enable).
 	VerifyClients bool
-	// A question that can't be answered yet is repeated after RetryBackoff at most (add.partitions.to.txn.retry.backoff.ms), for RetryTime in
-	// all (add.partitions.to.txn.retry.backoff.max.ms).
+	// RetryBackoff is the maximum delay before a verification is retried after a retriable error
+	// (add.partitions.to.txn.retry.backoff.ms). RetryTime limits the total time for retries
+	// (add.partitions.to.txn.retry.backoff.max.ms).
 	RetryBackoff, RetryTime time.Duration
-	// MarkerTimeout bounds the wait for the replicas of a marker (request.timeout.ms).
+	// MarkerTimeout limits the wait for a marker to be replicated, and for the response to a remote verification
+	// (request.timeout.ms).
 	MarkerTimeout time.Duration
 }
 
-// leaderOf returns the node that leads a partition.
+// leaderOf returns the leader of a partition. exists is false if the partition was deleted.
 //
-// If this node's metadata lacks the partition, the partition was deleted. Its creation can't be missing: the coordinator that added the
-// partition to the transaction knew it. If that was another node, it did not know then that this node had replaced it. So the partition was
-// created before this node became the coordinator, and this node's metadata includes that moment.
+// The coordinator skips the marker of a deleted partition, so it must not mistake stale metadata for a deletion. A
+// partition that is absent from this node's metadata cannot be merely too new, because the coordinator that added it to
+// the transaction knew of it. If that coordinator was another node, its metadata included the partition but not yet its
+// own replacement. The partition was therefore created before this node became the coordinator, and this node's
+// metadata includes that later change.
 func leaderOf(image *controller.Image, at machine.Place) (node int32, exists bool, err error) {
 	topic, ok := image.Topic(at.Topic)
 	if !ok || at.Partition < 0 || int(at.Partition) >= len(topic.Partitions) {
@@ -80,7 +89,7 @@ func leaderOf(image *controller.Image, at machine.Place) (node int32, exists boo
 	return 0, true, kafkaproto.ErrLeaderNotAvailable
 }
 
-// idOf returns the id of a partition, and false if the partition does not exist.
+// idOf returns the ID of a partition, or false if the partition does not exist.
 func (c *Courier) idOf(at machine.Place) (kafkaproto.TopicPartition, bool) {
 	topic, ok := c.Image().Topic(at.Topic)
 	if !ok || at.Partition < 0 || int(at.Partition) >= len(topic.Partitions) {
@@ -89,8 +98,8 @@ func (c *Courier) idOf(at machine.Place) (kafkaproto.TopicPartition, bool) {
 	return kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(at.Partition)}, true
 }
 
-// partitionAt returns this node's replica of a partition; nil if it has none.
-func (c *Courier) partitionAt(at machine.Place) *partition.Partition {
+// localReplica returns this node's replica of a partition, or nil if it has none.
+func (c *Courier) localReplica(at machine.Place) *partition.Partition {
 	if id, ok := c.idOf(at); ok {
 		if p, err := c.Partitions.Partition(id); err == nil {
 			return p
@@ -99,9 +108,10 @@ func (c *Courier) partitionAt(at machine.Place) *partition.Partition {
 	return nil
 }
 
-// Precedes implements shard.Courier. The records of transactions and markers that follow the coordinator's can be flushed with them on a node
-// that has no replicas elsewhere.
+// Precedes implements shard.Courier. If neither the coordinator's partition nor the destination has replicas on other
+// nodes, and both share a write-ahead log, then one sync can cover the coordinator's record and the marker or batch
+// that follows it.
 func (c *Courier) Precedes(coordinator *partition.Partition, to machine.Place) bool {
-	p := c.partitionAt(to)
+	p := c.localReplica(to)
 	return p != nil && coordinator.Precedes(p)
 }

@@ -20,22 +20,25 @@ type marker struct {
 	done func(error)
 }
 
-// producerAt identifies a marker in an answer.
-type producerAt struct {
+// markerKey identifies a marker in a WriteTxnMarkers response.
+type markerKey struct {
 	producer int64
 	at       machine.Place
 }
 
-func (m marker) key() producerAt { return producerAt{m.Producer.ID, m.at} }
+func (m marker) key() markerKey { return markerKey{m.Producer.ID, m.at} }
 
-// fewMarkers are written to the log one by one. More of them are left to its writer, which gathers them.
-const fewMarkers = 3
+// maxInlineMarkers is the largest number of local markers that are written inline, one by one. Larger numbers are left
+// to the storage engine's writer, which groups them.
+const maxInlineMarkers = 3
 
-// Deliver implements shard.Courier: it has each marker (txns.Marker) written by the node that leads the marker's partition.
-func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error)) {
+// Deliver implements shard.Courier. It makes one attempt to have each txns.Marker written by the leader of its
+// partition: directly if that is this node, and otherwise with a WriteTxnMarkers request. The coordinator retries
+// failures, and each attempt looks up the leader again.
+func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, resp any, err error)) {
 	image := c.Image()
-	var here []int
-	others := map[int32][]marker{}
+	var local []int
+	remote := map[int32][]marker{}
 	for i, send := range sends {
 		node, exists, err := leaderOf(image, send.To)
 		switch {
@@ -44,21 +47,21 @@ func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, an
 		case err != nil:
 			done(i, nil, err)
 		case node == c.NodeID:
-			here = append(here, i)
+			local = append(local, i)
 		default:
-			others[node] = append(others[node], marker{send.Message.(txns.Marker), send.To, func(err error) { done(i, nil, err) }})
+			remote[node] = append(remote[node], marker{send.Message.(txns.Marker), send.To, func(err error) { done(i, nil, err) }})
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(others)) {
-		c.markers.add(node, others[node], c.sendMarkers)
+	for _, node := range slices.Sorted(maps.Keys(remote)) {
+		c.markers.add(node, remote[node], c.sendMarkers)
 	}
 	write := func() {
-		for _, i := range here {
-			c.writeMarker(sends[i].To, sends[i].Message.(txns.Marker), len(here) <= fewMarkers, func(err error) { done(i, nil, err) })
+		for _, i := range local {
+			c.writeMarker(sends[i].To, sends[i].Message.(txns.Marker), len(local) <= maxInlineMarkers, func(err error) { done(i, nil, err) })
 		}
 	}
 	switch {
-	case len(here) == 0:
+	case len(local) == 0:
 	case inline:
 		write()
 	default:
@@ -66,7 +69,8 @@ func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, an
 	}
 }
 
-// sendMarkers asks another node to write markers, and waits for the answer.
+// sendMarkers sends one WriteTxnMarkers request and waits for the response. It gives up early once the node leads none
+// of the partitions, so that the markers can be resent to the new leaders.
 func (c *Courier) sendMarkers(node int32, markers []marker) {
 	watch := c.watch(func() bool {
 		image := c.Image()
@@ -83,11 +87,11 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 		}
 		return
 	}
-	codes := map[producerAt]int16{}
+	codes := map[markerKey]int16{}
 	for _, m := range resp.(*kmsg.WriteTxnMarkersResponse).Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				codes[producerAt{m.ProducerID, machine.Place{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
+				codes[markerKey{m.ProducerID, machine.Place{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
 			}
 		}
 	}
@@ -104,7 +108,7 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 	}
 }
 
-// markersRequest is the request for markers. Successive ones of a transaction share an entry.
+// markersRequest builds a WriteTxnMarkers request. Consecutive markers of the same transaction share an entry.
 func markersRequest(markers []marker) *kmsg.WriteTxnMarkersRequest {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	for i, m := range markers {

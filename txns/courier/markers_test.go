@@ -20,7 +20,7 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// imageOf is metadata with one topic, whose partitions are led by these nodes.
+// imageOf returns metadata with one topic, whose partitions have the given leaders.
 func imageOf(t *testing.T, topic string, leaders ...int32) *controller.Image {
 	t.Helper()
 	id := kafkaproto.TopicID{1}
@@ -37,7 +37,7 @@ func imageOf(t *testing.T, topic string, leaders ...int32) *controller.Image {
 	return image
 }
 
-// markerFor ends a producer's transaction in one partition of a topic.
+// markerFor returns a marker that ends a producer's transaction in one partition.
 func markerFor(producer int64, topic string, partition int32) machine.Send {
 	return machine.Send{To: machine.Place{Topic: topic, Partition: partition}, Message: txns.Marker{
 		TransactionalID: fmt.Sprint("id of ", producer), Producer: machine.Producer{ID: producer, Epoch: 7}, Commit: producer%2 == 0,
@@ -45,20 +45,20 @@ func markerFor(producer int64, topic string, partition int32) machine.Send {
 	}}
 }
 
-// nodes stands for the nodes that get the markers. It stores their requests.
+// nodes fakes the nodes that receive markers, and stores their requests.
 type nodes struct {
-	mu      sync.Mutex
-	asked   []string
-	fails   map[int32]error // by node
-	refuses map[int64]int16 // by producer
-	forgets int64           // the answers lack this producer's markers
+	mu       sync.Mutex
+	requests []string
+	fails    map[int32]error // by node
+	rejects  map[int64]int16 // by producer
+	omits    int64           // the responses omit this producer's markers
 }
 
 func (n *nodes) Do(_ context.Context, node int32, _ int, req kmsg.Request) (kmsg.Response, error) {
-	return n.answer(node, req.(*kmsg.WriteTxnMarkersRequest)), n.fails[node]
+	return n.respond(node, req.(*kmsg.WriteTxnMarkersRequest)), n.fails[node]
 }
 
-func (n *nodes) answer(node int32, req *kmsg.WriteTxnMarkersRequest) *kmsg.WriteTxnMarkersResponse {
+func (n *nodes) respond(node int32, req *kmsg.WriteTxnMarkersRequest) *kmsg.WriteTxnMarkersResponse {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
@@ -70,21 +70,21 @@ func (n *nodes) answer(node int32, req *kmsg.WriteTxnMarkersRequest) *kmsg.Write
 			text += fmt.Sprint(" ", t.Topic, t.Partitions)
 			topic := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
-				topic.Partitions = append(topic.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: p, ErrorCode: n.refuses[m.ProducerID]})
+				topic.Partitions = append(topic.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: p, ErrorCode: n.rejects[m.ProducerID]})
 			}
 			out.Topics = append(out.Topics, topic)
 		}
-		if m.ProducerID != n.forgets {
+		if m.ProducerID != n.omits {
 			resp.Markers = append(resp.Markers, out)
 		}
 	}
-	n.asked = append(n.asked, text)
+	n.requests = append(n.requests, text)
 	return resp
 }
 
-func TestMarkersForANodeTravelTogether(t *testing.T) {
+func TestMarkersForOneNodeShareARequest(t *testing.T) {
 	lost := errors.New("lost")
-	n := &nodes{fails: map[int32]error{3: lost}, refuses: map[int64]int16{12: kafkaproto.ErrInvalidProducerEpoch.Num}, forgets: 13}
+	n := &nodes{fails: map[int32]error{3: lost}, rejects: map[int64]int16{12: kafkaproto.ErrInvalidProducerEpoch.Num}, omits: 13}
 	c := &Courier{Clock: env.NewFakeClock(time.Unix(0, 0)), NodeID: 1, Image: func() *controller.Image { return imageOf(t, "t", 4, 2, 2, 3, controller.NoLeader) }, Peers: n}
 	sends := []machine.Send{
 		markerFor(10, "t", 0), markerFor(10, "t", 1), markerFor(10, "t", 2), markerFor(11, "t", 2), markerFor(12, "t", 1), markerFor(13, "t", 1),
@@ -106,28 +106,28 @@ func TestMarkersForANodeTravelTogether(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	slices.Sort(n.asked)
-	asked := []string{
+	slices.Sort(n.requests)
+	requests := []string{
 		"node 2: 10/7 commit=true coordinator=3 version=2 t[1 2] 11/7 commit=false coordinator=3 version=2 t[2]" +
 			" 12/7 commit=true coordinator=3 version=2 t[1] 13/7 commit=false coordinator=3 version=2 t[1]",
 		"node 3: 10/7 commit=true coordinator=3 version=2 t[3]",
 		"node 4: 10/7 commit=true coordinator=3 version=2 t[0]",
 	}
-	if !slices.Equal(n.asked, asked) {
-		t.Errorf("asked %q\nwant  %q", n.asked, asked)
+	if !slices.Equal(n.requests, requests) {
+		t.Errorf("asked %q\nwant  %q", n.requests, requests)
 	}
 }
 
-// silent is a node that accepts requests and never answers.
-type silent struct{ asked chan struct{} }
+// silent is a node that accepts requests and never responds.
+type silent struct{ requests chan struct{} }
 
 func (s silent) Do(ctx context.Context, _ int32, _ int, _ kmsg.Request) (kmsg.Response, error) {
-	close(s.asked)
+	close(s.requests)
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
+func TestMarkerDoesNotWaitForFormerLeader(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(0, 0))
 	var leader atomic.Int32
 	leader.Store(2)
@@ -135,9 +135,9 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 	c := &Courier{Clock: clock, NodeID: 1, Image: func() *controller.Image { return imageOf(t, "t", leader.Load()) }, Peers: n}
 	failed := make(chan error, 1)
 	c.Deliver([]machine.Send{markerFor(10, "t", 0)}, false, func(_ int, _ any, err error) { failed <- err })
-	<-n.asked
+	<-n.requests
 	timers := clock.Pending()
-	clock.Advance(watchTime)
+	clock.Advance(watchInterval)
 	testwait.Until(t, "the timer is re-armed", func() bool { return clock.Pending() >= timers || len(failed) > 0 })
 	select {
 	case err := <-failed:
@@ -145,13 +145,13 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 	default:
 	}
 	leader.Store(3)
-	clock.Advance(watchTime)
+	clock.Advance(watchInterval)
 	if err := <-failed; !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
 }
 
-// Such a marker would hold up the other markers of its request, and all later ones for that node.
+// A waiting marker would block the other markers of its request, and all later ones for that node.
 func TestMarkerWithoutALeaderDoesNotWaitForASilentNode(t *testing.T) {
 	for name, next := range map[string]*controller.Image{"deleted": controller.NewImage(), "offline": imageOf(t, "t", controller.NoLeader)} {
 		clock := env.NewFakeClock(time.Unix(0, 0))
@@ -161,9 +161,9 @@ func TestMarkerWithoutALeaderDoesNotWaitForASilentNode(t *testing.T) {
 		c := &Courier{Clock: clock, NodeID: 1, Image: image.Load, Peers: n}
 		failed := make(chan error, 1)
 		c.Deliver([]machine.Send{markerFor(10, "t", 0)}, false, func(_ int, _ any, err error) { failed <- err })
-		<-n.asked
+		<-n.requests
 		image.Store(next)
-		clock.Advance(watchTime)
+		clock.Advance(watchInterval)
 		testwait.Until(t, "the marker of the "+name+" partition fails", func() bool { return len(failed) > 0 })
 		if err := <-failed; !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v", name, err)

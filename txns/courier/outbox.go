@@ -3,72 +3,75 @@ package courier
 import "sync"
 
 const (
-	maxRequests = 8    // of one kind to one node that have no answer yet
-	maxBatched  = 1000 // messages in one request
+	maxRequests = 8    // requests in flight per outbox and node
+	maxBatched  = 1000 // messages per request
 )
 
-// outbox sends messages to other nodes. A message leaves at once while few requests to its node lack their answer. Else it goes with all
-// others that have come until one is answered. So a thousand transactions that end at the same moment need a few requests, and peer never
-// refuses one because too many are in flight.
+// outbox batches messages to other nodes. A message is sent immediately while fewer than maxRequests requests to its
+// node are in flight. Otherwise it is queued, and the queued messages share the next request. A thousand transactions
+// that end at the same moment thus need only a few requests, and never exceed package peer's limit on requests in
+// flight.
 type outbox[K comparable, M message[K]] struct {
 	mu    sync.Mutex
-	nodes map[int32]*outgoing[M]
+	nodes map[int32]*nodeQueue[M]
 }
 
-// message is what an answer can be told of by its key. Two messages with the same key never are in one request.
+// message is an entry in a request. Its key identifies its result in the response, so two messages with the same key
+// are never put in one request.
 type message[K comparable] interface{ key() K }
 
-// outgoing is what goes to one node.
-type outgoing[M any] struct {
+// nodeQueue holds the messages for one node.
+type nodeQueue[M any] struct {
 	waiting  []M
-	requests int // without an answer
+	requests int // in flight
 }
 
-// add returns at once. It has send called with the messages, perhaps in parts and together with others. send must return when the node has
-// answered.
+// add queues messages for a node and returns immediately. send is called for them on another goroutine, possibly in
+// several calls and together with other messages. send must block until its request has completed.
 func (o *outbox[K, M]) add(node int32, messages []M, send func(node int32, messages []M)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	to := o.nodes[node]
-	if to == nil {
+	queue := o.nodes[node]
+	if queue == nil {
 		if o.nodes == nil {
-			o.nodes = map[int32]*outgoing[M]{}
+			o.nodes = map[int32]*nodeQueue[M]{}
 		}
-		to = &outgoing[M]{}
-		o.nodes[node] = to
+		queue = &nodeQueue[M]{}
+		o.nodes[node] = queue
 	}
-	to.waiting = append(to.waiting, messages...)
-	if to.requests == maxRequests {
+	queue.waiting = append(queue.waiting, messages...)
+	if queue.requests == maxRequests {
 		return
 	}
-	to.requests++
+	queue.requests++
 	go func() {
-		for next := o.take(to); len(next) > 0; next = o.take(to) {
+		for next := o.nextBatch(queue); len(next) > 0; next = o.nextBatch(queue) {
 			send(node, next)
 		}
 	}()
 }
 
-// take returns what the next request has. If that is nothing, there is one request less.
-func (o *outbox[K, M]) take(to *outgoing[M]) []M {
+// nextBatch removes and returns the messages for the next request. If there are none, it releases the calling
+// goroutine's request slot.
+func (o *outbox[K, M]) nextBatch(queue *nodeQueue[M]) []M {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var next, rest []M
-	taken := make(map[K]struct{}, min(len(to.waiting), maxBatched))
-	for i, m := range to.waiting {
+	var next, remaining []M
+	taken := make(map[K]struct{}, min(len(queue.waiting), maxBatched))
+	for i, m := range queue.waiting {
 		if len(next) == maxBatched {
-			rest = append(rest, to.waiting[i:]...)
+			remaining = append(remaining, queue.waiting[i:]...)
 			break
 		}
-		if _, twice := taken[m.key()]; twice {
-			rest = append(rest, m)
+		if _, duplicate := taken[m.key()]; duplicate {
+			remaining = append(remaining, m)
 			continue
 		}
 		taken[m.key()] = struct{}{}
 		next = append(next, m)
 	}
-	if to.waiting = rest; len(next) == 0 {
-		to.requests--
+	if queue.waiting = remaining; len(next) == 0 {
+		queue.requests--
 	}
 	return next
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// slow is a node that answers when it is told to.
+// slow is a node that responds only when the test lets it.
 type slow struct {
 	nodes
-	requests atomic.Int32 // that it got
-	sizes    chan int     // of its requests, in markers
-	answers  chan struct{}
+	requests   atomic.Int32 // number received
+	sizes      chan int     // markers per request
+	respondNow chan struct{}
 }
 
-// startSlow makes a courier on node 1 whose markers are all for a partition that this node leads.
+// startSlow returns a Courier on node 1 whose markers all go to a partition that the slow node leads.
 func startSlow(t *testing.T) (*Courier, *slow) {
-	n := &slow{nodes: nodes{forgets: -1}, sizes: make(chan int, 1000), answers: make(chan struct{})}
+	n := &slow{nodes: nodes{omits: -1}, sizes: make(chan int, 1000), respondNow: make(chan struct{})}
 	image := imageOf(t, "t", 2)
 	return &Courier{Clock: env.NewFakeClock(time.Unix(0, 0)), NodeID: 1, Image: func() *controller.Image { return image }, Peers: n}, n
 }
@@ -33,11 +33,12 @@ func startSlow(t *testing.T) (*Courier, *slow) {
 func (s *slow) Do(_ context.Context, node int32, _ int, req kmsg.Request) (kmsg.Response, error) {
 	s.requests.Add(1)
 	s.sizes <- len(req.(*kmsg.WriteTxnMarkersRequest).Markers)
-	<-s.answers
-	return s.answer(node, req.(*kmsg.WriteTxnMarkersRequest)), nil
+	<-s.respondNow
+	return s.respond(node, req.(*kmsg.WriteTxnMarkersRequest)), nil
 }
 
-// A node refuses requests when too many of its connection lack their answer. The markers of a thousand transactions must not be that many.
+// Package peer rejects requests when too many are in flight on a connection. The markers of a thousand transactions
+// must stay below that limit.
 func TestTransactionsThatEndTogetherNeedFewRequests(t *testing.T) {
 	const transactions = 1000
 	c, n := startSlow(t)
@@ -53,20 +54,21 @@ func TestTransactionsThatEndTogetherNeedFewRequests(t *testing.T) {
 	}
 	<-n.sizes
 	time.Sleep(10 * time.Millisecond)
-	if unanswered := n.requests.Load(); unanswered > maxRequests {
-		t.Errorf("%d requests lack their answer", unanswered)
+	if inFlight := n.requests.Load(); inFlight > maxRequests {
+		t.Errorf("%d requests lack their answer", inFlight)
 	}
-	close(n.answers)
+	close(n.respondNow)
 	all.Wait()
 	if sent := n.requests.Load(); sent > 3*maxRequests {
 		t.Errorf("%d requests for %d transactions", sent, transactions)
 	}
 }
 
-// The answer tells markers by their producer and partition. After a change of coordinators the old one's and the new one's are both under way.
-func TestMarkersOfOneProducerForOnePartitionTravelApart(t *testing.T) {
+// A response identifies markers by producer and partition. After a coordinator change, the markers of the old and the
+// new coordinator can both be in flight.
+func TestMarkersWithSameKeyUseSeparateRequests(t *testing.T) {
 	c, n := startSlow(t)
-	close(n.answers)
+	close(n.respondNow)
 	old, next := markerFor(7, "t", 0), markerFor(7, "t", 0)
 	marker := next.Message.(txns.Marker)
 	marker.CoordinatorEpoch++

@@ -14,55 +14,56 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// The server side: handles requests from other nodes and admin clients.
+// This file is the server side: it handles requests from other nodes and from clients.
 
-// WriteMarkers writes the markers of a WriteTxnMarkers request to the partitions that this node leads. done is called once, when all are
-// committed or have failed, perhaps before WriteMarkers returns. WriteMarkers may block while the storage engine is behind.
+// WriteMarkers writes the markers of a WriteTxnMarkers request to the partitions that this node leads. done is called
+// once, when all have been committed or have failed, possibly before WriteMarkers returns. WriteMarkers may block while
+// the storage engine is behind.
 func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg.WriteTxnMarkersResponse)) {
-	var written []*writtenMarker
+	var results []*markerResult
 	for i := range req.Markers {
 		m := &req.Markers[i]
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				written = append(written, &writtenMarker{request: m, at: machine.Place{Topic: t.Topic, Partition: p}})
+				results = append(results, &markerResult{request: m, at: machine.Place{Topic: t.Topic, Partition: p}})
 			}
 		}
 	}
-	var missing atomic.Int64
-	missing.Store(1)
-	answered := func() {
-		if missing.Add(-1) == 0 {
-			done(markersResponse(written))
+	var pending atomic.Int64
+	pending.Store(1)
+	completeOne := func() {
+		if pending.Add(-1) == 0 {
+			done(markersResponse(results))
 		}
 	}
-	for _, w := range written {
-		missing.Add(1)
+	for _, w := range results {
+		pending.Add(1)
 		c.writeMarker(w.at, txns.Marker{
 			Producer: machine.Producer{ID: w.request.ProducerID, Epoch: w.request.ProducerEpoch}, Commit: w.request.Committed,
 			CoordinatorEpoch: w.request.CoordinatorEpoch, Version: int16(w.request.TransactionVersion),
 		}, false, func(err error) {
 			w.code = kafkaproto.Code(err)
-			answered()
+			completeOne()
 		})
 	}
-	answered()
+	completeOne()
 }
 
-// writtenMarker is one partition's part of a marker in a request, and what became of it.
-type writtenMarker struct {
+// markerResult is the result of writing one marker of a request to one partition.
+type markerResult struct {
 	request *kmsg.WriteTxnMarkersRequestMarker
 	at      machine.Place
 	code    int16
 }
 
-// markersResponse has each producer, each of its topics and each partition once, as Kafka's has. If a request has several markers of a
-// producer for the same partition, the last one is answered.
-func markersResponse(written []*writtenMarker) *kmsg.WriteTxnMarkersResponse {
-	slices.SortStableFunc(written, func(a, b *writtenMarker) int {
+// markersResponse builds a response that lists each producer, topic and partition once, as Kafka does. If the request
+// has several markers for the same producer and partition, the response has the result of the last one.
+func markersResponse(results []*markerResult) *kmsg.WriteTxnMarkersResponse {
+	slices.SortStableFunc(results, func(a, b *markerResult) int {
 		return cmp.Or(cmp.Compare(a.request.ProducerID, b.request.ProducerID), strings.Compare(a.at.Topic, b.at.Topic), cmp.Compare(a.at.Partition, b.at.Partition))
 	})
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
-	for _, w := range written {
+	for _, w := range results {
 		if n := len(resp.Markers); n == 0 || resp.Markers[n-1].ProducerID != w.request.ProducerID {
 			resp.Markers = append(resp.Markers, kmsg.WriteTxnMarkersResponseMarker{ProducerID: w.request.ProducerID})
 		}
@@ -79,8 +80,8 @@ func markersResponse(written []*writtenMarker) *kmsg.WriteTxnMarkersResponse {
 	return resp
 }
 
-// writeMarker writes a marker to a partition that this node leads, with inline on this goroutine. In the topics of coordinators it goes through
-// the partition's coordinator.
+// writeMarker writes a marker to a partition that this node leads. If inline is true, the calling goroutine may do the
+// write. A marker for a coordinator topic goes through the partition's shard, which must be the only writer of its log.
 func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done func(error)) {
 	marker := partition.Marker{
 		ProducerID: kafkaproto.ProducerID(m.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(m.Producer.Epoch), Commit: m.Commit,
@@ -100,7 +101,7 @@ func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done
 	}
 	if coordinators != nil {
 		coordinators.AppendMarker(to.Partition, marker, func(err error) {
-			if passes(err) { // as in Kafka: the coordinator of transactions does not know these
+			if retriable(err) { // as in Kafka: the sender expects partition errors, not coordinator errors
 				err = kafkaproto.ErrNotLeaderOrFollower
 			}
 			done(err)
@@ -109,7 +110,7 @@ func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done
 	}
 	p, err := c.Partitions.Partition(id)
 	if err != nil {
-		done(kafkaproto.ErrUnknownTopicOrPartition) // as in Kafka, also if another node has it
+		done(kafkaproto.ErrUnknownTopicOrPartition) // as in Kafka, even if the partition exists on another node
 		return
 	}
 	p.AppendMarker(partition.MarkerRequest{
@@ -117,36 +118,39 @@ func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done
 	})
 }
 
-// AddPartitions asks the coordinator on this node to add partitions to a transaction, or whether they are in it (VerifyOnly). done is called
-// once with an error for each partition in order, or one that is for all of them. version is that of the AddPartitionsToTxn request: from 4
-// on another node has sent it, which repeats the question instead of having it wait here.
-func (c *Courier) AddPartitions(t *kmsg.AddPartitionsToTxnRequestTransaction, version int16, done func(each []error, err error)) {
+// AddPartitions passes one transaction of an AddPartitionsToTxn request to the local coordinator, which adds the
+// partitions or only verifies them (VerifyOnly). done is called once, with an error for each partition in order, or
+// with one error for all of them.
+//
+// version is the version of the request. From version 4 on, the sender is a broker. A broker adds partitions only under
+// transaction version 2, and it retries on its own, so the coordinator does not delay its request.
+func (c *Courier) AddPartitions(t *kmsg.AddPartitionsToTxnRequestTransaction, version int16, done func(errs []error, err error)) {
 	_, shard, err := CoordinatorOf(c.Image(), t.TransactionalID)
 	if err != nil {
 		done(nil, kafkaproto.ErrNotCoordinator)
 		return
 	}
 	producer := machine.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}
-	places := []machine.Place{}
+	partitions := []machine.Place{}
 	for _, topic := range t.Topics {
 		for _, p := range topic.Partitions {
-			places = append(places, machine.Place{Topic: topic.Topic, Partition: p})
+			partitions = append(partitions, machine.Place{Topic: topic.Topic, Partition: p})
 		}
 	}
 	if t.VerifyOnly {
-		c.Transactions.Submit(shard, txns.VerifyPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: places},
+		c.Transactions.Submit(shard, txns.VerifyPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: partitions},
 			func(value any, err error) {
-				each, _ := value.([]error)
-				done(each, err)
+				errs, _ := value.([]error)
+				done(errs, err)
 			})
 		return
 	}
-	in := txns.AddPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: places}
-	if version >= betweenBrokers {
+	in := txns.AddPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: partitions}
+	if version >= firstInterBrokerVersion {
 		in.Version, in.AtOnce = 2, true
 	}
-	c.Transactions.Submit(shard, in, func(_ any, err error) { done(make([]error, len(places)), err) })
+	c.Transactions.Submit(shard, in, func(_ any, err error) { done(make([]error, len(partitions)), err) })
 }
 
-// betweenBrokers is the first version of AddPartitionsToTxn that only brokers send.
-const betweenBrokers = 4
+// firstInterBrokerVersion is the first version of AddPartitionsToTxn that only brokers send.
+const firstInterBrokerVersion = 4

@@ -11,15 +11,15 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// coordinators stand for those of one topic. They record the partitions that markers were written to.
+// coordinators fakes the coordinators of one topic, and records the partitions that markers were written to.
 type coordinators struct {
 	marked  []int32
-	refuses map[int32]error
+	rejects map[int32]error
 }
 
 func (c *coordinators) AppendMarker(partition int32, _ partition.Marker, done func(error)) {
 	c.marked = append(c.marked, partition)
-	done(c.refuses[partition])
+	done(c.rejects[partition])
 }
 
 func (c *coordinators) Submit(int32, any, func(any, error)) {}
@@ -45,8 +45,8 @@ func markersOf(rows ...markerRow) *kmsg.WriteTxnMarkersRequest {
 	return req
 }
 
-// TestMarkersAreAnsweredByProducerAndTopic: Kafka's answer has each producer, each of its topics and each partition once.
-func TestMarkersAreAnsweredByProducerAndTopic(t *testing.T) {
+// As in Kafka, the response lists each producer, topic and partition once.
+func TestMarkersResponseIsGroupedByProducerAndTopic(t *testing.T) {
 	c := &Courier{Image: func() *controller.Image { return imageOf(t, "t", 1) }}
 	var got *kmsg.WriteTxnMarkersResponse
 	c.WriteMarkers(markersOf(markerRow{7, "u", 0}, markerRow{producer: 8}, markerRow{9, "u", 1}, markerRow{7, "u", 3}, markerRow{7, "u", 0}, markerRow{7, "v", 0}),
@@ -68,10 +68,10 @@ func TestMarkersAreAnsweredByProducerAndTopic(t *testing.T) {
 	}
 }
 
-// TestMarkersInACoordinatorsTopicGoThroughIt: a coordinator that finds records in its partition which it has not written has to be loaded anew.
-func TestMarkersInACoordinatorsTopicGoThroughIt(t *testing.T) {
+// A coordinator that finds records in its partition that it has not written must be reloaded.
+func TestMarkersForCoordinatorTopicGoThroughShard(t *testing.T) {
 	for _, name := range []string{kafkaproto.OffsetsTopic, kafkaproto.TransactionsTopic} {
-		its, others := &coordinators{refuses: map[int32]error{1: kafkaproto.ErrCoordinatorLoadInProgress}}, &coordinators{}
+		its, others := &coordinators{rejects: map[int32]error{1: kafkaproto.ErrCoordinatorLoadInProgress}}, &coordinators{}
 		c := &Courier{Image: func() *controller.Image { return imageOf(t, name, 1, 1) }, Groups: its, Transactions: others}
 		if name == kafkaproto.TransactionsTopic {
 			c.Groups, c.Transactions = others, its

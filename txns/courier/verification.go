@@ -18,42 +18,48 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// firstBackoff is the wait before a question is repeated for the first time. It doubles each time, up to Settings.RetryBackoff.
+// firstBackoff is the delay before the first retry of a verification. It doubles with each retry, up to
+// Settings.RetryBackoff.
 const firstBackoff = time.Millisecond
 
-// question asks the coordinator of a transactional id whether partitions are in a transaction, or to add them.
-type question struct {
-	c       *Courier
-	txn     transaction
-	asked   []askedPartition
-	until   time.Time // no repetition begins later
-	retries int
+// verification is a request to a transaction coordinator to check that partitions belong to a transaction (version 1),
+// or to add them to it (version 2).
+type verification struct {
+	c          *Courier
+	txn        transaction
+	partitions []pendingPartition
+	deadline   time.Time // no retry starts after this time
+	retries    int
 }
 
-// transaction is what a question is about, beside the partitions.
+// transaction identifies the transaction and the operation of a verification.
 type transaction struct {
-	id       string // the transactional id
+	id       string // the transactional ID
 	producer machine.Producer
-	add      bool // the partitions are to be added
+	add      bool // add the partitions instead of only checking them
 }
 
-// askedPartition is a partition that waits for the answer.
-type askedPartition struct {
+// pendingPartition is a partition that waits for the result of a verification.
+type pendingPartition struct {
 	at   machine.Place
 	done func(error)
 }
 
-// gathered are questions that wait for SendGathered.
+// gathered holds the verifications that wait for SendGathered.
 type gathered struct {
 	mu    sync.Mutex
-	byTxn map[transaction]*question
+	byTxn map[transaction]*verification
 }
 
-// Verify implements partition.Verifier. The error is the coordinator's own, NETWORK_EXCEPTION if its node does not answer, or
-// COORDINATOR_NOT_AVAILABLE if there is none.
+// Verify implements partition.Verifier. A partition leader calls it for the first batch of a transaction, and holds the
+// batch until done is called. The batch is thus never durable before the coordinator's record that lists the partition.
 //
-// While the markers of the transaction before are missing, or the coordinator moves to another node, the question is repeated for a moment:
-// so clients need not repeat theirs, which would take longer.
+// The error is the coordinator's own, NETWORK_EXCEPTION if its node does not respond, or COORDINATOR_NOT_AVAILABLE if
+// there is no coordinator. While the markers of the previous transaction are pending or the coordinator is moving,
+// Verify retries for up to Settings.RetryTime, which is faster than a retry by the client.
+//
+// Settings.VerifyClients can disable only the check. Under version 2 (r.Add) the request is always sent, because it is
+// what adds the partition to the transaction.
 func (c *Courier) Verify(r partition.VerifyRequest, done func(error)) {
 	settings := c.Settings()
 	if !r.Add && !settings.VerifyClients {
@@ -65,99 +71,105 @@ func (c *Courier) Verify(r partition.VerifyRequest, done func(error)) {
 		done(kafkaproto.ErrUnknownTopicOrPartition)
 		return
 	}
-	asked := askedPartition{at: machine.Place{Topic: topic.Name, Partition: int32(r.Partition.Partition)}, done: done}
+	pending := pendingPartition{at: machine.Place{Topic: topic.Name, Partition: int32(r.Partition.Partition)}, done: done}
 	txn := transaction{id: r.TransactionalID, producer: machine.Producer{ID: int64(r.ProducerID), Epoch: int16(r.ProducerEpoch)}, add: r.Add}
-	q := &question{c: c, txn: txn, asked: []askedPartition{asked}, until: c.Clock.Now().Add(settings.RetryTime)}
+	v := &verification{c: c, txn: txn, partitions: []pendingPartition{pending}, deadline: c.Clock.Now().Add(settings.RetryTime)}
 	if !r.Gather {
-		q.ask()
+		v.send()
 		return
 	}
 	c.gathered.mu.Lock()
 	defer c.gathered.mu.Unlock()
 	if first := c.gathered.byTxn[txn]; first != nil {
-		first.asked = append(first.asked, asked)
+		first.partitions = append(first.partitions, pending)
 		return
 	}
 	if c.gathered.byTxn == nil {
-		c.gathered.byTxn = map[transaction]*question{}
+		c.gathered.byTxn = map[transaction]*verification{}
 	}
-	c.gathered.byTxn[txn] = q
+	c.gathered.byTxn[txn] = v
 }
 
-// SendGathered asks all questions about a transactional id that were gathered (partition.VerifyRequest.Gather), as one: a transaction with
-// many partitions would have the coordinator write as many records, each with all partitions so far.
+// SendGathered sends the verifications that Verify has held back for a transactional ID
+// (partition.VerifyRequest.Gather), with all partitions of a transaction in one request. Adding n partitions one by one
+// would make the coordinator write n records, each listing all partitions so far.
 func (c *Courier) SendGathered(transactionalID string) {
-	var all []*question
+	var all []*verification
 	c.gathered.mu.Lock()
-	for txn, q := range c.gathered.byTxn {
+	for txn, v := range c.gathered.byTxn {
 		if txn.id == transactionalID {
-			all = append(all, q)
+			all = append(all, v)
 			delete(c.gathered.byTxn, txn)
 		}
 	}
 	c.gathered.mu.Unlock()
-	for _, q := range all {
-		q.ask()
+	for _, v := range all {
+		v.send()
 	}
 }
 
-// ask asks whoever coordinates the transactional id now. What follows an answer may append and wait, so it never runs on a goroutine that brings
-// the answer later: that may be the storage engine's.
-func (q *question) ask() {
-	node, shard, err := CoordinatorOf(q.c.Image(), q.txn.id)
+// send makes one attempt, addressed to the current coordinator of the transactional ID.
+func (v *verification) send() {
+	node, shard, err := CoordinatorOf(v.c.Image(), v.txn.id)
 	switch {
 	case err != nil:
-		q.answered(nil, err)
-	case node == q.c.NodeID:
-		q.askHere(shard)
+		v.handleResult(nil, err)
+	case node == v.c.NodeID:
+		v.sendLocal(shard)
 	default:
-		q.c.questions.add(node, []*question{q}, q.c.sendQuestions)
+		v.c.verifications.add(node, []*verification{v}, v.c.sendVerifications)
 	}
 }
 
-// askHere asks a coordinator on this node. Where all batches that wait are preceded by its records, their flush serves these, too.
-func (q *question) askHere(shard int32) {
-	submit := q.c.Transactions.SubmitContinued
-	coordinator := q.c.partitionAt(machine.Place{Topic: kafkaproto.TransactionsTopic, Partition: shard})
-	if coordinator == nil || slices.ContainsFunc(q.asked, func(p askedPartition) bool { return !q.c.Precedes(coordinator, p.at) }) {
-		submit = q.c.Transactions.Submit
+// sendLocal submits the verification to a coordinator on this node. If the coordinator's records precede the batches of
+// all waiting partitions (Precedes), the reply need not wait for a sync, because the batches' sync covers the record
+// too.
+//
+// Handling the result may append the waiting batches and block. A reply that arrives before submit returns is handled
+// inline. A later one is handled on a new goroutine, because its callback may run on the storage engine's.
+func (v *verification) sendLocal(shard int32) {
+	submit := v.c.Transactions.SubmitContinued
+	coordinator := v.c.localReplica(machine.Place{Topic: kafkaproto.TransactionsTopic, Partition: shard})
+	if coordinator == nil || slices.ContainsFunc(v.partitions, func(p pendingPartition) bool { return !v.c.Precedes(coordinator, p.at) }) {
+		submit = v.c.Transactions.Submit
 	}
-	var inTime partition.InlineAnswer
-	var each []error
-	submit(shard, q.input(), func(value any, err error) {
-		each, _ = value.([]error)
-		if !inTime.Set(err) {
-			go q.answered(each, err)
+	var inline partition.InlineAnswer
+	var errs []error
+	submit(shard, v.input(), func(value any, err error) {
+		errs, _ = value.([]error)
+		if !inline.Set(err) {
+			go v.handleResult(errs, err)
 		}
 	})
-	if ok, err := inTime.Get(); ok {
-		q.answered(each, err)
+	if ok, err := inline.Get(); ok {
+		v.handleResult(errs, err)
 	}
 }
 
-func (q *question) input() any {
-	places := make([]machine.Place, len(q.asked))
-	for i := range q.asked {
-		places[i] = q.asked[i].at
+func (v *verification) input() any {
+	partitions := make([]machine.Place, len(v.partitions))
+	for i := range v.partitions {
+		partitions[i] = v.partitions[i].at
 	}
-	if q.txn.add {
-		return txns.AddPartitions{TransactionalID: q.txn.id, Producer: q.txn.producer, Partitions: places, Version: 2}
+	if v.txn.add {
+		return txns.AddPartitions{TransactionalID: v.txn.id, Producer: v.txn.producer, Partitions: partitions, Version: 2}
 	}
-	return txns.VerifyPartitions{TransactionalID: q.txn.id, Producer: q.txn.producer, Partitions: places}
+	return txns.VerifyPartitions{TransactionalID: v.txn.id, Producer: v.txn.producer, Partitions: partitions}
 }
 
-func (q *question) key() string { return q.txn.id }
+func (v *verification) key() string { return v.txn.id }
 
-// sendQuestions asks a coordinator on another node, and waits for the answer.
-func (c *Courier) sendQuestions(node int32, questions []*question) {
+// sendVerifications sends one AddPartitionsToTxn request to another node and waits for the response. It gives up early
+// once the node coordinates none of the transactions.
+func (c *Courier) sendVerifications(node int32, verifications []*verification) {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	for _, q := range questions {
-		req.Transactions = append(req.Transactions, q.entry())
+	for _, v := range verifications {
+		req.Transactions = append(req.Transactions, v.entry())
 	}
 	watch := c.watch(func() bool {
 		image := c.Image()
-		return slices.ContainsFunc(questions, func(q *question) bool {
-			coordinator, _, err := CoordinatorOf(image, q.txn.id)
+		return slices.ContainsFunc(verifications, func(v *verification) bool {
+			coordinator, _, err := CoordinatorOf(image, v.txn.id)
 			return err == nil && coordinator == node
 		})
 	})
@@ -165,22 +177,23 @@ func (c *Courier) sendQuestions(node int32, questions []*question) {
 	ctx, cancel := context.WithTimeout(watch.ctx, c.Settings().MarkerTimeout)
 	defer cancel()
 	codes, err := codesOf(c.Peers.Do(ctx, node, peer.QuestionsLane, req))
-	go func() { // what follows may append, and the next request must not wait for that
-		for _, q := range questions {
-			q.answered(q.errors(codes[q.txn.id]), err)
+	go func() { // handling the results may append, which must not delay the next request
+		for _, v := range verifications {
+			v.handleResult(v.partitionErrors(codes[v.txn.id]), err)
 		}
 	}()
 }
 
-// codesOf returns the codes of a coordinator's answer by transactional id, or the error that is for all questions.
-func codesOf(answer kmsg.Response, err error) (map[string]map[machine.Place]int16, error) {
+// codesOf returns the error codes in a coordinator's response by transactional ID and partition, or an error that
+// applies to the whole request.
+func codesOf(response kmsg.Response, err error) (map[string]map[machine.Place]int16, error) {
 	if err != nil {
 		return nil, kafkaproto.ErrNetworkException.With("the transaction coordinator is unreachable: %w", err)
 	}
-	resp := answer.(*kmsg.AddPartitionsToTxnResponse)
+	resp := response.(*kmsg.AddPartitionsToTxnResponse)
 	switch resp.ErrorCode {
 	case 0:
-	case kafkaproto.ErrClusterAuthorizationFailed.Num: // which is about this node, not about the client
+	case kafkaproto.ErrClusterAuthorizationFailed.Num: // this node lacks permission, not the client
 		return nil, kafkaproto.ErrInvalidTxnState.With("this node is not authorized by the transaction coordinator")
 	default:
 		return nil, kafkaproto.ErrorForCode(resp.ErrorCode)
@@ -198,27 +211,27 @@ func codesOf(answer kmsg.Response, err error) (map[string]map[machine.Place]int1
 	return all, nil
 }
 
-// errors are those of the question's partitions.
-func (q *question) errors(codes map[machine.Place]int16) []error {
-	each := make([]error, len(q.asked))
-	for i, p := range q.asked {
+// partitionErrors returns the error for each pending partition, in order.
+func (v *verification) partitionErrors(codes map[machine.Place]int16) []error {
+	errs := make([]error, len(v.partitions))
+	for i, p := range v.partitions {
 		code, ok := codes[p.at]
 		switch {
 		case !ok:
-			each[i] = kafkaproto.ErrNetworkException.With("the coordinator returned no result for partition %s-%d", p.at.Topic, p.at.Partition)
+			errs[i] = kafkaproto.ErrNetworkException.With("the coordinator returned no result for partition %s-%d", p.at.Topic, p.at.Partition)
 		case code != 0:
-			each[i] = kafkaproto.ErrorForCode(code)
+			errs[i] = kafkaproto.ErrorForCode(code)
 		}
 	}
-	return each
+	return errs
 }
 
-// entry is the question's part of a request.
-func (q *question) entry() kmsg.AddPartitionsToTxnRequestTransaction {
+// entry returns the verification's entry in an AddPartitionsToTxn request.
+func (v *verification) entry() kmsg.AddPartitionsToTxnRequestTransaction {
 	t := kmsg.AddPartitionsToTxnRequestTransaction{
-		TransactionalID: q.txn.id, ProducerID: q.txn.producer.ID, ProducerEpoch: q.txn.producer.Epoch, VerifyOnly: !q.txn.add,
+		TransactionalID: v.txn.id, ProducerID: v.txn.producer.ID, ProducerEpoch: v.txn.producer.Epoch, VerifyOnly: !v.txn.add,
 	}
-	for _, p := range q.asked {
+	for _, p := range v.partitions {
 		if n := len(t.Topics); n == 0 || t.Topics[n-1].Topic != p.at.Topic {
 			t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: p.at.Topic})
 		}
@@ -228,39 +241,41 @@ func (q *question) entry() kmsg.AddPartitionsToTxnRequestTransaction {
 	return t
 }
 
-// answered ends the question for partitions that have their answer, and has it repeated for the others.
-func (q *question) answered(each []error, err error) {
-	repeated := q.asked[:0:0]
-	isLast := q.c.Clock.Now().Add(q.delay()).After(q.until)
-	for i, p := range q.asked {
-		why := err
-		if why == nil && i < len(each) {
-			why = each[i]
+// handleResult completes the partitions that have a final result, and schedules a retry for those with a retriable
+// error. If the retry would start after the deadline, that error is final too. err applies to all partitions, and takes
+// precedence over their individual errors.
+func (v *verification) handleResult(errs []error, err error) {
+	retry := v.partitions[:0:0]
+	lastAttempt := v.c.Clock.Now().Add(v.delay()).After(v.deadline)
+	for i, p := range v.partitions {
+		partitionErr := err
+		if partitionErr == nil && i < len(errs) {
+			partitionErr = errs[i]
 		}
-		if why != nil && passes(why) && !isLast {
-			repeated = append(repeated, p)
+		if partitionErr != nil && retriable(partitionErr) && !lastAttempt {
+			retry = append(retry, p)
 			continue
 		}
-		p.done(why)
+		p.done(partitionErr)
 	}
-	if len(repeated) == 0 {
+	if len(retry) == 0 {
 		return
 	}
-	q.asked = repeated
-	wait := q.delay()
-	q.retries++
-	q.c.Clock.AfterFunc(wait, q.ask)
+	v.partitions = retry
+	wait := v.delay()
+	v.retries++
+	v.c.Clock.AfterFunc(wait, v.send)
 }
 
-// passes tells whether the reason of an error may be gone in a moment.
-func passes(err error) bool {
+// retriable reports whether err is likely to clear within moments.
+func retriable(err error) bool {
 	return errors.Is(err, kafkaproto.ErrConcurrentTransactions) || errors.Is(err, kafkaproto.ErrNotCoordinator) ||
 		errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) || errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) ||
 		errors.Is(err, kafkaproto.ErrNetworkException)
 }
 
-// CoordinatorOf finds who coordinates a transactional id: a node, and the partition of __transaction_state. The error is
-// COORDINATOR_NOT_AVAILABLE while nobody does.
+// CoordinatorOf returns the coordinator of a transactional ID: its node and its partition of __transaction_state. The
+// error is COORDINATOR_NOT_AVAILABLE if the topic does not exist or the partition has no leader.
 func CoordinatorOf(image *controller.Image, transactionalID string) (node, shard int32, err error) {
 	topic, ok := image.Topic(kafkaproto.TransactionsTopic)
 	if !ok {
@@ -274,6 +289,6 @@ func CoordinatorOf(image *controller.Image, transactionalID string) (node, shard
 }
 
 // delay returns the backoff before the next retry.
-func (q *question) delay() time.Duration {
-	return backoff.Delay(firstBackoff, max(q.c.Settings().RetryBackoff, firstBackoff), q.retries)
+func (v *verification) delay() time.Duration {
+	return backoff.Delay(firstBackoff, max(v.c.Settings().RetryBackoff, firstBackoff), v.retries)
 }

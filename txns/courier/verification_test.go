@@ -19,12 +19,12 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// coordinatorNode is another node that coordinates the transactions. It keeps what it was asked.
+// coordinatorNode fakes a remote transaction coordinator, and stores its requests.
 type coordinatorNode struct {
-	mu    sync.Mutex
-	asked []string
-	codes map[int32][]int16 // by partition: the codes of its answers, one after the other; 0 afterwards
-	fails error
+	mu       sync.Mutex
+	requests []string
+	codes    map[int32][]int16 // by partition: the error codes of successive responses, then 0
+	fails    error
 }
 
 func (n *coordinatorNode) Do(_ context.Context, _ int32, _ int, req kmsg.Request) (kmsg.Response, error) {
@@ -46,13 +46,14 @@ func (n *coordinatorNode) Do(_ context.Context, _ int32, _ int, req kmsg.Request
 			}
 			out.Topics = append(out.Topics, rows)
 		}
-		n.asked, resp.Transactions = append(n.asked, text), append(resp.Transactions, out)
+		n.requests, resp.Transactions = append(n.requests, text), append(resp.Transactions, out)
 	}
 	return resp, n.fails
 }
 
-// startAsking makes a courier on node 1 whose transactions node 2 coordinates. Partitions are those of __transaction_state.
-func startAsking(t *testing.T, n *coordinatorNode) (*Courier, *env.FakeClock) {
+// startVerifier returns a Courier on node 1 whose transactions node 2 coordinates. The partitions to verify are those
+// of __transaction_state.
+func startVerifier(t *testing.T, n *coordinatorNode) (*Courier, *env.FakeClock) {
 	clock := env.NewFakeClock(time.Unix(0, 0))
 	return &Courier{
 		Clock: clock, NodeID: 1, Image: func() *controller.Image { return imageOf(t, kafkaproto.TransactionsTopic, 2) }, Peers: n,
@@ -62,23 +63,23 @@ func startAsking(t *testing.T, n *coordinatorNode) (*Courier, *env.FakeClock) {
 	}, clock
 }
 
-func questionFor(id string, number int32, gather bool) partition.VerifyRequest {
+func verifyRequestFor(id string, number int32, gather bool) partition.VerifyRequest {
 	return partition.VerifyRequest{
 		Partition:       kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: kafkaproto.PartitionID(number)},
 		TransactionalID: id, ProducerID: 7, ProducerEpoch: 3, Add: true, Gather: gather,
 	}
 }
 
-// TestAProduceRequestIsOneQuestion: a record for each of 10,000 partitions, with all partitions before it, would be 200 MB.
-func TestAProduceRequestIsOneQuestion(t *testing.T) {
+// Adding 10,000 partitions one by one would write 200 MB, because each record lists all partitions so far.
+func TestProduceRequestNeedsOneVerification(t *testing.T) {
 	n := &coordinatorNode{codes: map[int32][]int16{1: {kafkaproto.ErrProducerFenced.Num}, 2: {kafkaproto.ErrConcurrentTransactions.Num}}}
-	c, clock := startAsking(t, n)
+	c, clock := startVerifier(t, n)
 	errs := make([]chan error, 4)
 	for i := range errs {
 		errs[i] = make(chan error, 1)
-		c.Verify(questionFor("a", int32(i), true), func(err error) { errs[i] <- err })
+		c.Verify(verifyRequestFor("a", int32(i), true), func(err error) { errs[i] <- err })
 	}
-	c.Verify(questionFor("b", 0, true), func(error) { t.Error("nobody has sent it") })
+	c.Verify(verifyRequestFor("b", 0, true), func(error) { t.Error("nobody has sent it") })
 	c.SendGathered("a")
 	want := []error{nil, kafkaproto.ErrProducerFenced, nil, nil}
 	for _, i := range []int{0, 1, 3} {
@@ -89,38 +90,38 @@ func TestAProduceRequestIsOneQuestion(t *testing.T) {
 	for clock.Pending() == 0 {
 		time.Sleep(time.Millisecond)
 	}
-	clock.Advance(firstBackoff) // the third is asked about again, alone
+	clock.Advance(firstBackoff) // only the third partition is retried
 	if err := <-errs[2]; err != nil {
 		t.Errorf("partition 2: %v", err)
 	}
-	asked := []string{"a 7/3 only=false __transaction_state[0 1 2 3]", "a 7/3 only=false __transaction_state[2]"}
-	if !slices.Equal(n.asked, asked) {
-		t.Errorf("asked %q\nwant  %q", n.asked, asked)
+	requests := []string{"a 7/3 only=false __transaction_state[0 1 2 3]", "a 7/3 only=false __transaction_state[2]"}
+	if !slices.Equal(n.requests, requests) {
+		t.Errorf("asked %q\nwant  %q", n.requests, requests)
 	}
 }
 
-func TestASingleQuestionIsSentAtOnce(t *testing.T) {
+func TestUngatheredVerificationIsSentImmediately(t *testing.T) {
 	n := &coordinatorNode{}
-	c, _ := startAsking(t, n)
+	c, _ := startVerifier(t, n)
 	done := make(chan error, 1)
-	c.Verify(questionFor("a", 0, false), func(err error) { done <- err })
-	if err := <-done; err != nil || len(n.asked) != 1 {
-		t.Errorf("%v, asked %q", err, n.asked)
+	c.Verify(verifyRequestFor("a", 0, false), func(err error) { done <- err })
+	if err := <-done; err != nil || len(n.requests) != 1 {
+		t.Errorf("%v, asked %q", err, n.requests)
 	}
 }
 
 func TestVerificationDoesNotWaitForASilentNodeOnceTheCoordinatorIsOffline(t *testing.T) {
-	c, clock := startAsking(t, nil)
+	c, clock := startVerifier(t, nil)
 	var leader atomic.Int32
 	leader.Store(2)
 	n := silent{make(chan struct{})}
 	c.Peers = n
 	c.Image = func() *controller.Image { return imageOf(t, kafkaproto.TransactionsTopic, leader.Load()) }
 	done := make(chan error, 1)
-	c.Verify(questionFor("a", 0, false), func(err error) { done <- err })
-	<-n.asked
+	c.Verify(verifyRequestFor("a", 0, false), func(err error) { done <- err })
+	<-n.requests
 	leader.Store(controller.NoLeader)
-	clock.Advance(watchTime)
+	clock.Advance(watchInterval)
 	testwait.Until(t, "the verification fails", func() bool { return len(done) > 0 })
 	if err := <-done; err == nil {
 		t.Error("the transaction was verified without a coordinator")

@@ -8,39 +8,40 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// watch ends the wait for a node that is silent and has lost its role to another one, which is asked then. A node whose process has died
-// is noticed by its connections.
+// watch cancels a request to an unresponsive node once the metadata shows that its role has moved, so that the request
+// can be sent to the new leader or coordinator. It is not needed for a node whose process has died, because that closes
+// the connection.
 type watch struct {
-	ctx    context.Context // ends when the node's answer is of no use any more
+	ctx    context.Context // canceled when the response is no longer needed
 	cancel func()
 	needed func() bool
 	clock  env.Clock
 
-	mu    sync.Mutex
-	timer env.Timer
-	over  bool
+	mu      sync.Mutex
+	timer   env.Timer
+	stopped bool
 }
 
-// watchTime is how often the metadata is looked at.
-const watchTime = time.Second
+// watchInterval is how often a watch checks the metadata.
+const watchInterval = time.Second
 
-// watch looks at once, and then until stop is called, whether the answer is still needed.
+// watch calls needed immediately and then periodically, until it returns false or stop is called.
 func (c *Courier) watch(needed func() bool) *watch {
 	w := &watch{needed: needed, clock: c.Clock}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
-	w.look()
+	w.check()
 	return w
 }
 
-func (w *watch) look() {
+func (w *watch) check() {
 	if !w.needed() {
 		w.cancel()
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.over {
-		w.timer = w.clock.AfterFunc(watchTime, w.look)
+	if !w.stopped {
+		w.timer = w.clock.AfterFunc(watchInterval, w.check)
 	}
 }
 
@@ -48,7 +49,7 @@ func (w *watch) stop() {
 	w.cancel()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.over = true
+	w.stopped = true
 	if w.timer != nil {
 		w.timer.Stop()
 	}
