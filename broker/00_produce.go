@@ -1,18 +1,22 @@
 package broker
 
-// Produce (key 0): passes record batches from the socket to the log without copying them
+// Produce (key 0): appends record batches to partitions, without copying them between the request buffer and the log
 //
-// Versions: 0-13. One batch per partition from 3; 0-2 carry message sets, which are converted to a batch here. Record errors (KIP-467)
-// from 8, the new leader's address beside NOT_LEADER_OR_FOLLOWER (KIP-951) from 10, topic ids (KIP-516) at 13.
+// Versions: 0-13. From 3 on, each partition has exactly one batch; 0-2 carry message sets, which this handler converts
+// to a batch. Record errors (KIP-467) from 8, the new leader's address with NOT_LEADER_OR_FOLLOWER (KIP-951) from 10,
+// topic ids (KIP-516) in 13.
 //
 // Behaviour:
-//   - All partitions of a request share its frame. Each holds a reference until the log has written its batch. The last release returns
-//     the buffer to its pool.
-//   - A partition may complete on any goroutine. The last one to complete finishes the request.
-//   - Records are appended in the order of the connection's requests, because its reader goroutine calls Append.
-//   - acks=0 gets no response. If a partition rejects the records, the connection is closed, as in Kafka: the client can't be told in
-//     another way.
-//   - Clients can't write to internal topics (INVALID_TOPIC_EXCEPTION), except one with the client id __admin_client.
+//   - Requests are pipelined, but their records are appended in request order, because the connection's reader
+//     goroutine calls Append.
+//   - acks=0 gets no response. If a partition rejects the records, the connection is closed, as in Kafka, because there
+//     is no other way to notify the client.
+//   - Writes to internal topics fail with INVALID_TOPIC_EXCEPTION, unless the client id is __admin_client.
+//   - Before it reports an unknown partition or NOT_LEADER_OR_FOLLOWER, the broker refreshes its metadata once
+//     (findLeader).
+//
+// The handler covers authorization, partition lookup and the response. Package partition validates the batches, appends
+// them, and waits for the acks, which Kafka does in ReplicaManager.appendRecords and DelayedProduce.
 
 import (
 	"errors"
@@ -29,40 +33,49 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// produce is one Produce request that is being handled. It returns to its pool when the answer has been written.
+// produce is one Produce request in progress. It has two independent lifetimes to manage:
+//
+//   - The records. All batches point into the request's frame. Each partition holds a reference to the frame until the
+//     log has written its batch, and the handler drops the request's own reference before it returns. So with acks=all,
+//     the buffer can be reused before replication has finished.
+//   - The response. Partitions finish in any order and on any goroutine, even before Append returns. Each writes only
+//     its own entry of the response and then decrements pending. The one that reaches zero completes the request.
+//
+// The struct returns to producePool after the response has been written. With acks=0 it is left to the garbage
+// collector, because partitions do not report success and an error may arrive at any time.
 type produce struct {
 	s          *Server
 	r          *request
 	req        *kmsg.ProduceRequest
 	resp       kafkaproto.ProduceResponse
 	partitions []producePartition
-	release    func() // releases one reference to the frame
-	// unanswered counts the partitions without an answer, and the handler until it has called Append for all of them. Under acks=0 it
-	// has one of the states below instead.
-	unanswered     atomic.Int32
-	firstError     atomic.Pointer[error] // under acks=0
+	release    func() // drops one reference to the frame
+	// pending counts the partitions without a result, plus one for the handler until it has called Append for all of
+	// them. With acks=0 nothing is counted, and it is set to appendFailed or handlerReturned instead.
+	pending        atomic.Int32
+	firstError     atomic.Pointer[error] // used only with acks=0
 	recordErrors   atomic.Int64
 	image          *controller.Image
-	imageIsCurrent bool  // image has all that was decided before the request came
-	denied         error // why no partition of the request may be written; nil if they may
+	imageIsCurrent bool  // image includes all metadata committed before the request arrived
+	denied         error // if set, every partition fails with this error
 
-	caught    []caughtBatch // refused by mirrors: see saveCaught
-	appending []byte        // the records that the handler is giving to a partition
+	mirrorRejected []rejectedBatch // batches that hit a cluster switchover; see retryAfterSwitch
+	appending      []byte          // the records that the handler is currently passing to Append
 
-	// Memory for a request with one partition. Most requests have one.
+	// Embedded storage, which saves allocations for the common request with a single partition.
 	onePartition [1]producePartition
-	oneRow       [1]kafkaproto.ProduceResponsePartition
+	oneEntry     [1]kafkaproto.ProduceResponsePartition
 	oneTopic     [1]kafkaproto.ProduceResponseTopic
 
-	// Function values that would cost an allocation for each request. They stay when the struct returns to its pool.
+	// Method values, bound once because binding allocates. They survive reuse of the struct.
 	freeFunc         func()                       // free
 	onePartitionDone func(partition.AppendResult) // onePartition[0].done
 }
 
-var produces sync.Pool
+var producePool sync.Pool
 
 func newProduce() *produce {
-	p, _ := produces.Get().(*produce)
+	p, _ := producePool.Get().(*produce)
 	if p == nil {
 		p = &produce{}
 		p.freeFunc, p.onePartitionDone = p.free, p.onePartition[0].done
@@ -70,37 +83,39 @@ func newProduce() *produce {
 	return p
 }
 
-// free returns p to the pool. It is called when every partition was answered, and the answer was written or dropped.
+// free returns p to its pool. It is called once the response has been written or dropped.
 func (p *produce) free() {
 	*p = produce{freeFunc: p.freeFunc, onePartitionDone: p.onePartitionDone}
-	produces.Put(p)
+	producePool.Put(p)
 }
 
-// producePartition is one partition of a request, with its place in the response.
+// producePartition is one partition of a Produce request, with a pointer to its entry in the response.
 type producePartition struct {
 	p         *produce
-	key       sessionKey
+	key       partitionKey
 	out       *kafkaproto.ProduceResponsePartition
 	err       error
 	newLeader partition.AppendResult // only LeaderID and LeaderEpoch, for addLeaders
 }
 
-// adminClient is the client id with which Kafka's own tools may write to the topics of coordinators.
-const adminClient = "__admin_client"
+// adminClientID is the client id with which Kafka's own tools may write to internal topics.
+const adminClientID = "__admin_client"
 
-// maxRecordErrors limits the records that one response names. Further partitions get only an error code and a message.
+// maxRecordErrors limits the per-record errors in one response. Further partitions get only an error code and a
+// message.
 const maxRecordErrors = 5000
 
 var errAcks = kafkaproto.ErrInvalidRequiredAcks
 
+// handleProduce starts an append for each partition, and returns without waiting for the acks.
 func handleProduce(s *Server, r *request) {
 	req := r.req.(*kmsg.ProduceRequest)
 	p := newProduce()
 	p.s, p.r, p.req, p.resp.Version = s, r, req, req.Version
 	frame := r.frame.Load()
 	p.release = frame.release
-	p.layOutResponse()
-	p.unanswered.Store(int32(len(p.partitions)) + 1)
+	p.prepareResponse()
+	p.pending.Store(int32(len(p.partitions)) + 1)
 	p.image = s.quorum.Image()
 	switch producers := transactionalProducers(req); {
 	case req.TransactionID == nil && producers > 0:
@@ -112,7 +127,8 @@ func handleProduce(s *Server, r *request) {
 		r.trace.noteRecords(req)
 	}
 	n, bytes := 0, 0
-	// If more records follow, one write by the log's writer for all of them is cheaper.
+	// An inline append writes the log on this goroutine, which saves waking the log's writer. It is used only for a
+	// lone batch. If more partitions or requests follow, it is cheaper to let the writer combine them into one write.
 	inline := len(p.partitions) == 1 && !r.conn.in.hasFrame()
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -122,31 +138,33 @@ func handleProduce(s *Server, r *request) {
 			n++
 		}
 	}
-	if len(p.caught) > 0 {
-		saveCaught(p, frame)
+	if len(p.mirrorRejected) > 0 {
+		retryAfterSwitch(p, frame)
 	}
 	if s.events.Produced != nil {
 		s.events.Produced(bytes)
 	}
-	if p.gathersQuestions() {
+	if p.batchesVerification() {
 		s.courier.SendGathered(*req.TransactionID)
 	}
+	// From here on, only the partitions' references keep the frame alive.
 	r.releaseFrame()
 	if req.Acks == 0 {
-		r.throttle(r.use(security.ProducerByteRate, float64(r.bytesIn)))
-		p.endUnanswered()
+		r.throttle(r.recordUsage(security.ProducerByteRate, float64(r.bytesIn)))
+		p.finishAcksZero()
 		return
 	}
-	p.countAnswered()
+	p.partDone()
 }
 
-// layOutResponse makes the response with a place for every partition. Each place is filled by one goroutine, so no lock is needed.
-func (p *produce) layOutResponse() {
+// prepareResponse allocates the response, with an entry for every partition. Only one goroutine fills each entry, so no
+// lock is needed.
+func (p *produce) prepareResponse() {
 	count := 0
 	for i := range p.req.Topics {
 		count += len(p.req.Topics[i].Partitions)
 	}
-	all := p.oneRow[:]
+	all := p.oneEntry[:]
 	p.partitions, p.resp.Topics = p.onePartition[:], p.oneTopic[:]
 	if count != 1 || len(p.req.Topics) != 1 {
 		p.partitions, all = make([]producePartition, count), make([]kafkaproto.ProduceResponsePartition, count)
@@ -160,7 +178,7 @@ func (p *produce) layOutResponse() {
 		for j := range from.Partitions {
 			out := &to.Partitions[j]
 			*out = kafkaproto.NewProduceResponsePartition(from.Partitions[j].Partition)
-			p.partitions[n] = producePartition{p: p, out: out, key: sessionKey{
+			p.partitions[n] = producePartition{p: p, out: out, key: partitionKey{
 				byID: p.req.Version >= 13, id: from.TopicID, name: from.Topic, partition: out.Partition,
 			}}
 			n++
@@ -168,9 +186,10 @@ func (p *produce) layOutResponse() {
 	}
 }
 
-// findLeader finds a partition to append to. If this node does not know it or does not lead it, the node's metadata may be older than the
-// producer's. So the node asks the controller for all that was decided, at most once for each request, and looks again.
-func (p *produce) findLeader(key sessionKey) (*partition.Partition, error) {
+// findLeader returns the local partition to append to. If this node does not know the partition or does not lead it,
+// its metadata may be older than the producer's. It therefore catches up with the controller, at most once per request,
+// and looks again.
+func (p *produce) findLeader(key partitionKey) (*partition.Partition, error) {
 	part, err := p.s.findPartition(p.image, key)
 	if p.imageIsCurrent || p.s.node.catchUp == nil || err == nil && leads(part) {
 		return part, err
@@ -180,6 +199,7 @@ func (p *produce) findLeader(key sessionKey) (*partition.Partition, error) {
 	return p.s.findPartition(p.image, key)
 }
 
+// leads reports whether this node is the partition's leader.
 func leads(p *partition.Partition) bool {
 	_, err := p.Epoch()
 	return err == nil
@@ -187,9 +207,9 @@ func leads(p *partition.Partition) bool {
 
 var errSeveralProducers = kafkaproto.ErrInvalidProducerIDMapping.With("Transactional records contained more than one producer ID")
 
-// transactionalProducers returns 0 if no batch of a request is part of a transaction, 1 if those that are have the same producer id and epoch,
-// and 2 if not. A request with such batches needs a transactional id: the rights are checked on it, and its coordinator knows whether the
-// transaction of its only producer is open.
+// transactionalProducers returns 0 if the request has no transactional batch, 1 if all its transactional batches have
+// the same producer id and epoch, and 2 otherwise. Such batches require a transactional id and a single producer: ACLs
+// are checked on that id, and its coordinator can verify the transaction of only one producer.
 func transactionalProducers(req *kmsg.ProduceRequest) int {
 	var first kafkaproto.Batch
 	for i := range req.Topics {
@@ -210,8 +230,8 @@ func transactionalProducers(req *kmsg.ProduceRequest) int {
 	return 1
 }
 
-// authorize checks the rights to append to a topic.
-func (p *produce) authorize(key sessionKey) error {
+// authorize checks WRITE on the transactional id, if there is one, and on the topic.
+func (p *produce) authorize(key partitionKey) error {
 	if p.denied != nil {
 		return p.denied
 	}
@@ -223,17 +243,18 @@ func (p *produce) authorize(key sessionKey) error {
 	return p.r.authorizeTopic(writeTopic, p.image, key)
 }
 
-// append checks one partition's records and gives them to the partition. With inline, this goroutine may write them to the log itself.
-func (p *produce) append(row *producePartition, records []byte, frame *frame, inline bool) {
+// append makes the request-level checks for one partition, and passes its records to Partition.Append. The result
+// arrives in pp.done. If inline is set, this goroutine may write the records to the log itself.
+func (p *produce) append(pp *producePartition, records []byte, frame *frame, inline bool) {
 	var part *partition.Partition
-	err := p.authorize(row.key)
+	err := p.authorize(pp.key)
 	if err == nil {
-		part, err = p.findLeader(row.key)
+		part, err = p.findLeader(pp.key)
 	}
 	if err == nil && (p.req.Acks < -1 || p.req.Acks > 1) {
 		err = errAcks
 	}
-	if err == nil && kafkaproto.InternalTopic(part.TopicName()) && textOf(p.r.header.ClientID) != adminClient {
+	if err == nil && kafkaproto.InternalTopic(part.TopicName()) && textOf(p.r.header.ClientID) != adminClientID {
 		err = kafkaproto.ErrInvalidTopicException
 	}
 	converted := false
@@ -242,7 +263,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 		converted = true
 	}
 	if err != nil || p.req.Version < 3 && len(records) == 0 {
-		row.done(partition.AppendResult{Err: err, BaseOffset: kafkaproto.NoOffset,
+		pp.done(partition.AppendResult{Err: err, BaseOffset: kafkaproto.NoOffset,
 			LogAppendTime: kafkaproto.NoTimestamp, LogStart: kafkaproto.NoOffset, LeaderID: -1})
 		return
 	}
@@ -251,8 +272,8 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
 		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
 	}
-	if row != &p.onePartition[0] {
-		req.Done = row.done
+	if pp != &p.onePartition[0] {
+		req.Done = pp.done
 	}
 	if inline {
 		req.Here = p.r.conn
@@ -261,8 +282,9 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 		req.Times, t.Topic = &t.AppendTimes, part.TopicName()
 	}
 	if p.req.TransactionID != nil {
-		req.TransactionalID, req.GatherQuestions = *p.req.TransactionID, p.gathersQuestions()
+		req.TransactionalID, req.GatherQuestions = *p.req.TransactionID, p.batchesVerification()
 	}
+	// Converted records are a copy, and need no reference to the frame.
 	if !converted {
 		frame.retain()
 		req.Release = p.release
@@ -271,55 +293,60 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	part.Append(req)
 }
 
-// gathersQuestions says whether the transaction's coordinator is asked once for all partitions, after they have got their records.
-func (p *produce) gathersQuestions() bool { return p.req.TransactionID != nil && len(p.partitions) > 1 }
-
-// magicPosition is the position of the magic byte, in message sets and in batches.
-const magicPosition = 16
-
-// done is called with a partition's result, on any goroutine.
-func (row *producePartition) done(result partition.AppendResult) {
-	p, out := row.p, row.out
-	row.err = result.Err
-	out.BaseOffset, out.LogAppendTime, out.LogStart = result.BaseOffset, result.LogAppendTime, result.LogStart
-	if result.Err != nil {
-		row.fail(&result)
-	}
-	if p.req.Acks == 0 {
-		p.failUnanswered(result.Err)
-		return
-	}
-	p.countAnswered()
+// batchesVerification reports whether the partitions' transaction verifications (KIP-890) are collected, and sent to
+// the coordinator as one request after all Append calls.
+func (p *produce) batchesVerification() bool {
+	return p.req.TransactionID != nil && len(p.partitions) > 1
 }
 
-func (row *producePartition) fail(result *partition.AppendResult) {
-	p, out := row.p, row.out
+// magicPosition is the offset of the magic byte, which is the same in message sets and record batches.
+const magicPosition = 16
+
+// done receives a partition's result. It may run on any goroutine, and must not block. With acks=0 it is called only
+// for errors.
+func (pp *producePartition) done(result partition.AppendResult) {
+	p, out := pp.p, pp.out
+	pp.err = result.Err
+	out.BaseOffset, out.LogAppendTime, out.LogStart = result.BaseOffset, result.LogAppendTime, result.LogStart
+	if result.Err != nil {
+		pp.fail(&result)
+	}
+	if p.req.Acks == 0 {
+		p.failAcksZero(result.Err)
+		return
+	}
+	p.partDone()
+}
+
+// fail stores an append error in the partition's response entry, translated for the client's version.
+func (pp *producePartition) fail(result *partition.AppendResult) {
+	p, out := pp.p, pp.out
 	err := explainMirror(p.r, result.Err)
 	if p.req.TransactionID != nil {
 		err = verificationError(err, p.protocol())
-	} else if errors.Is(err, partition.ErrMirror) && p.req.Acks != 0 { // told before Append returns
-		p.caught = append(p.caught, caughtBatch{row, p.appending})
+	} else if errors.Is(err, partition.ErrMirror) && p.req.Acks != 0 { // reported before Append returns, so this is the handler's goroutine
+		p.mirrorRejected = append(p.mirrorRejected, rejectedBatch{pp, p.appending})
 	}
 	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
 		p.s.memory.responses.filesNeeded.Store(true)
 	}
 	out.ErrorCode = p.errorCode(err)
-	// In Kafka other errors have no message.
+	// Only these errors have a message, as in Kafka.
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) {
 		out.ErrorMessage = kafkaproto.Message(err)
 	}
 	if p.recordErrors.Add(int64(len(result.RecordErrors))) <= maxRecordErrors {
 		out.RecordErrors = result.RecordErrors
 	} else if len(result.RecordErrors) > 0 {
-		row.err = kafkaproto.ErrorForCode(out.ErrorCode) // the original refers to the records' errors
+		pp.err = kafkaproto.ErrorForCode(out.ErrorCode) // drops the original error, which keeps the record errors in memory
 	}
-	row.newLeader.LeaderID, row.newLeader.LeaderEpoch = result.LeaderID, result.LeaderEpoch
+	pp.newLeader.LeaderID, pp.newLeader.LeaderEpoch = result.LeaderID, result.LeaderEpoch
 	if event := p.s.events.PartitionError; event != nil {
 		event(0, out.ErrorCode)
 	}
 }
 
-// protocol is what the client knows of transactions.
+// protocol returns the transaction protocol that the request's version implies.
 func (p *produce) protocol() transactionProtocol {
 	switch {
 	case p.req.Version >= 12:
@@ -334,44 +361,46 @@ func (p *produce) protocol() transactionProtocol {
 func (p *produce) errorCode(err error) int16 {
 	code := kafkaproto.Code(err)
 	if p.req.Version < 4 && code == kafkaproto.ErrKafkaStorageError.Num {
-		return kafkaproto.ErrNotLeaderOrFollower.Num // an old client then refreshes its metadata
+		return kafkaproto.ErrNotLeaderOrFollower.Num // makes an old client refresh its metadata
 	}
 	return code
 }
 
-// countAnswered is called once for each partition and once by the handler. The last call answers the request.
-func (p *produce) countAnswered() {
-	if p.unanswered.Add(-1) > 0 {
+// partDone is called once for each partition and once by the handler. The last call adds leader hints and the throttle
+// time, and completes the request. p may be recycled at any time after that.
+func (p *produce) partDone() {
+	if p.pending.Add(-1) > 0 {
 		return
 	}
 	if p.req.Version >= firstProduceWithLeaders {
 		p.addLeaders()
 	}
-	p.resp.ThrottleMillis = p.r.throttle(p.r.use(security.ProducerByteRate, float64(p.r.bytesIn)))
+	p.resp.ThrottleMillis = p.r.throttle(p.r.recordUsage(security.ProducerByteRate, float64(p.r.bytesIn)))
 	p.r.onReleased = p.freeFunc
-	p.r.replyAppended(&p.resp)
+	p.r.replyBody(&p.resp)
 }
 
-// addLeaders names the new leader of each partition that this node does not lead (KIP-951).
+// addLeaders adds the current leader to each partition that failed with NOT_LEADER_OR_FOLLOWER (KIP-951).
 func (p *produce) addLeaders() {
 	var image *controller.Image
 	for i := range p.partitions {
-		row := &p.partitions[i]
-		if row.err == nil || !errors.Is(row.err, kafkaproto.ErrNotLeaderOrFollower) {
+		pp := &p.partitions[i]
+		if pp.err == nil || !errors.Is(pp.err, kafkaproto.ErrNotLeaderOrFollower) {
 			continue
 		}
 		if image == nil {
 			image = p.s.quorum.Image()
 		}
-		id, epoch := p.s.newLeader(image, row.key, row.newLeader.LeaderID, row.newLeader.LeaderEpoch)
+		id, epoch := p.s.newLeader(image, pp.key, pp.newLeader.LeaderID, pp.newLeader.LeaderEpoch)
 		if id < 0 {
 			continue
 		}
-		row.out.CurrentLeader = kafkaproto.LeaderIDAndEpoch{LeaderID: id, LeaderEpoch: epoch}
+		pp.out.CurrentLeader = kafkaproto.LeaderIDAndEpoch{LeaderID: id, LeaderEpoch: epoch}
 		p.addBroker(image, id)
 	}
 }
 
+// addBroker adds a broker's endpoint to the response, unless it is already there.
 func (p *produce) addBroker(image *controller.Image, id int32) {
 	for i := range p.resp.Brokers {
 		if p.resp.Brokers[i].NodeID == id {
@@ -383,30 +412,32 @@ func (p *produce) addBroker(image *controller.Image, id int32) {
 	}
 }
 
-// failUnanswered is called with an error under acks=0. While the handler runs, it only notes the error, and endUnanswered closes the
-// connection. After that it closes the connection itself.
-func (p *produce) failUnanswered(err error) {
+// failAcksZero handles an append error with acks=0, which must close the connection. The error races with the handler's
+// return, and the swap on pending decides which side closes. If the handler is still running, finishAcksZero does it.
+// Otherwise a new goroutine does, because the caller must not block.
+func (p *produce) failAcksZero(err error) {
 	p.firstError.CompareAndSwap(nil, &err)
-	if p.unanswered.Swap(appendFailed) == handlerReturned {
-		go p.r.conn.close(errUnanswered(err))
+	if p.pending.Swap(appendFailed) == handlerReturned {
+		go p.r.conn.close(errAcksZeroFailed(err))
 	}
 }
 
-// States of unanswered under acks=0, where partitions are not counted.
+// Values of produce.pending with acks=0.
 const (
 	appendFailed    = -1
 	handlerReturned = -2
 )
 
-// endUnanswered ends a request under acks=0, when the handler has called Append for all partitions.
-func (p *produce) endUnanswered() {
-	if p.unanswered.Swap(handlerReturned) != appendFailed {
+// finishAcksZero completes an acks=0 request after the handler has called Append for all partitions. If one has already
+// failed, the connection is closed after the earlier responses.
+func (p *produce) finishAcksZero() {
+	if p.pending.Swap(handlerReturned) != appendFailed {
 		p.r.noReply()
 		return
 	}
-	p.r.hangUp(errUnanswered(*p.firstError.Load()))
+	p.r.closeInsteadOfReply(errAcksZeroFailed(*p.firstError.Load()))
 }
 
-func errUnanswered(err error) error {
+func errAcksZeroFailed(err error) error {
 	return kafkaproto.ErrNetworkException.With("produce request with acks=0 failed: %w", err)
 }

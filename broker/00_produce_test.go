@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// produced is the answer for the one partition that a request named.
+// produced returns the response entry of a request with one partition.
 func produced(t testing.TB, resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopicPartition {
 	t.Helper()
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
@@ -27,7 +27,7 @@ func produced(t testing.TB, resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopi
 
 func (c *client) produce(req *kmsg.ProduceRequest) kmsg.ProduceResponseTopicPartition {
 	c.t.Helper()
-	return produced(c.t, ask[*kmsg.ProduceResponse](c, req))
+	return produced(c.t, roundTrip[*kmsg.ProduceResponse](c, req))
 }
 
 func wantCode(t testing.TB, what string, got int16, want *kafkaproto.Error) {
@@ -92,7 +92,7 @@ func TestMessageSetsOfOldProducersAreConvertedAndServedBack(t *testing.T) {
 	}
 }
 
-func TestOldMessagesAreRefusedFromVersion3On(t *testing.T) {
+func TestMessageSetsAreRejectedFromVersion3(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	set, err := kafkaproto.DownConvert(batchOf("x"), 1)
@@ -103,7 +103,7 @@ func TestOldMessagesAreRefusedFromVersion3On(t *testing.T) {
 	}
 }
 
-func TestProduceNamesWhatIsWrong(t *testing.T) {
+func TestProduceErrors(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createTopic("t", 1, "max.message.bytes=1000")
 	b.createTopic("compacted", 1, "cleanup.policy=compact")
@@ -189,7 +189,7 @@ func TestOnePartitionsErrorLeavesTheOthersAlone(t *testing.T) {
 	for i := range int32(3) {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i + 1, Records: batchOf("x")})
 	}
-	resp := ask[*kmsg.ProduceResponse](b.dial(), req)
+	resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
 	var codes []int16
 	for _, p := range resp.Topics[0].Partitions {
 		codes = append(codes, p.ErrorCode)
@@ -199,7 +199,7 @@ func TestOnePartitionsErrorLeavesTheOthersAlone(t *testing.T) {
 	}
 }
 
-func TestAcksZeroGetsNoAnswerAtAll(t *testing.T) {
+func TestAcksZeroGetsNoResponse(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -208,7 +208,7 @@ func TestAcksZeroGetsNoAnswerAtAll(t *testing.T) {
 	for range 5 {
 		c.send(req)
 	}
-	if got := c.mustProduce("t", 0, "y"); got != 5 { // the request before it, with acks=0, got no answer
+	if got := c.mustProduce("t", 0, "y"); got != 5 { // the preceding acks=0 request got no response
 		t.Errorf("got offset %d", got)
 	}
 }
@@ -232,7 +232,7 @@ func idempotent(sequence int32, values ...string) []byte {
 	return buildBatch(func(b *kafkaproto.Builder) { b.ProducerID, b.ProducerEpoch, b.BaseSequence = 7, 0, sequence }, values...)
 }
 
-func TestIdempotentProducersAreCheckedAndDuplicatesAnswered(t *testing.T) {
+func TestIdempotentProduceChecksSequencesAndDuplicates(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -280,7 +280,7 @@ func TestABatchThatWasWrittenAfterItsTimeOutIsADuplicateOnRetry(t *testing.T) {
 	}
 }
 
-func TestLogAppendTimeIsAnsweredAndStored(t *testing.T) {
+func TestLogAppendTimeIsReturnedAndStored(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1, "message.timestamp.type=LogAppendTime")
 	c := b.dial()
@@ -297,7 +297,7 @@ func TestLogAppendTimeIsAnsweredAndStored(t *testing.T) {
 	}
 }
 
-func TestPipelinedProduceKeepsItsOrderInTheLogAndInItsAnswers(t *testing.T) {
+func TestPipelinedProduceKeepsLogAndResponseOrder(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 3)
 	c := b.dial()
@@ -325,7 +325,7 @@ func TestPipelinedProduceKeepsItsOrderInTheLogAndInItsAnswers(t *testing.T) {
 	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 }
 
-func TestTaggedFieldsStandInsideThePartitionLoop(t *testing.T) {
+func TestProduceTaggedFieldsArePerPartition(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 2)
 	req := produceRequest("t", 0, batchOf("a"))
@@ -335,7 +335,7 @@ func TestTaggedFieldsStandInsideThePartitionLoop(t *testing.T) {
 	req.UnknownTags.Set(79, []byte("request"))
 	for version := int16(9); version <= 12; version++ {
 		req.Version = version
-		resp := ask[*kmsg.ProduceResponse](b.dial(), req)
+		resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
 		for _, p := range resp.Topics[0].Partitions {
 			if p.ErrorCode != 0 || p.BaseOffset != int64(version-9) || p.CurrentLeader.LeaderID != -1 {
 				t.Errorf("version %d: got %+v", version, p)
@@ -344,7 +344,7 @@ func TestTaggedFieldsStandInsideThePartitionLoop(t *testing.T) {
 	}
 }
 
-func TestAFullDiskRefusesProduceAndServesReads(t *testing.T) {
+func TestFullDiskRejectsProduceAndServesReads(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -380,7 +380,7 @@ func TestProduceToADeletedTopicIsUnknown(t *testing.T) {
 	}
 }
 
-func TestFramesAreReturnedWhateverBecomesOfTheirPartitions(t *testing.T) {
+func TestFramesAreReleasedOnEveryProduceOutcome(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 4)
 	c := b.dial()
@@ -393,7 +393,7 @@ func TestFramesAreReturnedWhateverBecomesOfTheirPartitions(t *testing.T) {
 			}
 			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i, Records: records})
 		}
-		ask[*kmsg.ProduceResponse](c, req)
+		roundTrip[*kmsg.ProduceResponse](c, req)
 	}
 	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 }

@@ -1,24 +1,32 @@
 package broker
 
-// Fetch (key 1): sends record batches from the log to the socket, without a copy in this process
+// Fetch (key 1): sends record batches from the log to consumers and followers, without copying large ranges through
+// this process
 //
-// Versions: 0-18. Sessions (KIP-227) from 7, leader epochs (KIP-320) from 9, diverging epochs (KIP-595) from 12, topic ids (KIP-516) from 13,
-// the new leader's address beside NOT_LEADER_OR_FOLLOWER (KIP-951) from 16.
+// Versions: 0-18. Fetch sessions (KIP-227) from 7, leader epochs (KIP-320) from 9, diverging epochs (KIP-595) from 12,
+// topic ids (KIP-516) from 13, the new leader's address with NOT_LEADER_OR_FOLLOWER (KIP-951) from 16.
 //
 // Behaviour:
-//   - A fetch waits until min.bytes are there or max.wait.ms have passed. It needs no goroutine while it waits (fetch_wait.go).
-//   - No response is larger than fetch.max.bytes, whatever the client asks for. Only the first batch of a response may be larger, in every
-//     version, so that a consumer always makes progress.
-//   - The memory budget limits the number of spans in a response (response_memory.go). A response that reaches the limit is sent
-//     immediately, even if it has less than min.bytes.
-//   - Versions 0-3 get message sets (fetch_convert.go). Those can't hold zstd: the response ends before the first such batch, and is
-//     UNSUPPORTED_COMPRESSION_TYPE if that batch would come first.
-//   - From version 4 on, batches are sent as they are, in any codec, as Kafka 4 does: many clients that ask in an old version can read zstd.
-//   - INCONSISTENT_TOPIC_ID does not occur. Logs are found by topic id, so an id without a log is UNKNOWN_TOPIC_ID.
-//   - From version 11 on a consumer may be sent to a follower in its rack (KIP-392, KIP-1166; partition/nearest.go).
+//   - A fetch is delayed until min.bytes are available or max.wait.ms has passed. It needs no goroutine while it waits
+//     (fetch_wait.go).
+//   - The broker's fetch.max.bytes caps every response, regardless of the request. In all versions the first batch may
+//     exceed the limits, so that a consumer always makes progress.
+//   - The memory budget limits the number of spans (contiguous ranges of log data) in a response; see
+//     response_memory.go. A response that reaches this limit is sent immediately, even with less than min.bytes.
+//   - Versions 0-3 are down-converted to message sets (fetch_convert.go), which cannot hold zstd. The response ends
+//     before the first zstd batch, or fails with UNSUPPORTED_COMPRESSION_TYPE if that batch comes first.
+//   - From version 4 on, batches are sent unchanged in any codec, as in Kafka 4. Many clients that use an old version
+//     can read zstd.
+//   - INCONSISTENT_TOPIC_ID is never returned. Logs are looked up by topic id, so an id without a log gets
+//     UNKNOWN_TOPIC_ID.
+//   - From version 11 on, a consumer may be redirected to a follower in its rack (KIP-392, KIP-1166;
+//     partition/nearest.go).
 //
-// Not implemented: without replica.selector.class a follower rejects a consumer that names no rack, where Kafka's serves it. Such a
-// consumer is there only because it has missed a change of the leader.
+// Limitations: without replica.selector.class, a follower rejects a consumer that specifies no rack, whereas Kafka
+// serves it. Such a consumer reaches a follower only if it has missed a leader change.
+//
+// This file decodes the request into a session (sessions.go). fetch_wait.go reads and waits, and fetch_response.go
+// builds the response.
 
 import (
 	"strings"
@@ -33,30 +41,34 @@ import (
 // maxConvertedBytes limits the responses to versions 0-3, which are built in memory.
 const maxConvertedBytes = 8 << 20
 
+// handleFetch resolves the fetch session, and then responds or delays the fetch. The session holds copies of all that
+// the fetch needs, so the frame is released before the first read.
 func handleFetch(s *Server, r *request) {
 	req := r.req.(*kmsg.FetchRequest)
 	f := newFetch(s, r, req)
-	// Locked before the session names this fetch: the session's next fetch calls answerNow, which must wait until this one has read.
+	// Lock before the session refers to this fetch. The session's next fetch calls forceComplete, which must wait until
+	// this one has done its first read.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.openSession(req); err != nil {
 		r.releaseFrame()
-		f.answerError(err)
+		f.respondError(err)
 		return
 	}
-	if contact := f.session.contact; contact != nil {
+	if contact := f.session.followerSession; contact != nil {
 		contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), r.conn.ctx.Done())
 	}
 	r.releaseFrame()
-	f.answerOrWait()
+	f.respondOrWait()
 }
 
+// newFetch derives a fetch's parameters from the request, its version, and the broker's limits and quotas.
 func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 	f := &fetch{
 		s: s, r: r, version: req.Version, replica: replicaID(req), brokerEpoch: -1,
 		readCommitted: req.Version >= 4 && req.IsolationLevel == 1,
 		maxBytes:      s.limits.fetchBytes,
-		wait:          time.Duration(max(req.MaxWaitMillis, 0)) * time.Millisecond,
+		maxWait:       time.Duration(max(req.MaxWaitMillis, 0)) * time.Millisecond,
 	}
 	if req.Version >= 15 {
 		f.brokerEpoch = req.ReplicaState.Epoch
@@ -79,18 +91,19 @@ func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 	return f
 }
 
-// inRack returns a function that says whether the consumer should prefer a broker: it is in the rack, has the consumer's listener, and is not
-// about to stop.
+// inRack returns a predicate for the brokers that the consumer should prefer: those that are in its rack, have its
+// listener, and are not shutting down.
 func (f *fetch) inRack(rack string) func(int32) bool {
 	return func(id int32) bool {
 		if !f.s.limits.readsByRack {
 			return false
 		}
 		b, ok := f.session.image.Broker(id)
-		return ok && b.Rack != nil && *b.Rack == rack && f.r.conn.topology(f.session.image).stays(id)
+		return ok && b.Rack != nil && *b.Rack == rack && f.r.conn.topology(f.session.image).isServing(id)
 	}
 }
 
+// replicaID returns the fetching broker's id, which is negative for a consumer. Version 15 moved the field (KIP-903).
 func replicaID(req *kmsg.FetchRequest) int32 {
 	if req.Version >= 15 {
 		return req.ReplicaState.ID
@@ -98,13 +111,15 @@ func replicaID(req *kmsg.FetchRequest) int32 {
 	return req.ReplicaID
 }
 
-// openSession finds or makes the session of the request, and stores in it what the request says of partitions.
+// openSession sets f.session, and applies the request's partitions to it. A full fetch gets a session that is not in
+// the cache. An incremental fetch gets its cached session, after it has completed any previous fetch that is still
+// waiting on it.
 func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	byTopicID := req.Version >= 13
 	full := req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7
 	if full {
 		if req.SessionID != noSession && req.Version >= 7 {
-			f.s.sessions.drop(req.SessionID) // a full fetch ends the session it names
+			f.s.sessions.drop(req.SessionID) // a full fetch closes the session that it names
 		}
 		f.full = true
 		f.cacheSession = req.Version >= 7 && req.SessionEpoch == initialEpoch
@@ -114,7 +129,7 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 		if f.session == nil {
 			f.session = f.newSession(byTopicID)
 		}
-		f.session.renew(req)
+		f.session.resetPartitions(req)
 		return nil
 	}
 	now := f.s.env.Clock.Now()
@@ -123,9 +138,9 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 		return err
 	}
 	if previous != nil {
-		previous.answerNow()
+		previous.forceComplete()
 	} else if session.follower && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
-		session.loan.Return() // see lend
+		session.loan.Return() // see fetch.lend
 	}
 	if session.follower && session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined) {
 		f.reportOnly = true
@@ -144,25 +159,26 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 func (f *fetch) newSession(byTopicID bool) *fetchSession {
 	s := newFetchSession(byTopicID, f.replica >= 0)
 	quota := clientSessions
-	if s.follower && f.r.may(clusterAction, theCluster) {
+	if s.follower && f.r.may(clusterAction, clusterResource) {
 		quota = followerSessions
 		s.privileged = true
-		s.contact = new(partition.FollowerSession)
+		s.followerSession = new(partition.FollowerSession)
 	}
 	s.charge = f.s.memory.charge(f.r.conn, quota)
 	return s
 }
 
-// renew makes the session's partitions those that a full request names, in the request's order.
-func (f *fetchSession) renew(req *kmsg.FetchRequest) {
+// resetPartitions replaces the session's partitions with those of a full fetch, in request order. It keeps the cached
+// state of those that remain.
+func (f *fetchSession) resetPartitions(req *kmsg.FetchRequest) {
 	f.fullFetches++
 	f.update(req)
-	for f.first != nil && f.first.lastNamed != f.fullFetches { // update has moved the named ones to the end
+	for f.first != nil && f.first.lastRequested != f.fullFetches { // update has moved the requested partitions to the end
 		f.remove(f.first.key)
 	}
 }
 
-// update stores what the request says of its partitions.
+// update stores the request's fetch positions in the session, and removes its forgotten partitions.
 func (f *fetchSession) update(req *kmsg.FetchRequest) {
 	allFlushed := len(req.Topics) > 0 && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed)
 	for i := range req.Topics {
@@ -170,12 +186,12 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 		for j := range t.Partitions {
 			from := &t.Partitions[j]
 			p := f.put(f.key(t.TopicID, t.Topic, from.Partition))
-			if p.lastNamed = f.fullFetches; f.id == noSession {
+			if p.lastRequested = f.fullFetches; f.id == noSession {
 				f.moveToEnd(p)
 			}
 			if f.follower {
 				p.forgetSent()
-				p.offer, p.knownHigh = partition.OfferIn(&from.UnknownTags), kafkaproto.Offset(from.HighWatermark)
+				p.offer, p.knownHighWatermark = partition.OfferIn(&from.UnknownTags), kafkaproto.Offset(from.HighWatermark)
 			}
 			p.offset, p.followerStart = kafkaproto.Offset(from.FetchOffset), kafkaproto.Offset(from.LogStartOffset)
 			p.maxBytes = int(from.PartitionMaxBytes)

@@ -17,10 +17,10 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// fetch sends req and returns the answer for the one partition that it names.
+// fetch sends req, and returns the response entry of its only partition.
 func (c *client) fetch(req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
-	return fetched(c.t, ask[*kmsg.FetchResponse](c, req))
+	return fetched(c.t, roundTrip[*kmsg.FetchResponse](c, req))
 }
 
 func fetched(t testing.TB, resp *kmsg.FetchResponse) kmsg.FetchResponseTopicPartition {
@@ -45,7 +45,7 @@ func TestAnOffsetInsideABatchReturnsTheWholeBatch(t *testing.T) {
 	}
 }
 
-func TestFetchTellsOffsetsAndNoPreferredReplica(t *testing.T) {
+func TestFetchReturnsOffsetsAndNoPreferredReplica(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createTopic("t", 1)
 	c := b.dial()
@@ -95,7 +95,7 @@ func TestTheFirstBatchOverALimitIsStillReturned(t *testing.T) {
 		} else {
 			req.Topics[0].Partitions[0].PartitionMaxBytes, req.Topics[1].Partitions[0].PartitionMaxBytes, req.MaxBytes = 1<<20, 1<<20, 100
 		}
-		resp := ask[*kmsg.FetchResponse](c, req)
+		resp := roundTrip[*kmsg.FetchResponse](c, req)
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 2 {
 			t.Fatalf("got %+v", resp)
 		}
@@ -106,7 +106,7 @@ func TestTheFirstBatchOverALimitIsStillReturned(t *testing.T) {
 	}
 }
 
-func TestTheBrokersOwnLimitCapsEveryAnswer(t *testing.T) {
+func TestBrokerFetchMaxBytesCapsEveryResponse(t *testing.T) {
 	b := startBroker(t, withConfig("fetch.max.bytes=5000"))
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -179,7 +179,7 @@ func TestAWaitingFetchIsWokenByNewRecords(t *testing.T) {
 	}
 }
 
-func TestAWaitingFetchIsAnsweredWhenItsTimeIsOver(t *testing.T) {
+func TestDelayedFetchCompletesAtMaxWait(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	b := startBroker(t, withClock(clock))
 	b.createTopic("t", 1)
@@ -233,7 +233,7 @@ func TestAFetchWaitsForItsMinimumOfBytes(t *testing.T) {
 	}
 }
 
-func TestRequestsBehindAWaitingFetchAreAnsweredAfterIt(t *testing.T) {
+func TestResponsesQueueBehindDelayedFetch(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -246,7 +246,7 @@ func TestRequestsBehindAWaitingFetchAreAnsweredAfterIt(t *testing.T) {
 	c.receive(third, apiVersionsRequest(0))
 }
 
-func TestAWaitingFetchEndsWithAnErrorWhenItsTopicGoes(t *testing.T) {
+func TestDelayedFetchFailsWhenTopicIsDeleted(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -273,7 +273,7 @@ func TestDrainWakesFetchesThatWait(t *testing.T) {
 	must(t, <-drained)
 }
 
-func TestAClientThatGoesTakesItsWaitingFetchAlong(t *testing.T) {
+func TestDisconnectCancelsDelayedFetch(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -289,7 +289,7 @@ func TestLeaderEpochsAreCheckedInSessionlessFetchesToo(t *testing.T) {
 	c := b.dial()
 	c.mustProduce("t", 0, "a")
 	first := b.partition("t", 0).Status().LeaderEpoch
-	b.registerAnew()
+	b.reregister()
 	c.mustProduce("t", 0, "b")
 	now := b.partition("t", 0).Status().LeaderEpoch
 	if now <= first {
@@ -326,7 +326,7 @@ func TestLeaderEpochsAreCheckedInSessionlessFetchesToo(t *testing.T) {
 	}
 }
 
-// asError keeps nil what is nil.
+// asError converts e to an error, and keeps nil as nil.
 func asError(e *kafkaproto.Error) error {
 	if e == nil {
 		return nil
@@ -342,7 +342,7 @@ func TestFetchNamesUnknownTopicsByNameAndByID(t *testing.T) {
 	wantCode(t, "partition", c.fetch(fetchRequest("t", 5, 0)).ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 	req := fetchRequest("", 0, 0)
 	req.Version, req.Topics[0].TopicID = 13, [16]byte{5}
-	resp := ask[*kmsg.FetchResponse](c, req)
+	resp := roundTrip[*kmsg.FetchResponse](c, req)
 	wantCode(t, "id", fetched(t, resp).ErrorCode, kafkaproto.ErrUnknownTopicID)
 	if resp.Topics[0].TopicID != [16]byte{5} {
 		t.Errorf("got %+v", resp)
@@ -353,7 +353,7 @@ func TestFetchNamesUnknownTopicsByNameAndByID(t *testing.T) {
 	wantCode(t, "partition of an id", c.fetch(req).ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 }
 
-func TestZstdIsRefusedOnlyToFetchersOfMessageSets(t *testing.T) {
+func TestZstdIsRejectedOnlyForDownConversion(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -453,7 +453,7 @@ func TestACommitWakesFetchesThatReadCommitted(t *testing.T) {
 	req.IsolationLevel = 1
 	sent := c.send(req)
 	b.waits(1)
-	producer.produceTransactional(1, 0, "a") // not stable: doesn't count
+	producer.produceTransactional(1, 0, "a") // above the last stable offset, so it does not count
 	producer.mustProduce("t", 0, "b")
 	b.waits(1)
 	b.endTransaction(1, true)

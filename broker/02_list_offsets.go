@@ -1,21 +1,25 @@
 package broker
 
-// ListOffsets (key 2): finds offsets by time, and the ends of partitions
+// ListOffsets (key 2): looks up offsets by timestamp, and the start and end offsets of partitions
 //
-// Versions: 0-11. Isolation levels (KIP-98) from 2, leader epochs (KIP-320) from 4, OFFSET_NOT_AVAILABLE (KIP-207) in place of
-// LEADER_NOT_AVAILABLE from 5.
+// Versions: 0-11. Isolation levels (KIP-98) from 2, leader epochs (KIP-320) from 4, OFFSET_NOT_AVAILABLE (KIP-207)
+// instead of LEADER_NOT_AVAILABLE from 5.
 //
 // Behaviour:
-//   - Negative timestamps have a meaning of their own: -1 is the end and -2 the start of the log, -3 the record with the highest timestamp
-//     (KIP-734, from 7), -4 the local log start (KIP-405, from 8), -5 the last tiered offset (KIP-1005, from 9), -6 the first offset that is
-//     not tiered (KIP-1023, from 11). In an older version they are UNSUPPORTED_VERSION.
-//   - A partition that is named twice gets one response, INVALID_REQUEST.
-//   - Nodes attach a consumer lag query to end offset lookups (kafkaproto.TagUnreadFrom).
-//   - A delayed topic ends at its due offset (partition/delay.go).
-//   - Version 0 returns a list of at most max_num_offsets offsets, newest first. In Kafka those are the base offsets of segments, which
-//     StreamBus does not have. Here the list has the offset that later versions return, and the log start.
-//   - A timestamp lookup in tiered data waits for the store, up to remote.list.offsets.request.timeout.ms. The timeout that version 10 has
-//     for that is not used.
+//   - Negative timestamps are special: -1 is the latest offset, -2 the log start offset, -3 the record with the highest
+//     timestamp (KIP-734, from version 7), -4 the local log start offset (KIP-405, from 8), -5 the last tiered offset
+//     (KIP-1005, from 9), and -6 the first offset that is not tiered (KIP-1023, from 11). In earlier versions they get
+//     UNSUPPORTED_VERSION.
+//   - A duplicate partition gets a single entry, with INVALID_REQUEST.
+//   - Nodes attach a consumer lag query to lookups of the latest offset (kafkaproto.TagUnreadFrom).
+//   - In a topic with delivery.delay.ms, the latest offset is that of the first record that is not due yet
+//     (partition/delay.go).
+//
+// Limitations:
+//   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
+//     has no such segments. It returns the offset that later versions would return, and the log start offset.
+//   - A timestamp lookup in tiered data waits for the object store, up to remote.list.offsets.request.timeout.ms. The
+//     request's own timeout (version 10) is ignored.
 
 import (
 	"errors"
@@ -35,7 +39,7 @@ func handleListOffsets(s *Server, r *request) {
 		topic := kmsg.NewListOffsetsResponseTopic()
 		topic.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
-			if p := &req.Topics[i].Partitions[j]; !l.alreadyAnswered(topic.Topic, p.Partition) {
+			if p := &req.Topics[i].Partitions[j]; !l.alreadyListed(topic.Topic, p.Partition) {
 				topic.Partitions = append(topic.Partitions, l.partition(topic.Topic, p))
 			}
 		}
@@ -46,38 +50,39 @@ func handleListOffsets(s *Server, r *request) {
 
 // offsetListing is one ListOffsets request that is being handled.
 type offsetListing struct {
-	s                  *Server
-	r                  *request
-	req                *kmsg.ListOffsetsRequest
-	image              *controller.Image
-	duplicates         map[sessionKey]bool // partitions that the request names more than once
-	answeredDuplicates map[sessionKey]bool // those of them that have their answer
+	s                *Server
+	r                *request
+	req              *kmsg.ListOffsetsRequest
+	image            *controller.Image
+	duplicates       map[partitionKey]bool // true for partitions that the request lists more than once
+	listedDuplicates map[partitionKey]bool // duplicates that are already in the response
 }
 
-// alreadyAnswered says whether the response has a duplicate partition already. If not, it notes that it has it now.
-func (l *offsetListing) alreadyAnswered(topic string, partition int32) bool {
-	key := sessionKey{name: topic, partition: partition}
+// alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
+// adding it.
+func (l *offsetListing) alreadyListed(topic string, partition int32) bool {
+	key := partitionKey{name: topic, partition: partition}
 	if !l.duplicates[key] {
 		return false
 	}
-	if l.answeredDuplicates == nil {
-		l.answeredDuplicates = map[sessionKey]bool{}
+	if l.listedDuplicates == nil {
+		l.listedDuplicates = map[partitionKey]bool{}
 	}
-	before := l.answeredDuplicates[key]
-	l.answeredDuplicates[key] = true
+	before := l.listedDuplicates[key]
+	l.listedDuplicates[key] = true
 	return before
 }
 
-// duplicatePartitions finds the partitions that a request names more than once. Version 0 allows them, so it gets none.
-// In the result, true means a duplicate.
-func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[sessionKey]bool {
+// duplicatePartitions returns a map that is true for each partition that the request lists more than once. It returns
+// nil for version 0, which allows duplicates.
+func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[partitionKey]bool {
 	if req.Version == 0 {
 		return nil
 	}
-	seen := map[sessionKey]bool{}
+	seen := map[partitionKey]bool{}
 	for i := range req.Topics {
 		for _, p := range req.Topics[i].Partitions {
-			key := sessionKey{name: req.Topics[i].Topic, partition: p.Partition}
+			key := partitionKey{name: req.Topics[i].Topic, partition: p.Partition}
 			_, again := seen[key]
 			seen[key] = again
 		}
@@ -89,7 +94,7 @@ func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicP
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition, out.Offset, out.Timestamp, out.LeaderEpoch = p.Partition, -1, -1, -1
 	out.OldStyleOffsets = []int64{}
-	result, part, err := l.find(sessionKey{name: topic, partition: p.Partition}, p)
+	result, part, err := l.find(partitionKey{name: topic, partition: p.Partition}, p)
 	switch {
 	case errors.Is(err, kafkaproto.ErrOffsetNotAvailable) && l.req.Version < 5:
 		err = kafkaproto.ErrLeaderNotAvailable
@@ -101,43 +106,44 @@ func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicP
 	default:
 		out.Offset, out.Timestamp, out.LeaderEpoch = int64(result.Offset), int64(result.Timestamp), int32(result.LeaderEpoch)
 		if p.UnknownTags.Len() > 0 && p.Timestamp == partition.LatestTimestamp {
-			tellUnread(part, p, &out)
+			addUnread(part, p, &out)
 			l.addWaiting(part, p, &out)
 		}
 	}
 	return out
 }
 
-// maxUnread limits the groups for which one request can ask of a partition what is unread.
+// maxUnread limits the number of groups whose lag one request can query per partition.
 const maxUnread = 10_000
 
-// tellUnread adds what lies between the offsets that the request names and the end.
-func tellUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
-	var asked []int64
+// addUnread serves kafkaproto.TagUnreadFrom. For each offset in the query, it adds the number and the age of the
+// records between that offset and the end of the partition.
+func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+	var requested []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == kafkaproto.TagUnreadFrom {
-			asked = kafkaproto.Int64s(value)
+			requested = kafkaproto.Int64s(value)
 		}
 	})
-	if len(asked) == 0 || len(asked) > 2*maxUnread {
+	if len(requested) == 0 || len(requested) > 2*maxUnread {
 		return
 	}
-	answer := make([]byte, 0, 8*len(asked))
-	for ; len(asked) > 1; asked = asked[2:] {
+	result := make([]byte, 0, 8*len(requested))
+	for ; len(requested) > 1; requested = requested[2:] {
 		unread := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}
-		if asked[1] != out.Offset {
+		if requested[1] != out.Offset {
 			var err error
-			if unread, err = part.FindUnread(kafkaproto.Offset(asked[0]), kafkaproto.Offset(out.Offset)); err != nil {
+			if unread, err = part.FindUnread(kafkaproto.Offset(requested[0]), kafkaproto.Offset(out.Offset)); err != nil {
 				out.ErrorCode = kafkaproto.Code(err)
 				return
 			}
 		}
-		answer = kafkaproto.AppendInt64s(answer, unread.Records, int64(unread.Since))
+		result = kafkaproto.AppendInt64s(result, unread.Records, int64(unread.Since))
 	}
-	out.UnknownTags.Set(kafkaproto.TagUnread, answer)
+	out.UnknownTags.Set(kafkaproto.TagUnread, result)
 }
 
-func (l *offsetListing) find(key sessionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListResult, part *partition.Partition, err error) {
+func (l *offsetListing) find(key partitionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListResult, part *partition.Partition, err error) {
 	if err = l.r.authorize(describeTopic, key.name); err != nil {
 		return r, nil, err
 	}
@@ -161,7 +167,8 @@ func (l *offsetListing) find(key sessionKey, p *kmsg.ListOffsetsRequestTopicPart
 	return r, part, err
 }
 
-// sinceVersion returns the first version in which a negative timestamp has a meaning. For those without one it is higher than any version.
+// sinceVersion returns the first request version that supports a negative timestamp. For an undefined timestamp, the
+// result exceeds all versions.
 func sinceVersion(timestamp int64) int16 {
 	switch timestamp {
 	case partition.LatestTimestamp, partition.EarliestTimestamp:
@@ -178,8 +185,8 @@ func sinceVersion(timestamp int64) int16 {
 	return 1 << 14
 }
 
-// oldStyleOffsets makes the list of version 0. A timestamp asks for the offsets before it. The list is empty if the log begins after the
-// timestamp, and has the end of the log if all records are older.
+// oldStyleOffsets builds the offset list of version 0, in which a timestamp selects the offsets before it. The list is
+// empty if the log starts after the timestamp, and begins with the latest offset if all records are older.
 func oldStyleOffsets(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, found kafkaproto.Offset) []int64 {
 	status := part.Status()
 	if found < 0 {

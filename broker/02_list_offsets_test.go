@@ -27,10 +27,10 @@ func listRequest(version int16, topic string, timestamps ...int64) *kmsg.ListOff
 	return req
 }
 
-// listed asks for one timestamp of partition 0.
+// listed looks up one timestamp in partition 0.
 func (c *client) listed(version int16, topic string, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
 	c.t.Helper()
-	resp := ask[*kmsg.ListOffsetsResponse](c, listRequest(version, topic, timestamp))
+	resp := roundTrip[*kmsg.ListOffsetsResponse](c, listRequest(version, topic, timestamp))
 	return resp.Topics[0].Partitions[0]
 }
 
@@ -44,7 +44,7 @@ func (c *client) produceAt(topic string, codec kafkaproto.Codec, timestamps ...i
 	}
 	batch, err := b.Batch()
 	must(c.t, err)
-	resp := ask[*kmsg.ProduceResponse](c, produceRequest(topic, 0, batch))
+	resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest(topic, 0, batch))
 	mustBeCode(c.t, "produce", resp.Topics[0].Partitions[0].ErrorCode, nil)
 }
 
@@ -65,7 +65,7 @@ func TestListOffsetsEndsInEveryVersion(t *testing.T) {
 	}
 }
 
-func TestListOffsetsVersion0AnswersWithLists(t *testing.T) {
+func TestListOffsetsVersion0ReturnsLists(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("topic", 1)
 	c := b.dial()
@@ -77,7 +77,7 @@ func TestListOffsetsVersion0AnswersWithLists(t *testing.T) {
 	}
 	req := listRequest(0, "topic", -1)
 	req.Topics[0].Partitions[0].MaxNumOffsets = 1
-	if got := ask[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0].OldStyleOffsets; !slices.Equal(got, []int64{3}) {
+	if got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0].OldStyleOffsets; !slices.Equal(got, []int64{3}) {
 		t.Errorf("one offset: %v", got)
 	}
 	mustBeCode(t, "-3", c.listed(0, "topic", -3).ErrorCode, kafkaproto.ErrUnsupportedVersion)
@@ -148,7 +148,7 @@ func TestListOffsetsHonoursTheIsolationLevel(t *testing.T) {
 		for i, timestamp := range []int64{-1, 101} {
 			req := listRequest(7, "topic", timestamp)
 			req.IsolationLevel = isolation
-			got := ask[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
+			got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
 			if got.ErrorCode != 0 || got.Offset != want[i] {
 				t.Errorf("isolation %d, timestamp %d: %+v, want %d", isolation, timestamp, got, want[i])
 			}
@@ -176,29 +176,29 @@ func (b *testBroker) openTransaction(topic string, timestamp int64) {
 func (b *testBroker) newEpoch(topic string) int32 {
 	b.t.Helper()
 	self, _ := b.quorum.Image().Broker(1)
-	answer, err := b.quorum.Submit(context.Background(), controller.RegisterBroker{
+	result, err := b.quorum.Submit(context.Background(), controller.RegisterBroker{
 		ID: 1, Incarnation: [16]byte{99}, Directories: self.Directories, Listeners: self.Listeners, Clean: true,
 	})
 	must(b.t, err)
-	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: answer.(controller.RegisterBrokerAnswer).Epoch})
+	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
 	must(b.t, err)
 	t, _ := b.quorum.Image().Topic(topic)
 	return int32(t.Partitions[0].LeaderEpoch)
 }
 
-func TestListOffsetsNamesWhatIsWrong(t *testing.T) {
+func TestListOffsetsErrors(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("topic", 2)
 	c := b.dial()
 	req := listRequest(7, "topic", -1, -1, -1)
 	req.Topics = append(req.Topics, listRequest(7, "absent", -1).Topics...)
-	resp := ask[*kmsg.ListOffsetsResponse](c, req)
+	resp := roundTrip[*kmsg.ListOffsetsResponse](c, req)
 	mustBeCode(t, "partition that is not there", resp.Topics[0].Partitions[2].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 	mustBeCode(t, "topic that is not there", resp.Topics[1].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 
 	req = listRequest(4, "topic", -1, -1)
 	req.Topics[0].Partitions[0].CurrentLeaderEpoch = 5
-	resp = ask[*kmsg.ListOffsetsResponse](c, req)
+	resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
 	mustBeCode(t, "epoch of the future", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownLeaderEpoch)
 	mustBeCode(t, "no epoch", resp.Topics[0].Partitions[1].ErrorCode, nil)
 	if p := resp.Topics[0].Partitions[0]; p.Offset != -1 || p.Timestamp != -1 {
@@ -207,7 +207,7 @@ func TestListOffsetsNamesWhatIsWrong(t *testing.T) {
 
 	req = listRequest(1, "topic", -1, -1)
 	req.Topics[0].Partitions[1].Partition = 0
-	resp = ask[*kmsg.ListOffsetsResponse](c, req)
+	resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
 	mustBeCode(t, "partition that is there twice", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrInvalidRequest)
 	if len(resp.Topics[0].Partitions) != 1 {
 		t.Errorf("%d answers for a partition that is there twice", len(resp.Topics[0].Partitions))

@@ -1,18 +1,20 @@
 package broker
 
-// Metadata (key 3): returns the brokers, the controller and partition leaders for the client's listener
+// Metadata (key 3): returns the brokers, the controller and the partition leaders for the client's listener
 //
-// Versions: 0-13. Offline replicas (KIP-112) from 5, LISTENER_NOT_FOUND from 6, leader epochs from 7, authorized operations (KIP-430) from
-// 8 (for the cluster up to 10), topic ids (KIP-516) in responses from 10 and in requests from 12.
+// Versions: 0-13. Offline replicas (KIP-112) from 5, LISTENER_NOT_FOUND from 6, leader epochs from 7, authorized
+// operations (KIP-430) from 8 (for the cluster only up to 10), topic ids (KIP-516) in responses from 10 and in requests
+// from 12.
 //
 // Behaviour:
-//   - Null asks for all topics; in version 0 an empty list does.
-//   - A topic that does not exist is created if auto.create.topics.enable and the request (KIP-361, version 4) allow it. Kafka answers the
-//     first request for it with a retriable error. Here the response has the topic, because Submit returns when this node has it.
-//   - Version 0 omits brokers that are not alive, and says REPLICA_NOT_AVAILABLE.
+//   - A null topic list requests all topics. In version 0, an empty list does.
+//   - An unknown topic is created if auto.create.topics.enable and the request (KIP-361, from version 4) allow it.
+//     Kafka returns a retriable error to that first request. StreamBus waits for the creation, and returns the topic.
+//   - Version 0 omits replicas on brokers that are not alive, and returns REPLICA_NOT_AVAILABLE.
 //   - A crashed broker stays listed for one session timeout, as in Kafka, but leads no partitions.
 //   - An isolated broker does not name itself as a leader (isolation.go).
-//   - The controller is any broker that takes admin requests, as with KRaft: each forwards them.
+//   - As with KRaft, the reported controller can be any broker, because each forwards admin requests to the active
+//     controller.
 
 import (
 	"iter"
@@ -26,7 +28,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// firstWithTopicIDs is the first version in which a client may ask by id.
+// firstWithTopicIDs is the first version in which a client may request topics by id.
 const firstWithTopicIDs = 12
 
 func handleMetadata(s *Server, r *request) {
@@ -36,17 +38,17 @@ func handleMetadata(s *Server, r *request) {
 		return
 	}
 	failed := s.createMissing(r, req)
-	if s.node.catchUp != nil && !s.knowsAll(req) {
-		s.node.catchUp(r.ctx) // it may have been created by way of another node just now
+	if s.node.catchUp != nil && !s.knowsAllTopics(req) {
+		s.node.catchUp(r.ctx) // the topic may just have been created through another node
 	}
 	if s.liveness != nil {
 		s.liveness.AwaitFencing(r.ctx)
 	}
-	m := describer{
+	m := metadataBuilder{
 		topology: r.conn.topology(s.quorum.Image()), r: r, version: req.Version,
-		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID),
+		includeOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID),
 	}
-	if sentOn(r, m.image) != nil {
+	if redirectLink(r, m.image) != nil {
 		if resp := metadataOfSource(r, req, m.image); resp != nil {
 			r.reply(resp)
 			return
@@ -63,8 +65,8 @@ func handleMetadata(s *Server, r *request) {
 	if req.Version >= 8 && req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = r.operationsOnCluster()
 	}
-	if asksForAll(req) {
-		m.topology = m.forMany()
+	if requestsAllTopics(req) {
+		m.topology = m.withAliveCache()
 		resp.Topics = make([]kmsg.MetadataResponseTopic, 0, m.image.NumTopics())
 		for t := range m.image.Topics() {
 			if r.may(describeTopic, t.Name) {
@@ -72,7 +74,7 @@ func handleMetadata(s *Server, r *request) {
 			}
 		}
 	} else {
-		resp.Topics = m.asked(req, failed)
+		resp.Topics = m.requestedTopics(req, failed)
 	}
 	if m.isolation.redirects(r.conn) {
 		m.isolation.unlist(resp)
@@ -81,8 +83,8 @@ func handleMetadata(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// knowsAll says whether every topic that is asked for by name or id is known here.
-func (s *Server) knowsAll(req *kmsg.MetadataRequest) bool {
+// knowsAllTopics reports whether this node's metadata has every requested topic.
+func (s *Server) knowsAllTopics(req *kmsg.MetadataRequest) bool {
 	image := s.quorum.Image()
 	for i := range req.Topics {
 		if _, err := findTopic(image, keyOf(&req.Topics[i])); err != nil {
@@ -92,20 +94,20 @@ func (s *Server) knowsAll(req *kmsg.MetadataRequest) bool {
 	return true
 }
 
-// keyOf is how a request names a topic.
-func keyOf(t *kmsg.MetadataRequestTopic) sessionKey {
-	k := sessionKey{byID: t.TopicID != [16]byte{}, id: t.TopicID}
+// keyOf returns the id or name of a requested topic.
+func keyOf(t *kmsg.MetadataRequestTopic) partitionKey {
+	k := partitionKey{byID: t.TopicID != [16]byte{}, id: t.TopicID}
 	if !k.byID && t.Topic != nil {
 		k.name = *t.Topic
 	}
 	return k
 }
 
-func asksForAll(req *kmsg.MetadataRequest) bool {
+func requestsAllTopics(req *kmsg.MetadataRequest) bool {
 	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
 }
 
-// checkMetadataTopics refuses ids and null names where they have no meaning yet.
+// checkMetadataTopics rejects topic ids and null names in versions that do not support them.
 func checkMetadataTopics(req *kmsg.MetadataRequest) error {
 	if req.Version >= firstWithTopicIDs {
 		return nil
@@ -121,18 +123,18 @@ func checkMetadataTopics(req *kmsg.MetadataRequest) error {
 	return nil
 }
 
-// describer makes the parts of a Metadata answer out of the image.
-type describer struct {
+// metadataBuilder builds the parts of a Metadata response from the metadata image.
+type metadataBuilder struct {
 	topology
-	r               *request
-	version         int16
-	tellsOperations bool
-	isolation       *isolation
+	r                 *request
+	version           int16
+	includeOperations bool
+	isolation         *isolation
 }
 
-func (m describer) brokers(l Liveness) []kmsg.MetadataResponseBroker {
+func (m metadataBuilder) brokers(l Liveness) []kmsg.MetadataResponseBroker {
 	brokers := []kmsg.MetadataResponseBroker{}
-	for b := range m.named() {
+	for b := range m.advertised() {
 		if address, ok := m.address(b); ok && (!b.Fenced || l != nil && l.JustDied(b.ID)) {
 			out := kmsg.NewMetadataResponseBroker()
 			out.NodeID, out.Host, out.Port, out.Rack = b.ID, address.Host, address.Port, b.Rack
@@ -142,21 +144,21 @@ func (m describer) brokers(l Liveness) []kmsg.MetadataResponseBroker {
 	return brokers
 }
 
-// asked answers for the topics that were named, each once. failed are the topics that could not be created.
-func (m describer) asked(req *kmsg.MetadataRequest, failed map[string]error) []kmsg.MetadataResponseTopic {
+// requestedTopics describes each requested topic once. failed has the errors of topics that could not be auto-created.
+func (m metadataBuilder) requestedTopics(req *kmsg.MetadataRequest, failed map[string]error) []kmsg.MetadataResponseTopic {
 	topics := make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
-	answered := make(map[sessionKey]bool, len(req.Topics))
+	seen := make(map[partitionKey]bool, len(req.Topics))
 	for i := range req.Topics {
 		k := keyOf(&req.Topics[i])
-		if answered[k] {
+		if seen[k] {
 			continue
 		}
-		answered[k] = true
+		seen[k] = true
 		denied := m.r.authorizeTopic(describeTopic, m.image, k)
 		switch t, err := findTopic(m.image, k); {
 		case denied != nil && k.byID:
 			topics = append(topics, m.missing(k.id, nil, denied))
-		case denied != nil: // nothing but the error is told
+		case denied != nil: // reveal nothing but the error
 			out := m.missing(k.id, nil, denied)
 			out.Topic = &k.name
 			topics = append(topics, out)
@@ -183,7 +185,7 @@ func whyMissing(name string, failed map[string]error) error {
 	return kafkaproto.ErrUnknownTopicOrPartition
 }
 
-func (m describer) missing(id kafkaproto.TopicID, name *string, err error) kmsg.MetadataResponseTopic {
+func (m metadataBuilder) missing(id kafkaproto.TopicID, name *string, err error) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.ErrorCode, out.TopicID, out.Topic = kafkaproto.Code(err), id, name
 	out.Partitions = []kmsg.MetadataResponseTopicPartition{}
@@ -193,23 +195,24 @@ func (m describer) missing(id kafkaproto.TopicID, name *string, err error) kmsg.
 	return out
 }
 
-// topic describes a topic. Its partitions take the place of those in a slice that is free to be used again.
-func (m describer) topic(t *controller.Topic, free []kmsg.MetadataResponseTopicPartition) kmsg.MetadataResponseTopic {
+// topic describes a topic. It reuses the memory of buf, which may be nil, for the partitions.
+func (m metadataBuilder) topic(t *controller.Topic, buf []kmsg.MetadataResponseTopicPartition) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	out.AuthorizedOperations = m.operationsOn(t.Name)
-	out.Partitions = slices.Grow(free[:0], len(t.Partitions))
+	out.Partitions = slices.Grow(buf[:0], len(t.Partitions))
 	for _, p := range t.Partitions {
 		out.Partitions = append(out.Partitions, m.partition(t.ID, p))
 	}
 	return out
 }
 
-// Topics returns what Metadata would answer to somebody who has no connection to a server and asks for all topics. What it yields is valid until it
-// yields the next topic, but for names, replicas and in-sync replicas, which belong to the image.
+// Topics iterates over the topics that a Metadata request for all topics would return, for a client that has no Kafka
+// connection. Each value is valid only until the next iteration, except for its name, replicas and ISR, which belong to
+// the immutable image.
 func Topics(c *config.Config, q Quorum, who security.Client) iter.Seq[*kmsg.MetadataResponseTopic] {
 	image, may := q.Image(), Rights(c, q, who)
-	m := describer{topology: topology{image: image, byID: true}.forMany(), version: (&kmsg.MetadataRequest{}).MaxVersion()}
+	m := metadataBuilder{topology: topology{image: image, byID: true}.withAliveCache(), version: (&kmsg.MetadataRequest{}).MaxVersion()}
 	return func(yield func(*kmsg.MetadataResponseTopic) bool) {
 		var topic kmsg.MetadataResponseTopic
 		for t := range image.Topics() {
@@ -223,15 +226,15 @@ func Topics(c *config.Config, q Quorum, who security.Client) iter.Seq[*kmsg.Meta
 	}
 }
 
-// operationsOn is what the client may do with a topic, if it asked for that.
-func (m describer) operationsOn(topic string) int32 {
-	if !m.tellsOperations {
-		return notAsked
+// operationsOn returns the client's authorized operations on a topic, if the request includes them.
+func (m metadataBuilder) operationsOn(topic string) int32 {
+	if !m.includeOperations {
+		return operationsNotRequested
 	}
 	return m.r.operations(kmsg.ACLResourceTypeTopic, topic, topicOperations)
 }
 
-func (m describer) partition(topic kafkaproto.TopicID, p *controller.Partition) kmsg.MetadataResponseTopicPartition {
+func (m metadataBuilder) partition(topic kafkaproto.TopicID, p *controller.Partition) kmsg.MetadataResponseTopicPartition {
 	out := kmsg.NewMetadataResponseTopicPartition()
 	leader, noListener := m.leader(p)
 	if m.isolation.hides(kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader) {

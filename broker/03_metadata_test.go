@@ -50,12 +50,12 @@ func mustBeCode(t testing.TB, what string, got int16, want *kafkaproto.Error) {
 
 func (b *testBroker) addBroker(id int32, fenced bool, listeners ...controller.Listener) {
 	b.t.Helper()
-	answer, err := b.quorum.Submit(context.Background(), controller.RegisterBroker{
+	result, err := b.quorum.Submit(context.Background(), controller.RegisterBroker{
 		ID: id, Incarnation: [16]byte{byte(id)}, Directories: [][16]byte{{byte(id), 1}}, Listeners: listeners, Clean: true,
 	})
 	must(b.t, err)
 	if !fenced {
-		_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: id, Epoch: answer.(controller.RegisterBrokerAnswer).Epoch})
+		_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: id, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
 		must(b.t, err)
 	}
 }
@@ -71,12 +71,12 @@ func TestMetadataNullMeansAllTopicsAndEmptyMeansNone(t *testing.T) {
 	c := b.dial()
 	for version := range int16(14) {
 		req := metadataFor(version)
-		none := len(ask[*kmsg.MetadataResponse](c, req).Topics)
+		none := len(roundTrip[*kmsg.MetadataResponse](c, req).Topics)
 		if want := map[bool]int{true: 2, false: 0}[version == 0]; none != want {
 			t.Errorf("v%d: an empty list gives %d topics", version, none)
 		}
 		req.Topics = nil
-		if all := ask[*kmsg.MetadataResponse](c, req).Topics; len(all) != 2 || *all[1].Topic != "two" || len(all[1].Partitions) != 3 {
+		if all := roundTrip[*kmsg.MetadataResponse](c, req).Topics; len(all) != 2 || *all[1].Topic != "two" || len(all[1].Partitions) != 3 {
 			t.Errorf("v%d: null gives %+v", version, all)
 		}
 	}
@@ -87,7 +87,7 @@ func TestMetadataCreatesATopicThatIsUsableAtOnce(t *testing.T) {
 	c := b.dial()
 	for version := range int16(14) {
 		name := "made-by-v" + string(rune('a'+version))
-		topic := ask[*kmsg.MetadataResponse](c, metadataFor(version, name, name)).Topics
+		topic := roundTrip[*kmsg.MetadataResponse](c, metadataFor(version, name, name)).Topics
 		if len(topic) != 1 {
 			t.Fatalf("v%d: %d topics for a name that was there twice", version, len(topic))
 		}
@@ -104,13 +104,13 @@ func TestMetadataCreatesNothingWhereThatIsNotAllowed(t *testing.T) {
 	c := b.dial()
 	req := metadataFor(12, "absent", "bad/name", "")
 	req.AllowAutoTopicCreation = false
-	topics := ask[*kmsg.MetadataResponse](c, req).Topics
+	topics := roundTrip[*kmsg.MetadataResponse](c, req).Topics
 	mustBeCode(t, "absent", topics[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 	mustBeCode(t, "bad/name", topics[1].ErrorCode, kafkaproto.ErrInvalidTopicException)
 	mustBeCode(t, "empty name", topics[2].ErrorCode, kafkaproto.ErrInvalidTopicException)
 
 	off := startServer(t, nil, withConfig("auto.create.topics.enable=false"))
-	topics = ask[*kmsg.MetadataResponse](off.dial(), metadataFor(1, "absent")).Topics
+	topics = roundTrip[*kmsg.MetadataResponse](off.dial(), metadataFor(1, "absent")).Topics
 	mustBeCode(t, "absent", topics[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 	if b.quorum.Image().NumTopics()+off.quorum.Image().NumTopics() != 0 {
 		t.Error("a topic was created")
@@ -119,18 +119,18 @@ func TestMetadataCreatesNothingWhereThatIsNotAllowed(t *testing.T) {
 
 func TestMetadataErrorOfACreationThatFailsIsRetriable(t *testing.T) {
 	b := startServer(t, nil)
-	b.quorum.refuse = func(c controller.Command) error { return errors.New("no leader") }
-	topics := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "later", "never/")).Topics
+	b.quorum.reject = func(c controller.Command) error { return errors.New("no leader") }
+	topics := roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "later", "never/")).Topics
 	mustBeCode(t, "later", topics[0].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
 	mustBeCode(t, "never/", topics[1].ErrorCode, kafkaproto.ErrInvalidTopicException)
-	b.quorum.refuse = nil
-	topics = ask[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "later")).Topics
+	b.quorum.reject = nil
+	topics = roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "later")).Topics
 	mustBeCode(t, "later", topics[0].ErrorCode, nil)
 }
 
 func TestMetadataCreatesCoordinatorTopicsWithTheirSettings(t *testing.T) {
 	b := startServer(t, nil, withConfig("offsets.topic.num.partitions=7"))
-	topic := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "__consumer_offsets")).Topics[0]
+	topic := roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(12, "__consumer_offsets")).Topics[0]
 	if topic.ErrorCode != 0 || !topic.IsInternal || len(topic.Partitions) != 7 || len(topic.Partitions[0].Replicas) != 1 {
 		t.Fatalf("%+v", topic)
 	}
@@ -146,7 +146,7 @@ func TestMetadataFindsTopicsByID(t *testing.T) {
 	c := b.dial()
 	unknown := kafkaproto.TopicID{1, 2, 3}
 	for version := int16(12); version <= 13; version++ {
-		topics := ask[*kmsg.MetadataResponse](c, metadataByID(version, topic.ID, unknown, kafkaproto.TopicID{})).Topics
+		topics := roundTrip[*kmsg.MetadataResponse](c, metadataByID(version, topic.ID, unknown, kafkaproto.TopicID{})).Topics
 		mustBeCode(t, "known id", topics[0].ErrorCode, nil)
 		if *topics[0].Topic != "named" || topics[0].TopicID != topic.ID {
 			t.Errorf("%+v", topics[0])
@@ -160,9 +160,9 @@ func TestMetadataFindsTopicsByID(t *testing.T) {
 	if !kafkaproto.ErrUnknownTopicID.Retriable {
 		t.Error("UNKNOWN_TOPIC_ID is not retriable")
 	}
-	resp := ask[*kmsg.MetadataResponse](c, metadataByID(10, topic.ID))
+	resp := roundTrip[*kmsg.MetadataResponse](c, metadataByID(10, topic.ID))
 	mustBeCode(t, "id in version 10", resp.Topics[0].ErrorCode, kafkaproto.ErrInvalidRequest)
-	if got := ask[*kmsg.MetadataResponse](c, metadataFor(10, "named")).Topics[0].TopicID; got != topic.ID {
+	if got := roundTrip[*kmsg.MetadataResponse](c, metadataFor(10, "named")).Topics[0].TopicID; got != topic.ID {
 		t.Errorf("version 10 answers id %v", got)
 	}
 }
@@ -172,7 +172,7 @@ func TestMetadataEpochsAndIDsAreRealOrAbsent(t *testing.T) {
 	b.createTopic("topic", 1)
 	c := b.dial()
 	for version := range int16(14) {
-		resp := ask[*kmsg.MetadataResponse](c, metadataFor(version, "topic"))
+		resp := roundTrip[*kmsg.MetadataResponse](c, metadataFor(version, "topic"))
 		p := resp.Topics[0].Partitions[0]
 		if want := map[bool]int32{true: 0, false: -1}[version >= 7]; p.LeaderEpoch != want {
 			t.Errorf("v%d: leader epoch %d, want %d", version, p.LeaderEpoch, want)
@@ -186,24 +186,24 @@ func TestMetadataEpochsAndIDsAreRealOrAbsent(t *testing.T) {
 	}
 	// A restart is a new epoch, and clients see it.
 	epoch := b.newEpoch("topic")
-	if p := ask[*kmsg.MetadataResponse](c, metadataFor(9, "topic")).Topics[0].Partitions[0]; p.LeaderEpoch != epoch || epoch <= 0 {
+	if p := roundTrip[*kmsg.MetadataResponse](c, metadataFor(9, "topic")).Topics[0].Partitions[0]; p.LeaderEpoch != epoch || epoch <= 0 {
 		t.Errorf("leader epoch %d after a new registration", p.LeaderEpoch)
 	}
 }
 
-func TestMetadataAuthorizedOperationsAreThereWhenAskedFor(t *testing.T) {
+func TestMetadataIncludesAuthorizedOperationsOnRequest(t *testing.T) {
 	b := startServer(t, nil)
 	b.createTopic("topic", 1)
 	c := b.dial()
 	const none = -2147483648
 	for version := int16(8); version <= 13; version++ {
 		req := metadataFor(version, "topic", "not/there")
-		resp := ask[*kmsg.MetadataResponse](c, req)
+		resp := roundTrip[*kmsg.MetadataResponse](c, req)
 		if resp.AuthorizedOperations != none || resp.Topics[0].AuthorizedOperations != none {
 			t.Errorf("v%d: operations %d, %d without a question", version, resp.AuthorizedOperations, resp.Topics[0].AuthorizedOperations)
 		}
 		req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = version <= 10, true
-		resp = ask[*kmsg.MetadataResponse](c, req)
+		resp = roundTrip[*kmsg.MetadataResponse](c, req)
 		wantCluster := int32(none)
 		if version <= 10 {
 			wantCluster = 8096
@@ -219,7 +219,7 @@ func TestMetadataControllerIsAmongItsBrokers(t *testing.T) {
 	b.addBroker(2, false, plaintext("two", 9092), controller.Listener{Name: "INSIDE", Protocol: "PLAINTEXT", Host: "inside-two", Port: 9094})
 	b.addBroker(3, true, plaintext("three", 9092))
 	b.addBroker(4, false, controller.Listener{Name: "INSIDE", Protocol: "PLAINTEXT", Host: "four", Port: 9094})
-	resp := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(9))
+	resp := roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(9))
 	var ids []int32
 	for _, broker := range resp.Brokers {
 		ids = append(ids, broker.NodeID)
@@ -235,44 +235,44 @@ func TestMetadataControllerIsAmongItsBrokers(t *testing.T) {
 	}
 }
 
-func TestMetadataNamesNoControllerThatIsAboutToGo(t *testing.T) {
+func TestMetadataAvoidsControllerThatIsShuttingDown(t *testing.T) {
 	b := startServer(t, nil)
 	b.addBroker(2, false, plaintext("two", 9092))
 	self, _ := b.quorum.Image().Broker(1)
 	if _, err := b.quorum.Submit(t.Context(), controller.BrokerHeartbeat{ID: 1, Epoch: self.Epoch, WantShutdown: true}); err != nil {
 		t.Fatal(err)
 	}
-	if resp := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(9)); resp.ControllerID != 2 {
+	if resp := roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(9)); resp.ControllerID != 2 {
 		t.Errorf("controller %d", resp.ControllerID)
 	}
 }
 
-func TestMetadataTellsWhichReplicasAreOffline(t *testing.T) {
+func TestMetadataReportsOfflineReplicas(t *testing.T) {
 	b := startServer(t, nil)
 	b.addBroker(2, false, plaintext("two", 9092))
 	b.addBroker(3, false, controller.Listener{Name: "INSIDE", Protocol: "PLAINTEXT", Host: "three", Port: 9094})
 	command := controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "spread", NumPartitions: -1, ReplicationFactor: -1,
 		Assignments: []controller.Assignment{{Partition: 0, Brokers: []int32{2, 3}}, {Partition: 1, Brokers: []int32{3, 1}}}}}}
-	answer, err := b.quorum.Submit(context.Background(), command)
+	result, err := b.quorum.Submit(context.Background(), command)
 	must(t, err)
-	must(t, answer.([]controller.CreateTopicAnswer)[0].Err)
+	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
 	c := b.dial()
-	p := ask[*kmsg.MetadataResponse](c, metadataFor(12, "spread")).Topics[0].Partitions
+	p := roundTrip[*kmsg.MetadataResponse](c, metadataFor(12, "spread")).Topics[0].Partitions
 	if p[0].Leader != 2 || !slices.Equal(p[0].OfflineReplicas, []int32{3}) || p[0].ErrorCode != 0 {
 		t.Errorf("%+v", p[0])
 	}
 	mustBeCode(t, "leader without the listener", p[1].ErrorCode, kafkaproto.ErrListenerNotFound)
 	all := metadataFor(12)
 	all.Topics = nil
-	if of := ask[*kmsg.MetadataResponse](c, all).Topics[0].Partitions; !reflect.DeepEqual(of, p) {
+	if of := roundTrip[*kmsg.MetadataResponse](c, all).Topics[0].Partitions; !reflect.DeepEqual(of, p) {
 		t.Errorf("among all topics it has %+v, want %+v", of, p)
 	}
-	p = ask[*kmsg.MetadataResponse](c, metadataFor(5, "spread")).Topics[0].Partitions
+	p = roundTrip[*kmsg.MetadataResponse](c, metadataFor(5, "spread")).Topics[0].Partitions
 	mustBeCode(t, "leader without the listener, v5", p[1].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
 	if p[1].Leader != -1 {
 		t.Errorf("leader %d", p[1].Leader)
 	}
-	p = ask[*kmsg.MetadataResponse](c, metadataFor(0, "spread")).Topics[0].Partitions
+	p = roundTrip[*kmsg.MetadataResponse](c, metadataFor(0, "spread")).Topics[0].Partitions
 	mustBeCode(t, "a replica out of reach, v0", p[0].ErrorCode, kafkaproto.ErrReplicaNotAvailable)
 	if !slices.Equal(p[0].Replicas, []int32{2}) {
 		t.Errorf("replicas %v", p[0].Replicas)
@@ -283,7 +283,7 @@ func TestMetadataNamesTheCluster(t *testing.T) {
 	b := startServer(t, nil)
 	b.server.node.clusterID = func() string { return b.quorum.Image().ClusterID() }
 	for version := int16(2); version <= 13; version++ {
-		if id := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(version)).ClusterID; id == nil || len(*id) != 22 {
+		if id := roundTrip[*kmsg.MetadataResponse](b.dial(), metadataFor(version)).ClusterID; id == nil || len(*id) != 22 {
 			t.Errorf("v%d: cluster id %v", version, id)
 		}
 	}
@@ -295,7 +295,7 @@ func TestNoTopicIsCreatedOnDemandWithoutAController(t *testing.T) {
 	c := b.dial()
 	req := metadataFor(12, "orders")
 	req.AllowAutoTopicCreation = true
-	mustBeCode(t, "Metadata", ask[*kmsg.MetadataResponse](c, req).Topics[0].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
-	coordinator := found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, groupCoordinator, "g")), 0)
+	mustBeCode(t, "Metadata", roundTrip[*kmsg.MetadataResponse](c, req).Topics[0].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
+	coordinator := found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, groupCoordinator, "g")), 0)
 	mustBeCode(t, "FindCoordinator", coordinator.ErrorCode, kafkaproto.ErrCoordinatorNotAvailable)
 }

@@ -2,15 +2,16 @@ package broker
 
 // OffsetCommit (key 8): commits a group's offsets
 //
-// Versions: 0-10. Leader epochs (KIP-320) from 6, group instance ids (KIP-345) from 7, member epochs in place of the generation (KIP-848)
-// from 9, topic ids (KIP-516) at 10.
+// Versions: 0-10. Leader epochs (KIP-320) from 6, group instance ids (KIP-345) from 7, member epochs instead of the
+// generation (KIP-848) from 9, topic ids (KIP-516) in 10.
 //
 // Behaviour:
-//   - Versions 0 and 1, which Kafka 4 no longer has, are stored like the others. Version 0 names no member, so its offsets are those of a
-//     simple consumer, which is not a member of the group. In version 1 each offset has its own commit time.
-//   - Versions 2-4 may say how long the offsets are kept. From 5 on the broker decides (KIP-211).
-//   - Partitions that don't exist are UNKNOWN_TOPIC_OR_PARTITION, unknown ids UNKNOWN_TOPIC_ID. The other offsets are committed.
-//   - Any offset is accepted, also a negative one; -1 reads as no offset. The empty group id is a group like any other. Both as in Kafka.
+//   - Versions 0 and 1, which Kafka 4 has removed, are stored like the others. Version 0 has no member id, so it
+//     commits as a simple consumer outside the group. In version 1 each offset has its own commit time.
+//   - Versions 2-4 may specify a retention time. From 5 on, the broker's setting applies (KIP-211).
+//   - Unknown partitions get UNKNOWN_TOPIC_OR_PARTITION, and unknown topic ids UNKNOWN_TOPIC_ID. The other offsets are
+//     still committed.
+//   - As in Kafka, negative offsets and the empty group id are accepted. An offset of -1 reads back as no offset.
 
 import (
 	"time"
@@ -30,45 +31,46 @@ func handleOffsetCommit(s *Server, r *request) {
 	}
 	r.audit.administrative = s.audit != nil && r.conn.commits.mayBeReset(req, r.received)
 	c := offsetCommit{r: r, req: req, resp: kmsg.NewPtrOffsetCommitResponse()}
-	c.layOutResponse(s.quorum.Image())
-	if len(c.rows) == 0 {
+	c.prepareResponse(s.quorum.Image())
+	if len(c.entries) == 0 {
 		r.reply(c.resp)
 		return
 	}
-	s.askGroup(req.Group, c.input(), func(value any, err error) {
-		answers, err := answerOf[[]groups.OffsetCommitAnswer](value, err)
-		if err == nil && len(answers) != len(c.rows) {
+	s.submitToGroup(req.Group, c.input(), func(value any, err error) {
+		results, err := typedReply[[]groups.OffsetCommitAnswer](value, err)
+		if err == nil && len(results) != len(c.entries) {
 			err = kafkaproto.ErrUnknownServerError
 		}
-		for i, row := range c.rows {
-			rowErr := err
+		for i, entry := range c.entries {
+			entryErr := err
 			if err == nil {
-				rowErr = answers[i].Err
+				entryErr = results[i].Err
 			}
-			row.ErrorCode = kafkaproto.Code(rowErr)
+			entry.ErrorCode = kafkaproto.Code(entryErr)
 		}
 		r.reply(c.resp)
 	})
 }
 
-// offsetCommit is one OffsetCommit request that is being handled. rows are the places in the response that the coordinator's answers belong
-// to; offsets has, in the same order, what the coordinator is asked to commit.
+// offsetCommit is one OffsetCommit request in progress. offsets are the valid offsets, which go to the coordinator.
+// entries are their response entries, in the same order.
 type offsetCommit struct {
 	r       *request
 	req     *kmsg.OffsetCommitRequest
 	resp    *kmsg.OffsetCommitResponse
-	rows    []*kmsg.OffsetCommitResponseTopicPartition
+	entries []*kmsg.OffsetCommitResponseTopicPartition
 	offsets []groups.CommitOffset
 }
 
-// layOutResponse makes the response with a row for every partition, in the request's order, and fills rows and offsets.
-func (c *offsetCommit) layOutResponse(image *controller.Image) {
+// prepareResponse builds the response with an entry for every partition, in request order, and fills entries and
+// offsets.
+func (c *offsetCommit) prepareResponse(image *controller.Image) {
 	count := 0
 	for i := range c.req.Topics {
 		count += len(c.req.Topics[i].Partitions)
 	}
 	all := make([]kmsg.OffsetCommitResponseTopicPartition, count)
-	c.rows = make([]*kmsg.OffsetCommitResponseTopicPartition, 0, count)
+	c.entries = make([]*kmsg.OffsetCommitResponseTopicPartition, 0, count)
 	c.offsets = make([]groups.CommitOffset, 0, count)
 	c.resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(c.req.Topics))
 	n := 0
@@ -77,7 +79,7 @@ func (c *offsetCommit) layOutResponse(image *controller.Image) {
 		to.Topic, to.TopicID = from.Topic, from.TopicID
 		to.Partitions = all[n : n+len(from.Partitions) : n+len(from.Partitions)]
 		n += len(from.Partitions)
-		key := sessionKey{byID: c.req.Version >= 10, id: from.TopicID, name: from.Topic}
+		key := partitionKey{byID: c.req.Version >= 10, id: from.TopicID, name: from.Topic}
 		topic, err := findTopic(image, key)
 		if denied := c.r.authorizeTopic(readTopic, image, key); denied != nil {
 			err = denied
@@ -89,12 +91,12 @@ func (c *offsetCommit) layOutResponse(image *controller.Image) {
 	}
 }
 
-func (c *offsetCommit) add(topic *controller.Topic, err error, p *kmsg.OffsetCommitRequestTopicPartition, row *kmsg.OffsetCommitResponseTopicPartition) {
+func (c *offsetCommit) add(topic *controller.Topic, err error, p *kmsg.OffsetCommitRequestTopicPartition, entry *kmsg.OffsetCommitResponseTopicPartition) {
 	if err == nil && !hasPartition(topic, p.Partition) {
 		err = kafkaproto.ErrUnknownTopicOrPartition
 	}
 	if err != nil {
-		row.ErrorCode = kafkaproto.Code(err)
+		entry.ErrorCode = kafkaproto.Code(err)
 		return
 	}
 	o := groups.CommitOffset{
@@ -108,11 +110,11 @@ func (c *offsetCommit) add(topic *controller.Topic, err error, p *kmsg.OffsetCom
 		at := kafkaproto.Timestamp(p.Timestamp)
 		o.Timestamp = &at
 	}
-	c.rows = append(c.rows, row)
+	c.entries = append(c.entries, entry)
 	c.offsets = append(c.offsets, o)
 }
 
-// input makes the coordinator's input.
+// input builds the coordinator's input.
 func (c *offsetCommit) input() groups.OffsetCommit {
 	input := groups.OffsetCommit{
 		Group: c.req.Group, MemberID: c.req.MemberID, InstanceID: c.req.InstanceID, Generation: c.req.Generation,
@@ -127,7 +129,7 @@ func (c *offsetCommit) input() groups.OffsetCommit {
 	return input
 }
 
-// maxRetentionMillis is a hundred years. More would not fit into a time.Duration.
+// maxRetentionMillis is a hundred years, which safely fits into a time.Duration.
 const maxRetentionMillis = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
 func hasPartition(topic *controller.Topic, partition int32) bool {

@@ -15,12 +15,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// captureGroups stands for the coordinators. It stores their inputs, and answers with what the test sets.
-func captureGroups(t testing.TB, answer any) (b *testBroker, asked func() any) {
+// captureGroups starts a broker whose fake coordinators record their input, and return the given result.
+func captureGroups(t testing.TB, result any) (b *testBroker, lastInput func() any) {
 	inputs := make(chan any, 1)
 	b = startFakeGroups(t, &fakeGroups{submit: func(_ int32, input any, done func(any, error)) {
 		inputs <- input
-		done(answer, nil)
+		done(result, nil)
 	}})
 	return b, func() any {
 		t.Helper()
@@ -42,7 +42,7 @@ func TestOffsetsAndTheirMetadataComeBackInEveryVersion(t *testing.T) {
 		req := b.commitRequest(commit, group, "t", 1, 100+int64(commit))
 		req.Topics[0].Partitions[0].LeaderEpoch = 4
 		req.Topics[0].Partitions[0].Timestamp = time.Now().UnixMilli()
-		resp := ask[*kmsg.OffsetCommitResponse](c, req)
+		resp := roundTrip[*kmsg.OffsetCommitResponse](c, req)
 		mustBeCode(t, group, resp.Topics[0].Partitions[0].ErrorCode, nil)
 		if commit < 10 && resp.Topics[0].Topic != "t" || commit >= 10 && resp.Topics[0].TopicID != req.Topics[0].TopicID {
 			t.Errorf("version %d: %+v", commit, resp)
@@ -53,7 +53,7 @@ func TestOffsetsAndTheirMetadataComeBackInEveryVersion(t *testing.T) {
 				epoch = 4
 			}
 			want := []string{"t:0 -1 epoch -1 \"\" 0", fmt.Sprintf("t:1 %d epoch %d \"note\" 0", 100+commit, epoch)}
-			got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(fetch, group, "t", 0, 1)))
+			got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(fetch, group, "t", 0, 1)))
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("committed with %d, fetched with %d: %q, want %q", commit, fetch, got, want)
 			}
@@ -61,14 +61,14 @@ func TestOffsetsAndTheirMetadataComeBackInEveryVersion(t *testing.T) {
 	}
 }
 
-func TestCommitsSayWhoTheyAreAsTheirVersionCan(t *testing.T) {
+func TestOffsetCommitMemberFieldsByVersion(t *testing.T) {
 	instance := "here"
 	for v := range int16(11) {
-		b, asked := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
+		b, lastInput := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
 		req := b.commitRequest(v, "g", "t", 0, 5)
 		req.Generation, req.MemberID, req.InstanceID, req.RetentionTimeMillis = 7, "m", &instance, 90_000
 		req.Topics[0].Partitions[0].LeaderEpoch, req.Topics[0].Partitions[0].Timestamp = 3, 1_700_000_000_123
-		mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](b.dial(), req).Topics[0].Partitions[0].ErrorCode, nil)
+		mustBeCode(t, "commit", roundTrip[*kmsg.OffsetCommitResponse](b.dial(), req).Topics[0].Partitions[0].ErrorCode, nil)
 		want := groups.OffsetCommit{Group: "g", Generation: 7, MemberID: "m", Retention: -1, Offsets: []groups.CommitOffset{
 			{Topic: "t", TopicID: req.Topics[0].TopicID, Offset: 5, LeaderEpoch: -1, Metadata: kmsg.StringPtr("note")},
 		}}
@@ -90,7 +90,7 @@ func TestCommitsSayWhoTheyAreAsTheirVersionCan(t *testing.T) {
 			want.InstanceID = &instance
 		}
 		want.KnowsEpochs = v >= 9
-		if got := asked(); !reflect.DeepEqual(got, want) {
+		if got := lastInput(); !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d:\ngot  %+v\nwant %+v", v, got, want)
 		}
 	}
@@ -100,17 +100,17 @@ func TestRetentionOfACommitMayBeAnyNumber(t *testing.T) {
 	for millis, want := range map[int64]time.Duration{
 		-1: -1, -77: -1, 0: 0, 1: time.Millisecond, 1<<63 - 1: time.Duration(maxRetentionMillis) * time.Millisecond,
 	} {
-		b, asked := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
+		b, lastInput := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
 		req := b.commitRequest(3, "g", "t", 0, 5)
 		req.RetentionTimeMillis = millis
-		ask[*kmsg.OffsetCommitResponse](b.dial(), req)
-		if got := asked().(groups.OffsetCommit).Retention; got != want {
+		roundTrip[*kmsg.OffsetCommitResponse](b.dial(), req)
+		if got := lastInput().(groups.OffsetCommit).Retention; got != want {
 			t.Errorf("%d ms became %s, want %s", millis, got, want)
 		}
 	}
 }
 
-func TestCommitsForWhatDoesNotExistFailAndTheOthersSucceed(t *testing.T) {
+func TestOffsetCommitFailsOnlyUnknownPartitions(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	for v := range int16(11) {
@@ -124,7 +124,7 @@ func TestCommitsForWhatDoesNotExistFailAndTheOthersSucceed(t *testing.T) {
 		zeros := nowhere
 		zeros.TopicID = [16]byte{}
 		req.Topics = append(req.Topics, nowhere, zeros, b.commitRequest(v, "g", "other", 0, 10).Topics[0])
-		resp := ask[*kmsg.OffsetCommitResponse](c, req)
+		resp := roundTrip[*kmsg.OffsetCommitResponse](c, req)
 		unknown := kafkaproto.ErrUnknownTopicOrPartition
 		for _, p := range resp.Topics[0].Partitions {
 			want := unknown
@@ -145,26 +145,26 @@ func TestCommitsForWhatDoesNotExistFailAndTheOthersSucceed(t *testing.T) {
 	}
 }
 
-func TestACommitOfNothingThatExistsAsksNoCoordinator(t *testing.T) {
+func TestOffsetCommitOfUnknownPartitionsSkipsCoordinator(t *testing.T) {
 	b := startFakeGroups(t, &fakeGroups{submit: func(int32, any, func(any, error)) { panic("asked") }})
 	c := b.dial()
-	resp := ask[*kmsg.OffsetCommitResponse](c, b.commitRequest(8, "g", "nowhere", 0, 1))
+	resp := roundTrip[*kmsg.OffsetCommitResponse](c, b.commitRequest(8, "g", "nowhere", 0, 1))
 	mustBeCode(t, "commit", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 	empty := b.commitRequest(8, "g", "t", 0, 1)
 	empty.Topics = nil
-	if resp := ask[*kmsg.OffsetCommitResponse](c, empty); len(resp.Topics) != 0 {
+	if resp := roundTrip[*kmsg.OffsetCommitResponse](c, empty); len(resp.Topics) != 0 {
 		t.Errorf("%+v", resp)
 	}
 }
 
-func TestOneOffsetThatIsRefusedLeavesTheOthers(t *testing.T) {
+func TestRejectedOffsetDoesNotFailOthers(t *testing.T) {
 	b := startGroups(t, withConfig("offset.metadata.max.bytes=10"))
 	c := b.dial()
 	req := b.commitRequest(8, "g", "t", 0, 1)
 	long := kmsg.NewOffsetCommitRequestTopicPartition()
 	long.Partition, long.Offset, long.Metadata = 1, 2, kmsg.StringPtr(strings.Repeat("x", 11))
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, long)
-	resp := ask[*kmsg.OffsetCommitResponse](c, req)
+	resp := roundTrip[*kmsg.OffsetCommitResponse](c, req)
 	mustBeCode(t, "short", resp.Topics[0].Partitions[0].ErrorCode, nil)
 	mustBeCode(t, "long", resp.Topics[0].Partitions[1].ErrorCode, kafkaproto.ErrOffsetMetadataTooLarge)
 	if got := b.committed(c, "g", "t", 1); got != -1 {
@@ -189,8 +189,8 @@ func TestCommitsWithoutMetadataReadAsEmptyText(t *testing.T) {
 	for _, metadata := range []*string{nil, kmsg.StringPtr("")} {
 		req := b.commitRequest(8, "g", "t", 0, 1)
 		req.Topics[0].Partitions[0].Metadata = metadata
-		ask[*kmsg.OffsetCommitResponse](c, req)
-		resp := ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "t", 0))
+		roundTrip[*kmsg.OffsetCommitResponse](c, req)
+		resp := roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "t", 0))
 		if got := resp.Groups[0].Topics[0].Partitions[0].Metadata; got == nil || *got != "" {
 			t.Errorf("metadata %v", got)
 		}
@@ -203,7 +203,7 @@ func TestThePartitionThatIsNamedTwiceKeepsTheLastOffset(t *testing.T) {
 	req := b.commitRequest(8, "g", "t", 0, 1)
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, b.commitRequest(8, "g", "t", 0, 2).Topics[0].Partitions[0])
 	req.Topics = append(req.Topics, b.commitRequest(8, "g", "t", 0, 3).Topics[0])
-	resp := ask[*kmsg.OffsetCommitResponse](c, req)
+	resp := roundTrip[*kmsg.OffsetCommitResponse](c, req)
 	if len(resp.Topics) != 2 || len(resp.Topics[0].Partitions) != 2 {
 		t.Errorf("%+v", resp)
 	}
@@ -229,11 +229,11 @@ func TestMembersCommitInTheirGenerationOnly(t *testing.T) {
 		for v := int16(1); v <= 10; v++ {
 			req := b.commitRequest(v, "g", "t", 0, 1)
 			req.MemberID, req.Generation = who.id, who.generation
-			code := ask[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode
+			code := roundTrip[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode
 			mustBeCode(t, fmt.Sprintf("version %d %q %d", v, who.id, who.generation), code, who.want)
 		}
 	}
-	mustBeCode(t, "version 0", ask[*kmsg.OffsetCommitResponse](c, b.commitRequest(0, "g", "t", 0, 1)).Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownMemberID)
+	mustBeCode(t, "version 0", roundTrip[*kmsg.OffsetCommitResponse](c, b.commitRequest(0, "g", "t", 0, 1)).Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownMemberID)
 }
 
 func TestOffsetsOfEmptyGroupsExpireAndThoseOfLiveOnesDoNot(t *testing.T) {
@@ -242,15 +242,15 @@ func TestOffsetsOfEmptyGroupsExpireAndThoseOfLiveOnesDoNot(t *testing.T) {
 	c, members := b.dial(), b.dial()
 	join := joinRequest(3, "live", "", "range")
 	join.SessionTimeoutMillis = 10_000_000
-	m := ask[*kmsg.JoinGroupResponse](members, join)
-	ask[*kmsg.SyncGroupResponse](members, syncRequest(3, "live", m.MemberID, m.Generation, m.MemberID, "all"))
+	m := roundTrip[*kmsg.JoinGroupResponse](members, join)
+	roundTrip[*kmsg.SyncGroupResponse](members, syncRequest(3, "live", m.MemberID, m.Generation, m.MemberID, "all"))
 	commit := b.commitRequest(8, "live", "t", 0, 7)
 	commit.MemberID, commit.Generation = m.MemberID, m.Generation
-	mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](members, commit).Topics[0].Partitions[0].ErrorCode, nil)
+	mustBeCode(t, "commit", roundTrip[*kmsg.OffsetCommitResponse](members, commit).Topics[0].Partitions[0].ErrorCode, nil)
 	b.mustCommit(c, "simple", "t", 0, 8)
 	own := b.commitRequest(2, "asked", "t", 0, 9)
 	own.RetentionTimeMillis = 30 * 60_000
-	mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, own).Topics[0].Partitions[0].ErrorCode, nil)
+	mustBeCode(t, "commit", roundTrip[*kmsg.OffsetCommitResponse](c, own).Topics[0].Partitions[0].ErrorCode, nil)
 	advance(t, clock, 45*time.Minute)
 	testwait.Until(t, "the offset with its own retention is gone", func() bool { return b.committed(c, "asked", "t", 0) == -1 })
 	if got := b.committed(c, "simple", "t", 0); got != 8 {

@@ -1,16 +1,17 @@
 package broker
 
-// OffsetFetch (key 9): reads the offsets that groups have committed
+// OffsetFetch (key 9): returns the committed offsets of groups
 //
-// Versions: 0-10. All offsets of a group from 2, leader epochs (KIP-320) from 5, stable offsets only (KIP-447) from 7, several groups
-// (KIP-709) from 8, members of KIP-848 from 9, topic ids (KIP-516) at 10.
+// Versions: 0-10. All offsets of a group from 2, leader epochs (KIP-320) from 5, stable offsets only (KIP-447) from 7,
+// several groups (KIP-709) from 8, member ids and epochs (KIP-848) from 9, topic ids (KIP-516) in 10.
 //
 // Behaviour:
-//   - A null list of topics asks for all offsets of the group.
-//   - An error of the whole group is at the top of the response in versions 2-7, at the group from 8 on, and at every partition before 2.
-//   - The broker does not check whether a topic exists, as in Kafka. An offset that was never committed is -1 without an error. Only an
-//     unknown topic id is an error, UNKNOWN_TOPIC_ID.
-//   - Version 10 has no field for topic names. If it asks for all offsets, topics without an id are omitted.
+//   - A null topic list requests all offsets of the group.
+//   - A group-level error is returned in every partition in versions 0-1, at the top level in 2-7, and in the group's
+//     entry from 8 on.
+//   - As in Kafka, the broker does not check that a topic exists. A partition without a committed offset gets -1 and no
+//     error. Only an unknown topic id is an error (UNKNOWN_TOPIC_ID).
+//   - Version 10 has no topic names, so a request for all offsets omits topics without an id.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,7 +37,7 @@ func handleOffsetFetch(s *Server, r *request) {
 	g.done()
 }
 
-// fetchOffsets asks the coordinator for one group's offsets, fills the group's place in the response, and calls done.
+// fetchOffsets queries the coordinator for one group's offsets, fills the group's response entry, and calls done.
 func (s *Server) fetchOffsets(r *request, image *controller.Image, req *kmsg.OffsetFetchRequest, from *kmsg.OffsetFetchRequestGroup, to *kmsg.OffsetFetchResponseGroup, done func()) {
 	to.Group = from.Group
 	if err := r.authorize(describeGroup, from.Group); err != nil {
@@ -53,7 +54,7 @@ func (s *Server) fetchOffsets(r *request, image *controller.Image, req *kmsg.Off
 	var failed []kmsg.OffsetFetchResponseGroupTopic
 	for i := range from.Topics {
 		t := &from.Topics[i]
-		key := sessionKey{byID: req.Version >= 10, id: t.TopicID, name: t.Topic}
+		key := partitionKey{byID: req.Version >= 10, id: t.TopicID, name: t.Topic}
 		topic, err := findTopic(image, key)
 		denied := r.authorizeTopic(describeTopic, image, key)
 		switch {
@@ -67,11 +68,11 @@ func (s *Server) fetchOffsets(r *request, image *controller.Image, req *kmsg.Off
 			failed = append(failed, failedOffsets(t, err))
 		}
 	}
-	s.askGroup(from.Group, input, func(value any, err error) {
-		answer, err := answerOf[groups.OffsetFetchAnswer](value, err)
+	s.submitToGroup(from.Group, input, func(value any, err error) {
+		result, err := typedReply[groups.OffsetFetchAnswer](value, err)
 		to.ErrorCode = kafkaproto.Code(err)
 		if err == nil {
-			to.Topics = append(fetchedTopics(r, image, req.Version, answer.Topics), failed...)
+			to.Topics = append(fetchedTopics(r, image, req.Version, result.Topics), failed...)
 		}
 		done()
 	})
@@ -96,14 +97,14 @@ func failedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, err error) kmsg.OffsetF
 	return out
 }
 
-// fetchedTopics converts the coordinator's answer. It may lack a topic's id, if the offset was committed before topics had ids or by other
-// software; the id is then looked up by name.
-func fetchedTopics(r *request, image *controller.Image, version int16, answers []groups.FetchedTopic) []kmsg.OffsetFetchResponseGroupTopic {
-	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(answers))
-	for i := range answers {
-		a := &answers[i]
+// fetchedTopics converts the coordinator's reply. A topic has no id there if its offsets were committed before topic
+// ids existed, or by other software. The id is then looked up by name.
+func fetchedTopics(r *request, image *controller.Image, version int16, results []groups.FetchedTopic) []kmsg.OffsetFetchResponseGroupTopic {
+	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(results))
+	for i := range results {
+		a := &results[i]
 		if !r.may(describeTopic, a.Topic) {
-			continue // the client asked for all topics, and has no right to see this one
+			continue // the client requested all topics, and may not describe this one
 		}
 		if version >= 10 && a.TopicID == (kafkaproto.TopicID{}) {
 			topic, ok := image.Topic(a.Topic)
@@ -129,7 +130,8 @@ func fetchedTopics(r *request, image *controller.Image, version int16, answers [
 	return topics
 }
 
-// fetchOffsetsOfOneGroup serves versions 0-7, which have one group. It asks as version 8 does and converts the answer.
+// fetchOffsetsOfOneGroup serves versions 0-7, which have a single group, by converting to and from the format of
+// version 8.
 func (s *Server) fetchOffsetsOfOneGroup(r *request, req *kmsg.OffsetFetchRequest) {
 	group := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil || req.Version < 2 {
@@ -138,18 +140,18 @@ func (s *Server) fetchOffsetsOfOneGroup(r *request, req *kmsg.OffsetFetchRequest
 	for i := range req.Topics {
 		group.Topics[i].Topic, group.Topics[i].Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
 	}
-	answer := new(kmsg.OffsetFetchResponseGroup)
-	s.fetchOffsets(r, s.quorum.Image(), req, &group, answer, func() {
+	result := new(kmsg.OffsetFetchResponseGroup)
+	s.fetchOffsets(r, s.quorum.Image(), req, &group, result, func() {
 		resp := kmsg.NewPtrOffsetFetchResponse()
-		resp.ErrorCode = answer.ErrorCode
-		if answer.ErrorCode != 0 && req.Version < 2 {
+		resp.ErrorCode = result.ErrorCode
+		if result.ErrorCode != 0 && req.Version < 2 {
 			for i := range group.Topics {
-				answer.Topics = append(answer.Topics, failedOffsets(&group.Topics[i], kafkaproto.ErrorForCode(answer.ErrorCode)))
+				result.Topics = append(result.Topics, failedOffsets(&group.Topics[i], kafkaproto.ErrorForCode(result.ErrorCode)))
 			}
 		}
-		resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(answer.Topics))
-		for i := range answer.Topics {
-			from, to := &answer.Topics[i], &resp.Topics[i]
+		resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(result.Topics))
+		for i := range result.Topics {
+			from, to := &result.Topics[i], &resp.Topics[i]
 			to.Topic = from.Topic
 			to.Partitions = make([]kmsg.OffsetFetchResponseTopicPartition, len(from.Partitions))
 			for j := range from.Partitions {
@@ -160,7 +162,7 @@ func (s *Server) fetchOffsetsOfOneGroup(r *request, req *kmsg.OffsetFetchRequest
 	})
 }
 
-// trimFailedOffsetFetch gives an errorResponse the form that the handler's errors have.
+// trimFailedOffsetFetch makes the result of errorResponse match the handler's own error responses.
 func trimFailedOffsetFetch(resp *kmsg.OffsetFetchResponse, version int16) {
 	for i := range resp.Groups {
 		resp.Groups[i].Topics = nil

@@ -20,7 +20,7 @@ func TestAllOffsetsAreFetchedWithANullListFromVersion2On(t *testing.T) {
 	b.mustCommit(c, "g", "other", 0, 3)
 	want := []string{"other:0 3 epoch -1 \"note\" 0", "t:0 1 epoch -1 \"note\" 0", "t:1 2 epoch -1 \"note\" 0"}
 	for v := int16(2); v <= 10; v++ {
-		got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "")))
+		got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "")))
 		slices.Sort(got)
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d: %q", v, got)
@@ -29,13 +29,13 @@ func TestAllOffsetsAreFetchedWithANullListFromVersion2On(t *testing.T) {
 	for v := range int16(11) {
 		none := b.fetchOffsetsRequest(v, "g", "")
 		none.Topics, none.Groups[0].Topics = []kmsg.OffsetFetchRequestTopic{}, []kmsg.OffsetFetchRequestGroupTopic{}
-		if got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, none)); len(got) != 0 {
+		if got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, none)); len(got) != 0 {
 			t.Errorf("version %d, an empty list: %q", v, got)
 		}
 	}
 }
 
-func TestOffsetsNeverCommittedAreMinusOneWhateverIsAsked(t *testing.T) {
+func TestUncommittedOffsetsAreMinusOne(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	for v := range int16(11) {
@@ -44,7 +44,7 @@ func TestOffsetsNeverCommittedAreMinusOneWhateverIsAsked(t *testing.T) {
 				continue
 			}
 			want := []string{topic + ":0 -1 epoch -1 \"\" 0", topic + ":9 -1 epoch -1 \"\" 0"}
-			if got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "absent", topic, 0, 9))); !reflect.DeepEqual(got, want) {
+			if got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "absent", topic, 0, 9))); !reflect.DeepEqual(got, want) {
 				t.Errorf("version %d: %q, want %q", v, got, want)
 			}
 		}
@@ -58,7 +58,7 @@ func TestUnknownTopicIDsFailByThemselves(t *testing.T) {
 	for _, id := range [][16]byte{{}, {9}} {
 		req := b.fetchOffsetsRequest(10, "g", "t", 0)
 		req.Groups[0].Topics = append(req.Groups[0].Topics, kmsg.OffsetFetchRequestGroupTopic{TopicID: id, Partitions: []int32{0, 1}})
-		resp := ask[*kmsg.OffsetFetchResponse](c, req)
+		resp := roundTrip[*kmsg.OffsetFetchResponse](c, req)
 		topics := resp.Groups[0].Topics
 		if len(topics) != 2 || topics[0].Partitions[0].Offset != 1 || topics[1].TopicID != id || len(topics[1].Partitions) != 2 {
 			t.Fatalf("%+v", resp)
@@ -73,7 +73,7 @@ func TestUnknownTopicIDsFailByThemselves(t *testing.T) {
 }
 
 func TestTopicsWithoutAnIDAreLeftOutWhereTheyCannotBeNamed(t *testing.T) {
-	b, asked := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
+	b, lastInput := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
 		{Topic: "gone", Partitions: []groups.FetchedOffset{{Offset: 1}}},
 		{Topic: "t", Partitions: []groups.FetchedOffset{{Offset: 2}}},
 	}})
@@ -82,14 +82,14 @@ func TestTopicsWithoutAnIDAreLeftOutWhereTheyCannotBeNamed(t *testing.T) {
 		9:  {"gone:0 1 epoch 0 \"\" 0", "t:0 2 epoch 0 \"\" 0"},
 		10: {"t:0 2 epoch 0 \"\" 0"},
 	} {
-		got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "")))
-		if !reflect.DeepEqual(got, want) || !asked().(groups.OffsetFetch).All {
+		got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "")))
+		if !reflect.DeepEqual(got, want) || !lastInput().(groups.OffsetFetch).All {
 			t.Errorf("version %d: %q", v, got)
 		}
 	}
 }
 
-func TestOffsetsOfManyGroupsComeInTheOrderAsked(t *testing.T) {
+func TestOffsetFetchReturnsGroupsInRequestOrder(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	for v := int16(8); v <= 10; v++ {
@@ -100,21 +100,21 @@ func TestOffsetsOfManyGroupsComeInTheOrderAsked(t *testing.T) {
 			b.mustCommit(c, group, "t", 0, int64(i%40))
 			req.Groups = append(req.Groups, b.fetchOffsetsRequest(v, group, "t", 0).Groups[0])
 		}
-		resp := ask[*kmsg.OffsetFetchResponse](c, req)
+		resp := roundTrip[*kmsg.OffsetFetchResponse](c, req)
 		for i, g := range resp.Groups {
 			if g.Group != req.Groups[i].Group || g.ErrorCode != 0 || g.Topics[0].Partitions[0].Offset != int64(i%40) {
 				t.Errorf("version %d row %d: %+v", v, i, g)
 			}
 		}
 		req.Groups = nil
-		if resp := ask[*kmsg.OffsetFetchResponse](c, req); len(resp.Groups) != 0 {
+		if resp := roundTrip[*kmsg.OffsetFetchResponse](c, req); len(resp.Groups) != 0 {
 			t.Errorf("no groups: %+v", resp)
 		}
 	}
 }
 
-func TestAFetchOfStableOffsetsSaysSoFromVersion7On(t *testing.T) {
-	b, asked := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
+func TestOffsetFetchRequireStableFromVersion7(t *testing.T) {
+	b, lastInput := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
 		{Topic: "t", Partitions: []groups.FetchedOffset{{Offset: -1, LeaderEpoch: -1, Err: kafkaproto.ErrUnstableOffsetCommit}}},
 	}})
 	c := b.dial()
@@ -131,12 +131,12 @@ func TestAFetchOfStableOffsetsSaysSoFromVersion7On(t *testing.T) {
 		if v >= 9 {
 			want.MemberID, want.MemberEpoch = &member, 3
 		}
-		got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, req))
+		got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, req))
 		if wantRow := fmt.Sprintf("t:0 -1 epoch -1 \"\" %d", kafkaproto.ErrUnstableOffsetCommit.Num); len(got) != 1 || got[0] != wantRow {
 			// Only the partition's row has the error.
 			t.Errorf("version %d: %q", v, got)
 		}
-		if input := asked(); !reflect.DeepEqual(input, want) {
+		if input := lastInput(); !reflect.DeepEqual(input, want) {
 			t.Errorf("version %d:\ngot  %+v\nwant %+v", v, input, want)
 		}
 	}
@@ -151,11 +151,11 @@ func TestTheEmptyGroupIDHasOffsets(t *testing.T) {
 	}
 }
 
-func TestOldOffsetFetchHasNoPlaceForAnErrorButItsPartitions(t *testing.T) {
+func TestOldOffsetFetchReportsErrorsPerPartition(t *testing.T) {
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(nil, kafkaproto.ErrNotCoordinator) }})
 	c := b.dial()
 	for v := range int16(2) {
-		got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "t", 0, 1)))
+		got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "t", 0, 1)))
 		want := []string{"t:0 -1 epoch -1 \"\" 16", "t:1 -1 epoch -1 \"\" 16"}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d: %q", v, got)
@@ -168,19 +168,19 @@ func TestCommittedLeaderEpochsAndMetadataOutliveARestart(t *testing.T) {
 	c := b.dial()
 	req := b.commitRequest(8, "g", "t", 0, 7)
 	req.Topics[0].Partitions[0].LeaderEpoch = 4
-	mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
-	b.registerAnew()
+	mustBeCode(t, "commit", roundTrip[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
+	b.reregister()
 	b.awaitGroups()
 	for v := int16(5); v <= 10; v++ {
-		got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "t", 0)))
+		got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(v, "g", "t", 0)))
 		if len(got) != 1 || got[0] != "t:0 7 epoch 4 \"note\" 0" {
 			t.Errorf("version %d: %q", v, got)
 		}
 	}
 }
 
-// Sarama 1.45 can't read a null as the metadata of an offset.
-func TestARefusalOfOffsetFetchHasPartitionsOnlyWhereItHasNoOtherPlace(t *testing.T) {
+// Sarama 1.45 cannot decode null offset metadata.
+func TestFailedOffsetFetchListsPartitionsOnlyInOldVersions(t *testing.T) {
 	for version := range kmsg.NewPtrOffsetFetchRequest().MaxVersion() + 1 {
 		req := &kmsg.OffsetFetchRequest{Version: version, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
 		if version >= 8 {

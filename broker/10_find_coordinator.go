@@ -1,16 +1,16 @@
 package broker
 
-// FindCoordinator (key 10): returns the coordinator of a group or transactional id
+// FindCoordinator (key 10): returns the coordinator of a group, a transactional id or a share partition
 //
-// Versions: 0-6. Key types from 1, many keys in one request (KIP-699) from 4, share coordinators (KIP-932) from 6.
+// Versions: 0-6. Key types from 1, batched keys (KIP-699) from 4, share coordinators (KIP-932) from 6.
 //
 // Behaviour:
-//   - A group's coordinator is the leader of the partition of __consumer_offsets that the hash of the group's id selects. That of a
-//     transactional id is the same in __transaction_state, and that of a share partition in __share_group_state.
-//   - If that topic does not exist it is created, whatever auto.create.topics.enable says. The request waits for it. Kafka answers with
-//     COORDINATOR_NOT_AVAILABLE instead, and the client has to ask again.
-//   - From version 4 on each key has its own error.
-//   - The key of a share coordinator is "group:topicId:partition". Before version 6 such keys are INVALID_REQUEST.
+//   - The coordinator is the leader of the partition to which the key hashes, in __consumer_offsets,
+//     __transaction_state or __share_group_state.
+//   - If that topic does not exist, it is created regardless of auto.create.topics.enable, and the request waits for
+//     it. Kafka instead returns COORDINATOR_NOT_AVAILABLE, and the client has to retry.
+//   - From version 4 on, each key has its own error.
+//   - A share coordinator's key is "group:topicId:partition". Before version 6, such keys get INVALID_REQUEST.
 
 import (
 	"strconv"
@@ -22,29 +22,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Kinds of coordinators, as on the wire.
+// Coordinator key types, as encoded in requests.
 const (
 	groupCoordinator       int8 = 0
 	transactionCoordinator int8 = 1
 	shareCoordinator       int8 = 2
 )
 
-// First versions with many keys in a request, and with share coordinators.
+// The first versions with batched keys and with share coordinators.
 const (
 	batchedCoordinators = 4
 	shareCoordinators   = 6
 )
 
-// errCoordinatorType has Kafka's message, which is that for any invalid request.
+// errCoordinatorType uses Kafka's generic message for INVALID_REQUEST.
 var errCoordinatorType = kafkaproto.ErrInvalidRequest.With("This most likely occurs because of a request being malformed by the client library " +
 	"or the message was sent to an incompatible broker. See the broker logs for more details.")
 
-// coordinator is the address of a key's coordinator, or the error why there is none.
+// coordinator is the result for one key: the coordinator's address, or an error.
 type coordinator struct {
 	id          int32
 	at          controller.Listener
 	err         error
-	withMessage bool // the answer has the error's message, too; see handleFindCoordinator
+	withMessage bool // a batched response includes the error's message
 }
 
 func handleFindCoordinator(s *Server, r *request) {
@@ -72,7 +72,7 @@ func handleFindCoordinator(s *Server, r *request) {
 		out := &resp.Coordinators[i]
 		out.Default()
 		out.Key, out.NodeID, out.Host, out.Port, out.ErrorCode = key, c.id, c.at.Host, c.at.Port, kafkaproto.Code(c.err)
-		if out.ErrorMessage = kmsg.StringPtr(""); c.withMessage { // in Kafka other errors have an empty message
+		if out.ErrorMessage = kmsg.StringPtr(""); c.withMessage { // as in Kafka, other errors have an empty message
 			out.ErrorMessage = coordinatorMessage(c.err)
 		}
 	}
@@ -99,7 +99,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 		name, none.err = kafkaproto.TransactionsTopic, r.authorize(describeTransactionalID, key)
 	case shareCoordinator:
 		name = kafkaproto.ShareGroupsTopic
-		if none.err = r.authorize(clusterAction, theCluster); none.err == nil || req.Version < shareCoordinators {
+		if none.err = r.authorize(clusterAction, clusterResource); none.err == nil || req.Version < shareCoordinators {
 			none.err = checkShareKey(req.Version, key)
 		}
 	default:
@@ -133,9 +133,9 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	if t, ok := image.Topic(name); ok {
 		return t
 	}
-	answers, err := s.createOnDemand([]controller.CreateTopic{s.topicOnDemand(name, image)})
-	if err == nil && len(answers) == 1 {
-		err = answers[0].Err
+	results, err := s.createOnDemand([]controller.CreateTopic{s.topicOnDemand(name, image)})
+	if err == nil && len(results) == 1 {
+		err = results[0].Err
 	}
 	t, ok := s.quorum.Image().Topic(name)
 	switch {
@@ -145,10 +145,10 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	case err == nil:
 		s.log.Info("coordinator topic created", "topic", name, "partitions", len(t.Partitions))
 	}
-	return t // an error means here that another request has created it
+	return t // the topic exists, so any error means that another request created it
 }
 
-// checkShareKey returns an error for what is no key of a share coordinator.
+// checkShareKey returns INVALID_REQUEST unless key is a valid share coordinator key.
 func checkShareKey(version int16, key string) error {
 	if version < shareCoordinators {
 		return kafkaproto.ErrInvalidRequest
@@ -166,7 +166,7 @@ func checkShareKey(version int16, key string) error {
 	return nil
 }
 
-// cutLast splits a key at its last n colons. A group's name may have colons, too.
+// cutLast splits a key at its last n colons. It starts from the end because a group id may contain colons.
 func cutLast(key string, n int) (head string, parts []string, ok bool) {
 	parts = make([]string, n)
 	for i := n - 1; i >= 0; i-- {

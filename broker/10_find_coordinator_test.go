@@ -25,7 +25,7 @@ func findCoordinator(version int16, kind int8, keys ...string) *kmsg.FindCoordin
 	return req
 }
 
-// found is the answer for one key, whatever the version.
+// found returns the response entry for one key, in any version.
 func found(t testing.TB, resp *kmsg.FindCoordinatorResponse, i int) kmsg.FindCoordinatorResponseCoordinator {
 	t.Helper()
 	if resp.Version < batchedCoordinators {
@@ -37,10 +37,10 @@ func found(t testing.TB, resp *kmsg.FindCoordinatorResponse, i int) kmsg.FindCoo
 	return resp.Coordinators[i]
 }
 
-func TestFindCoordinatorMakesTheTopicAndAnswersAtOnceInEveryVersion(t *testing.T) {
+func TestFindCoordinatorCreatesTopicInEveryVersion(t *testing.T) {
 	for version := range int16(7) {
 		b := startServer(t, nil, withConfig("auto.create.topics.enable=false"))
-		got := found(t, ask[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(version, 0, "g")), 0)
+		got := found(t, roundTrip[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(version, 0, "g")), 0)
 		if got.ErrorCode != 0 || got.NodeID != 1 || got.Host != "127.0.0.1" || !strings.HasSuffix(b.addr, fmt.Sprint(":", got.Port)) {
 			t.Errorf("version %d: got %+v", version, got)
 		}
@@ -58,18 +58,18 @@ func TestFindCoordinatorMakesTheTopicAndAnswersAtOnceInEveryVersion(t *testing.T
 func TestInternalTopicsOfOneBrokerHaveOneReplicaUnlessTheNumberIsSet(t *testing.T) {
 	b := startServer(t, nil, withConfig("offsets.topic.num.partitions=7", "offsets.topic.replication.factor=1"))
 	c := b.dial()
-	mustBeCode(t, "one replica", ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(3, 0, "g")).ErrorCode, nil)
+	mustBeCode(t, "one replica", roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(3, 0, "g")).ErrorCode, nil)
 	if topic, _ := b.quorum.Image().Topic("__consumer_offsets"); len(topic.Partitions) != 7 {
 		t.Errorf("%d partitions, want 7", len(topic.Partitions))
 	}
 	b = startServer(t, nil, withConfig("offsets.topic.replication.factor=2"))
-	mustBeCode(t, "two of one broker", ask[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(3, 0, "g")).ErrorCode, kafkaproto.ErrCoordinatorNotAvailable)
+	mustBeCode(t, "two of one broker", roundTrip[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(3, 0, "g")).ErrorCode, kafkaproto.ErrCoordinatorNotAvailable)
 }
 
 func TestAGroupsCoordinatorLeadsItsPartition(t *testing.T) {
 	b := startServer(t, nil)
 	c := b.dial()
-	ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(4, 0, "first"))
+	roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(4, 0, "first"))
 	b.addBroker(2, false, plaintext("two", 9292))
 	topic, _ := b.quorum.Image().Topic("__consumer_offsets")
 	var events []controller.Event
@@ -85,7 +85,7 @@ func TestAGroupsCoordinatorLeadsItsPartition(t *testing.T) {
 	for i := range 100 {
 		keys = append(keys, fmt.Sprint("group-", i))
 	}
-	resp := ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, keys...))
+	resp := roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, keys...))
 	for i, key := range keys {
 		got, want := found(t, resp, i), int32(1)
 		if kafkaproto.CoordinatorPartition(key, 50)%2 == 1 {
@@ -94,7 +94,7 @@ func TestAGroupsCoordinatorLeadsItsPartition(t *testing.T) {
 		if got.Key != key || got.ErrorCode != 0 || got.NodeID != want || (want == 2) != (got.Host == "two" && got.Port == 9292) {
 			t.Fatalf("got %+v, want broker %d for %s", got, want, key)
 		}
-		if one := ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(1, 0, key)); one.NodeID != want {
+		if one := roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(1, 0, key)); one.NodeID != want {
 			t.Fatalf("%s is at %d for one version and at %d for another", key, one.NodeID, want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestFindCoordinatorFailsEachKeyByItself(t *testing.T) {
 		nil, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest,
 		kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, nil,
 	}
-	resp := ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 2, keys...))
+	resp := roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 2, keys...))
 	for i, key := range keys {
 		got := found(t, resp, i)
 		if want[i] == nil {
@@ -125,37 +125,37 @@ func TestFindCoordinatorFailsEachKeyByItself(t *testing.T) {
 	}
 	for version := int16(1); version < 6; version++ {
 		mustBeCode(t, fmt.Sprint("share coordinator in version ", version),
-			found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 2, keys[0])), 0).ErrorCode, kafkaproto.ErrInvalidRequest)
+			found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 2, keys[0])), 0).ErrorCode, kafkaproto.ErrInvalidRequest)
 	}
 	for version := int16(1); version <= 6; version++ {
-		got := found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 1, "txn")), 0)
+		got := found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 1, "txn")), 0)
 		mustBeCode(t, fmt.Sprint("transactions in version ", version), got.ErrorCode, nil)
 		if got.NodeID != 1 {
 			t.Errorf("version %d: node %d coordinates the transactions", version, got.NodeID)
 		}
-		got = found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 9, "g")), 0)
+		got = found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(version, 9, "g")), 0)
 		mustBeCode(t, fmt.Sprint("type 9 in version ", version), got.ErrorCode, kafkaproto.ErrInvalidRequest)
 		if got.ErrorMessage == nil || !strings.HasPrefix(*got.ErrorMessage, "This most likely occurs because of a request being malformed") {
 			t.Errorf("version %d: the message is %v", version, got.ErrorMessage)
 		}
 	}
-	if resp := ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(4, 0)); len(resp.Coordinators) != 0 {
+	if resp := roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(4, 0)); len(resp.Coordinators) != 0 {
 		t.Errorf("no keys: got %+v", resp.Coordinators)
 	}
 }
 
-func TestFindCoordinatorSaysLaterWhileTheTopicCantBeMade(t *testing.T) {
+func TestFindCoordinatorIsRetriableWhileTopicCreationFails(t *testing.T) {
 	b := startServer(t, nil)
 	b.quorum.mu.Lock()
-	b.quorum.refuse = func(controller.Command) error { return errors.New("no controller") }
+	b.quorum.reject = func(controller.Command) error { return errors.New("no controller") }
 	b.quorum.mu.Unlock()
 	c := b.dial()
-	got := found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0)
+	got := found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0)
 	mustBeCode(t, "without a controller", got.ErrorCode, kafkaproto.ErrCoordinatorNotAvailable)
 	b.quorum.mu.Lock()
-	b.quorum.refuse = nil
+	b.quorum.reject = nil
 	b.quorum.mu.Unlock()
-	mustBeCode(t, "with a controller", found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0).ErrorCode, nil)
+	mustBeCode(t, "with a controller", found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0).ErrorCode, nil)
 }
 
 func TestManyFindCoordinatorsAtOnceMakeOneTopic(t *testing.T) {
@@ -164,7 +164,7 @@ func TestManyFindCoordinatorsAtOnceMakeOneTopic(t *testing.T) {
 	for range 20 {
 		c := b.dial()
 		wg.Go(func() {
-			if got := found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0); got.ErrorCode != 0 || got.NodeID != 1 {
+			if got := found(t, roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 0, "g")), 0); got.ErrorCode != 0 || got.NodeID != 1 {
 				t.Errorf("got %+v", got)
 			}
 		})

@@ -1,16 +1,17 @@
 package broker
 
-// JoinGroup (key 11): a member joins a classic group, or joins again, and waits for the others
+// JoinGroup (key 11): joins or rejoins a classic group, and waits for the other members
 //
-// Versions: 0-9. A rebalance timeout from 1, member ids from the broker (KIP-394) from 4, group instance ids (KIP-345) from 5, the protocol
-// type (KIP-559) from 7, reasons (KIP-800) from 8, skipping the assignment (KIP-814) from 9.
+// Versions: 0-9. A rebalance timeout from 1, broker-assigned member ids (KIP-394) from 4, group instance ids (KIP-345)
+// from 5, the protocol type (KIP-559) from 7, reasons (KIP-800) from 8, skipping the assignment (KIP-814) from 9.
 //
 // Behaviour:
-//   - The response is sent when all members have joined, which may take minutes. The connection's next request is handled after it.
-//   - In version 0 the session timeout is also the rebalance timeout.
-//   - From version 4 on, the first request of a new dynamic member gets MEMBER_ID_REQUIRED and an id, with which the client joins again.
-//   - A response without a protocol has null from version 7 on, and an empty string before.
-//   - From version 9 on, a static leader that comes back may be told to keep the assignment as it is.
+//   - The response is sent when all members have joined, which may take minutes. The connection's next request waits
+//     until then.
+//   - In version 0, the session timeout is also the rebalance timeout.
+//   - From version 4 on, a new dynamic member first gets MEMBER_ID_REQUIRED and a member id, with which it joins again.
+//   - A missing protocol name is null from version 7 on, and an empty string before.
+//   - From version 9 on, a returning static leader may be instructed to skip the assignment.
 
 import (
 	"bytes"
@@ -25,31 +26,31 @@ import (
 func handleJoinGroup(s *Server, r *request) {
 	req := r.req.(*kmsg.JoinGroupRequest)
 	if err := s.memory.groups.admit(r, req.Group, req.MemberID == ""); err != nil {
-		r.reply(joinRefused("", err))
+		r.reply(joinErrorResponse("", err))
 		return
 	}
 	if req.Group == "" {
-		r.reply(joinRefused(req.MemberID, kafkaproto.ErrInvalidGroupID))
+		r.reply(joinErrorResponse(req.MemberID, kafkaproto.ErrInvalidGroupID))
 		return
 	}
 	input := s.joinInput(r, req)
-	p, waits := park(r, func() kmsg.Response { return joinRefused(req.MemberID, kafkaproto.ErrNotCoordinator) })
+	p, waits := newWaitingRequest(r, func() kmsg.Response { return joinErrorResponse(req.MemberID, kafkaproto.ErrNotCoordinator) })
 	if !waits {
 		return
 	}
 	r.releaseFrame()
 	s.joinAfterSwitch(req.Group, input, switchTries, func(value any, err error) {
-		answer, err := answerOf[classic.JoinGroupAnswer](value, err)
+		result, err := typedReply[classic.JoinGroupAnswer](value, err)
 		if err != nil {
-			p.reply(joinRefused("", err))
+			p.reply(joinErrorResponse("", err))
 			return
 		}
-		p.reply(joinResponse(req.Version, &answer))
+		p.reply(joinResponse(req.Version, &result))
 	})
 }
 
-// joinInput makes the coordinator's input. It copies the members' metadata, because the group keeps it longer than the request's frame
-// lives.
+// joinInput builds the coordinator's input. It copies the protocol metadata, which the group keeps after the request's
+// frame has been released.
 func (s *Server) joinInput(r *request, req *kmsg.JoinGroupRequest) classic.JoinGroup {
 	clientID := textOf(r.header.ClientID)
 	input := classic.JoinGroup{
@@ -75,7 +76,7 @@ func (s *Server) joinInput(r *request, req *kmsg.JoinGroupRequest) classic.JoinG
 	return input
 }
 
-func joinRefused(memberID string, err error) *kmsg.JoinGroupResponse {
+func joinErrorResponse(memberID string, err error) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.ErrorCode, resp.Generation, resp.MemberID = kafkaproto.Code(err), -1, memberID
 	return resp

@@ -14,16 +14,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestJoinGroupSaysWhatItsVersionCan(t *testing.T) {
+func TestJoinGroupFieldsByVersion(t *testing.T) {
 	instance, protocol := "here", "range"
 	for v := range int16(10) {
-		b, asked := captureGroups(t, classic.JoinGroupAnswer{
+		b, lastInput := captureGroups(t, classic.JoinGroupAnswer{
 			Generation: 3, ProtocolType: kmsg.StringPtr("consumer"), Protocol: &protocol, Leader: "m", MemberID: "m", SkipAssignment: true,
 			Members: []classic.JoinedMember{{MemberID: "m", InstanceID: &instance, Metadata: []byte("data")}},
 		})
 		req := joinRequest(v, "g", "m", "range", "sticky")
 		req.InstanceID, req.Reason = &instance, kmsg.StringPtr("why not")
-		resp := ask[*kmsg.JoinGroupResponse](b.dial(), req)
+		resp := roundTrip[*kmsg.JoinGroupResponse](b.dial(), req)
 
 		metadata := req.Protocols[0].Metadata
 		want := classic.JoinGroup{
@@ -40,7 +40,7 @@ func TestJoinGroupSaysWhatItsVersionCan(t *testing.T) {
 		if v >= 8 {
 			want.Reason = "why not"
 		}
-		if got := asked(); !reflect.DeepEqual(got, want) {
+		if got := lastInput(); !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d:\ngot  %+v\nwant %+v", v, got, want)
 		}
 		if resp.ErrorCode != 0 || resp.Generation != 3 || *resp.Protocol != "range" || resp.LeaderID != "m" || resp.MemberID != "m" ||
@@ -59,7 +59,7 @@ func TestJoinGroupErrorsHaveNoProtocolFromVersion7On(t *testing.T) {
 			b.server.groups.(*fakeGroups).submit = func(_ int32, _ any, done func(any, error)) {
 				done(classic.JoinGroupAnswer{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1, MemberID: "m"}, nil)
 			}
-			resp := ask[*kmsg.JoinGroupResponse](c, joinRequest(v, group, "m", "range"))
+			resp := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(v, group, "m", "range"))
 			want := kafkaproto.ErrInconsistentGroupProtocol
 			if group == "" {
 				want = kafkaproto.ErrInvalidGroupID
@@ -76,10 +76,10 @@ func TestNewMembersOfVersion4OnMustComeBackWithTheirID(t *testing.T) {
 	b := startGroups(t)
 	for v := range int16(10) {
 		c, group := b.dial(), fmt.Sprint("g", v)
-		resp := ask[*kmsg.JoinGroupResponse](c, joinRequest(v, group, "", "range"))
+		resp := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(v, group, "", "range"))
 		if v >= 4 {
 			mustBeCode(t, group, resp.ErrorCode, kafkaproto.ErrMemberIDRequired)
-			resp = ask[*kmsg.JoinGroupResponse](c, joinRequest(v, group, resp.MemberID, "range"))
+			resp = roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(v, group, resp.MemberID, "range"))
 		}
 		mustBeCode(t, group, resp.ErrorCode, nil)
 		if !strings.HasPrefix(resp.MemberID, "test-") || resp.LeaderID != resp.MemberID || len(resp.Members) != 1 {
@@ -89,7 +89,7 @@ func TestNewMembersOfVersion4OnMustComeBackWithTheirID(t *testing.T) {
 	for v := int16(5); v <= 9; v++ { // a static member may join without an id
 		req := joinRequest(v, fmt.Sprint("static", v), "", "range")
 		req.InstanceID = kmsg.StringPtr("here")
-		resp := ask[*kmsg.JoinGroupResponse](b.dial(), req)
+		resp := roundTrip[*kmsg.JoinGroupResponse](b.dial(), req)
 		mustBeCode(t, "static", resp.ErrorCode, nil)
 		if !strings.HasPrefix(resp.MemberID, "here-") {
 			t.Errorf("version %d: %+v", v, resp)
@@ -103,15 +103,15 @@ func TestAnInstanceIDBelowVersion5JoinsAsADynamicMember(t *testing.T) {
 		c, group := b.dial(), fmt.Sprint("g", v)
 		req := joinRequest(v, group, "", "range")
 		req.InstanceID = kmsg.StringPtr("here") // not written in this version
-		resp := ask[*kmsg.JoinGroupResponse](c, req)
+		resp := roundTrip[*kmsg.JoinGroupResponse](c, req)
 		if v == 4 {
 			req.MemberID = resp.MemberID
-			resp = ask[*kmsg.JoinGroupResponse](c, req)
+			resp = roundTrip[*kmsg.JoinGroupResponse](c, req)
 		}
 		mustBeCode(t, group, resp.ErrorCode, nil)
 		sync := syncRequest(2, group, resp.MemberID, resp.Generation, resp.MemberID, "all")
 		sync.InstanceID = kmsg.StringPtr("here")
-		mustBeCode(t, "sync", ask[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
+		mustBeCode(t, "sync", roundTrip[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
 		if d := c.described(group); d.Members[0].InstanceID != nil || d.State != "Stable" {
 			t.Errorf("version %d: %+v", v, d)
 		}
@@ -123,12 +123,12 @@ func TestStaticMembersComeBackAndFenceTheOld(t *testing.T) {
 	c := b.dial()
 	join := joinRequest(5, "g", "", "range")
 	join.InstanceID = kmsg.StringPtr("here")
-	first := ask[*kmsg.JoinGroupResponse](c, join)
+	first := roundTrip[*kmsg.JoinGroupResponse](c, join)
 	sync := syncRequest(5, "g", first.MemberID, first.Generation, first.MemberID, "all")
 	sync.InstanceID = join.InstanceID
-	mustBeCode(t, "sync", ask[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
+	mustBeCode(t, "sync", roundTrip[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
 
-	second := ask[*kmsg.JoinGroupResponse](c, join) // without its id, as after a restart
+	second := roundTrip[*kmsg.JoinGroupResponse](c, join) // without its id, as after a restart
 	mustBeCode(t, "again", second.ErrorCode, nil)
 	if second.MemberID == first.MemberID || second.Generation != first.Generation {
 		t.Errorf("%+v after %+v", second, first)
@@ -136,20 +136,20 @@ func TestStaticMembersComeBackAndFenceTheOld(t *testing.T) {
 	fenced := kafkaproto.ErrFencedInstanceID
 	beat := heartbeatRequest(4, "g", first.MemberID, first.Generation)
 	beat.InstanceID = join.InstanceID
-	mustBeCode(t, "heartbeat of the old", ask[*kmsg.HeartbeatResponse](c, beat).ErrorCode, fenced)
+	mustBeCode(t, "heartbeat of the old", roundTrip[*kmsg.HeartbeatResponse](c, beat).ErrorCode, fenced)
 	beat.MemberID = second.MemberID
-	mustBeCode(t, "heartbeat of the new", ask[*kmsg.HeartbeatResponse](c, beat).ErrorCode, nil)
-	mustBeCode(t, "sync of the old", ask[*kmsg.SyncGroupResponse](c, sync).ErrorCode, fenced)
+	mustBeCode(t, "heartbeat of the new", roundTrip[*kmsg.HeartbeatResponse](c, beat).ErrorCode, nil)
+	mustBeCode(t, "sync of the old", roundTrip[*kmsg.SyncGroupResponse](c, sync).ErrorCode, fenced)
 	commit := b.commitRequest(7, "g", "t", 0, 1)
 	commit.MemberID, commit.Generation, commit.InstanceID = first.MemberID, first.Generation, join.InstanceID
-	mustBeCode(t, "commit of the old", ask[*kmsg.OffsetCommitResponse](c, commit).Topics[0].Partitions[0].ErrorCode, fenced)
+	mustBeCode(t, "commit of the old", roundTrip[*kmsg.OffsetCommitResponse](c, commit).Topics[0].Partitions[0].ErrorCode, fenced)
 	old := joinRequest(5, "g", first.MemberID, "range")
 	old.InstanceID = join.InstanceID
-	mustBeCode(t, "join of the old", ask[*kmsg.JoinGroupResponse](c, old).ErrorCode, fenced)
+	mustBeCode(t, "join of the old", roundTrip[*kmsg.JoinGroupResponse](c, old).ErrorCode, fenced)
 
 	leave := leaveRequest(3, "g", "")
 	leave.Members[0].InstanceID = join.InstanceID
-	mustBeCode(t, "leave", ask[*kmsg.LeaveGroupResponse](c, leave).Members[0].ErrorCode, nil)
+	mustBeCode(t, "leave", roundTrip[*kmsg.LeaveGroupResponse](c, leave).Members[0].ErrorCode, nil)
 	if d := c.described("g"); d.State != "Empty" {
 		t.Errorf("%+v", d)
 	}
@@ -170,7 +170,7 @@ func (g *groupOf) rejoin(members ...int) {
 	g.join(members...)()
 }
 
-// join sends the members' JoinGroup requests. The function that it returns waits for the answers.
+// join sends the members' JoinGroup requests. The returned function waits for the responses.
 func (g *groupOf) join(order ...int) (wait func()) {
 	g.t.Helper()
 	reqs, ids := make([]*kmsg.JoinGroupRequest, len(order)), make([]int32, len(order))
@@ -215,11 +215,11 @@ func (g *groupOf) sync(members ...int) {
 	}
 }
 
-// heartbeats checks the answer to each member's heartbeat.
+// heartbeats checks the response to each member's heartbeat.
 func (g *groupOf) heartbeats(want *kafkaproto.Error, members ...int) {
 	g.t.Helper()
 	for _, m := range members {
-		resp := ask[*kmsg.HeartbeatResponse](g.clients[m], heartbeatRequest(3, g.name, g.joins[m].MemberID, g.joins[m].Generation))
+		resp := roundTrip[*kmsg.HeartbeatResponse](g.clients[m], heartbeatRequest(3, g.name, g.joins[m].MemberID, g.joins[m].Generation))
 		mustBeCode(g.t, fmt.Sprint("heartbeat of ", m), resp.ErrorCode, want)
 	}
 }
@@ -252,7 +252,7 @@ func TestThreeMembersJoinLeaveAndDie(t *testing.T) {
 		g.heartbeats(nil, 0, 1, 2)
 	}
 	// One leaves. The others get REBALANCE_IN_PROGRESS, and join again.
-	mustBeCode(t, "leave", ask[*kmsg.LeaveGroupResponse](g.clients[1], leaveRequest(2, "g", g.joins[1].MemberID)).ErrorCode, nil)
+	mustBeCode(t, "leave", roundTrip[*kmsg.LeaveGroupResponse](g.clients[1], leaveRequest(2, "g", g.joins[1].MemberID)).ErrorCode, nil)
 	g.heartbeats(kafkaproto.ErrRebalanceInProgress, 0, 2)
 	g.heartbeats(kafkaproto.ErrUnknownMemberID, 1)
 	g.rejoin(0, 2)

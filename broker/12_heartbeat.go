@@ -5,8 +5,9 @@ package broker
 // Versions: 0-4. Group instance ids (KIP-345) from 3.
 //
 // Behaviour:
-//   - REBALANCE_IN_PROGRESS tells the member that it must join again.
-//   - While the coordinator loads the group, every heartbeat succeeds, as in Kafka. So a failover removes no member.
+//   - REBALANCE_IN_PROGRESS means that the member must rejoin.
+//   - While the coordinator is loading the group, every heartbeat succeeds, as in Kafka. A coordinator failover
+//     therefore removes no members.
 
 import (
 	"errors"
@@ -30,7 +31,7 @@ func handleHeartbeat(s *Server, r *request) {
 	input := classic.Heartbeat{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
 	}
-	s.askGroup(req.Group, input, func(_ any, err error) {
+	s.submitToGroup(req.Group, input, func(_ any, err error) {
 		if errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) {
 			err = nil
 		}

@@ -27,11 +27,11 @@ func TestHeartbeatsOfEveryVersionKeepAMember(t *testing.T) {
 			{"nobody", m.generation, kafkaproto.ErrUnknownMemberID},
 			{"", m.generation, kafkaproto.ErrUnknownMemberID},
 		} {
-			got := ask[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "g", beat.member, beat.generation))
+			got := roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "g", beat.member, beat.generation))
 			mustBeCode(t, fmt.Sprintf("version %d %q", v, beat.member), got.ErrorCode, beat.want)
 		}
-		mustBeCode(t, "absent group", ask[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "absent", m.id, 1)).ErrorCode, kafkaproto.ErrUnknownMemberID)
-		mustBeCode(t, "empty group id", ask[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "", m.id, 1)).ErrorCode, kafkaproto.ErrInvalidGroupID)
+		mustBeCode(t, "absent group", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "absent", m.id, 1)).ErrorCode, kafkaproto.ErrUnknownMemberID)
+		mustBeCode(t, "empty group id", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(v, "", m.id, 1)).ErrorCode, kafkaproto.ErrInvalidGroupID)
 	}
 }
 
@@ -59,11 +59,11 @@ func TestManyHeartbeatsAtOnceDoNotFenceAMember(t *testing.T) {
 func TestHeartbeatsNameTheInstanceFromVersion3On(t *testing.T) {
 	instance := "here"
 	for v := range int16(5) {
-		b, asked := captureGroups(t, nil)
+		b, lastInput := captureGroups(t, nil)
 		req := heartbeatRequest(v, "g", "m", 4)
 		req.InstanceID = &instance
-		mustBeCode(t, "heartbeat", ask[*kmsg.HeartbeatResponse](b.dial(), req).ErrorCode, nil)
-		got := asked().(classic.Heartbeat)
+		mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](b.dial(), req).ErrorCode, nil)
+		got := lastInput().(classic.Heartbeat)
 		if got.Group != "g" || got.MemberID != "m" || got.Generation != 4 || (got.InstanceID != nil) != (v >= 3) {
 			t.Errorf("version %d: %+v", v, got)
 		}

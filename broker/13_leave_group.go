@@ -2,12 +2,12 @@ package broker
 
 // LeaveGroup (key 13): removes members from a classic group
 //
-// Versions: 0-5. Several members, by id or group instance id (KIP-345), from 3, reasons (KIP-800) from 5.
+// Versions: 0-5. Several members, by member id or group instance id (KIP-345), from 3; reasons (KIP-800) from 5.
 //
 // Behaviour:
-//   - In versions 0-2 the error of the only member is at the top of the response. From 3 on each member has its own error, and the top has
-//     only errors of the whole request.
-//   - If the group does not exist, every member is UNKNOWN_MEMBER_ID.
+//   - In versions 0-2, the single member's error is the top-level error. From 3 on, each member has its own error, and
+//     the top level is for errors of the whole request.
+//   - If the group does not exist, every member gets UNKNOWN_MEMBER_ID.
 
 import (
 	"errors"
@@ -30,12 +30,12 @@ func handleLeaveGroup(s *Server, r *request) {
 	}
 	r.audit.administrative = removesOthers(req)
 	input := leaveInput(req)
-	s.askGroup(req.Group, input, func(value any, err error) {
-		answers, err := answerOf[[]classic.LeaveAnswer](value, err)
+	s.submitToGroup(req.Group, input, func(value any, err error) {
+		results, err := typedReply[[]classic.LeaveAnswer](value, err)
 		if errors.Is(err, kafkaproto.ErrUnknownMemberID) {
-			answers, err = allUnknown(input.Members), nil
+			results, err = allUnknown(input.Members), nil
 		}
-		r.reply(leaveResponse(req.Version, answers, err))
+		r.reply(leaveResponse(req.Version, results, err))
 	})
 }
 
@@ -54,25 +54,25 @@ func leaveInput(req *kmsg.LeaveGroupRequest) classic.LeaveGroup {
 }
 
 func allUnknown(members []classic.LeavingMember) []classic.LeaveAnswer {
-	answers := make([]classic.LeaveAnswer, len(members))
+	results := make([]classic.LeaveAnswer, len(members))
 	for i, m := range members {
-		answers[i] = classic.LeaveAnswer{MemberID: m.MemberID, InstanceID: m.InstanceID, Err: kafkaproto.ErrUnknownMemberID}
+		results[i] = classic.LeaveAnswer{MemberID: m.MemberID, InstanceID: m.InstanceID, Err: kafkaproto.ErrUnknownMemberID}
 	}
-	return answers
+	return results
 }
 
-func leaveResponse(version int16, answers []classic.LeaveAnswer, err error) *kmsg.LeaveGroupResponse {
+func leaveResponse(version int16, results []classic.LeaveAnswer, err error) *kmsg.LeaveGroupResponse {
 	resp := kmsg.NewPtrLeaveGroupResponse()
-	if version < 3 && err == nil && len(answers) > 0 {
-		err = answers[0].Err
+	if version < 3 && err == nil && len(results) > 0 {
+		err = results[0].Err
 	}
 	resp.ErrorCode = kafkaproto.Code(err)
 	if version < 3 {
 		return resp
 	}
-	resp.Members = make([]kmsg.LeaveGroupResponseMember, len(answers))
-	for i := range answers {
-		a := &answers[i]
+	resp.Members = make([]kmsg.LeaveGroupResponseMember, len(results))
+	for i := range results {
+		a := &results[i]
 		resp.Members[i] = kmsg.LeaveGroupResponseMember{
 			MemberID: a.MemberID, InstanceID: a.InstanceID, ErrorCode: kafkaproto.Code(a.Err),
 		}

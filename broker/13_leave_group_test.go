@@ -25,7 +25,7 @@ func TestLeavingPutsTheErrorWhereItsVersionHasIt(t *testing.T) {
 			{group, m.id, nil},
 			{group, m.id, kafkaproto.ErrUnknownMemberID},
 		} {
-			resp := ask[*kmsg.LeaveGroupResponse](c, leaveRequest(v, leave.group, leave.member))
+			resp := roundTrip[*kmsg.LeaveGroupResponse](c, leaveRequest(v, leave.group, leave.member))
 			code := resp.ErrorCode
 			if v >= 3 {
 				mustBeCode(t, "at the top", code, nil)
@@ -39,24 +39,24 @@ func TestLeavingPutsTheErrorWhereItsVersionHasIt(t *testing.T) {
 		if d := c.described(group); d.State != "Empty" {
 			t.Errorf("%+v", d)
 		}
-		mustBeCode(t, "empty group id", ask[*kmsg.LeaveGroupResponse](c, leaveRequest(v, "", m.id)).ErrorCode, kafkaproto.ErrInvalidGroupID)
+		mustBeCode(t, "empty group id", roundTrip[*kmsg.LeaveGroupResponse](c, leaveRequest(v, "", m.id)).ErrorCode, kafkaproto.ErrInvalidGroupID)
 	}
 }
 
 func TestSeveralMembersLeaveAtOnceEachWithItsError(t *testing.T) {
 	instance := "here"
-	b, asked := captureGroups(t, []classic.LeaveAnswer{
+	b, lastInput := captureGroups(t, []classic.LeaveAnswer{
 		{MemberID: "a"}, {MemberID: "b", InstanceID: &instance, Err: kafkaproto.ErrFencedInstanceID}, {MemberID: "c", Err: kafkaproto.ErrUnknownMemberID},
 	})
 	for v := int16(3); v <= 5; v++ {
 		req := leaveRequest(v, "g", "a", "b", "c")
 		req.Members[1].InstanceID, req.Members[2].Reason = &instance, kmsg.StringPtr("bored")
-		resp := ask[*kmsg.LeaveGroupResponse](b.dial(), req)
+		resp := roundTrip[*kmsg.LeaveGroupResponse](b.dial(), req)
 		want := classic.LeaveGroup{Group: "g", Members: []classic.LeavingMember{{MemberID: "a"}, {MemberID: "b", InstanceID: &instance}, {MemberID: "c"}}}
 		if v >= 5 {
 			want.Members[2].Reason = "bored"
 		}
-		if got := asked(); !reflect.DeepEqual(got, want) {
+		if got := lastInput(); !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d: %+v, want %+v", v, got, want)
 		}
 		if resp.ErrorCode != 0 || len(resp.Members) != 3 || resp.Members[0].ErrorCode != 0 || *resp.Members[1].InstanceID != instance ||

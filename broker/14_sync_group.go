@@ -22,34 +22,35 @@ func handleSyncGroup(s *Server, r *request) {
 	denied := s.memory.groups.admit(r, req.Group, false)
 	switch {
 	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil):
-		r.reply(syncRefused(kafkaproto.ErrInconsistentGroupProtocol))
+		r.reply(syncErrorResponse(kafkaproto.ErrInconsistentGroupProtocol))
 		return
 	case denied != nil:
-		r.reply(syncRefused(denied))
+		r.reply(syncErrorResponse(denied))
 		return
 	case req.Group == "":
-		r.reply(syncRefused(kafkaproto.ErrInvalidGroupID))
+		r.reply(syncErrorResponse(kafkaproto.ErrInvalidGroupID))
 		return
 	}
 	input := syncInput(req)
-	p, waits := park(r, func() kmsg.Response { return syncRefused(kafkaproto.ErrNotCoordinator) })
+	p, waits := newWaitingRequest(r, func() kmsg.Response { return syncErrorResponse(kafkaproto.ErrNotCoordinator) })
 	if !waits {
 		return
 	}
 	r.releaseFrame()
-	s.askGroup(req.Group, input, func(value any, err error) {
-		answer, err := answerOf[classic.SyncGroupAnswer](value, err)
+	s.submitToGroup(req.Group, input, func(value any, err error) {
+		result, err := typedReply[classic.SyncGroupAnswer](value, err)
 		if err != nil {
-			p.reply(syncRefused(err))
+			p.reply(syncErrorResponse(err))
 			return
 		}
-		resp := syncRefused(answer.Err)
-		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = answer.ProtocolType, answer.Protocol, answer.Assignment
+		resp := syncErrorResponse(result.Err)
+		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = result.ProtocolType, result.Protocol, result.Assignment
 		p.reply(resp)
 	})
 }
 
-// syncInput makes the coordinator's input. It copies the assignments, because the group keeps them longer than the request's frame lives.
+// syncInput builds the coordinator's input. It copies the assignments, which the group keeps after the request's frame
+// has been released.
 func syncInput(req *kmsg.SyncGroupRequest) classic.SyncGroup {
 	input := classic.SyncGroup{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
@@ -65,8 +66,8 @@ func syncInput(req *kmsg.SyncGroupRequest) classic.SyncGroup {
 	return input
 }
 
-// syncRefused is an answer without a protocol and an assignment.
-func syncRefused(err error) *kmsg.SyncGroupResponse {
+// syncErrorResponse returns a response with only an error code. err may be nil.
+func syncErrorResponse(err error) *kmsg.SyncGroupResponse {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ErrorCode = kafkaproto.Code(err)
 	return resp

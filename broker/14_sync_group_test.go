@@ -11,13 +11,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestSyncGroupSaysWhatItsVersionCan(t *testing.T) {
+func TestSyncGroupFieldsByVersion(t *testing.T) {
 	instance, kind, protocol := "here", "consumer", "range"
 	for v := range int16(6) {
-		b, asked := captureGroups(t, classic.SyncGroupAnswer{ProtocolType: &kind, Protocol: &protocol, Assignment: []byte("mine")})
+		b, lastInput := captureGroups(t, classic.SyncGroupAnswer{ProtocolType: &kind, Protocol: &protocol, Assignment: []byte("mine")})
 		req := syncRequest(v, "g", "m", 3, "m", "mine", "other", "theirs")
 		req.InstanceID = &instance
-		resp := ask[*kmsg.SyncGroupResponse](b.dial(), req)
+		resp := roundTrip[*kmsg.SyncGroupResponse](b.dial(), req)
 		want := classic.SyncGroup{Group: "g", MemberID: "m", Generation: 3, Assignments: []classic.Assignment{
 			{MemberID: "m", Data: []byte("mine")}, {MemberID: "other", Data: []byte("theirs")},
 		}}
@@ -27,7 +27,7 @@ func TestSyncGroupSaysWhatItsVersionCan(t *testing.T) {
 		if v >= 5 {
 			want.ProtocolType, want.Protocol = &kind, &protocol
 		}
-		if got := asked(); !reflect.DeepEqual(got, want) {
+		if got := lastInput(); !reflect.DeepEqual(got, want) {
 			t.Errorf("version %d: %+v, want %+v", v, got, want)
 		}
 		if resp.ErrorCode != 0 || string(resp.MemberAssignment) != "mine" || (resp.Protocol != nil) != (v >= 5) || (resp.ProtocolType != nil) != (v >= 5) {
@@ -48,19 +48,19 @@ func TestSyncGroupOfVersion5NeedsItsProtocol(t *testing.T) {
 	} {
 		req := syncRequest(5, "g", m.id, m.generation)
 		change(req)
-		resp := ask[*kmsg.SyncGroupResponse](c, req)
+		resp := roundTrip[*kmsg.SyncGroupResponse](c, req)
 		mustBeCode(t, name, resp.ErrorCode, kafkaproto.ErrInconsistentGroupProtocol)
 		if resp.Protocol != nil || resp.ProtocolType != nil || len(resp.MemberAssignment) != 0 {
 			t.Errorf("%s: %+v", name, resp)
 		}
 	}
 	for v := range int16(6) {
-		resp := ask[*kmsg.SyncGroupResponse](c, syncRequest(v, "g", m.id, m.generation))
+		resp := roundTrip[*kmsg.SyncGroupResponse](c, syncRequest(v, "g", m.id, m.generation))
 		mustBeCode(t, fmt.Sprint("version ", v), resp.ErrorCode, nil)
 		if string(resp.MemberAssignment) != "all" {
 			t.Errorf("version %d: %q", v, resp.MemberAssignment)
 		}
-		mustBeCode(t, "empty group id", ask[*kmsg.SyncGroupResponse](c, syncRequest(v, "", m.id, 1)).ErrorCode, kafkaproto.ErrInvalidGroupID)
+		mustBeCode(t, "empty group id", roundTrip[*kmsg.SyncGroupResponse](c, syncRequest(v, "", m.id, 1)).ErrorCode, kafkaproto.ErrInvalidGroupID)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestFollowersWaitForTheLeadersAssignment(t *testing.T) {
 	follower := syncRequest(3, "g", g.joins[1].MemberID, g.joins[1].Generation)
 	id := g.clients[1].send(follower)
 	leader := syncRequest(3, "g", g.joins[0].MemberID, g.joins[0].Generation, g.joins[0].MemberID, "small", g.joins[1].MemberID, string(big))
-	first := ask[*kmsg.SyncGroupResponse](g.clients[0], leader)
+	first := roundTrip[*kmsg.SyncGroupResponse](g.clients[0], leader)
 	got := g.clients[1].receive(id, follower).(*kmsg.SyncGroupResponse)
 	mustBeCode(t, "leader", first.ErrorCode, nil)
 	mustBeCode(t, "follower", got.ErrorCode, nil)

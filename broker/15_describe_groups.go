@@ -1,12 +1,14 @@
 package broker
 
-// DescribeGroups (key 15): the state and the members of classic groups
+// DescribeGroups (key 15): returns the state and members of classic groups
 //
-// Versions: 0-6. Authorized operations (KIP-430) from 3, group instance ids (KIP-345) from 4, error messages (KIP-1043) from 6.
+// Versions: 0-6. Authorized operations (KIP-430) from 3, group instance ids (KIP-345) from 4, error messages (KIP-1043)
+// from 6.
 //
 // Behaviour:
-//   - Each group has its own error. The response keeps the request's order.
-//   - A group that does not exist, or speaks another protocol, is in state Dead, without an error before version 6 and with GROUP_ID_NOT_FOUND from 6 on.
+//   - Each group has its own error. Groups are returned in request order.
+//   - An unknown group, or one of another type, is reported in state Dead. From version 6 on it also gets
+//     GROUP_ID_NOT_FOUND.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,20 +21,20 @@ func handleDescribeGroups(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeGroupsRequest)
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))
-	asked := req.Version >= 3 && req.IncludeAuthorizedOperations
+	includeOperations := req.Version >= 3 && req.IncludeAuthorizedOperations
 	g := newMultiReply(r, resp, len(req.Groups))
 	for i, group := range req.Groups {
 		out := &resp.Groups[i]
 		out.Default()
-		out.Group, out.AuthorizedOperations = group, notAsked
+		out.Group, out.AuthorizedOperations = group, operationsNotRequested
 		if err := r.authorize(describeGroup, group); err != nil {
 			describe(out, req.Version, nil, err)
 			g.done()
 			continue
 		}
-		s.askGroup(group, classic.DescribeGroup{Group: group}, func(value any, err error) {
+		s.submitToGroup(group, classic.DescribeGroup{Group: group}, func(value any, err error) {
 			describe(out, req.Version, value, err)
-			if asked && out.ErrorCode == 0 {
+			if includeOperations && out.ErrorCode == 0 {
 				out.AuthorizedOperations = r.operations(kmsg.ACLResourceTypeGroup, group, groupOperations)
 			}
 			g.done()
@@ -42,7 +44,7 @@ func handleDescribeGroups(s *Server, r *request) {
 }
 
 func describe(out *kmsg.DescribeGroupsResponseGroup, version int16, value any, err error) {
-	d, err := answerOf[classic.DescribedGroup](value, err)
+	d, err := typedReply[classic.DescribedGroup](value, err)
 	if err == nil && d.State == classic.Dead && version >= 6 {
 		if err = kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", out.Group); d.IsOtherKind {
 			err = kafkaproto.ErrGroupIDNotFound.With("Group %s is not a classic group.", out.Group)

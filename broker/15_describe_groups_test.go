@@ -9,25 +9,25 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestDescribeGroupsTellsOfMembersInEveryVersion(t *testing.T) {
+func TestDescribeGroupsReturnsMembersInEveryVersion(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	join := joinRequest(5, "g", "", "range")
 	join.InstanceID = kmsg.StringPtr("here")
-	m := ask[*kmsg.JoinGroupResponse](c, join)
+	m := roundTrip[*kmsg.JoinGroupResponse](c, join)
 	if d := c.described("g"); d.State != "CompletingRebalance" || d.Protocol != "" || len(d.Members) != 1 || len(d.Members[0].ProtocolMetadata) != 0 {
 		t.Errorf("before the assignment: %+v", d)
 	}
 	sync := syncRequest(3, "g", m.MemberID, m.Generation, m.MemberID, "all")
-	mustBeCode(t, "sync", ask[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
+	mustBeCode(t, "sync", roundTrip[*kmsg.SyncGroupResponse](c, sync).ErrorCode, nil)
 	for v := range int16(7) {
 		req := kmsg.NewPtrDescribeGroupsRequest()
 		req.Version, req.Groups, req.IncludeAuthorizedOperations = v, []string{"absent", "g"}, true
-		resp := ask[*kmsg.DescribeGroupsResponse](c, req)
+		resp := roundTrip[*kmsg.DescribeGroupsResponse](c, req)
 		absent, d := resp.Groups[0], resp.Groups[1]
 		if v >= 6 {
 			mustBeCode(t, "absent", absent.ErrorCode, kafkaproto.ErrGroupIDNotFound)
-			if absent.ErrorMessage == nil || *absent.ErrorMessage != "Group absent not found." || absent.AuthorizedOperations != notAsked {
+			if absent.ErrorMessage == nil || *absent.ErrorMessage != "Group absent not found." || absent.AuthorizedOperations != operationsNotRequested {
 				t.Errorf("version %d: %+v", v, absent)
 			}
 		} else {
@@ -38,7 +38,7 @@ func TestDescribeGroupsTellsOfMembersInEveryVersion(t *testing.T) {
 		}
 		operations := groupOperations
 		if v < 3 {
-			operations = notAsked
+			operations = operationsNotRequested
 		}
 		if d.ErrorCode != 0 || d.State != "Stable" || d.ProtocolType != "consumer" || d.Protocol != "range" || d.AuthorizedOperations != operations || len(d.Members) != 1 {
 			t.Fatalf("version %d: %+v", v, d)
@@ -49,18 +49,18 @@ func TestDescribeGroupsTellsOfMembersInEveryVersion(t *testing.T) {
 			t.Errorf("version %d: %+v", v, got)
 		}
 		req.IncludeAuthorizedOperations = false
-		if got := ask[*kmsg.DescribeGroupsResponse](c, req).Groups[1].AuthorizedOperations; got != notAsked {
+		if got := roundTrip[*kmsg.DescribeGroupsResponse](c, req).Groups[1].AuthorizedOperations; got != operationsNotRequested {
 			t.Errorf("version %d: operations %d", v, got)
 		}
 	}
 }
 
-func TestDescribeGroupsAnswersWhatIsAskedTwiceTwice(t *testing.T) {
+func TestDescribeGroupsRepeatsDuplicateGroups(t *testing.T) {
 	b := startGroups(t)
 	b.joinAlone(b.dial(), "g")
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{"g", "absent", "g", ""}
-	resp := ask[*kmsg.DescribeGroupsResponse](b.dial(), req)
+	resp := roundTrip[*kmsg.DescribeGroupsResponse](b.dial(), req)
 	states := ""
 	for _, g := range resp.Groups {
 		states += fmt.Sprint(g.Group, " ", g.State, ", ")
@@ -69,7 +69,7 @@ func TestDescribeGroupsAnswersWhatIsAskedTwiceTwice(t *testing.T) {
 		t.Error(states)
 	}
 	req.Groups = nil
-	if resp := ask[*kmsg.DescribeGroupsResponse](b.dial(), req); len(resp.Groups) != 0 {
+	if resp := roundTrip[*kmsg.DescribeGroupsResponse](b.dial(), req); len(resp.Groups) != 0 {
 		t.Errorf("%+v", resp)
 	}
 }

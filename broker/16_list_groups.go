@@ -1,12 +1,12 @@
 package broker
 
-// ListGroups (key 16): the groups that this broker coordinates
+// ListGroups (key 16): lists the groups that this broker coordinates
 //
-// Versions: 0-5. A filter by state (KIP-518) from 4, by type (KIP-848) from 5.
+// Versions: 0-5. A state filter (KIP-518) from 4, a type filter (KIP-848) from 5.
 //
 // Behaviour:
-//   - Filters ignore upper and lower case. The name of an unknown state or type matches no group.
-//   - While one of this broker's coordinators loads its groups, the whole response is COORDINATOR_LOAD_IN_PROGRESS.
+//   - Filters are case-insensitive. An unknown state or type matches no group.
+//   - While any of this broker's coordinators is loading, the whole request fails with COORDINATOR_LOAD_IN_PROGRESS.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +23,7 @@ func handleListGroups(s *Server, r *request) {
 		r.reply(resp)
 		return
 	}
-	if _, ok := s.groups.Partitions(); !ok { // the topic does not exist, so no group does
+	if _, ok := s.groups.Partitions(); !ok { // without __consumer_offsets there are no groups
 		r.reply(resp)
 		return
 	}
@@ -34,10 +34,10 @@ func handleListGroups(s *Server, r *request) {
 	if req.Version >= 5 {
 		input.Types = req.TypesFilter
 	}
-	all := r.may(describeCluster, theCluster)
+	all := r.may(describeCluster, clusterResource)
 	s.groups.Each(input, func(values []any, err error) {
 		for _, v := range values {
-			listed, listErr := answerOf[[]groups.ListedGroup](v, err)
+			listed, listErr := typedReply[[]groups.ListedGroup](v, err)
 			if err = listErr; err != nil {
 				break
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// listed are the groups of an answer, "name type state kind", in order.
+// listed formats the groups of a response as "name type state kind", in order.
 func listed(resp *kmsg.ListGroupsResponse) string {
 	var rows []string
 	for _, g := range resp.Groups {
@@ -24,15 +24,15 @@ func listed(resp *kmsg.ListGroupsResponse) string {
 func TestListGroupsFiltersByStateAndTypeWhereItsVersionCan(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
-	b.joinAlone(c, "live") // the groups are in different partitions, so all shards must be asked
+	b.joinAlone(c, "live") // the groups are in different partitions, so all shards must be queried
 	b.mustCommit(c, "simple", "t", 0, 1)
 	left := b.joinAlone(b.dial(), "left")
-	ask[*kmsg.LeaveGroupResponse](c, leaveRequest(3, "left", left.id))
+	roundTrip[*kmsg.LeaveGroupResponse](c, leaveRequest(3, "left", left.id))
 	list := func(version int16, states, types []string) string {
 		t.Helper()
 		req := kmsg.NewPtrListGroupsRequest()
 		req.Version, req.StatesFilter, req.TypesFilter = version, states, types
-		resp := ask[*kmsg.ListGroupsResponse](c, req)
+		resp := roundTrip[*kmsg.ListGroupsResponse](c, req)
 		mustBeCode(t, "list", resp.ErrorCode, nil)
 		return listed(resp)
 	}
@@ -72,7 +72,7 @@ func TestListGroupsIsEmptyWhileACoordinatorIsLoading(t *testing.T) {
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
 		done(nil, kafkaproto.ErrCoordinatorLoadInProgress)
 	}})
-	resp := ask[*kmsg.ListGroupsResponse](b.dial(), kmsg.NewPtrListGroupsRequest())
+	resp := roundTrip[*kmsg.ListGroupsResponse](b.dial(), kmsg.NewPtrListGroupsRequest())
 	mustBeCode(t, "list", resp.ErrorCode, kafkaproto.ErrCoordinatorLoadInProgress)
 	if len(resp.Groups) != 0 {
 		t.Errorf("%+v", resp)

@@ -5,13 +5,13 @@ package broker
 // Versions: 0-5.
 //
 // Behaviour:
-//   - A version that is not served gets UNSUPPORTED_VERSION in the form of version 0, with the range of key 18 alone, so that the client
-//     can ask again (KIP-511). The connection stays open.
-//   - From version 3 on the client's name and version are checked, and the response has features (KIP-584): those supported, and those
-//     finalized in the metadata with their epoch. Version 3 omits supported features whose minimum is 0, because older Java clients reject
-//     them.
-//   - From version 5 on (KIP-1242) a client may send the cluster and node ids that it expects. On a mismatch, for example after an address
-//     was reused, it gets REBOOTSTRAP_REQUIRED and no keys.
+//   - An unsupported version gets UNSUPPORTED_VERSION in the format of version 0, listing only the range of ApiVersions
+//     itself, so that the client can retry (KIP-511). The connection stays open.
+//   - From version 3 on, the client's software name and version are validated, and the response includes the supported
+//     and the finalized features (KIP-584). Version 3 omits supported features whose minimum level is 0, because older
+//     Java clients reject them.
+//   - From version 5 on (KIP-1242), a client may send the cluster and node ids that it expects. On a mismatch, for
+//     example after an address has been reused, it gets REBOOTSTRAP_REQUIRED and no API keys.
 
 import (
 	"maps"
@@ -26,10 +26,10 @@ import (
 
 const keyAPIVersions = 18
 
-// unknownNode is the node id of a client that has only an address yet.
+// unknownNode is the node id that a client sends while it knows only a bootstrap address.
 const unknownNode = -1
 
-// softwareNames is what KIP-511 allows for a client's name and version.
+// softwareNames matches the client software names and versions that KIP-511 allows.
 var softwareNames = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
 func handleAPIVersions(s *Server, r *request) {
@@ -41,7 +41,7 @@ func handleAPIVersions(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		if err := s.checkDestination(req, r.conn.brokerID()); err != nil && !r.conn.login.needed {
+		if err := s.checkDestination(req, r.conn.brokerID()); err != nil && !r.conn.sasl.required {
 			resp.ErrorCode = kafkaproto.Code(err)
 			r.reply(resp)
 			return
@@ -60,7 +60,7 @@ func handleAPIVersions(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// checkDestination compares the cluster and the node that a client wants with this one, as Metadata names them to the same client.
+// checkDestination compares the cluster and node ids that a client expects with those that Metadata would report to it.
 func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error {
 	switch {
 	case req.Version < 5 || req.ClusterID == nil && req.NodeID == unknownNode:
@@ -81,7 +81,7 @@ func versionRange(a *api) kmsg.ApiVersionsResponseApiKey {
 	return k
 }
 
-// replyUnsupportedAPIVersions is the answer of KIP-511 to a version that isn't served.
+// replyUnsupportedAPIVersions sends the response that KIP-511 defines for an unsupported version.
 func replyUnsupportedAPIVersions(r *request) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kafkaproto.ErrUnsupportedVersion.Num
@@ -89,7 +89,7 @@ func replyUnsupportedAPIVersions(r *request) {
 	r.replyAs(0, resp)
 }
 
-// addFeatures adds what this broker can work at, and what the cluster works at (KIP-584).
+// addFeatures adds this broker's supported feature ranges and the cluster's finalized levels (KIP-584).
 func (s *Server) addFeatures(resp *kmsg.ApiVersionsResponse, version int16) {
 	for _, f := range controller.SupportedFeatures() {
 		if f.Min > 0 || version >= 4 {

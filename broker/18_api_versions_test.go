@@ -31,25 +31,25 @@ func TestUnknownApiVersionsVersionGetsTheRangeOfKey18InTheOldestForm(t *testing.
 		if len(body) != 2+4+6 {
 			t.Errorf("version %d: a body of %d bytes", version, len(body))
 		}
-		again := ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(4)) // and the connection is still good
+		again := roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(4)) // and the connection is still good
 		if again.ErrorCode != 0 || len(again.ApiKeys) < 3 {
 			t.Errorf("asked again: got %+v", again)
 		}
 	}
 }
 
-func TestApiVersionsAnswersWithHeaderVersionZero(t *testing.T) {
+func TestApiVersionsResponseUsesHeaderVersionZero(t *testing.T) {
 	c := startServer(t, nil).dial()
 	for version := int16(0); version <= 5; version++ {
 		c.send(apiVersionsRequest(version))
 		_, body := c.frame()
-		if code := binary.BigEndian.Uint16(body); code != 0 { // with header version 1 an empty set of tags stood here
+		if code := binary.BigEndian.Uint16(body); code != 0 { // header version 1 would put an empty tag set here
 			t.Errorf("version %d: the error code reads %d", version, code)
 		}
 	}
 }
 
-func TestAClientOfAnotherClusterOrNodeIsToldToBootstrapAgain(t *testing.T) {
+func TestWrongClusterOrNodeGetsRebootstrapRequired(t *testing.T) {
 	b := startBroker(t, withMetricsReceiver())
 	cluster, c := b.quorum.Image().ClusterID(), b.dial()
 	for _, test := range []struct {
@@ -63,7 +63,7 @@ func TestAClientOfAnotherClusterOrNodeIsToldToBootstrapAgain(t *testing.T) {
 	} {
 		req := apiVersionsRequest(5)
 		req.ClusterID, req.NodeID = test.cluster, test.node
-		resp := ask[*kmsg.ApiVersionsResponse](c, req) // all on one connection, which stays open
+		resp := roundTrip[*kmsg.ApiVersionsResponse](c, req) // all on one connection, which stays open
 		if test.want == nil && (resp.ErrorCode != 0 || len(resp.ApiKeys) != len(apis)) || test.want != nil && (resp.ErrorCode != test.want.Num || len(resp.ApiKeys) != 0) {
 			t.Errorf("%+v: error code %d, %d keys, want %v", req, resp.ErrorCode, len(resp.ApiKeys), test.want)
 		}
@@ -72,7 +72,7 @@ func TestAClientOfAnotherClusterOrNodeIsToldToBootstrapAgain(t *testing.T) {
 
 func TestApiVersionsListsTheTableOfServedKeys(t *testing.T) {
 	b := startServer(t, nil, withMetricsReceiver())
-	resp := ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
+	resp := roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
 	if len(resp.ApiKeys) != len(apis) {
 		t.Fatalf("%d keys, want %d", len(resp.ApiKeys), len(apis))
 	}
@@ -96,7 +96,7 @@ func TestApiVersionsListsTheTableOfServedKeys(t *testing.T) {
 }
 
 func TestOldVersionsThatClientsHardCodeAreServed(t *testing.T) {
-	resp := ask[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(3))
+	resp := roundTrip[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(3))
 	want := map[int16][2]int16{0: {0, 13}, 1: {0, 18}, 3: {0, 13}, 2: {0, 11}}
 	for _, k := range resp.ApiKeys {
 		if w, ok := want[k.ApiKey]; ok && (k.MinVersion != w[0] || k.MaxVersion < w[1]) {
@@ -106,7 +106,7 @@ func TestOldVersionsThatClientsHardCodeAreServed(t *testing.T) {
 }
 
 func TestTopicIDsAreUnderstoodByAllKeysOfWhichOneNeedsThem(t *testing.T) {
-	resp := ask[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(3))
+	resp := roundTrip[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(3))
 	max := map[int16]int16{}
 	for _, k := range resp.ApiKeys {
 		max[k.ApiKey] = k.MaxVersion
@@ -129,7 +129,7 @@ func TestClientSoftwareNamesAreChecked(t *testing.T) {
 		for _, version := range []int16{3, 4} {
 			req := apiVersionsRequest(version)
 			req.ClientSoftwareName, req.ClientSoftwareVersion = test.name, test.version
-			resp := ask[*kmsg.ApiVersionsResponse](c, req)
+			resp := roundTrip[*kmsg.ApiVersionsResponse](c, req)
 			if want := kafkaproto.ErrInvalidRequest.Num; (resp.ErrorCode == 0) != test.ok || !test.ok && resp.ErrorCode != want {
 				t.Errorf("%q %q: error code %d", test.name, test.version, resp.ErrorCode)
 			}
@@ -140,7 +140,7 @@ func TestClientSoftwareNamesAreChecked(t *testing.T) {
 func TestFeaturesSupportedFromZeroAreLeftOutOfVersion3(t *testing.T) {
 	c := startServer(t, nil).dial()
 	for _, version := range []int16{3, 4} {
-		resp := ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(version))
+		resp := roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(version))
 		supported := map[string][2]int16{}
 		for _, f := range resp.SupportedFeatures {
 			supported[f.Name] = [2]int16{f.MinVersion, f.MaxVersion}
@@ -159,7 +159,7 @@ func TestFeaturesSupportedFromZeroAreLeftOutOfVersion3(t *testing.T) {
 // If a feature is listed, clients use the APIs that belong to it. So each of these features has a row in controller/features.go exactly if
 // the API that clients call first is served.
 func TestFeaturesAreSupportedOnlyWithTheirAPIs(t *testing.T) {
-	resp := ask[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(4))
+	resp := roundTrip[*kmsg.ApiVersionsResponse](startServer(t, nil).dial(), apiVersionsRequest(4))
 	for name, key := range map[string]kmsg.Key{
 		"transaction.version": kmsg.EndTxn, "group.version": kmsg.ConsumerGroupHeartbeat, "share.version": kmsg.ShareGroupHeartbeat,
 		"streams.version": kmsg.StreamsGroupHeartbeat,
@@ -174,7 +174,7 @@ func TestFeaturesAreSupportedOnlyWithTheirAPIs(t *testing.T) {
 
 func TestFinalizedFeaturesAndTheirEpochComeFromTheMetadata(t *testing.T) {
 	b := startServer(t, nil)
-	resp := ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	resp := roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 	got := map[string]int16{}
 	for _, f := range resp.FinalizedFeatures {
 		got[f.Name] = f.MaxVersionLevel

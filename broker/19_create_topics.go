@@ -1,16 +1,19 @@
 package broker
 
-// CreateTopics (key 19): forwards to the active controller, and responds once this node has applied the change
+// CreateTopics (key 19): creates topics through the active controller, and responds once this node has applied the
+// change
 //
-// Versions: 0-7. validate_only from 1, numbers and effective configs in the response (KIP-525) from 5, topic ids (KIP-516) from 7.
+// Versions: 0-7. validate_only from 1, the partition count, replication factor and effective configs in the response
+// (KIP-525) from 5, topic ids (KIP-516) from 7.
 //
 // Behaviour:
-//   - -1 partitions or replicas mean the broker's defaults (KIP-464). Kafka's clients send this from version 4; it is accepted in every
-//     version.
-//   - A name that appears twice is answered once.
-//   - The controller checks each config by itself. The rules between configs are checked here, because they need the broker's defaults.
+//   - A partition count or replication factor of -1 selects the broker's default (KIP-464). Kafka's clients send this
+//     from version 4 on, but every version accepts it.
+//   - A duplicate topic name gets a single response entry.
+//   - The controller validates each config on its own. This handler checks the constraints between configs, which
+//     depend on the broker's defaults.
 //
-// Not implemented: policies of topic creation.
+// Not implemented: create topic policies.
 
 import (
 	"slices"
@@ -27,40 +30,40 @@ func handleCreateTopics(s *Server, r *request) {
 	req := r.req.(*kmsg.CreateTopicsRequest)
 	command := controller.CreateTopics{ValidateOnly: req.Version >= 1 && req.ValidateOnly}
 	image := s.quorum.Image()
-	refused := map[string]error{}
+	rejected := map[string]error{}
 	for i := range req.Topics {
 		t := newTopic(&req.Topics[i])
 		if r.authorizeEither(createOnCluster, createTopic, t.Name) != nil {
-			refused[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Authorization failed.")
+			rejected[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Authorization failed.")
 			continue
 		}
-		if topicconfig.Reserved(t.Name, s.config) && r.authorize(alterBrokerConfigs, theCluster) != nil {
-			refused[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Creating the schema registry's topic requires ALTER_CONFIGS on the cluster.")
+		if topicconfig.Reserved(t.Name, s.config) && r.authorize(alterBrokerConfigs, clusterResource) != nil {
+			rejected[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Creating the schema registry's topic requires ALTER_CONFIGS on the cluster.")
 			continue
 		}
 		if _, exists := image.Topic(t.Name); !exists {
-			if err := s.checkTogether(t.Configs); err != nil {
-				refused[t.Name] = err
+			if err := s.checkConfigCombination(t.Configs); err != nil {
+				rejected[t.Name] = err
 				continue
 			}
 		}
 		if !command.ValidateOnly {
-			if err := r.change(s.partitionsOf(&t), 6); err != nil {
-				refused[t.Name] = err
+			if err := r.recordMutations(s.partitionsOf(&t), 6); err != nil {
+				rejected[t.Name] = err
 				continue
 			}
 		}
 		command.Topics = append(command.Topics, t)
 	}
-	var answers []controller.CreateTopicAnswer
+	var results []controller.CreateTopicAnswer
 	if len(command.Topics) > 0 {
 		var err error
-		if answers, err = submit[[]controller.CreateTopicAnswer](s, command, req.TimeoutMillis); err != nil {
+		if results, err = submit[[]controller.CreateTopicAnswer](s, command, req.TimeoutMillis); err != nil {
 			r.fail(err)
 			return
 		}
 	}
-	r.reply(s.createTopicsResponse(r, req, answers, refused))
+	r.reply(s.createTopicsResponse(r, req, results, rejected))
 }
 
 // partitionsOf counts the partitions of a topic that is to be created.
@@ -90,8 +93,9 @@ func newTopic(t *kmsg.CreateTopicsRequestTopic) controller.CreateTopic {
 	return out
 }
 
-// checkTogether checks the rules between a topic's configs. What is wrong with one alone is the controller's to say.
-func (s *Server) checkTogether(configs map[string]*string) error {
+// checkConfigCombination checks the constraints between a topic's configs. It returns nil if a single value is invalid,
+// because the controller reports that.
+func (s *Server) checkConfigCombination(configs map[string]*string) error {
 	set := make(map[string]string, len(configs))
 	for name, value := range configs {
 		if value == nil || config.ValidateTopic(name, *value) != nil {
@@ -115,25 +119,26 @@ func (s *Server) checkTogether(configs map[string]*string) error {
 	return nil
 }
 
-// createTopicsResponse puts answers and refusals into the order of the request, one for each name.
-func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest, answers []controller.CreateTopicAnswer, refused map[string]error) *kmsg.CreateTopicsResponse {
-	byName := make(map[string]*controller.CreateTopicAnswer, len(answers))
-	for i := range answers {
-		byName[answers[i].Name] = &answers[i]
+// createTopicsResponse merges the controller's results and the local rejections in request order, with one entry per
+// name.
+func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest, results []controller.CreateTopicAnswer, rejected map[string]error) *kmsg.CreateTopicsResponse {
+	byName := make(map[string]*controller.CreateTopicAnswer, len(results))
+	for i := range results {
+		byName[results[i].Name] = &results[i]
 	}
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
-	answered := map[string]bool{}
+	seen := map[string]bool{}
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
-		if answered[name] {
+		if seen[name] {
 			continue
 		}
-		answered[name] = true
+		seen[name] = true
 		out := kmsg.NewCreateTopicsResponseTopic()
 		out.Topic, out.NumPartitions, out.ReplicationFactor = name, -1, -1
 		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
-		err := refused[name]
+		err := rejected[name]
 		if a := byName[name]; a != nil {
 			err = a.Err
 			if err == nil {
@@ -151,7 +156,7 @@ func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest,
 	return resp
 }
 
-// topicConfigs lists all configs that a topic has with these set.
+// topicConfigs returns the effective configs of a topic with the given overrides.
 func (s *Server) topicConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	entries := s.config.TopicEntries(set)
 	configs := make([]kmsg.CreateTopicsResponseTopicConfig, len(entries))

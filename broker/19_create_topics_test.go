@@ -32,7 +32,7 @@ func TestCreateTopicsInEveryVersion(t *testing.T) {
 	c := b.dial()
 	for version := range int16(8) {
 		name := "v" + string(rune('0'+version))
-		resp := ask[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 2, 1, "retention.ms", "1000")))
+		resp := roundTrip[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 2, 1, "retention.ms", "1000")))
 		out := resp.Topics[0]
 		mustBeCode(t, name, out.ErrorCode, nil)
 		topic, ok := b.quorum.Image().Topic(name)
@@ -50,16 +50,16 @@ func TestCreateTopicsInEveryVersion(t *testing.T) {
 
 func TestCreateTopicsMinusOneMeansTheBrokersDefaults(t *testing.T) {
 	b := startServer(t, nil)
-	out := ask[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7, newTopicRequest("default", -1, -1))).Topics[0]
+	out := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7, newTopicRequest("default", -1, -1))).Topics[0]
 	mustBeCode(t, "default", out.ErrorCode, nil)
 	if out.NumPartitions != 1 || out.ReplicationFactor != 1 {
 		t.Errorf("%d partitions, %d replicas", out.NumPartitions, out.ReplicationFactor)
 	}
 }
 
-func TestCreateTopicsAnswersWithEffectiveConfigs(t *testing.T) {
+func TestCreateTopicsReturnsEffectiveConfigs(t *testing.T) {
 	b := startServer(t, nil, withConfig("message.max.bytes=5000"))
-	out := ask[*kmsg.CreateTopicsResponse](b.dial(), createRequest(5, newTopicRequest("topic", 1, 1, "retention.ms", "1000"))).Topics[0]
+	out := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), createRequest(5, newTopicRequest("topic", 1, 1, "retention.ms", "1000"))).Topics[0]
 	got := map[string]kmsg.CreateTopicsResponseTopicConfig{}
 	for _, c := range out.Configs {
 		got[c.Name] = c
@@ -87,7 +87,7 @@ func TestCreateTopicsValidateOnlyValidatesAndCreatesNothing(t *testing.T) {
 		newTopicRequest("good", 3, 1), newTopicRequest("there", 1, 1), newTopicRequest("a/b", 1, 1),
 		newTopicRequest("config", 1, 1, "segment.bytes", "1"), newTopicRequest("replicas", 1, 3), newTopicRequest("partitions", 0, 1))
 	req.ValidateOnly = true
-	topics := ask[*kmsg.CreateTopicsResponse](b.dial(), req).Topics
+	topics := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), req).Topics
 	for i, want := range []*kafkaproto.Error{
 		nil, kafkaproto.ErrTopicAlreadyExists, kafkaproto.ErrInvalidTopicException, kafkaproto.ErrInvalidConfig,
 		kafkaproto.ErrInvalidReplicationFactor, kafkaproto.ErrInvalidPartitions,
@@ -102,11 +102,11 @@ func TestCreateTopicsValidateOnlyValidatesAndCreatesNothing(t *testing.T) {
 	}
 }
 
-func TestCreateTopicsRefusesConfigsAsKafkaDoes(t *testing.T) {
+func TestCreateTopicsRejectsConfigsAsKafkaDoes(t *testing.T) {
 	b := startServer(t, nil)
 	null := newTopicRequest("null", 1, 1)
 	null.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms"}}
-	topics := ask[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7,
+	topics := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7,
 		newTopicRequest("unknown", 1, 1, "nonsense", "1"), null,
 		newTopicRequest("together", 1, 1, "min.compaction.lag.ms", "9", "max.compaction.lag.ms", "8"),
 		newTopicRequest("fine", 1, 1, "remote.storage.enable", "false", "leader.replication.throttled.replicas", "*"),
@@ -117,9 +117,9 @@ func TestCreateTopicsRefusesConfigsAsKafkaDoes(t *testing.T) {
 	mustBeCode(t, "fine", topics[3].ErrorCode, nil)
 }
 
-func TestCreateTopicsDuplicateNameIsRefusedOnce(t *testing.T) {
+func TestCreateTopicsRejectsDuplicateNameOnce(t *testing.T) {
 	b := startServer(t, nil)
-	topics := ask[*kmsg.CreateTopicsResponse](b.dial(), createRequest(4,
+	topics := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), createRequest(4,
 		newTopicRequest("twice", 1, 1), newTopicRequest("once", 1, 1), newTopicRequest("twice", 2, 1))).Topics
 	if len(topics) != 2 {
 		t.Fatalf("%d rows", len(topics))
@@ -140,7 +140,7 @@ func TestCreateTopicsTakesAssignments(t *testing.T) {
 		}
 		return topic
 	}
-	topics := ask[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7,
+	topics := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), createRequest(7,
 		assigned("good", -1, []int32{2, 1}, []int32{1, 2}), assigned("both", 2, []int32{1}, []int32{1}), assigned("absent", -1, []int32{7}))).Topics
 	mustBeCode(t, "good", topics[0].ErrorCode, nil)
 	if topics[0].NumPartitions != 2 || topics[0].ReplicationFactor != 2 {
@@ -154,12 +154,12 @@ func TestCreateTopicsTakesAssignments(t *testing.T) {
 	}
 }
 
-func TestCreateTopicsTimesOutWhenNobodyDecides(t *testing.T) {
+func TestCreateTopicsTimesOutWithoutController(t *testing.T) {
 	b := startServer(t, nil)
 	b.server.quorum = stuckQuorum{b.quorum}
 	req := createRequest(7, newTopicRequest("late", 1, 1))
 	req.TimeoutMillis = 20
-	out := ask[*kmsg.CreateTopicsResponse](b.dial(), req).Topics[0]
+	out := roundTrip[*kmsg.CreateTopicsResponse](b.dial(), req).Topics[0]
 	mustBeCode(t, "late", out.ErrorCode, kafkaproto.ErrRequestTimedOut)
 }
 

@@ -1,13 +1,13 @@
 package broker
 
-// DeleteTopics (key 20)
+// DeleteTopics (key 20): deletes topics through the active controller
 //
-// Versions: 0-6. Topics are named, or from version 6 on given by id (KIP-516).
+// Versions: 0-6. Topic ids (KIP-516) as an alternative to names from 6.
 //
 // Behaviour:
-//   - With delete.topic.enable=false every topic gets TOPIC_DELETION_DISABLED, or INVALID_REQUEST before version 3.
-//   - A name or id that appears twice is INVALID_REQUEST, once.
-//   - Clients can't read the records any more when the response comes; the files are deleted later.
+//   - With delete.topic.enable=false, every topic gets TOPIC_DELETION_DISABLED, or INVALID_REQUEST before version 3.
+//   - A duplicate name or id gets a single entry, with INVALID_REQUEST.
+//   - Once the response is sent, clients can no longer read the records. The files are deleted later.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,25 +19,25 @@ import (
 func handleDeleteTopics(s *Server, r *request) {
 	req := r.req.(*kmsg.DeleteTopicsRequest)
 	topics := topicsToDelete(req)
-	answers, err := s.deleteTopics(r, req, topics)
+	results, err := s.deleteTopics(r, req, topics)
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	resp.Topics = []kmsg.DeleteTopicsResponseTopic{}
-	answered := map[controller.DeleteTopic]bool{}
+	seen := map[controller.DeleteTopic]bool{}
 	for i, t := range topics {
-		if answered[t] && t != (controller.DeleteTopic{}) {
+		if seen[t] && t != (controller.DeleteTopic{}) {
 			continue
 		}
-		answered[t] = true
+		seen[t] = true
 		a := controller.DeleteTopicAnswer{Name: t.Name, ID: t.ID, Err: err}
 		if err == nil {
-			a = answers[i]
+			a = results[i]
 		}
 		out := kmsg.NewDeleteTopicsResponseTopic()
 		if a.Name != "" || givenByName(req, i) {
 			out.Topic = &a.Name
 		}
 		if a.Name == "" && givenByName(req, i) && err == nil {
-			a.Err = kafkaproto.ErrUnknownTopicOrPartition // the empty name is a name, of no topic
+			a.Err = kafkaproto.ErrUnknownTopicOrPartition // an empty name counts as an unknown topic, not as a missing name
 		}
 		out.TopicID, out.ErrorCode, out.ErrorMessage = a.ID, kafkaproto.Code(a.Err), kafkaproto.Message(a.Err)
 		resp.Topics = append(resp.Topics, out)
@@ -60,9 +60,9 @@ func topicsToDelete(req *kmsg.DeleteTopicsRequest) []controller.DeleteTopic {
 	return topics
 }
 
-// givenByName says whether a row has a name and nothing else, be it the empty one.
-func givenByName(req *kmsg.DeleteTopicsRequest, row int) bool {
-	return req.Version < 6 || req.Topics[row].Topic != nil && req.Topics[row].TopicID == [16]byte{}
+// givenByName reports whether a request entry has a name, which may be empty, and no id.
+func givenByName(req *kmsg.DeleteTopicsRequest, index int) bool {
+	return req.Version < 6 || req.Topics[index].Topic != nil && req.Topics[index].TopicID == [16]byte{}
 }
 
 func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics []controller.DeleteTopic) ([]controller.DeleteTopicAnswer, error) {
@@ -75,23 +75,23 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	answers := make([]controller.DeleteTopicAnswer, len(topics))
+	results := make([]controller.DeleteTopicAnswer, len(topics))
 	var allowed []controller.DeleteTopic
-	var rows []int // of allowed topics, in answers
+	var indexes []int // index in results of each allowed topic
 	image := s.quorum.Image()
 	for i, t := range topics {
-		if denied, refused := refuseDeletion(r, image, t); refused {
-			answers[i] = denied
+		if denied, rejected := checkDeletionACL(r, image, t); rejected {
+			results[i] = denied
 			continue
 		}
-		if err := r.change(partitionsToDelete(image, t), 5); err != nil {
-			answers[i] = controller.DeleteTopicAnswer{Name: t.Name, ID: t.ID, Err: err}
+		if err := r.recordMutations(partitionsToDelete(image, t), 5); err != nil {
+			results[i] = controller.DeleteTopicAnswer{Name: t.Name, ID: t.ID, Err: err}
 			continue
 		}
-		allowed, rows = append(allowed, t), append(rows, i)
+		allowed, indexes = append(allowed, t), append(indexes, i)
 	}
 	if len(allowed) == 0 {
-		return answers, nil
+		return results, nil
 	}
 	decided, err := submit[[]controller.DeleteTopicAnswer](s, controller.DeleteTopics{Topics: allowed}, req.TimeoutMillis)
 	if err == nil && len(decided) != len(allowed) {
@@ -100,10 +100,10 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 	if err != nil {
 		return nil, err
 	}
-	for i, row := range rows {
-		answers[row] = decided[i]
+	for i, index := range indexes {
+		results[index] = decided[i]
 	}
-	return answers, nil
+	return results, nil
 }
 
 // partitionsToDelete counts the partitions of a topic that is named by its name or its id.
@@ -118,26 +118,26 @@ func partitionsToDelete(image *controller.Image, t controller.DeleteTopic) int {
 	return len(topic.Partitions)
 }
 
-// refuseDeletion checks the right to delete a topic. The name of a topic that is given by its id is told only to who may describe it,
-// and whether a topic with a given name exists likewise.
-func refuseDeletion(r *request, image *controller.Image, t controller.DeleteTopic) (answer controller.DeleteTopicAnswer, refused bool) {
+// checkDeletionACL authorizes the deletion of a topic, and returns the error result if it is rejected. Only a client
+// with DESCRIBE on the topic may learn whether a name exists, or which name belongs to an id.
+func checkDeletionACL(r *request, image *controller.Image, t controller.DeleteTopic) (result controller.DeleteTopicAnswer, rejected bool) {
 	name := t.Name
 	_, exists := image.Topic(name)
 	if name == "" {
 		topic, known := image.TopicByID(t.ID)
 		if !known {
-			return answer, false
+			return result, false
 		}
 		name, exists = topic.Name, true
 	}
 	err := r.authorizeEither(deleteOnCluster, deleteTopic, name)
 	if err == nil {
-		return answer, false
+		return result, false
 	}
 	describable := r.may(describeTopic, name)
 	switch {
 	case !exists && describable:
-		return answer, false
+		return result, false
 	case t.Name == "" && !describable:
 		name = ""
 	}

@@ -28,7 +28,7 @@ func TestDeleteTopicsByNameInEveryVersion(t *testing.T) {
 	c := b.dial()
 	for version := range int16(7) {
 		b.createTopic("gone", 1)
-		topics := ask[*kmsg.DeleteTopicsResponse](c, deleteRequest(version, "gone", "absent", "twice", "twice")).Topics
+		topics := roundTrip[*kmsg.DeleteTopicsResponse](c, deleteRequest(version, "gone", "absent", "twice", "twice")).Topics
 		if len(topics) != 3 {
 			t.Fatalf("v%d: %d rows", version, len(topics))
 		}
@@ -53,7 +53,7 @@ func TestDeleteTopicsByID(t *testing.T) {
 	both := kmsg.NewDeleteTopicsRequestTopic()
 	both.Topic, both.TopicID = kmsg.StringPtr("third"), [16]byte{3}
 	req.Topics = append(req.Topics, both)
-	topics := ask[*kmsg.DeleteTopicsResponse](b.dial(), req).Topics
+	topics := roundTrip[*kmsg.DeleteTopicsResponse](b.dial(), req).Topics
 	mustBeCode(t, "by name", topics[0].ErrorCode, nil)
 	mustBeCode(t, "by id", topics[1].ErrorCode, nil)
 	if topics[1].Topic == nil || *topics[1].Topic != "topic" || topics[1].TopicID != topic.ID {
@@ -73,7 +73,7 @@ func TestDeleteTopicsCanBeForbidden(t *testing.T) {
 	b.createTopic("kept", 1)
 	c := b.dial()
 	for version := range int16(7) {
-		out := ask[*kmsg.DeleteTopicsResponse](c, deleteRequest(version, "kept")).Topics[0]
+		out := roundTrip[*kmsg.DeleteTopicsResponse](c, deleteRequest(version, "kept")).Topics[0]
 		want := kafkaproto.ErrTopicDeletionDisabled
 		if version < 3 {
 			want = kafkaproto.ErrInvalidRequest
@@ -88,7 +88,7 @@ func TestDeleteTopicsCanBeForbidden(t *testing.T) {
 func TestDeleteTopicsEmptyNameIsUnknown(t *testing.T) {
 	b := startServer(t, nil)
 	for version := range int16(7) {
-		out := ask[*kmsg.DeleteTopicsResponse](b.dial(), deleteRequest(version, "")).Topics[0]
+		out := roundTrip[*kmsg.DeleteTopicsResponse](b.dial(), deleteRequest(version, "")).Topics[0]
 		mustBeCode(t, "empty name", out.ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 		if out.Topic == nil || *out.Topic != "" {
 			t.Errorf("v%d: name %v", version, out.Topic)

@@ -1,13 +1,15 @@
 package broker
 
-// DeleteRecords (key 21, versions 0-2): moves log start offsets up (KIP-107).
+// DeleteRecords (key 21): advances the log start offset of partitions (KIP-107)
+//
+// Versions: 0-2.
 //
 // Behaviour:
 //   - Offset -1 stands for the high watermark.
-//   - The response is sent when all replicas on live brokers have deleted the records, so that they do not reappear after a failover. Until
-//     then the request waits without a goroutine. After its timeout the partitions that are not done are REQUEST_TIMED_OUT; their records
-//     are deleted anyway.
-//   - A topic that is only compacted is POLICY_VIOLATION, internal topics are INVALID_TOPIC_EXCEPTION.
+//   - The response is delayed until all replicas on live brokers have deleted the records, so that they cannot reappear
+//     after a failover. Partitions that have not finished by the request's timeout get REQUEST_TIMED_OUT, but their
+//     records are still deleted.
+//   - A topic whose cleanup.policy is only compact gets POLICY_VIOLATION. Internal topics get INVALID_TOPIC_EXCEPTION.
 
 import (
 	"sync"
@@ -23,7 +25,7 @@ import (
 
 func handleDeleteRecords(s *Server, r *request) {
 	req := r.req.(*kmsg.DeleteRecordsRequest)
-	d := &deletion{s: s, r: r, resp: kmsg.NewPtrDeleteRecordsResponse()}
+	d := &delayedDelete{s: s, r: r, resp: kmsg.NewPtrDeleteRecordsResponse()}
 	d.deadline = s.env.Clock.Now().Add(time.Duration(max(req.TimeoutMillis, 0)) * time.Millisecond)
 	image := s.quorum.Image()
 	d.resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
@@ -32,7 +34,7 @@ func handleDeleteRecords(s *Server, r *request) {
 		to.Topic = from.Topic
 		to.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(from.Partitions))
 		for j, p := range from.Partitions {
-			key := sessionKey{name: from.Topic, partition: p.Partition}
+			key := partitionKey{name: from.Topic, partition: p.Partition}
 			d.delete(image, key, kafkaproto.Offset(p.Offset), &to.Partitions[j])
 		}
 	}
@@ -40,29 +42,30 @@ func handleDeleteRecords(s *Server, r *request) {
 	d.start()
 }
 
-// deletion is one DeleteRecords request whose records are deleted on the leader. It waits for the followers.
-type deletion struct {
+// delayedDelete is a DeleteRecords request that has been applied on the leader, and waits for the followers without a
+// goroutine. It is the counterpart of Kafka's DelayedDeleteRecords.
+type delayedDelete struct {
 	s        *Server
 	r        *request
 	resp     *kmsg.DeleteRecordsResponse
 	deadline time.Time
 
-	mu       sync.Mutex // one look at a time; guards the rest
-	waiting  []deletedOnLeader
-	waiter   *partition.Waiter
-	timer    env.Timer
-	answered bool
+	mu        sync.Mutex // serializes the checks, and guards the fields below
+	waiting   []deletedOnLeader
+	waiter    *partition.Waiter
+	timer     env.Timer
+	completed bool
 }
 
-// deletedOnLeader is a partition of which some replica may still have the records below upTo.
+// deletedOnLeader is a partition whose followers may still have records below upTo.
 type deletedOnLeader struct {
 	part *partition.Partition
 	upTo kafkaproto.Offset
 	out  *kmsg.DeleteRecordsResponseTopicPartition
 }
 
-// delete deletes on the leader.
-func (d *deletion) delete(image *controller.Image, key sessionKey, upTo kafkaproto.Offset, out *kmsg.DeleteRecordsResponseTopicPartition) {
+// delete advances the leader's log start offset, and adds the partition to waiting.
+func (d *delayedDelete) delete(image *controller.Image, key partitionKey, upTo kafkaproto.Offset, out *kmsg.DeleteRecordsResponseTopicPartition) {
 	out.Partition, out.LowWatermark = key.partition, int64(kafkaproto.NoOffset)
 	err := d.r.authorize(deleteTopic, key.name)
 	var part *partition.Partition
@@ -82,11 +85,11 @@ func (d *deletion) delete(image *controller.Image, key sessionKey, upTo kafkapro
 	d.waiting = append(d.waiting, deletedOnLeader{part, upTo, out})
 }
 
-// start answers at once, or waits for followers.
-func (d *deletion) start() {
+// start responds immediately, or starts waiting for the followers.
+func (d *delayedDelete) start() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.allDeleted() || !d.s.env.Clock.Now().Before(d.deadline) || !d.r.wait(d.answerNow) {
+	if d.allDeleted() || !d.s.env.Clock.Now().Before(d.deadline) || !d.r.beginWait(d.forceComplete) {
 		d.finish()
 		return
 	}
@@ -94,26 +97,26 @@ func (d *deletion) start() {
 	for _, w := range d.waiting {
 		w.part.Wait(d.waiter)
 	}
-	d.watch()
-	if d.allDeleted() { // a follower may have deleted between the first look and Wait
+	d.armTimer()
+	if d.allDeleted() { // a follower may have caught up between the first check and Wait
 		d.finish()
 	}
 }
 
-// checkInterval is how often a waiting deletion checks its partitions although no waiter was called. Waiters are not called when a broker
-// dies, and the deletion then stops waiting for its replicas.
+// checkInterval is the interval at which a delayedDelete polls its partitions. Polling is needed because a broker's
+// death ends the wait for its replicas, but fires no waiter.
 const checkInterval = 500 * time.Millisecond
 
-func (d *deletion) watch() {
+func (d *delayedDelete) armTimer() {
 	left := d.deadline.Sub(d.s.env.Clock.Now())
 	d.timer = d.s.env.Clock.AfterFunc(min(max(left, 0), checkInterval), d.checkAgain)
 }
 
-// checkAgain runs when a partition has moved, and when the timer fires.
-func (d *deletion) checkAgain() {
+// checkAgain runs when a partition has changed, and when the timer fires.
+func (d *delayedDelete) checkAgain() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.answered {
+	if d.completed {
 		return
 	}
 	d.waiter.Arm()
@@ -122,21 +125,21 @@ func (d *deletion) checkAgain() {
 		d.finish()
 		return
 	}
-	d.watch()
+	d.armTimer()
 }
 
-// answerNow answers because the connection ends.
-func (d *deletion) answerNow() {
+// forceComplete responds immediately, because the connection is ending.
+func (d *delayedDelete) forceComplete() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.answered {
+	if !d.completed {
 		d.allDeleted()
 		d.finish()
 	}
 }
 
-// allDeleted removes the partitions that are done from waiting, and says whether none is left.
-func (d *deletion) allDeleted() bool {
+// allDeleted removes the finished partitions from waiting, and reports whether none is left.
+func (d *delayedDelete) allDeleted() bool {
 	left := d.waiting[:0]
 	for _, w := range d.waiting {
 		low, err := w.part.LowWatermark()
@@ -151,9 +154,9 @@ func (d *deletion) allDeleted() bool {
 	return len(left) == 0
 }
 
-// finish answers. The partitions that are still in waiting have timed out.
-func (d *deletion) finish() {
-	d.answered = true
+// finish sends the response. Partitions that are still waiting get REQUEST_TIMED_OUT.
+func (d *delayedDelete) finish() {
+	d.completed = true
 	if d.timer != nil {
 		d.timer.Stop()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// deleteUpTo asks for one partition's records below an offset to be deleted.
+// deleteUpTo deletes one partition's records below an offset.
 func (c *client) deleteUpTo(version int16, topic string, partition int32, offset int64) kmsg.DeleteRecordsResponseTopicPartition {
 	c.t.Helper()
 	req := kmsg.NewPtrDeleteRecordsRequest()
@@ -19,7 +19,7 @@ func (c *client) deleteUpTo(version int16, topic string, partition int32, offset
 	t.Topic = topic
 	t.Partitions = []kmsg.DeleteRecordsRequestTopicPartition{{Partition: partition, Offset: offset}}
 	req.Topics = append(req.Topics, t)
-	return ask[*kmsg.DeleteRecordsResponse](c, req).Topics[0].Partitions[0]
+	return roundTrip[*kmsg.DeleteRecordsResponse](c, req).Topics[0].Partitions[0]
 }
 
 func TestDeleteRecordsMovesTheLogStart(t *testing.T) {
@@ -40,7 +40,7 @@ func TestDeleteRecordsMovesTheLogStart(t *testing.T) {
 	}
 }
 
-func TestDeleteRecordsRefusals(t *testing.T) {
+func TestDeleteRecordsErrors(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("topic", 1)
 	b.createTopic("compacted", 1, "cleanup.policy=compact")
@@ -85,21 +85,21 @@ func followerFetch(topic *controller.Topic, end, start int64) *kmsg.FetchRequest
 func TestDeleteRecordsWaitsForTheFollowersThatAreAlive(t *testing.T) {
 	b := startBroker(t)
 	b.addBroker(2, false, plaintext("other", 9092))
-	answer, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
+	result, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
 		Name: "t", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{1, 2}}},
 	}}})
 	must(t, err)
-	must(t, answer.([]controller.CreateTopicAnswer)[0].Err)
+	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
 	topic, _ := b.quorum.Image().Topic("t")
 	c, follower := b.dial(), b.dial()
 	produce := produceRequest("t", 0, batchOf("a"))
 	produce.Acks = 1
 	for range 3 {
-		ask[*kmsg.ProduceResponse](c, produce)
+		roundTrip[*kmsg.ProduceResponse](c, produce)
 	}
 	follow := func(start int64) {
 		t.Helper()
-		if p := ask[*kmsg.FetchResponse](follower, followerFetch(topic, 3, start)).Topics[0].Partitions[0]; p.ErrorCode != 0 || p.HighWatermark != 3 {
+		if p := roundTrip[*kmsg.FetchResponse](follower, followerFetch(topic, 3, start)).Topics[0].Partitions[0]; p.ErrorCode != 0 || p.HighWatermark != 3 {
 			t.Fatalf("the follower got %+v", p)
 		}
 	}
@@ -112,7 +112,7 @@ func TestDeleteRecordsWaitsForTheFollowersThatAreAlive(t *testing.T) {
 	follow(0)
 
 	for _, timeout := range []int32{0, 30} {
-		got := ask[*kmsg.DeleteRecordsResponse](c, deletion(1, timeout)).Topics[0].Partitions[0]
+		got := roundTrip[*kmsg.DeleteRecordsResponse](c, deletion(1, timeout)).Topics[0].Partitions[0]
 		mustBeCode(t, "while the follower has the record", got.ErrorCode, kafkaproto.ErrRequestTimedOut)
 	}
 

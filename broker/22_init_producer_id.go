@@ -1,17 +1,19 @@
 package broker
 
-// InitProducerId (key 22): an id for an idempotent or transactional producer (KIP-98)
+// InitProducerId (key 22): returns the producer id and epoch for an idempotent or transactional producer (KIP-98)
 //
 // Versions: 0-5.
 //
 // Behaviour:
-//   - A transactional id has one producer at a time. Its coordinator completes the previous producer's open transaction, and the new one
-//     gets an epoch that fences it. From version 3 on a producer may send its current id and epoch to recover from an error (KIP-360).
-//   - Before version 4 a fenced producer gets INVALID_PRODUCER_EPOCH.
-//   - Without a transactional id every request gets a new id with epoch 0, also one that brings the id and epoch that the producer has (KIP-360), as in Kafka. A
-//     producer that only wants a new epoch raises it by itself.
-//   - The controller allocates ids in blocks (KIP-730), so they are never reused. A restart discards the rest of a block.
-//   - An empty transactional id is INVALID_REQUEST.
+//   - A transactional id has one producer at a time. The coordinator completes the previous producer's open
+//     transaction, and bumps the epoch to fence it. From version 3 on, a producer may send its current id and epoch to
+//     recover from an error (KIP-360).
+//   - Before version 4, a fenced producer gets INVALID_PRODUCER_EPOCH.
+//   - Without a transactional id, every request gets a new id with epoch 0, even if it includes the current id and
+//     epoch, as in Kafka. An idempotent producer bumps its epoch by itself.
+//   - The controller allocates ids in blocks (KIP-730), and they are never reused. A restart discards the remainder of
+//     a block.
+//   - An empty transactional id gets INVALID_REQUEST.
 
 import (
 	"time"
@@ -41,8 +43,8 @@ func handleInitProducerID(s *Server, r *request) {
 	if req.Version >= 3 {
 		in.Producer = machine.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	}
-	s.askTransaction(in.TransactionalID, in, func(value any, err error) {
-		p, err := answerOf[machine.Producer](value, err)
+	s.submitToTransaction(in.TransactionalID, in, func(value any, err error) {
+		p, err := typedReply[machine.Producer](value, err)
 		replyInitProducerID(r, p, err)
 	})
 }
@@ -53,7 +55,7 @@ func checkInitProducerID(r *request, req *kmsg.InitProducerIDRequest) error {
 			return err
 		}
 	} else if !r.mayOnAny(writeTopic) {
-		if err := r.authorize(idempotentWrite, theCluster); err != nil {
+		if err := r.authorize(idempotentWrite, clusterResource); err != nil {
 			return err
 		}
 	}

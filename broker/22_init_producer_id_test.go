@@ -26,7 +26,7 @@ func TestInitProducerIDNeverGivesAnIDTwice(t *testing.T) {
 		c := b.dial()
 		wg.Go(func() {
 			for range 400 {
-				resp := ask[*kmsg.InitProducerIDResponse](c, initProducer(int16(i)))
+				resp := roundTrip[*kmsg.InitProducerIDResponse](c, initProducer(int16(i)))
 				mu.Lock()
 				if resp.ErrorCode != 0 || resp.ProducerEpoch != 0 || seen[resp.ProducerID] {
 					t.Errorf("v%d: %+v", i, resp)
@@ -45,18 +45,18 @@ func TestInitProducerIDNeverGivesAnIDTwice(t *testing.T) {
 func TestInitProducerIDResumeGetsANewID(t *testing.T) {
 	b := startServer(t, nil)
 	c := b.dial()
-	first := ask[*kmsg.InitProducerIDResponse](c, initProducer(5))
+	first := roundTrip[*kmsg.InitProducerIDResponse](c, initProducer(5))
 	req := initProducer(5)
 	req.ProducerID, req.ProducerEpoch = first.ProducerID, first.ProducerEpoch
-	again := ask[*kmsg.InitProducerIDResponse](c, req)
+	again := roundTrip[*kmsg.InitProducerIDResponse](c, req)
 	if again.ErrorCode != 0 || again.ProducerID == first.ProducerID || again.ProducerEpoch != 0 {
 		t.Errorf("%+v after %+v", again, first)
 	}
 	req.ProducerEpoch = -1
-	mustBeCode(t, "an id without an epoch", ask[*kmsg.InitProducerIDResponse](c, req).ErrorCode, kafkaproto.ErrInvalidRequest)
+	mustBeCode(t, "an id without an epoch", roundTrip[*kmsg.InitProducerIDResponse](c, req).ErrorCode, kafkaproto.ErrInvalidRequest)
 }
 
-func TestInitProducerIDRefusesWhatATransactionCantBeginWith(t *testing.T) {
+func TestInitProducerIDRejectsInvalidTransactionalRequests(t *testing.T) {
 	b := startGroups(t)
 	p := b.initProducer("known")
 	for _, test := range []struct {
@@ -75,7 +75,7 @@ func TestInitProducerIDRefusesWhatATransactionCantBeginWith(t *testing.T) {
 	} {
 		req := initProducer(4)
 		req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = &test.id, test.timeout, test.producer, test.epoch
-		resp := ask[*kmsg.InitProducerIDResponse](p.client, req)
+		resp := roundTrip[*kmsg.InitProducerIDResponse](p.client, req)
 		mustBeCode(t, test.what, resp.ErrorCode, test.want)
 		if resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
 			t.Errorf("%s: %+v", test.what, resp)
@@ -85,10 +85,10 @@ func TestInitProducerIDRefusesWhatATransactionCantBeginWith(t *testing.T) {
 
 func TestInitProducerIDIsRetriableWhileNoBlockCanBeHad(t *testing.T) {
 	b := startServer(t, nil)
-	b.quorum.refuse = func(c controller.Command) error { return errors.New("no leader") }
+	b.quorum.reject = func(c controller.Command) error { return errors.New("no leader") }
 	c := b.dial()
-	resp := ask[*kmsg.InitProducerIDResponse](c, initProducer(4))
+	resp := roundTrip[*kmsg.InitProducerIDResponse](c, initProducer(4))
 	mustBeCode(t, "no block", resp.ErrorCode, kafkaproto.ErrCoordinatorLoadInProgress)
-	b.quorum.refuse = nil
-	mustBeCode(t, "a block", ask[*kmsg.InitProducerIDResponse](c, initProducer(4)).ErrorCode, nil)
+	b.quorum.reject = nil
+	mustBeCode(t, "a block", roundTrip[*kmsg.InitProducerIDResponse](c, initProducer(4)).ErrorCode, nil)
 }

@@ -1,16 +1,17 @@
 package broker
 
-// OffsetForLeaderEpoch (key 23): where a leader epoch ended (KIP-101, KIP-279)
+// OffsetForLeaderEpoch (key 23): returns the end offset of a leader epoch (KIP-101, KIP-279)
 //
 // Followers and consumers (KIP-320) use it to detect log truncation.
 //
-// Versions: 0-4. Version 1 names the largest epoch at or below the one asked for. Version 2 says which epoch the client believes to be
-// current.
+// Versions: 0-4. From 1 on, the response includes the largest epoch at or below the requested one. From 2 on, the
+// request includes the client's current leader epoch.
 //
 // Behaviour:
-//   - If the current epoch is another one, the response is FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
-//   - An epoch that the log does not know is -1 at offset -1, without an error.
-//   - The replica id of version 3 is ignored.
+//   - If the client's current leader epoch is older or newer than the broker's, it gets FENCED_LEADER_EPOCH or
+//     UNKNOWN_LEADER_EPOCH.
+//   - An epoch that is unknown to the log returns epoch -1 and offset -1, without an error.
+//   - The replica id (version 3) is ignored.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +46,7 @@ func (s *Server) endOfEpoch(image *controller.Image, topic string, p kmsg.Offset
 		out.ErrorCode = kafkaproto.Code(denied)
 		return out
 	}
-	part, err := s.findPartition(image, sessionKey{name: topic, partition: p.Partition})
+	part, err := s.findPartition(image, partitionKey{name: topic, partition: p.Partition})
 	if err == nil {
 		end, endErr := part.EpochEnd(kafkaproto.LeaderEpoch(p.CurrentLeaderEpoch), kafkaproto.LeaderEpoch(p.LeaderEpoch))
 		if err = endErr; err == nil {

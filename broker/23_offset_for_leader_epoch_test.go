@@ -8,20 +8,20 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func (c *client) endOfEpoch(version int16, topic string, partition, current, asked int32) kmsg.OffsetForLeaderEpochResponseTopicPartition {
+func (c *client) endOfEpoch(version int16, topic string, partition, current, requested int32) kmsg.OffsetForLeaderEpochResponseTopicPartition {
 	c.t.Helper()
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.Version, req.ReplicaID = version, -1
 	t := kmsg.NewOffsetForLeaderEpochRequestTopic()
 	t.Topic = topic
 	p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = partition, current, asked
+	p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = partition, current, requested
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	return ask[*kmsg.OffsetForLeaderEpochResponse](c, req).Topics[0].Partitions[0]
+	return roundTrip[*kmsg.OffsetForLeaderEpochResponse](c, req).Topics[0].Partitions[0]
 }
 
-func TestOffsetForLeaderEpochAnswersWithTheEndOfTheEpoch(t *testing.T) {
+func TestOffsetForLeaderEpochReturnsEpochEndOffset(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("topic", 1)
 	c := b.dial()
@@ -44,7 +44,7 @@ func TestOffsetForLeaderEpochOfAnUnknownEpochIsMinusOne(t *testing.T) {
 	}
 }
 
-func TestOffsetForLeaderEpochRefusals(t *testing.T) {
+func TestOffsetForLeaderEpochErrors(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("topic", 1)
 	b.newEpoch("topic")
@@ -72,7 +72,7 @@ func TestEpochsInMetadataListOffsetsAndOffsetForLeaderEpochAgree(t *testing.T) {
 	c.mustProduce("topic", 0, "a", "b")
 	epoch := b.newEpoch("topic")
 	c.mustProduce("topic", 0, "c")
-	if got := ask[*kmsg.MetadataResponse](c, metadataFor(12, "topic")).Topics[0].Partitions[0].LeaderEpoch; got != epoch {
+	if got := roundTrip[*kmsg.MetadataResponse](c, metadataFor(12, "topic")).Topics[0].Partitions[0].LeaderEpoch; got != epoch {
 		t.Errorf("Metadata: %d, want %d", got, epoch)
 	}
 	if got := c.listed(7, "topic", -1); got.LeaderEpoch != epoch || got.Offset != 3 {

@@ -1,13 +1,13 @@
 package broker
 
-// AddOffsetsToTxn (key 25): adds a group's offsets partition to a transaction (KIP-98)
+// AddOffsetsToTxn (key 25): adds a group's partition of __consumer_offsets to a transaction (KIP-98)
 //
-// Versions: 0-4. Clients of transaction.version 2 don't send it: TxnOffsetCommit 5 does the same.
+// Versions: 0-4. With transaction.version 2, clients do not send it, because TxnOffsetCommit version 5 adds the
+// partition implicitly.
 //
 // Behaviour:
-//   - What is added to the transaction is the partition of __consumer_offsets that holds the group. If that topic does not exist it is
-//     created.
-//   - Before version 2 a fenced producer gets INVALID_PRODUCER_EPOCH.
+//   - If __consumer_offsets does not exist, it is created.
+//   - Before version 2, a fenced producer gets INVALID_PRODUCER_EPOCH.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,7 +20,7 @@ import (
 func handleAddOffsetsToTxn(s *Server, r *request) {
 	req := r.req.(*kmsg.AddOffsetsToTxnRequest)
 	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
-	answer := func(err error) {
+	respond := func(err error) {
 		resp.ErrorCode = fencedCode(err, req.Version, 2)
 		r.reply(resp)
 	}
@@ -32,16 +32,16 @@ func handleAddOffsetsToTxn(s *Server, r *request) {
 		err = kafkaproto.ErrNotCoordinator
 	}
 	if err != nil {
-		answer(err)
+		respond(err)
 		return
 	}
 	topic := s.coordinatorTopic(kafkaproto.OffsetsTopic)
 	if topic == nil {
-		answer(kafkaproto.ErrCoordinatorNotAvailable)
+		respond(kafkaproto.ErrCoordinatorNotAvailable)
 		return
 	}
-	s.askTransaction(req.TransactionalID, txns.AddPartitions{
+	s.submitToTransaction(req.TransactionalID, txns.AddPartitions{
 		TransactionalID: req.TransactionalID, Producer: machine.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: []machine.Place{{Topic: topic.Name, Partition: kafkaproto.CoordinatorPartition(req.Group, int32(len(topic.Partitions)))}},
-	}, func(_ any, err error) { answer(err) })
+	}, func(_ any, err error) { respond(err) })
 }

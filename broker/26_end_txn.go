@@ -2,12 +2,13 @@ package broker
 
 // EndTxn (key 26): commits or aborts a transaction (KIP-98)
 //
-// Versions: 0-5. From 5 on each request bumps the producer epoch, and the response has the next id and epoch (KIP-890).
+// Versions: 0-5. From 5 on, each request bumps the producer epoch, and the response has the next producer id and epoch
+// (KIP-890).
 //
 // Behaviour:
 //   - The response is sent when the decision is durable. Markers are written asynchronously.
-//   - A repeated request gets the same response, if it wants the same outcome.
-//   - Before version 2 a fenced producer gets INVALID_PRODUCER_EPOCH.
+//   - A retry with the same outcome (commit or abort) gets the same response.
+//   - Before version 2, a fenced producer gets INVALID_PRODUCER_EPOCH.
 
 import (
 	"errors"
@@ -18,8 +19,8 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// raisesEpoch is the first version in which each end of a transaction raises the epoch.
-const raisesEpoch = 5
+// firstEndTxnWithEpochBump is the first version in which ending a transaction bumps the producer epoch.
+const firstEndTxnWithEpochBump = 5
 
 func handleEndTxn(s *Server, r *request) {
 	req := r.req.(*kmsg.EndTxnRequest)
@@ -31,19 +32,19 @@ func handleEndTxn(s *Server, r *request) {
 		TransactionalID: req.TransactionalID, Producer: machine.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Commit: req.Commit,
 		Version: 1, NewID: txns.NoProducerID,
 	}
-	if req.Version >= raisesEpoch {
+	if req.Version >= firstEndTxnWithEpochBump {
 		in.Version = 2
 	}
 	s.endTransaction(r, in)
 }
 
 func (s *Server) endTransaction(r *request, in txns.EndTxn) {
-	s.askTransaction(in.TransactionalID, in, func(value any, err error) {
+	s.submitToTransaction(in.TransactionalID, in, func(value any, err error) {
 		if errors.Is(err, txns.ErrNeedsID) && in.NewID == txns.NoProducerID {
-			go s.endWithNewID(r, in) // an id may have to be asked for, and this goroutine must not wait
+			go s.endWithNewID(r, in) // allocating an id may block, and this callback must not
 			return
 		}
-		next, err := answerOf[machine.Producer](value, err)
+		next, err := typedReply[machine.Producer](value, err)
 		if err == nil && s.events.TransactionEnded != nil {
 			s.events.TransactionEnded(in.Version, in.Commit)
 		}
@@ -51,7 +52,7 @@ func (s *Server) endTransaction(r *request, in txns.EndTxn) {
 	})
 }
 
-// endWithNewID repeats a request that has used up the epochs of its producer id.
+// endWithNewID retries the request with a new producer id, after the current id has exhausted its epochs.
 func (s *Server) endWithNewID(r *request, in txns.EndTxn) {
 	id, err := s.producerIDs.next(s.ctx, s)
 	if err != nil {

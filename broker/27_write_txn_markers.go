@@ -1,20 +1,21 @@
 package broker
 
-// WriteTxnMarkers (key 27): ends transactions in the partitions that this broker leads (KIP-98)
+// WriteTxnMarkers (key 27): writes commit or abort markers to partitions that this broker leads (KIP-98)
 //
-// Versions: 1-2. From 2 on a marker has the version of its transaction (KIP-1228).
+// Versions: 1-2. From 2 on, a marker includes its transaction version (KIP-1228).
 //
 // Behaviour:
-//   - Transaction coordinators send it, and admin clients that end a hanging transaction.
+//   - Transaction coordinators send it, as do admin clients that abort a hanging transaction.
 //   - The response is sent when all markers are committed. Each partition has its own error.
-//   - Markers for committed offsets go through the group coordinator: the response waits until it has applied them.
+//   - Markers for __consumer_offsets go through the group coordinator, and the response waits until it has applied
+//     them.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func handleWriteTxnMarkers(s *Server, r *request) {
-	if err := r.authorizeEither(alterCluster, clusterAction, theCluster); err != nil {
+	if err := r.authorizeEither(alterCluster, clusterAction, clusterResource); err != nil {
 		r.fail(err)
 		return
 	}

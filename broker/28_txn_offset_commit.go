@@ -1,15 +1,17 @@
 package broker
 
-// TxnOffsetCommit (key 28): commits offsets of a group as part of a transaction (KIP-98, KIP-447)
+// TxnOffsetCommit (key 28): commits a group's offsets as part of a transaction (KIP-98, KIP-447)
 //
-// Versions: 0-6. Members are checked from 3 on, the broker adds the offsets to the transaction from 5 on (KIP-890), topics have ids in 6.
+// Versions: 0-6. Group membership is validated from 3, the broker adds the offsets partition to the transaction
+// (KIP-890) from 5, topic ids in 6.
 //
 // Behaviour:
-//   - The offsets take effect when the transaction commits. Until then OffsetFetch with RequireStable answers UNSTABLE_OFFSET_COMMIT.
-//   - Partitions that don't exist are UNKNOWN_TOPIC_OR_PARTITION. The other offsets are committed.
-//   - While the previous transaction is not complete, the error is CONCURRENT_TRANSACTIONS in every version.
-//   - If the transaction's coordinator does not answer, the error is COORDINATOR_LOAD_IN_PROGRESS; in versions 0 and 1, whose clients do
-//     not handle it, COORDINATOR_NOT_AVAILABLE.
+//   - The offsets take effect when the transaction commits. Until then, OffsetFetch with RequireStable returns
+//     UNSTABLE_OFFSET_COMMIT.
+//   - Unknown partitions get UNKNOWN_TOPIC_OR_PARTITION. The other offsets are still committed.
+//   - While the previous transaction is incomplete, every version gets CONCURRENT_TRANSACTIONS.
+//   - If the transaction coordinator does not respond, the error is COORDINATOR_LOAD_IN_PROGRESS. Clients of versions
+//     0-1 do not handle that error, and get COORDINATOR_NOT_AVAILABLE.
 
 import (
 	"errors"
@@ -34,18 +36,18 @@ func handleTxnOffsetCommit(s *Server, r *request) {
 		return
 	}
 	c := txnOffsetCommit{r: r, req: req, resp: kmsg.NewPtrTxnOffsetCommitResponse()}
-	c.layOutResponse(s.quorum.Image())
-	if len(c.rows) == 0 {
+	c.prepareResponse(s.quorum.Image())
+	if len(c.entries) == 0 {
 		r.reply(c.resp)
 		return
 	}
 	n, ok := s.groups.Partitions()
 	if !ok {
-		c.answer(nil, kafkaproto.ErrNotCoordinator)
+		c.respond(nil, kafkaproto.ErrNotCoordinator)
 		return
 	}
 	if req.Group == "" {
-		c.answer(nil, kafkaproto.ErrInvalidGroupID)
+		c.respond(nil, kafkaproto.ErrInvalidGroupID)
 		return
 	}
 	s.groups.SubmitInTransaction(kafkaproto.CoordinatorPartition(req.Group, n), partition.VerifyRequest{
@@ -54,16 +56,16 @@ func handleTxnOffsetCommit(s *Server, r *request) {
 	}, groups.TxnOffsetCommit{
 		Group: req.Group, Producer: machine.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, MemberID: req.MemberID, InstanceID: req.InstanceID,
 		Generation: req.Generation, Offsets: c.offsets, KnowsEpochs: req.Version >= 6,
-	}, func(value any, err error) { c.answer(answerOf[[]groups.OffsetCommitAnswer](value, err)) })
+	}, func(value any, err error) { c.respond(typedReply[[]groups.OffsetCommitAnswer](value, err)) })
 }
 
-// txnOffsetCommit is one TxnOffsetCommit request that is being handled. rows are the places in the response that the coordinator's answers
-// belong to; offsets has, in the same order, what the coordinator is asked to commit.
+// txnOffsetCommit is one TxnOffsetCommit request in progress. offsets are the valid offsets, which go to the
+// coordinator. entries are their response entries, in the same order.
 type txnOffsetCommit struct {
 	r       *request
 	req     *kmsg.TxnOffsetCommitRequest
 	resp    *kmsg.TxnOffsetCommitResponse
-	rows    []*kmsg.TxnOffsetCommitResponseTopicPartition
+	entries []*kmsg.TxnOffsetCommitResponseTopicPartition
 	offsets []groups.CommitOffset
 }
 
@@ -77,29 +79,29 @@ func (c *txnOffsetCommit) protocol() transactionProtocol {
 	return addsPartitionsItself
 }
 
-func (c *txnOffsetCommit) layOutResponse(image *controller.Image) {
+func (c *txnOffsetCommit) prepareResponse(image *controller.Image) {
 	c.resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(c.req.Topics))
 	for i := range c.req.Topics {
 		from, to := &c.req.Topics[i], &c.resp.Topics[i]
 		to.Topic, to.TopicID = from.Topic, from.TopicID
 		to.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(from.Partitions))
-		key := sessionKey{byID: c.req.Version >= 6, id: from.TopicID, name: from.Topic}
+		key := partitionKey{byID: c.req.Version >= 6, id: from.TopicID, name: from.Topic}
 		topic, err := findTopic(image, key)
 		if denied := c.r.authorizeTopic(readTopic, image, key); denied != nil {
 			err = denied
 		}
 		for j := range from.Partitions {
-			p, row := &from.Partitions[j], &to.Partitions[j]
-			row.Partition = p.Partition
+			p, entry := &from.Partitions[j], &to.Partitions[j]
+			entry.Partition = p.Partition
 			if err == nil && !hasPartition(topic, p.Partition) {
-				row.ErrorCode = kafkaproto.ErrUnknownTopicOrPartition.Num
+				entry.ErrorCode = kafkaproto.ErrUnknownTopicOrPartition.Num
 				continue
 			}
 			if err != nil {
-				row.ErrorCode = kafkaproto.Code(err)
+				entry.ErrorCode = kafkaproto.Code(err)
 				continue
 			}
-			c.rows = append(c.rows, row)
+			c.entries = append(c.entries, entry)
 			c.offsets = append(c.offsets, groups.CommitOffset{
 				Topic: topic.Name, TopicID: topic.ID, Partition: kafkaproto.PartitionID(p.Partition), Offset: kafkaproto.Offset(p.Offset),
 				LeaderEpoch: kafkaproto.LeaderEpoch(p.LeaderEpoch), Metadata: p.Metadata,
@@ -108,17 +110,17 @@ func (c *txnOffsetCommit) layOutResponse(image *controller.Image) {
 	}
 }
 
-// answer fills in the coordinator's answers, or one error for all.
-func (c *txnOffsetCommit) answer(answers []groups.OffsetCommitAnswer, err error) {
-	if err == nil && len(answers) != len(c.rows) {
+// respond completes the request with the coordinator's results, or with err for all offsets.
+func (c *txnOffsetCommit) respond(results []groups.OffsetCommitAnswer, err error) {
+	if err == nil && len(results) != len(c.entries) {
 		err = kafkaproto.ErrUnknownServerError
 	}
-	for i, row := range c.rows {
-		rowErr := err
+	for i, entry := range c.entries {
+		entryErr := err
 		if err == nil {
-			rowErr = answers[i].Err
+			entryErr = results[i].Err
 		}
-		row.ErrorCode = c.code(rowErr)
+		entry.ErrorCode = c.code(entryErr)
 	}
 	c.r.reply(c.resp)
 }

@@ -1,14 +1,14 @@
 package broker
 
-// DescribeAcls (key 29): lists the ACLs that a filter selects
+// DescribeAcls (key 29): lists the ACLs that match a filter
 //
 // Versions: 0-3.
 //
 // Behaviour:
-//   - The filter's pattern type MATCH selects all ACLs that apply to the resource of that name (KIP-290).
-//   - Without an authorizer every request gets SECURITY_DISABLED. MirrorMaker 2 and user interfaces take that for "this cluster has no
-//     ACLs", where an API that is not served would be an error to them.
-//   - A filter with a field that is UNKNOWN is INVALID_REQUEST. Kafka closes the connection.
+//   - Pattern type MATCH selects all ACLs that apply to the named resource (KIP-290).
+//   - Without an authorizer, every request gets SECURITY_DISABLED. MirrorMaker 2 and UIs interpret that as a cluster
+//     without ACLs, whereas they would treat an unsupported API as an error.
+//   - A filter with an UNKNOWN field gets INVALID_REQUEST. Kafka closes the connection instead.
 
 import (
 	"cmp"
@@ -54,7 +54,7 @@ func handleDescribeACLs(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// messageOrEmpty is kafkaproto.Message for fields that are empty in Kafka's answers, and not null, if there is no error.
+// messageOrEmpty is kafkaproto.Message for fields that Kafka sets to an empty string, rather than null, on success.
 func messageOrEmpty(err error) *string {
 	if err == nil {
 		return new(string)

@@ -18,13 +18,13 @@ const securityDisabled = 54
 func TestWithoutAnAuthorizerACLsAreDisabled(t *testing.T) {
 	c := startServer(t, nil).dial()
 	for version := range int16(4) {
-		described := ask[*kmsg.DescribeACLsResponse](c, at(version, kmsg.NewPtrDescribeACLsRequest()))
+		described := roundTrip[*kmsg.DescribeACLsResponse](c, at(version, kmsg.NewPtrDescribeACLsRequest()))
 		if described.ErrorCode != securityDisabled || textOf(described.ErrorMessage) != "No Authorizer is configured on the broker" || len(described.Resources) != 0 {
 			t.Errorf("DescribeAcls v%d: %+v", version, described)
 		}
 		create, remove := at(version, kmsg.NewPtrCreateACLsRequest()), at(version, kmsg.NewPtrDeleteACLsRequest())
 		create.Creations, remove.Filters = make([]kmsg.CreateACLsRequestCreation, 2), make([]kmsg.DeleteACLsRequestFilter, 3)
-		created, removed := ask[*kmsg.CreateACLsResponse](c, create).Results, ask[*kmsg.DeleteACLsResponse](c, remove).Results
+		created, removed := roundTrip[*kmsg.CreateACLsResponse](c, create).Results, roundTrip[*kmsg.DeleteACLsResponse](c, remove).Results
 		if len(created) != 2 || len(removed) != 3 {
 			t.Fatalf("v%d: %d results for 2 ACLs, %d for 3 filters", version, len(created), len(removed))
 		}
@@ -37,10 +37,10 @@ func TestWithoutAnAuthorizerACLsAreDisabled(t *testing.T) {
 	}
 }
 
-// loggedIn is an authorizer that has clients logged in as the user whose name they send as client id.
-type loggedIn struct{ *aclAuthorizer }
+// clientIDAuthorizer treats each client as authenticated, with its client id as the user name.
+type clientIDAuthorizer struct{ *aclAuthorizer }
 
-func (l loggedIn) subject(p *peer) *subject {
+func (l clientIDAuthorizer) subject(p *peer) *subject {
 	if name := textOf(p.clientID); p.principal.Name != name {
 		who := security.User(name)
 		p.principal = &who
@@ -48,11 +48,11 @@ func (l loggedIn) subject(p *peer) *subject {
 	return l.aclAuthorizer.subject(p)
 }
 
-// withACLs starts a broker with an authorizer. Clients are who they say, see loggedIn.
+// withACLs starts a broker with a clientIDAuthorizer.
 func withACLs(t *testing.T, options ...brokerOption) *testBroker {
 	t.Helper()
 	b := startGroups(t, append(options, withConfig("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:root;User:other;User:ANONYMOUS"))...)
-	b.server.authorizer = loggedIn{b.server.authorizer.(*aclAuthorizer)}
+	b.server.authorizer = clientIDAuthorizer{b.server.authorizer.(*aclAuthorizer)}
 	return b
 }
 
@@ -71,11 +71,11 @@ func anyACL(version int16) *kmsg.DescribeACLsRequest {
 	return req
 }
 
-func TestACLsDecideWhoMayDoWhat(t *testing.T) {
+func TestACLsAreEnforced(t *testing.T) {
 	b := withACLs(t)
 	root, alice := b.dialAs("root"), b.dialAs("alice")
 	mayRead := func() int16 {
-		return ask[*kmsg.FetchResponse](alice, fetchRequest("t", 0, 0)).Topics[0].Partitions[0].ErrorCode
+		return roundTrip[*kmsg.FetchResponse](alice, fetchRequest("t", 0, 0)).Topics[0].Partitions[0].ErrorCode
 	}
 	if code := mayRead(); code != kafkaproto.ErrTopicAuthorizationFailed.Num {
 		t.Errorf("without an ACL: %d", code)
@@ -84,19 +84,19 @@ func TestACLsDecideWhoMayDoWhat(t *testing.T) {
 	prefixed := newACL(kmsg.ACLResourceTypeTopic, "te", "User:*", kmsg.ACLOperationWrite)
 	prefixed.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
 	create.Creations = []kmsg.CreateACLsRequestCreation{newACL(kmsg.ACLResourceTypeTopic, "t", "User:alice", kmsg.ACLOperationRead), newACL(kmsg.ACLResourceTypeTopic, "", "User:a", kmsg.ACLOperationRead), prefixed}
-	results := ask[*kmsg.CreateACLsResponse](root, create).Results
+	results := roundTrip[*kmsg.CreateACLsResponse](root, create).Results
 	if len(results) != 3 || results[0].ErrorCode != 0 || results[1].ErrorCode != kafkaproto.ErrInvalidRequest.Num || textOf(results[1].ErrorMessage) != "Invalid empty resource name" || results[2].ErrorCode != 0 {
 		t.Fatalf("%+v", results)
 	}
 	if code := mayRead(); code != 0 {
 		t.Errorf("the answer came before the ACL: %d", code)
 	}
-	if results := ask[*kmsg.CreateACLsResponse](alice, create).Results; len(results) != 3 || results[0].ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
+	if results := roundTrip[*kmsg.CreateACLsResponse](alice, create).Results; len(results) != 3 || results[0].ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
 		t.Errorf("alice creates ACLs: %+v", results)
 	}
 	for version := range int16(4) {
 		got := []string{}
-		for _, r := range ask[*kmsg.DescribeACLsResponse](root, anyACL(version)).Resources {
+		for _, r := range roundTrip[*kmsg.DescribeACLsResponse](root, anyACL(version)).Resources {
 			for _, a := range r.ACLs {
 				got = append(got, fmt.Sprintf("%s %v %s %v", r.ResourceName, r.ResourcePatternType, a.Principal, a.Operation))
 			}
@@ -111,7 +111,7 @@ func TestACLsDecideWhoMayDoWhat(t *testing.T) {
 	}
 	remove := at(3, kmsg.NewPtrDeleteACLsRequest())
 	remove.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: 2, ResourceName: ptr("t"), ResourcePatternType: kmsg.ACLResourcePatternTypeMatch, Operation: 1, PermissionType: 1}, {}}
-	removed := ask[*kmsg.DeleteACLsResponse](root, remove).Results
+	removed := roundTrip[*kmsg.DeleteACLsResponse](root, remove).Results
 	if len(removed) != 2 || len(removed[0].MatchingACLs) != 1 || removed[0].MatchingACLs[0].Principal != "User:alice" || removed[1].ErrorCode != kafkaproto.ErrInvalidRequest.Num {
 		t.Errorf("%+v", removed)
 	}
@@ -121,16 +121,16 @@ func TestACLsDecideWhoMayDoWhat(t *testing.T) {
 }
 
 // InitProducerId without a transactional id needs IDEMPOTENT_WRITE, or WRITE on any topic (KIP-679).
-func TestWhoMayWriteAnyTopicGetsAProducerID(t *testing.T) {
+func TestWriteOnAnyTopicAllowsInitProducerID(t *testing.T) {
 	b := withACLs(t)
 	alice := b.dialAs("alice")
-	if resp := ask[*kmsg.InitProducerIDResponse](alice, initProducer(4)); resp.ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
+	if resp := roundTrip[*kmsg.InitProducerIDResponse](alice, initProducer(4)); resp.ErrorCode != kafkaproto.ErrClusterAuthorizationFailed.Num {
 		t.Errorf("without an ACL: %d", resp.ErrorCode)
 	}
 	create := at(3, kmsg.NewPtrCreateACLsRequest())
 	create.Creations = []kmsg.CreateACLsRequestCreation{newACL(kmsg.ACLResourceTypeTopic, "none-yet", "User:alice", kmsg.ACLOperationWrite)}
-	ask[*kmsg.CreateACLsResponse](b.dialAs("root"), create)
-	if resp := ask[*kmsg.InitProducerIDResponse](alice, initProducer(4)); resp.ErrorCode != 0 {
+	roundTrip[*kmsg.CreateACLsResponse](b.dialAs("root"), create)
+	if resp := roundTrip[*kmsg.InitProducerIDResponse](alice, initProducer(4)); resp.ErrorCode != 0 {
 		t.Errorf("with one: %d", resp.ErrorCode)
 	}
 }

@@ -21,16 +21,16 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// errNoAuthorizer answers requests that would change ACLs.
+// errNoAuthorizer is the error for ACL requests on a broker without an authorizer.
 var errNoAuthorizer = kafkaproto.ErrSecurityDisabled.With("No Authorizer is configured.")
 
 func handleCreateACLs(s *Server, r *request) {
-	answers, err := r.createACLs(s)
+	results, err := r.createACLs(s)
 	if err != nil {
-		answers = slices.Repeat([]controller.CreateACLAnswer{{Err: err}}, len(r.req.(*kmsg.CreateACLsRequest).Creations))
+		results = slices.Repeat([]controller.CreateACLAnswer{{Err: err}}, len(r.req.(*kmsg.CreateACLsRequest).Creations))
 	}
 	resp := kmsg.NewPtrCreateACLsResponse()
-	for _, a := range answers {
+	for _, a := range results {
 		result := kmsg.NewCreateACLsResponseResult()
 		result.ErrorCode, result.ErrorMessage = kafkaproto.Code(a.Err), messageOrEmpty(a.Err)
 		resp.Results = append(resp.Results, result)
@@ -38,9 +38,9 @@ func handleCreateACLs(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// mayChangeACLs returns why a request can't change ACLs, or nil.
+// mayChangeACLs returns an error if the request may not change ACLs.
 func (r *request) mayChangeACLs() error {
-	err := r.authorize(alterCluster, theCluster)
+	err := r.authorize(alterCluster, clusterResource)
 	if err == nil && r.conn.s.authorizer == nil {
 		err = errNoAuthorizer
 	}
@@ -58,7 +58,7 @@ func (r *request) createACLs(s *Server) ([]controller.CreateACLAnswer, error) {
 			Principal: c.Principal, Host: c.Host, Operation: c.Operation, Permission: c.PermissionType,
 		})
 	}
-	for i := range command.ACLs { // the active controller may be one of the older nodes
+	for i := range command.ACLs { // checked on the broker, because the active controller may run an older release
 		if err := controller.CheckGroupACL(&command.ACLs[i], s.quorum.Image().Features()[controller.StreambusVersion]); err != nil {
 			return nil, err
 		}

@@ -5,9 +5,9 @@ package broker
 // Versions: 0-3.
 //
 // Behaviour:
-//   - Filters are those of DescribeAcls. Each has its own result, with the ACLs that it selected.
-//   - More than 10,000 ACLs at once are INVALID_REQUEST, and none is deleted.
-//   - Without an authorizer each filter gets SECURITY_DISABLED.
+//   - Filters work as in DescribeAcls. Each has its own result, which lists the ACLs that it matched.
+//   - A request that matches more than 10,000 ACLs gets INVALID_REQUEST, and deletes none.
+//   - Without an authorizer, each filter gets SECURITY_DISABLED.
 
 import (
 	"slices"
@@ -20,12 +20,12 @@ import (
 )
 
 func handleDeleteACLs(s *Server, r *request) {
-	answers, err := r.deleteACLs(s)
+	results, err := r.deleteACLs(s)
 	if err != nil {
-		answers = slices.Repeat([]controller.DeleteACLsAnswer{{Err: err}}, len(r.req.(*kmsg.DeleteACLsRequest).Filters))
+		results = slices.Repeat([]controller.DeleteACLsAnswer{{Err: err}}, len(r.req.(*kmsg.DeleteACLsRequest).Filters))
 	}
 	resp := kmsg.NewPtrDeleteACLsResponse()
-	for _, a := range answers {
+	for _, a := range results {
 		result := kmsg.NewDeleteACLsResponseResult()
 		result.ErrorCode, result.ErrorMessage = kafkaproto.Code(a.Err), kafkaproto.Message(a.Err)
 		result.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}

@@ -1,15 +1,15 @@
 package broker
 
-// DescribeConfigs (key 32): the properties of topics, brokers, groups, client metrics subscriptions, and loggers
+// DescribeConfigs (key 32): returns the configs of topics, brokers, groups, client metrics subscriptions and loggers
 //
-// Versions: 0-4. Sources (KIP-226), and synonyms if asked for, from 1, types and documentation from 3. Version 0, which Kafka 4 no longer
-// has, is supported for old clients; it only says whether a value is the default.
+// Versions: 0-4. Config sources and synonyms (KIP-226) from 1, types and documentation from 3. Kafka 4 has removed
+// version 0, which reports only whether a value is the default. It is kept for old clients.
 //
 // Behaviour:
-//   - All properties are listed, also those that nobody has set, unless the request names some. Unknown names are omitted.
+//   - All configs are listed, including defaults, unless the request names specific ones. Unknown names are omitted.
 //   - Sensitive values are null.
-//   - A broker only describes itself. An empty name stands for the properties that are set on all brokers.
-//   - Groups are those of KIP-848, subscriptions those of KIP-714. The only logger is root (KIP-412).
+//   - A broker describes only itself. An empty broker name selects the cluster-wide defaults.
+//   - Group configs follow KIP-848, and subscriptions KIP-714. The only logger is root (KIP-412).
 
 import (
 	"slices"
@@ -26,7 +26,9 @@ func handleDescribeConfigs(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	resp.Resources = []kmsg.DescribeConfigsResponseResource{}
-	others := int64(0) // any name has the defaults of a group or a subscription, so the cluster does not bound their number
+	// Count the resources other than topics. Any group or subscription name returns the defaults, so the size of the
+	// cluster does not bound the response.
+	others := int64(0)
 	for i := range req.Resources {
 		if req.Resources[i].ResourceType != kmsg.ConfigResourceTypeTopic {
 			others++
@@ -57,16 +59,16 @@ func describable(t kmsg.ConfigResourceType) bool {
 	return false
 }
 
-func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg.DescribeConfigsRequest, asked *kmsg.DescribeConfigsRequestResource) kmsg.DescribeConfigsResponseResource {
+func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg.DescribeConfigsRequest, requested *kmsg.DescribeConfigsRequestResource) kmsg.DescribeConfigsResponseResource {
 	out := kmsg.NewDescribeConfigsResponseResource()
-	out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
+	out.ResourceType, out.ResourceName = requested.ResourceType, requested.ResourceName
 	out.ErrorMessage = kmsg.StringPtr("")
 	out.Configs = []kmsg.DescribeConfigsResponseResourceConfig{}
-	err := r.authorizeConfigs(kmsg.ACLOperationDescribeConfigs, asked.ResourceType, asked.ResourceName)
+	err := r.authorizeConfigs(kmsg.ACLOperationDescribeConfigs, requested.ResourceType, requested.ResourceName)
 	var configs []config.Described
 	if err == nil {
-		asked.ResourceName = r.conn.ownName(asked.ResourceType, asked.ResourceName)
-		configs, err = s.configsOf(image, asked)
+		requested.ResourceName = r.conn.ownName(requested.ResourceType, requested.ResourceName)
+		configs, err = s.configsOf(image, requested)
 	}
 	if err != nil {
 		out.ErrorCode = kafkaproto.Code(err)
@@ -77,7 +79,7 @@ func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg
 	}
 	for i := range configs {
 		d := &configs[i]
-		if len(asked.ConfigNames) > 0 && !slices.Contains(asked.ConfigNames, d.Name) {
+		if len(requested.ConfigNames) > 0 && !slices.Contains(requested.ConfigNames, d.Name) {
 			continue
 		}
 		out.Configs = append(out.Configs, describedConfig(d, req))
@@ -86,9 +88,9 @@ func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg
 }
 
 // configsOf lists the properties of a resource.
-func (s *Server) configsOf(image *controller.Image, asked *kmsg.DescribeConfigsRequestResource) ([]config.Described, error) {
-	name := asked.ResourceName
-	switch asked.ResourceType {
+func (s *Server) configsOf(image *controller.Image, requested *kmsg.DescribeConfigsRequestResource) ([]config.Described, error) {
+	name := requested.ResourceName
+	switch requested.ResourceType {
 	case kmsg.ConfigResourceTypeTopic:
 		if err := controller.ValidateTopicName(name); err != nil {
 			return nil, err
@@ -96,7 +98,7 @@ func (s *Server) configsOf(image *controller.Image, asked *kmsg.DescribeConfigsR
 		if _, ok := image.Topic(name); !ok {
 			return nil, kafkaproto.ErrUnknownTopicOrPartition
 		}
-		return s.config.DescribeTopic(image.Config(controller.TopicConfig, name), asked.ConfigNames...), nil
+		return s.config.DescribeTopic(image.Config(controller.TopicConfig, name), requested.ConfigNames...), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if name == "" {
 			return s.config.DescribeCluster(), nil
@@ -141,7 +143,7 @@ func brokerNamed(name string) (int32, error) {
 // rootLogger is the name of the only logger.
 const rootLogger = "root"
 
-// loggers lists the loggers with their levels, as Kafka names them.
+// loggers lists the loggers, with Kafka's names for their levels.
 func (s *Server) loggers() []config.Described {
 	level := config.LevelName(s.config.Level())
 	return []config.Described{{Name: rootLogger, Value: &level, Source: config.SourceLogger}}

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// resource names a resource to describe. With names, only these properties are asked for.
+// resource returns a resource to describe. If names are given, only those configs are requested.
 func resource(kind kmsg.ConfigResourceType, name string, names ...string) kmsg.DescribeConfigsRequestResource {
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, names
@@ -26,10 +26,10 @@ func describeConfigsRequest(version int16, resources ...kmsg.DescribeConfigsRequ
 
 type describedRow = kmsg.DescribeConfigsResponseResourceConfig
 
-// describe asks for one resource, which must exist, and returns its properties by name.
+// describe returns the configs of one resource, which must exist, by name.
 func (c *client) describe(kind kmsg.ConfigResourceType, name string) map[string]describedRow {
 	c.t.Helper()
-	r := ask[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4, resource(kind, name))).Resources[0]
+	r := roundTrip[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4, resource(kind, name))).Resources[0]
 	mustBeCode(c.t, name, r.ErrorCode, nil)
 	rows := map[string]describedRow{}
 	for _, row := range r.Configs {
@@ -61,7 +61,7 @@ const (
 	loggerType  = kmsg.ConfigResourceTypeBrokerLogger
 )
 
-func TestDescribeConfigsOfATopicTellsEveryPropertyAndWhereItComesFrom(t *testing.T) {
+func TestDescribeConfigsListsTopicConfigsWithSources(t *testing.T) {
 	b := startBroker(t, withConfig("log.retention.hours=3", "message.max.bytes=5000"))
 	b.createTopic("t", 1, "retention.ms=1000", "cleanup.policy=compact")
 	rows := b.dial().describe(topicType, "t")
@@ -106,18 +106,18 @@ func TestDescribeConfigsOfTheBrokerHasWhatToolsLookFor(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigsTellsOnlyWhatIsAskedFor(t *testing.T) {
+func TestDescribeConfigsReturnsOnlyRequestedKeys(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
-	resp := ask[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4,
+	resp := roundTrip[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4,
 		resource(topicType, "t", "retention.ms", "nonsense", "retention.ms"), resource(topicType, "t", []string{}...)))
 	if len(resp.Resources[0].Configs) != 1 || len(resp.Resources[1].Configs) != 37 {
 		t.Errorf("%d and %d properties", len(resp.Resources[0].Configs), len(resp.Resources[1].Configs))
 	}
 	req := describeConfigsRequest(4, resource(topicType, "t", "retention.ms"))
 	req.IncludeSynonyms, req.IncludeDocumentation = false, false
-	row := ask[*kmsg.DescribeConfigsResponse](c, req).Resources[0].Configs[0]
+	row := roundTrip[*kmsg.DescribeConfigsResponse](c, req).Resources[0].Configs[0]
 	if len(row.ConfigSynonyms) != 0 || row.Documentation != nil {
 		t.Errorf("%+v", row)
 	}
@@ -128,7 +128,7 @@ func TestDescribeConfigsInEveryVersion(t *testing.T) {
 	b.createTopic("t", 1, "retention.ms=1000")
 	c := b.dial()
 	for version := range int16(5) {
-		rows := ask[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(version, resource(topicType, "t", "retention.ms", "segment.ms"))).Resources[0].Configs
+		rows := roundTrip[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(version, resource(topicType, "t", "retention.ms", "segment.ms"))).Resources[0].Configs
 		set, unset := rows[0], rows[1]
 		if version == 0 && (set.IsDefault || !unset.IsDefault) {
 			t.Errorf("v0: %+v", rows)
@@ -142,7 +142,7 @@ func TestDescribeConfigsInEveryVersion(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigsNamesWhatIsNotThere(t *testing.T) {
+func TestDescribeConfigsOfUnknownResources(t *testing.T) {
 	b := startBroker(t)
 	for _, row := range []struct {
 		kind kmsg.ConfigResourceType
@@ -159,18 +159,18 @@ func TestDescribeConfigsNamesWhatIsNotThere(t *testing.T) {
 		{metricsType, "", kafkaproto.ErrInvalidRequest, "Client metrics subscription name must not be empty"},
 		{groupType, "", kafkaproto.ErrInvalidRequest, "Group name must not be empty"},
 	} {
-		r := ask[*kmsg.DescribeConfigsResponse](b.dial(), describeConfigsRequest(4, resource(row.kind, row.name))).Resources[0]
+		r := roundTrip[*kmsg.DescribeConfigsResponse](b.dial(), describeConfigsRequest(4, resource(row.kind, row.name))).Resources[0]
 		mustBeCode(t, row.name, r.ErrorCode, row.code)
 		if *r.ErrorMessage != row.text || len(r.Configs) != 0 {
 			t.Errorf("%v %q: %q", row.kind, row.name, *r.ErrorMessage)
 		}
 	}
-	for _, r := range ask[*kmsg.DescribeConfigsResponse](b.dial(), describeConfigsRequest(4, resource(topicType, "t"), resource(77, "x"))).Resources {
+	for _, r := range roundTrip[*kmsg.DescribeConfigsResponse](b.dial(), describeConfigsRequest(4, resource(topicType, "t"), resource(77, "x"))).Resources {
 		mustBeCode(t, r.ResourceName, r.ErrorCode, kafkaproto.ErrInvalidRequest)
 	}
 }
 
-func TestTheLevelOfTheLogIsToldAndCanBeSet(t *testing.T) {
+func TestLogLevelCanBeDescribedAndSet(t *testing.T) {
 	b := startBroker(t, withConfig("log.level=warn"))
 	c := b.dial()
 	level := func() string { return shownRow(c.describe(loggerType, "1")["root"]) }
@@ -198,7 +198,7 @@ func TestConnectFindsItsTopicsCompacted(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("connect-configs", 1, "cleanup.policy=compact")
 	c := b.dial()
-	r := ask[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4, resource(topicType, "connect-configs", "cleanup.policy"))).Resources[0]
+	r := roundTrip[*kmsg.DescribeConfigsResponse](c, describeConfigsRequest(4, resource(topicType, "connect-configs", "cleanup.policy"))).Resources[0]
 	if len(r.Configs) != 1 || *r.Configs[0].Value != "compact" {
 		t.Errorf("%+v", r)
 	}
@@ -216,7 +216,7 @@ func TestListConfigResourcesNamesWhatCanBeDescribed(t *testing.T) {
 	list := func(version int16, types ...int8) (names []string, code int16) {
 		req := kmsg.NewPtrListConfigResourcesRequest()
 		req.Version, req.ResourceTypes = version, types
-		resp := ask[*kmsg.ListConfigResourcesResponse](c, req)
+		resp := roundTrip[*kmsg.ListConfigResourcesResponse](c, req)
 		for _, r := range resp.ConfigResources {
 			names = append(names, kmsg.ConfigResourceType(r.Type).String()+" "+r.Name)
 		}

@@ -20,12 +20,12 @@ func handleAlterConfigs(s *Server, r *request) {
 	req := r.req.(*kmsg.AlterConfigsRequest)
 	changes := make([]configChange, len(req.Resources))
 	for i := range req.Resources {
-		asked, c := &req.Resources[i], &changes[i]
+		requested, c := &req.Resources[i], &changes[i]
 		c.ChangeConfig = controller.ChangeConfig{
-			Kind: controller.ConfigKind(asked.ResourceType), Name: asked.ResourceName, Full: true, Set: map[string]*string{},
+			Kind: controller.ConfigKind(requested.ResourceType), Name: requested.ResourceName, Full: true, Set: map[string]*string{},
 		}
-		for j := range asked.Configs {
-			c.add(asked.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, asked.Configs[j].Value)
+		for j := range requested.Configs {
+			c.add(requested.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, requested.Configs[j].Value)
 		}
 	}
 	if err := s.changeConfigs(r, changes, req.ValidateOnly); err != nil {

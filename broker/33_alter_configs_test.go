@@ -24,7 +24,7 @@ func (c *client) alter(version int16, validateOnly bool, resources ...kmsg.Alter
 	c.t.Helper()
 	req := kmsg.NewPtrAlterConfigsRequest()
 	req.Version, req.Resources, req.ValidateOnly = version, resources, validateOnly
-	return ask[*kmsg.AlterConfigsResponse](c, req).Resources
+	return roundTrip[*kmsg.AlterConfigsResponse](c, req).Resources
 }
 
 func ptr(s string) *string { return &s }
@@ -52,7 +52,7 @@ func TestAlterConfigsResetsWhatIsNotNamed(t *testing.T) {
 	}
 }
 
-func TestAlterConfigsRefusesWhatKafkaRefuses(t *testing.T) {
+func TestAlterConfigsRejectsAsKafkaDoes(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1, "retention.ms=1000")
 	c := b.dial()

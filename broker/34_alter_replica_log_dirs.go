@@ -1,16 +1,18 @@
 package broker
 
-// AlterReplicaLogDirs (key 34): moves replicas of this broker to other data directories (KIP-113)
+// AlterReplicaLogDirs (key 34): moves replicas between this broker's log directories (KIP-113)
 //
-// Versions: 0-2. Kafka rejects version 0 since 4.0; it is kept for old clients.
+// Versions: 0-2. Kafka 4 has removed version 0. It is kept for old clients.
 //
 // Behaviour:
-//   - The response confirms that a move has started; DescribeLogDirs shows its progress. For a duplicate partition, the last entry wins.
-//   - A replica that is not on this broker is REPLICA_NOT_AVAILABLE, and a partition that does not exist UNKNOWN_TOPIC_OR_PARTITION. Both
-//     are remembered: if the replica is assigned later, it is created in that directory. Names that are too long for Kafka's directories
-//     are INVALID_TOPIC_EXCEPTION.
-//   - As in Kafka no move begins while any directory is offline.
-//   - The combined rate of all moves is limited by replica.alter.log.dirs.io.max.bytes.per.second.
+//   - The response confirms that a move has started, and DescribeLogDirs shows its progress. For a duplicate partition,
+//     the last entry wins.
+//   - A replica that is not on this broker gets REPLICA_NOT_AVAILABLE, and an unknown partition
+//     UNKNOWN_TOPIC_OR_PARTITION. In both cases the directory is remembered, and is used if the replica is assigned
+//     later.
+//   - An unknown topic whose name is too long for Kafka's directory names gets INVALID_TOPIC_EXCEPTION.
+//   - As in Kafka, no move starts while any log directory is offline.
+//   - replica.alter.log.dirs.io.max.bytes.per.second limits the combined rate of all moves.
 
 import (
 	"errors"
@@ -25,23 +27,23 @@ import (
 func handleAlterReplicaLogDirs(s *Server, r *request) {
 	req := r.req.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	denied, image := r.authorize(alterCluster, theCluster), s.quorum.Image()
+	denied, image := r.authorize(alterCluster, clusterResource), s.quorum.Image()
 	if denied == nil && r.conn.options.Gateway != nil {
 		denied = errNotByGateway
 	}
-	at := map[string]int{} // topics' places in the answer
+	at := map[string]int{} // index of each topic in the response
 	for i := range req.Dirs {
 		for j := range req.Dirs[i].Topics {
 			t := &req.Dirs[i].Topics[j]
-			place, ok := at[t.Topic]
+			index, ok := at[t.Topic]
 			if !ok {
-				place = len(resp.Topics)
-				at[t.Topic] = place
+				index = len(resp.Topics)
+				at[t.Topic] = index
 				topic := kmsg.NewAlterReplicaLogDirsResponseTopic()
 				topic.Topic = t.Topic
 				resp.Topics = append(resp.Topics, topic)
 			}
-			topic := &resp.Topics[place]
+			topic := &resp.Topics[index]
 			for _, n := range t.Partitions {
 				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				p.Partition = n
@@ -57,10 +59,11 @@ func handleAlterReplicaLogDirs(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// moveReplica begins a move. What the metadata does not know is an error, but will be made in that directory should it come.
+// moveReplica starts a move. An unknown partition is an error, but it will be created in dir if it is assigned to this
+// broker later.
 func (s *Server) moveReplica(image *controller.Image, topic string, partition int32, dir string) error {
 	t, exists := image.Topic(topic)
-	if !exists && unmovable(topic, partition) {
+	if !exists && nameTooLongToMove(topic, partition) {
 		return kafkaproto.ErrInvalidTopicException
 	}
 	err := s.partitions.MoveReplica(topic, kafkaproto.PartitionID(partition), dir)
@@ -70,8 +73,9 @@ func (s *Server) moveReplica(image *controller.Image, topic string, partition in
 	return err
 }
 
-// unmovable says whether Kafka refuses to move a replica because of its name: "TOPIC-PARTITION.UUID-future", its directory while it
-// moves, must fit into 255 characters. Here directories have other names, so only topics that do not exist are refused.
-func unmovable(topic string, partition int32) bool {
+// nameTooLongToMove reports whether Kafka would reject the move because its temporary directory name,
+// "TOPIC-PARTITION.UUID-future", exceeds 255 characters. StreamBus has no such directories, so it applies the rule only
+// to topics that do not exist.
+func nameTooLongToMove(topic string, partition int32) bool {
 	return len(topic)+len("-")+len(strconv.Itoa(int(partition)))+len(".")+32+len("-future") > 255
 }

@@ -19,25 +19,25 @@ func moveRequest(version int16, dir, topic string, partitions ...int32) *kmsg.Al
 	return req
 }
 
-func TestAlterReplicaLogDirsAnswersEachPartition(t *testing.T) {
+func TestAlterReplicaLogDirsHasResultPerPartition(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("orders", 2)
 	c := b.dial()
-	here, err := filepath.Abs("data")
+	replica, err := filepath.Abs("data")
 	must(t, err)
 	for version := range int16(3) {
 		for _, each := range []struct {
 			what, dir, topic string
 			want             []int16
 		}{
-			{"where it is", here, "orders", []int16{0, 0, 3}},
+			{"where it is", replica, "orders", []int16{0, 0, 3}},
 			{"no such directory", "/elsewhere", "orders", []int16{57, 57, 57}},
-			{"no such topic", here, "nothing", []int16{3, 3, 3}},
-			{"no such topic, too long a name", here, strings.Repeat("x", 249), []int16{17, 17, 17}},
-			{"no such topic, as long as can be", here, strings.Repeat("x", 213), []int16{3, 3, 3}},
+			{"no such topic", replica, "nothing", []int16{3, 3, 3}},
+			{"no such topic, too long a name", replica, strings.Repeat("x", 249), []int16{17, 17, 17}},
+			{"no such topic, as long as can be", replica, strings.Repeat("x", 213), []int16{3, 3, 3}},
 			{"a relative path", "data", "orders", []int16{57, 57, 57}},
 		} {
-			resp := ask[*kmsg.AlterReplicaLogDirsResponse](c, moveRequest(version, each.dir, each.topic, 0, 1, 2))
+			resp := roundTrip[*kmsg.AlterReplicaLogDirsResponse](c, moveRequest(version, each.dir, each.topic, 0, 1, 2))
 			if len(resp.Topics) != 1 || resp.Topics[0].Topic != each.topic {
 				t.Fatalf("v%d, %s: %+v", version, each.what, resp)
 			}

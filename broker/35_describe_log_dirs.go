@@ -1,18 +1,18 @@
 package broker
 
-// DescribeLogDirs (key 35): the size of this broker's replicas by data directory (KIP-113)
+// DescribeLogDirs (key 35): returns the size of this broker's replicas, by log directory (KIP-113)
 //
-// Versions: 0-5. Kafka rejects version 0 since 4.0; it is kept for old clients. Size and free space of the disk (KIP-827) from 4.
+// Versions: 0-5. Total and usable disk space (KIP-827) from 4, whether cordoned.log.dirs lists the directory (KIP-1066)
+// from 5. Kafka 4 has removed version 0. It is kept for old clients.
 //
 // Behaviour:
-//   - Null topics mean all. Topics and partitions that are not on this broker are omitted.
-//   - The lag is how far a replica's log is behind the high watermark that it knows of. A future replica, which AlterReplicaLogDirs
-//     moves into a directory, has its distance from the replica itself.
+//   - A null topic list selects all topics. Partitions without a replica on this broker are omitted.
+//   - The offset lag is the distance from a replica's log end offset to the high watermark that it knows. For a future
+//     replica (AlterReplicaLogDirs), it is the distance to the current replica.
 //   - A directory that has failed or could not be opened has an error and no topics.
-//   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged fields.
-//     A third one has the size of a whole directory, and a fourth its imported segments, on request.
-//   - Another one carries the queries of `streambus import back`. See extensions.go.
-//   - Version 5 says whether cordoned.log.dirs names a directory (KIP-1066).
+//   - From version 2 on, private tagged fields report each replica's written and flushed offsets. On request, two more
+//     report a directory's total size and its imported segments.
+//   - Another tagged field carries the requests of `streambus import back`; see extensions.go.
 
 import (
 	"encoding/binary"
@@ -65,8 +65,8 @@ func tagImported(tags *kmsg.Tags, e *log.Engine) {
 	}
 }
 
-// sizes lists the replicas in a directory, of all topics if asked is nil.
-func (s *Server) sizes(d *partition.Dir, image *controller.Image, asked []kmsg.DescribeLogDirsRequestTopic) []kmsg.DescribeLogDirsResponseDirTopic {
+// sizes lists the requested replicas in a directory, or all of them if requested is nil.
+func (s *Server) sizes(d *partition.Dir, image *controller.Image, requested []kmsg.DescribeLogDirsRequestTopic) []kmsg.DescribeLogDirsResponseDirTopic {
 	var out []kmsg.DescribeLogDirsResponseDirTopic
 	add := func(t *controller.Topic, wanted func(int32) bool) {
 		topic := kmsg.NewDescribeLogDirsResponseDirTopic()
@@ -75,13 +75,13 @@ func (s *Server) sizes(d *partition.Dir, image *controller.Image, asked []kmsg.D
 			if !wanted(int32(i)) {
 				continue
 			}
-			here, err := s.partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(i)})
+			replica, err := s.partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(i)})
 			if err != nil {
 				continue
 			}
-			if here.Dir() == d {
-				topic.Partitions = append(topic.Partitions, replicaIn(int32(i), here.Status(), here.Size()))
-			} else if to, size, lag, ok := here.Moving(); ok && to == d {
+			if replica.Dir() == d {
+				topic.Partitions = append(topic.Partitions, replicaIn(int32(i), replica.Status(), replica.Size()))
+			} else if to, size, lag, ok := replica.Moving(); ok && to == d {
 				future := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 				future.Partition, future.Size, future.OffsetLag, future.IsFuture = int32(i), size, lag, true
 				topic.Partitions = append(topic.Partitions, future)
@@ -91,26 +91,26 @@ func (s *Server) sizes(d *partition.Dir, image *controller.Image, asked []kmsg.D
 			out = append(out, topic)
 		}
 	}
-	if asked == nil {
+	if requested == nil {
 		for t := range image.Topics() {
 			add(t, func(int32) bool { return true })
 		}
 		return out
 	}
 	wanted := map[string][]int32{}
-	for i := range asked {
-		wanted[asked[i].Topic] = append(wanted[asked[i].Topic], asked[i].Partitions...)
+	for i := range requested {
+		wanted[requested[i].Topic] = append(wanted[requested[i].Topic], requested[i].Partitions...)
 	}
-	for i := range asked {
-		partitions, left := wanted[asked[i].Topic]
-		if t, ok := image.Topic(asked[i].Topic); ok && left {
+	for i := range requested {
+		partitions, left := wanted[requested[i].Topic]
+		if t, ok := image.Topic(requested[i].Topic); ok && left {
 			slices.Sort(partitions)
 			add(t, func(n int32) bool {
 				_, found := slices.BinarySearch(partitions, n)
 				return found
 			})
 		}
-		delete(wanted, asked[i].Topic) // named twice, it is answered once
+		delete(wanted, requested[i].Topic) // a duplicate topic is listed once
 	}
 	return out
 }

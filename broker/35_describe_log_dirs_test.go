@@ -25,7 +25,7 @@ func dirsRequest(version int16, topics ...string) *kmsg.DescribeLogDirsRequest {
 	return req
 }
 
-func TestDescribeLogDirsTellsWhatEachReplicaTakes(t *testing.T) {
+func TestDescribeLogDirsReportsReplicaSizes(t *testing.T) {
 	b := startBroker(t, withConfig("log.dirs=data"))
 	b.createTopic("big", 2)
 	b.createTopic("small", 1)
@@ -33,7 +33,7 @@ func TestDescribeLogDirsTellsWhatEachReplicaTakes(t *testing.T) {
 	c.mustProduce("big", 1, strings.Repeat("x", 10_000))
 	b.fs.Change(func(h *env.FaultHooks) { h.FreeBytes = func() uint64 { return 5 << 30 } })
 	for version := range int16(6) {
-		resp := ask[*kmsg.DescribeLogDirsResponse](c, dirsRequest(version))
+		resp := roundTrip[*kmsg.DescribeLogDirsResponse](c, dirsRequest(version))
 		if len(resp.Dirs) != 1 || resp.ErrorCode != 0 || resp.Dirs[0].ErrorCode != 0 {
 			t.Fatalf("v%d: %+v", version, resp)
 		}
@@ -73,47 +73,47 @@ func TestDescribeLogDirsOfSomeTopics(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("two", 2)
 	b.createTopic("other", 2)
-	topics := ask[*kmsg.DescribeLogDirsResponse](b.dial(), dirsRequest(4, "two", "none", "two")).Dirs[0].Topics
+	topics := roundTrip[*kmsg.DescribeLogDirsResponse](b.dial(), dirsRequest(4, "two", "none", "two")).Dirs[0].Topics
 	if len(topics) != 1 || topics[0].Topic != "two" || len(topics[0].Partitions) != 1 || topics[0].Partitions[0].Partition != 1 {
 		t.Errorf("%+v", topics)
 	}
 	empty := dirsRequest(4)
 	empty.Topics = []kmsg.DescribeLogDirsRequestTopic{}
-	if dirs := ask[*kmsg.DescribeLogDirsResponse](b.dial(), empty).Dirs; len(dirs) != 1 || len(dirs[0].Topics) != 0 {
+	if dirs := roundTrip[*kmsg.DescribeLogDirsResponse](b.dial(), empty).Dirs; len(dirs) != 1 || len(dirs[0].Topics) != 0 {
 		t.Errorf("%+v", dirs)
 	}
 }
 
-func TestDescribeLogDirsOfAFailedDirectorySaysSo(t *testing.T) {
+func TestDescribeLogDirsReportsFailedDirectory(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
 	b.fs.Change(func(h *env.FaultHooks) {
 		h.WriteVAt = func(string, int64, int) (int, error) { return 0, syscall.EIO }
 	})
-	ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("lost")))
+	roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("lost")))
 	testwait.Until(t, "the directory has failed", func() bool { return b.engine.Failed() != nil })
-	dir := ask[*kmsg.DescribeLogDirsResponse](c, dirsRequest(4)).Dirs[0]
+	dir := roundTrip[*kmsg.DescribeLogDirsResponse](c, dirsRequest(4)).Dirs[0]
 	mustBeCode(t, "the directory", dir.ErrorCode, kafkaproto.ErrKafkaStorageError)
 	if len(dir.Topics) != 0 {
 		t.Errorf("%+v", dir)
 	}
 }
 
-func TestDescribeLogDirsTellsTheSizeOfADirectoryAlone(t *testing.T) {
+func TestDescribeLogDirsReportsDirectorySize(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 2)
 	c := b.dial()
 	c.mustProduce("t", 0, strings.Repeat("x", 10_000))
 	c.mustProduce("t", 1, strings.Repeat("x", 5_000))
 	sum := kafkaproto.Offset(0)
-	for _, p := range ask[*kmsg.DescribeLogDirsResponse](c, dirsRequest(4)).Dirs[0].Topics[0].Partitions {
+	for _, p := range roundTrip[*kmsg.DescribeLogDirsResponse](c, dirsRequest(4)).Dirs[0].Topics[0].Partitions {
 		sum += kafkaproto.Offset(p.Size)
 	}
 	req := dirsRequest(4)
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 	req.UnknownTags.Set(kafkaproto.TagDirSize, nil)
-	dir := ask[*kmsg.DescribeLogDirsResponse](c, req).Dirs[0]
+	dir := roundTrip[*kmsg.DescribeLogDirsResponse](c, req).Dirs[0]
 	if size := kafkaproto.TaggedOffset(&dir.UnknownTags, kafkaproto.TagDirSize); size != sum || size < 15_000 || len(dir.Topics) > 0 {
 		t.Errorf("the directory has %d bytes, its replicas %d", size, sum)
 	}

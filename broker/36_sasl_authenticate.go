@@ -2,11 +2,12 @@ package broker
 
 // SaslAuthenticate (key 36): carries one step of the SASL exchange
 //
-// Versions: 0-2. From version 1 on the response has the session lifetime (KIP-368).
+// Versions: 0-2. From 1 on, the response has the session lifetime (KIP-368).
 //
 // Behaviour:
-//   - Failed authentication: SASL_AUTHENTICATION_FAILED, with Kafka's text, after a delay; then the connection is closed.
-//   - Without a SaslHandshake before it: ILLEGAL_SASL_STATE.
+//   - A failed authentication gets SASL_AUTHENTICATION_FAILED with Kafka's message, after a delay. The connection is
+//     then closed.
+//   - A request without a preceding SaslHandshake gets ILLEGAL_SASL_STATE.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,19 +21,19 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 	c := r.conn
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	resp.SASLAuthBytes = []byte{}
-	if c.login.running == nil {
+	if c.sasl.exchange == nil {
 		resp.ErrorCode = kafkaproto.ErrIllegalSaslState.Num
 		resp.ErrorMessage = kmsg.StringPtr("SaslAuthenticate request received after successful authentication")
 		r.reply(resp)
 		return
 	}
-	answer, lifetime, err := c.continueLogin(r.req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
+	token, lifetime, err := c.stepSASL(r.req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
 	if err != nil {
 		resp.ErrorCode = kafkaproto.ErrSaslAuthenticationFailed.Num
-		resp.ErrorMessage = kmsg.StringPtr(c.failLogin(err))
+		resp.ErrorMessage = kmsg.StringPtr(c.failSASL(err))
 	} else {
-		resp.SASLAuthBytes, resp.SessionLifetimeMillis = answer, lifetime.Milliseconds()
-		resp.ErrorMessage = kmsg.StringPtr("") // and not null, as in Kafka
+		resp.SASLAuthBytes, resp.SessionLifetimeMillis = token, lifetime.Milliseconds()
+		resp.ErrorMessage = kmsg.StringPtr("") // empty rather than null, as in Kafka
 	}
 	r.reply(resp)
 }

@@ -1,13 +1,13 @@
 package broker
 
-// CreatePartitions (key 37): more partitions for topics that exist (KIP-195)
+// CreatePartitions (key 37): adds partitions to existing topics (KIP-195)
 //
 // Versions: 0-3.
 //
 // Behaviour:
-//   - The count is the new total. Without assignments of the new partitions the controller places them.
-//   - Every topic gets a row in the response. A name that appears twice gets one, with INVALID_REQUEST.
-//   - Internal topics can't grow (INVALID_PARTITIONS), because their keys would move to other partitions.
+//   - The count is the new total. If the request has no assignments, the controller places the new partitions.
+//   - Every topic gets a response entry. A duplicate name gets a single one, with INVALID_REQUEST.
+//   - Internal topics get INVALID_PARTITIONS, because their keys would hash to different partitions.
 
 import (
 	"slices"
@@ -26,12 +26,12 @@ func handleCreatePartitions(s *Server, r *request) {
 	image := s.quorum.Image()
 	for i := range req.Topics {
 		if err := r.authorize(alterTopic, req.Topics[i].Topic); err != nil {
-			resp.Topics = append(resp.Topics, createPartitionsAnswer(req.Topics[i].Topic, err))
+			resp.Topics = append(resp.Topics, createPartitionsResult(req.Topics[i].Topic, err))
 			continue
 		}
 		if topic, ok := image.Topic(req.Topics[i].Topic); ok && !req.ValidateOnly {
-			if err := r.change(int(req.Topics[i].Count)-len(topic.Partitions), 3); err != nil {
-				resp.Topics = append(resp.Topics, createPartitionsAnswer(req.Topics[i].Topic, err))
+			if err := r.recordMutations(int(req.Topics[i].Count)-len(topic.Partitions), 3); err != nil {
+				resp.Topics = append(resp.Topics, createPartitionsResult(req.Topics[i].Topic, err))
 				continue
 			}
 		}
@@ -41,18 +41,18 @@ func handleCreatePartitions(s *Server, r *request) {
 		r.reply(resp)
 		return
 	}
-	answers, err := submit[[]controller.CreatePartitionsAnswer](s, command, req.TimeoutMillis)
+	results, err := submit[[]controller.CreatePartitionsAnswer](s, command, req.TimeoutMillis)
 	if err != nil {
 		r.fail(err)
 		return
 	}
-	for _, a := range answers {
-		resp.Topics = append(resp.Topics, createPartitionsAnswer(a.Name, a.Err))
+	for _, a := range results {
+		resp.Topics = append(resp.Topics, createPartitionsResult(a.Name, a.Err))
 	}
 	r.reply(resp)
 }
 
-func createPartitionsAnswer(topic string, err error) kmsg.CreatePartitionsResponseTopic {
+func createPartitionsResult(topic string, err error) kmsg.CreatePartitionsResponseTopic {
 	out := kmsg.NewCreatePartitionsResponseTopic()
 	out.Topic, out.ErrorCode, out.ErrorMessage = topic, kafkaproto.Code(err), kafkaproto.Message(err)
 	return out

@@ -25,14 +25,14 @@ func grow(name string, count int32, assignment ...[]int32) kmsg.CreatePartitions
 	return t
 }
 
-func TestCreatePartitionsAnswersForEveryTopic(t *testing.T) {
+func TestCreatePartitionsHasResultPerTopic(t *testing.T) {
 	b := startServer(t, nil)
 	c := b.dial()
 	for version := range int16(4) {
 		name := "v" + string(rune('0'+version))
 		b.createTopic(name, 1)
 		b.createTopic("same-"+name, 4)
-		topics := ask[*kmsg.CreatePartitionsResponse](c, growRequest(version,
+		topics := roundTrip[*kmsg.CreatePartitionsResponse](c, growRequest(version,
 			grow(name, 4), grow("same-"+name, 4), grow("absent", 2), grow("twice", 2), grow("twice", 3))).Topics
 		if len(topics) != 4 {
 			t.Fatalf("v%d: %d rows", version, len(topics))
@@ -51,7 +51,7 @@ func TestCreatePartitionsValidateOnlyChangesNothing(t *testing.T) {
 	b.createTopic("topic", 1)
 	req := growRequest(3, grow("topic", 2))
 	req.ValidateOnly = true
-	mustBeCode(t, "topic", ask[*kmsg.CreatePartitionsResponse](b.dial(), req).Topics[0].ErrorCode, nil)
+	mustBeCode(t, "topic", roundTrip[*kmsg.CreatePartitionsResponse](b.dial(), req).Topics[0].ErrorCode, nil)
 	if topic, _ := b.quorum.Image().Topic("topic"); len(topic.Partitions) != 1 {
 		t.Error("it grew")
 	}
@@ -61,7 +61,7 @@ func TestCreatePartitionsTakesAssignments(t *testing.T) {
 	b := startServer(t, nil)
 	b.createTopic("good", 1)
 	b.createTopic("few", 1)
-	topics := ask[*kmsg.CreatePartitionsResponse](b.dial(), growRequest(3, grow("good", 3, []int32{1}, []int32{1}), grow("few", 3, []int32{1}))).Topics
+	topics := roundTrip[*kmsg.CreatePartitionsResponse](b.dial(), growRequest(3, grow("good", 3, []int32{1}, []int32{1}), grow("few", 3, []int32{1}))).Topics
 	mustBeCode(t, "good", topics[0].ErrorCode, nil)
 	mustBeCode(t, "few", topics[1].ErrorCode, kafkaproto.ErrInvalidReplicaAssignment)
 }

@@ -2,13 +2,17 @@ package broker
 
 // CreateDelegationToken (key 38): creates a token that authenticates a client as the token's owner (KIP-48)
 //
-// Versions: 0-3. From version 3 on the token can be for another user (KIP-373).
+// Versions: 0-3. From 3 on, the owner can be another user (KIP-373).
 //
 // Behaviour:
-//   - Tokens need delegation.token.secret.key, the same on all brokers; without: DELEGATION_TOKEN_AUTH_DISABLED.
-//   - Unauthenticated and token-authenticated clients cannot create or change tokens: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
-//   - Nor can a user with a source of groups create its own token, which would have no groups and so escape their DENY ACLs.
-//   - A token expires after delegation.token.expiry.time.ms. Its owner and renewers can renew it until delegation.token.max.lifetime.ms.
+//   - delegation.token.secret.key must be set, to the same value on all brokers. Without it, requests get
+//     DELEGATION_TOKEN_AUTH_DISABLED.
+//   - Unauthenticated and token-authenticated clients cannot create or change tokens, and get
+//     DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+//   - A user whose authentication supplies groups cannot create a token for itself. The token would have no groups, and
+//     so would bypass their DENY ACLs.
+//   - A token expires after delegation.token.expiry.time.ms. Its owner and renewers can renew it up to
+//     delegation.token.max.lifetime.ms.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,7 +23,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// noTokenTime stands in answers that have no token.
+// noTokenTime is the value of the timestamps in error responses.
 const noTokenTime = -1
 
 func handleCreateDelegationToken(s *Server, r *request) {
@@ -44,7 +48,7 @@ func handleCreateDelegationToken(s *Server, r *request) {
 }
 
 func (r *request) createToken(s *Server, req *kmsg.CreateDelegationTokenRequest, owner security.Principal) (controller.DelegationToken, error) {
-	if !r.mayAskForTokens() || owner == *r.principal && r.conn.groups.Known() {
+	if !r.mayRequestTokens() || owner == *r.principal && r.conn.groups.Known() {
 		return controller.DelegationToken{}, kafkaproto.ErrDelegationTokenRequestNotAllowed
 	}
 	if owner != *r.principal {
@@ -62,20 +66,20 @@ func (r *request) createToken(s *Server, req *kmsg.CreateDelegationTokenRequest,
 	if !servesTokens(s) {
 		return controller.DelegationToken{}, kafkaproto.ErrDelegationTokenAuthDisabled
 	}
-	command.Lifetime = atMost(req.MaxLifetimeMillis, s.config.Int64("delegation.token.max.lifetime.ms"))
+	command.Lifetime = capOrDefault(req.MaxLifetimeMillis, s.config.Int64("delegation.token.max.lifetime.ms"))
 	return submit[controller.DelegationToken](s, command, 0)
 }
 
-// atMost returns what was asked for up to a limit, and the limit if nothing was.
-func atMost(asked, limit int64) int64 {
-	if asked <= 0 {
+// capOrDefault caps a requested value at limit. If the value is not positive, it returns limit.
+func capOrDefault(requested, limit int64) int64 {
+	if requested <= 0 {
 		return limit
 	}
-	return min(asked, limit)
+	return min(requested, limit)
 }
 
-// mayAskForTokens tells whether the client has proved who it is, and not by a token.
-func (r *request) mayAskForTokens() bool {
+// mayRequestTokens reports whether the client has authenticated by some means other than a delegation token.
+func (r *request) mayRequestTokens() bool {
 	return *r.principal != security.Anonymous && !r.conn.credentials.byToken()
 }
 

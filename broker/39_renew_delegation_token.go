@@ -21,17 +21,17 @@ import (
 func handleRenewDelegationToken(s *Server, r *request) {
 	req := r.req.(*kmsg.RenewDelegationTokenRequest)
 	expiry, err := r.changeToken(s, req.HMAC, func(id string) controller.Command {
-		return controller.RenewToken{ID: id, By: *r.principal, Renewal: atMost(req.RenewTimeMillis, s.config.Int64("delegation.token.expiry.time.ms"))}
+		return controller.RenewToken{ID: id, By: *r.principal, Renewal: capOrDefault(req.RenewTimeMillis, s.config.Int64("delegation.token.expiry.time.ms"))}
 	})
 	resp := kmsg.NewPtrRenewDelegationTokenResponse()
 	resp.ErrorCode, resp.ExpiryTimestamp = kafkaproto.Code(err), expiry
 	r.reply(resp)
 }
 
-// changeToken submits a command about the token that has a secret, and returns when the token ends.
+// changeToken finds the token with the given HMAC, submits a command for it, and returns its new expiry time.
 func (r *request) changeToken(s *Server, secret []byte, command func(id string) controller.Command) (expiry int64, err error) {
 	switch {
-	case !r.mayAskForTokens():
+	case !r.mayRequestTokens():
 		return noTokenTime, kafkaproto.ErrDelegationTokenRequestNotAllowed
 	case !servesTokens(s):
 		return noTokenTime, kafkaproto.ErrDelegationTokenAuthDisabled

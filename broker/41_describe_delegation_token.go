@@ -1,13 +1,14 @@
 package broker
 
-// DescribeDelegationToken (key 41): lists tokens with their secrets (KIP-48)
+// DescribeDelegationToken (key 41): lists tokens, including their HMACs (KIP-48)
 //
 // Versions: 0-3.
 //
 // Behaviour:
-//   - Owners and renewers see their tokens. Others need DESCRIBE on the token, or DESCRIBE_TOKENS on its owner (KIP-373); without, it is
-//     omitted.
-//   - A list of owners restricts the response to their tokens and those that they can renew. An empty one selects none, null all.
+//   - Owners and renewers see their tokens. Other clients need DESCRIBE on the token, or DESCRIBE_TOKENS on its owner
+//     (KIP-373). Otherwise the token is omitted.
+//   - An owner list restricts the response to the tokens that those principals own or can renew. An empty list selects
+//     none, and a null list all.
 
 import (
 	"slices"
@@ -24,7 +25,7 @@ func handleDescribeDelegationToken(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeDelegationTokenResponse()
 	resp.TokenDetails = []kmsg.DescribeDelegationTokenResponseTokenDetail{}
 	switch {
-	case !r.mayAskForTokens():
+	case !r.mayRequestTokens():
 		resp.ErrorCode = kafkaproto.ErrDelegationTokenRequestNotAllowed.Num
 	case !servesTokens(s):
 		resp.ErrorCode = kafkaproto.ErrDelegationTokenAuthDisabled.Num

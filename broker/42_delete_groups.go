@@ -1,10 +1,13 @@
 package broker
 
-// DeleteGroups (key 42, versions 0-3): deletes groups without members, with their offsets (KIP-229).
+// DeleteGroups (key 42): deletes empty groups and their offsets (KIP-229)
 //
-// Every group has its own error: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND. A group that is named twice is deleted and answered
-// once. From version 3 on each group has an ErrorMessage (KIP-1331). It is null for these errors, as in Kafka, which fills it
-// in only where it can't delete the description of a streams group's topology.
+// Versions: 0-3. An error message per group (KIP-1331) from 3.
+//
+// Behaviour:
+//   - Each group has its own error, such as NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND. A duplicate group gets a single
+//     entry.
+//   - The error message is always null. Kafka sets it only if it cannot delete a streams group's topology description.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,7 +30,7 @@ func handleDeleteGroups(s *Server, r *request) {
 			g.done()
 			continue
 		}
-		s.askGroup(name, groups.DeleteGroup{Group: name}, func(_ any, err error) {
+		s.submitToGroup(name, groups.DeleteGroup{Group: name}, func(_ any, err error) {
 			out.ErrorCode = kafkaproto.Code(err)
 			g.done()
 		})
@@ -35,7 +38,7 @@ func handleDeleteGroups(s *Server, r *request) {
 	g.done()
 }
 
-// distinct keeps the first of each name.
+// distinct removes duplicates, and keeps the order of first occurrence.
 func distinct(names []string) []string {
 	seen := make(map[string]bool, len(names))
 	var out []string

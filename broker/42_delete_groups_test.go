@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestDeleteGroupsAnswersForEachGroupOnce(t *testing.T) {
+func TestDeleteGroupsHasOneResultPerGroup(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	b.joinAlone(c, "live")
@@ -17,7 +17,7 @@ func TestDeleteGroupsAnswersForEachGroupOnce(t *testing.T) {
 		b.mustCommit(c, "simple", "t", 0, 1)
 		req := kmsg.NewPtrDeleteGroupsRequest()
 		req.Version, req.Groups = v, []string{"live", "simple", "absent", "simple", "live"}
-		resp := ask[*kmsg.DeleteGroupsResponse](c, req)
+		resp := roundTrip[*kmsg.DeleteGroupsResponse](c, req)
 		got := ""
 		for _, g := range resp.Groups {
 			got += fmt.Sprint(g.Group, " ", g.ErrorCode, ", ")

@@ -1,14 +1,14 @@
 package broker
 
-// ElectLeaders (key 43): runs a preferred leader election (KIP-183)
+// ElectLeaders (key 43): triggers preferred or unclean leader elections (KIP-183)
 //
-// Versions: 0-2. Version 1 adds unclean elections (KIP-460), which can lose records.
+// Versions: 0-2. Unclean elections (KIP-460), which can lose records, from 1.
 //
 // Behaviour:
-//   - Null topics mean all partitions. Then the response lists only those that changed or failed.
-//   - A partition that has the right leader already is ELECTION_NOT_NEEDED.
-//   - An unclean election chooses the most complete running replica, and waits for their reports. If the request's timeout ends first,
-//     the partition is LEADER_NOT_AVAILABLE.
+//   - A null topic list selects all partitions. The response then lists only those that changed or failed.
+//   - A partition that needs no election gets ELECTION_NOT_NEEDED.
+//   - An unclean election waits for the running replicas to report their log positions, and chooses the most complete
+//     one. If the request times out first, the partition gets LEADER_NOT_AVAILABLE.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,18 +43,18 @@ func handleElectLeaders(s *Server, r *request) {
 		}
 		command.Topics = append(command.Topics, t)
 	}
-	answers, err := elector{s, r, req.TimeoutMillis}.elect(command)
+	results, err := elector{s, r, req.TimeoutMillis}.elect(command)
 	if err != nil {
 		r.fail(err)
 		return
 	}
-	for _, a := range answers {
+	for _, a := range results {
 		out := kmsg.NewElectLeadersResponseTopic()
 		out.Topic = a.Name
 		for _, p := range a.Partitions {
-			row := kmsg.NewElectLeadersResponseTopicPartition()
-			row.Partition, row.ErrorCode, row.ErrorMessage = int32(p.Partition), kafkaproto.Code(p.Err), kafkaproto.Message(p.Err)
-			out.Partitions = append(out.Partitions, row)
+			entry := kmsg.NewElectLeadersResponseTopicPartition()
+			entry.Partition, entry.ErrorCode, entry.ErrorMessage = int32(p.Partition), kafkaproto.Code(p.Err), kafkaproto.Message(p.Err)
+			out.Partitions = append(out.Partitions, entry)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}

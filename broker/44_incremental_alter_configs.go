@@ -1,14 +1,15 @@
 package broker
 
-// IncrementalAlterConfigs (key 44): changes single properties of topics, brokers, groups and client metrics subscriptions (KIP-339)
+// IncrementalAlterConfigs (key 44): changes individual configs of topics, brokers, groups and client metrics
+// subscriptions (KIP-339)
 //
 // Versions: 0-1.
 //
 // Behaviour:
-//   - A property can be set or deleted. Values can be added to a list and removed from it.
+//   - SET, DELETE, APPEND and SUBTRACT are supported.
 //   - Each resource is changed atomically, and independently of the others.
-//   - The level of the only logger, root, can be set to one of Kafka's names of levels (KIP-412). That changes this process only; after a
-//     restart log.level applies again.
+//   - The only logger, root, can be set to any of Kafka's log levels (KIP-412). That affects only this process, and
+//     log.level applies again after a restart.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,16 +23,16 @@ func handleIncrementalAlterConfigs(s *Server, r *request) {
 	req := r.req.(*kmsg.IncrementalAlterConfigsRequest)
 	changes := make([]configChange, len(req.Resources))
 	for i := range req.Resources {
-		asked, c := &req.Resources[i], &changes[i]
+		requested, c := &req.Resources[i], &changes[i]
 		c.ChangeConfig = controller.ChangeConfig{
-			Kind: controller.ConfigKind(asked.ResourceType), Name: asked.ResourceName,
+			Kind: controller.ConfigKind(requested.ResourceType), Name: requested.ResourceName,
 			Set: map[string]*string{}, Append: map[string]string{}, Subtract: map[string]string{},
 		}
-		for j := range asked.Configs {
-			c.add(asked.Configs[j].Name, asked.Configs[j].Op, asked.Configs[j].Value)
+		for j := range requested.Configs {
+			c.add(requested.Configs[j].Name, requested.Configs[j].Op, requested.Configs[j].Value)
 		}
-		if asked.ResourceType == kmsg.ConfigResourceTypeBrokerLogger {
-			c.logger = asked
+		if requested.ResourceType == kmsg.ConfigResourceTypeBrokerLogger {
+			c.logger = requested
 		}
 	}
 	if err := s.changeConfigs(r, changes, req.ValidateOnly); err != nil {
@@ -49,28 +50,29 @@ func handleIncrementalAlterConfigs(s *Server, r *request) {
 	r.reply(resp)
 }
 
-// changeLogger sets the level of the log. It returns errComplete on success.
-func (s *Server) changeLogger(asked *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
-	if err := s.mustBeThisNode(asked.ResourceName, "Unexpected node id. Expected %d, but received %s"); err != nil {
+// changeLogger sets the log level. It returns errAppliedLocally on success.
+func (s *Server) changeLogger(requested *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
+	if err := s.mustBeThisNode(requested.ResourceName, "Unexpected node id. Expected %d, but received %s"); err != nil {
 		return err
 	}
-	// Operations are checked before names: a request may also name loggers that only Kafka has, where its invalid operation decides the error.
-	for i := range asked.Configs {
-		if err := checkLoggerOperation(&asked.Configs[i]); err != nil {
+	// Check all operations before any names. A request may name loggers that exist only in Kafka, and an invalid
+	// operation must then produce the same error as it does there.
+	for i := range requested.Configs {
+		if err := checkLoggerOperation(&requested.Configs[i]); err != nil {
 			return err
 		}
 	}
-	for i := range asked.Configs {
-		if err := checkLoggerLevel(&asked.Configs[i]); err != nil {
+	for i := range requested.Configs {
+		if err := checkLoggerLevel(&requested.Configs[i]); err != nil {
 			return err
 		}
 	}
-	for i := range asked.Configs {
-		if level, ok := config.ParseLevel(*asked.Configs[i].Value); ok && !validateOnly {
+	for i := range requested.Configs {
+		if level, ok := config.ParseLevel(*requested.Configs[i].Value); ok && !validateOnly {
 			s.config.SetLevel(level)
 		}
 	}
-	return errComplete
+	return errAppliedLocally
 }
 
 func checkLoggerOperation(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {

@@ -34,7 +34,7 @@ func (c *client) change(version int16, validateOnly bool, resources ...kmsg.Incr
 	c.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version, req.Resources, req.ValidateOnly = version, resources, validateOnly
-	return ask[*kmsg.IncrementalAlterConfigsResponse](c, req).Resources
+	return roundTrip[*kmsg.IncrementalAlterConfigsResponse](c, req).Resources
 }
 
 func (c *client) mustChange(resources ...kmsg.IncrementalAlterConfigsRequestResource) {
@@ -74,7 +74,7 @@ func TestIncrementalAlterConfigsSetsDeletesAppendsAndSubtracts(t *testing.T) {
 	}
 }
 
-func TestIncrementalAlterConfigsRefusesInKafkasWords(t *testing.T) {
+func TestIncrementalAlterConfigsUsesKafkasErrorMessages(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -191,12 +191,12 @@ func TestTopicConfigsTakeEffectAtOnce(t *testing.T) {
 	big := strings.Repeat("x", 2000)
 	c.mustProduce("t", 0, big)
 	c.mustChange(setConfig(topicType, "t", "max.message.bytes", "1000"))
-	resp := ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(big)))
+	resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(big)))
 	mustBeCode(t, "big", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrMessageTooLarge)
 	c.mustChange(changeConfig(topicType, "t", opDelete, "max.message.bytes", nil))
 	c.mustProduce("t", 0, big)
 	c.mustChange(setConfig(topicType, "t", "cleanup.policy", "compact"))
-	resp = ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("no key")))
+	resp = roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("no key")))
 	mustBeCode(t, "no key", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrInvalidRecord)
 }
 
@@ -207,7 +207,7 @@ func TestDynamicBrokerConfigsReachTopicsWithoutTheirOwn(t *testing.T) {
 	c := b.dial()
 	big := strings.Repeat("x", 2000)
 	code := func(topic string) int16 {
-		return ask[*kmsg.ProduceResponse](c, produceRequest(topic, 0, batchOf(big))).Topics[0].Partitions[0].ErrorCode
+		return roundTrip[*kmsg.ProduceResponse](c, produceRequest(topic, 0, batchOf(big))).Topics[0].Partitions[0].ErrorCode
 	}
 	c.mustChange(setConfig(brokerType, "", "message.max.bytes", "1000"))
 	mustBeCode(t, "cluster-wide", code("t"), kafkaproto.ErrMessageTooLarge)
@@ -239,7 +239,7 @@ func TestConnectionLimitsChangeWhileTheBrokerRuns(t *testing.T) {
 	b.dial().describe(brokerType, "")
 }
 
-func TestSecretsThatAreSetAreNeitherToldNorLogged(t *testing.T) {
+func TestSecretsAreNeitherDescribedNorLogged(t *testing.T) {
 	b := startBroker(t)
 	c := b.dial()
 	const key = "listener.name.plaintext.plain.sasl.jaas.config"

@@ -1,16 +1,16 @@
 package broker
 
-// AlterPartitionReassignments (key 45)
+// AlterPartitionReassignments (key 45): starts or cancels partition reassignments
 //
-// Versions: 0-1. Version 1 says whether the number of replicas may change (KIP-860).
+// Versions: 0-1. From 1 on, the request specifies whether the replication factor may change (KIP-860).
 //
 // Behaviour:
-//   - A reassignment starts immediately and ends when the new replicas are in sync (controller/reassign.go). ListPartitionReassignments
-//     lists it.
-//   - An unchanged replica list succeeds as a no-op. kafka-reassign-partitions sends this request before it moves replicas between the
-//     directories of a broker (AlterReplicaLogDirs), so such moves work.
-//   - A null replica list cancels a reassignment, and any that it replaced, restoring the original replicas. Kafka keeps the replicas that
-//     the first one added.
+//   - A reassignment starts immediately, and ends when the new replicas are in sync (controller/reassign.go).
+//     ListPartitionReassignments shows it until then.
+//   - An unchanged replica list succeeds as a no-op. kafka-reassign-partitions depends on this, because it sends such a
+//     request before it moves replicas between log directories (AlterReplicaLogDirs).
+//   - A null replica list cancels a reassignment and any that it replaced, and restores the original replicas. Kafka
+//     instead keeps the replicas that the first reassignment added.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,8 +32,8 @@ func handleAlterPartitionReassignments(s *Server, r *request) {
 			})
 		}
 	}
-	answers, err := submit[[]controller.ReassignmentAnswer](s, command, req.TimeoutMillis)
-	if err == nil && len(answers) != len(command.Partitions) {
+	results, err := submit[[]controller.ReassignmentAnswer](s, command, req.TimeoutMillis)
+	if err == nil && len(results) != len(command.Partitions) {
 		err = kafkaproto.ErrUnknownServerError
 	}
 	if err != nil {
@@ -44,10 +44,10 @@ func handleAlterPartitionReassignments(s *Server, r *request) {
 	for i := range req.Topics {
 		topic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		topic.Topic = req.Topics[i].Topic
-		for _, asked := range req.Topics[i].Partitions {
+		for _, requested := range req.Topics[i].Partitions {
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-			p.Partition, p.ErrorCode, p.ErrorMessage = asked.Partition, kafkaproto.Code(answers[0].Err), kafkaproto.Message(answers[0].Err)
-			topic.Partitions, answers = append(topic.Partitions, p), answers[1:]
+			p.Partition, p.ErrorCode, p.ErrorMessage = requested.Partition, kafkaproto.Code(results[0].Err), kafkaproto.Message(results[0].Err)
+			topic.Partitions, results = append(topic.Partitions, p), results[1:]
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}

@@ -16,10 +16,10 @@ func reassigned(c *client, version int16, topic string, partition int32, replica
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{
 		{Partition: partition, Replicas: replicas},
 	}}}
-	return ask[*kmsg.AlterPartitionAssignmentsResponse](c, req).Topics[0].Partitions[0]
+	return roundTrip[*kmsg.AlterPartitionAssignmentsResponse](c, req).Topics[0].Partitions[0]
 }
 
-func TestReassignmentsAreAnsweredByPartition(t *testing.T) {
+func TestReassignmentsHaveResultPerPartition(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -55,7 +55,7 @@ func TestAMoveIsListedUntilItIsCancelled(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 2)
 	b.createTopic("still", 1)
-	b.addBroker(2, true) // dead, so that the move goes on
+	b.addBroker(2, true) // fenced, so that the reassignment stays in progress
 	c := b.dial()
 	if p := reassigned(c, 1, "t", 1, []int32{2, 1}, false); p.ErrorCode != kafkaproto.ErrInvalidReplicationFactor.Num {
 		t.Errorf("another number of replicas, which the request forbids: %d", p.ErrorCode)
@@ -74,7 +74,7 @@ func TestAMoveIsListedUntilItIsCancelled(t *testing.T) {
 		{[]kmsg.ListPartitionReassignmentsRequestTopic{}, false},
 	} {
 		req.Topics = test.topics
-		resp := ask[*kmsg.ListPartitionReassignmentsResponse](c, req)
+		resp := roundTrip[*kmsg.ListPartitionReassignmentsResponse](c, req)
 		if !test.moving {
 			if len(resp.Topics) != 0 {
 				t.Errorf("%+v: %+v", test.topics, resp)
@@ -93,7 +93,7 @@ func TestAMoveIsListedUntilItIsCancelled(t *testing.T) {
 		t.Errorf("cancel: %d %s", p.ErrorCode, textOf(p.ErrorMessage))
 	}
 	req.Topics = nil
-	if resp := ask[*kmsg.ListPartitionReassignmentsResponse](c, req); len(resp.Topics) != 0 {
+	if resp := roundTrip[*kmsg.ListPartitionReassignmentsResponse](c, req); len(resp.Topics) != 0 {
 		t.Errorf("after it was cancelled: %+v", resp)
 	}
 }

@@ -1,13 +1,13 @@
 package broker
 
-// ListPartitionReassignments (key 46)
+// ListPartitionReassignments (key 46): lists the reassignments in progress
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - Partitions without a reassignment are omitted, as are those that don't exist. Null topics mean all.
-//   - A replica added by one reassignment and removed by a later one is listed only under the removing replicas.
-//   - Moves between the directories of one broker are not listed here but in DescribeLogDirs.
+//   - A null topic list selects all topics. Unknown partitions and those without a reassignment are omitted.
+//   - A replica that one reassignment added and a later one removed is listed only under the removing replicas.
+//   - Moves between the log directories of one broker appear in DescribeLogDirs instead.
 
 import (
 	"slices"
@@ -22,11 +22,11 @@ func handleListPartitionReassignments(s *Server, r *request) {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
 	image := s.quorum.Image()
-	add := func(t *controller.Topic, asked func(int32) bool) {
+	add := func(t *controller.Topic, requested func(int32) bool) {
 		topic := kmsg.NewListPartitionReassignmentsResponseTopic()
 		topic.Topic = t.Name
 		for _, p := range t.Partitions {
-			if p.Moving() && asked(int32(p.ID)) {
+			if p.Moving() && requested(int32(p.ID)) {
 				topic.Partitions = append(topic.Partitions, movingPartition(p))
 			}
 		}
@@ -39,9 +39,9 @@ func handleListPartitionReassignments(s *Server, r *request) {
 			add(t, func(int32) bool { return true })
 		}
 	}
-	for _, asked := range req.Topics {
-		if t, ok := image.Topic(asked.Topic); ok {
-			add(t, func(p int32) bool { return slices.Contains(asked.Partitions, p) })
+	for _, requested := range req.Topics {
+		if t, ok := image.Topic(requested.Topic); ok {
+			add(t, func(p int32) bool { return slices.Contains(requested.Partitions, p) })
 		}
 	}
 	r.reply(resp)

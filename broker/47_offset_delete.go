@@ -1,13 +1,13 @@
 package broker
 
-// OffsetDelete (key 47): deletes committed offsets of a group (KIP-496)
+// OffsetDelete (key 47): deletes a group's committed offsets (KIP-496)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - If a live member of the group is subscribed to a topic, the topic's offsets are GROUP_SUBSCRIBED_TO_TOPIC.
-//   - Partitions that don't exist are UNKNOWN_TOPIC_OR_PARTITION. The other offsets are deleted.
-//   - An error of the whole group is at the top of the response, which then has no topics.
+//   - The partitions of a topic to which a live member is subscribed get GROUP_SUBSCRIBED_TO_TOPIC.
+//   - Unknown partitions get UNKNOWN_TOPIC_OR_PARTITION. The other offsets are still deleted.
+//   - A group-level error is returned at the top level, without any topics.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,10 +29,10 @@ func handleOffsetDelete(s *Server, r *request) {
 		r.reply(resp)
 		return
 	}
-	input, rows := layOutDeletion(r, s.quorum.Image(), req, resp)
-	s.askGroup(req.Group, input, func(value any, err error) {
-		answers, err := answerOf[[]groups.OffsetCommitAnswer](value, err)
-		if err == nil && len(answers) != len(rows) {
+	input, entries := prepareOffsetDelete(r, s.quorum.Image(), req, resp)
+	s.submitToGroup(req.Group, input, func(value any, err error) {
+		results, err := typedReply[[]groups.OffsetCommitAnswer](value, err)
+		if err == nil && len(results) != len(entries) {
 			err = kafkaproto.ErrUnknownServerError
 		}
 		if err != nil {
@@ -40,43 +40,43 @@ func handleOffsetDelete(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		for i, row := range rows {
-			row.ErrorCode = kafkaproto.Code(answers[i].Err)
+		for i, entry := range entries {
+			entry.ErrorCode = kafkaproto.Code(results[i].Err)
 		}
 		r.reply(resp)
 	})
 }
 
-// layOutDeletion fills the response with a row for every partition, and makes the coordinator's input from the partitions that exist. rows
-// has their rows, in the order of the coordinator's answers.
-func layOutDeletion(r *request, image *controller.Image, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) (input groups.DeleteOffsets, rows []*kmsg.OffsetDeleteResponseTopicPartition) {
+// prepareOffsetDelete adds a response entry for every partition, and builds the coordinator's input from the valid
+// ones. entries has their response entries, in the order of the coordinator's results.
+func prepareOffsetDelete(r *request, image *controller.Image, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) (input groups.DeleteOffsets, entries []*kmsg.OffsetDeleteResponseTopicPartition) {
 	input.Group = req.Group
 	resp.Topics = make([]kmsg.OffsetDeleteResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		from, to := &req.Topics[i], &resp.Topics[i]
 		to.Topic = from.Topic
 		to.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(from.Partitions))
-		topic, err := findTopic(image, sessionKey{name: from.Topic})
+		topic, err := findTopic(image, partitionKey{name: from.Topic})
 		denied := r.authorize(readTopic, from.Topic)
-		ask := groups.OffsetFetchTopic{Topic: from.Topic}
+		toDelete := groups.OffsetFetchTopic{Topic: from.Topic}
 		for j, p := range from.Partitions {
-			row := &to.Partitions[j]
-			row.Partition = p.Partition
+			entry := &to.Partitions[j]
+			entry.Partition = p.Partition
 			if denied != nil {
-				row.ErrorCode = kafkaproto.Code(denied)
+				entry.ErrorCode = kafkaproto.Code(denied)
 				continue
 			}
 			if err != nil || !hasPartition(topic, p.Partition) {
-				row.ErrorCode = kafkaproto.ErrUnknownTopicOrPartition.Num
+				entry.ErrorCode = kafkaproto.ErrUnknownTopicOrPartition.Num
 				continue
 			}
-			ask.TopicID = topic.ID
-			ask.Partitions = append(ask.Partitions, kafkaproto.PartitionID(p.Partition))
-			rows = append(rows, row)
+			toDelete.TopicID = topic.ID
+			toDelete.Partitions = append(toDelete.Partitions, kafkaproto.PartitionID(p.Partition))
+			entries = append(entries, entry)
 		}
-		if len(ask.Partitions) > 0 {
-			input.Topics = append(input.Topics, ask)
+		if len(toDelete.Partitions) > 0 {
+			input.Topics = append(input.Topics, toDelete)
 		}
 	}
-	return input, rows
+	return input, entries
 }

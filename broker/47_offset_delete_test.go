@@ -21,7 +21,7 @@ func offsetDelete(group string, topics map[string][]int32) *kmsg.OffsetDeleteReq
 	return req
 }
 
-// deletions are the codes of an answer by topic, in the order of its partitions.
+// deletions returns a response's error codes by topic, in partition order.
 func deletions(resp *kmsg.OffsetDeleteResponse) map[string][]int16 {
 	codes := map[string][]int16{}
 	for _, topic := range resp.Topics {
@@ -32,13 +32,13 @@ func deletions(resp *kmsg.OffsetDeleteResponse) map[string][]int16 {
 	return codes
 }
 
-func TestOffsetDeleteForgetsWhatExistsAndNamesTheRest(t *testing.T) {
+func TestOffsetDeleteFailsOnlyUnknownPartitions(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	b.mustCommit(c, "g", "t", 0, 1)
 	b.mustCommit(c, "g", "t", 1, 2)
 	b.mustCommit(c, "g", "other", 0, 3)
-	resp := ask[*kmsg.OffsetDeleteResponse](c, offsetDelete("g", map[string][]int32{"t": {9, 0, -1}, "nowhere": {0}, "other": {0}}))
+	resp := roundTrip[*kmsg.OffsetDeleteResponse](c, offsetDelete("g", map[string][]int32{"t": {9, 0, -1}, "nowhere": {0}, "other": {0}}))
 	mustBeCode(t, "top", resp.ErrorCode, nil)
 	got := deletions(resp)
 	if unknown := kafkaproto.ErrUnknownTopicOrPartition.Num; len(got) != 3 || len(got["t"]) != 3 || got["t"][0] != unknown || got["t"][1] != 0 ||
@@ -62,9 +62,9 @@ func TestOffsetDeleteSparesTheTopicsOfLiveMembers(t *testing.T) {
 	for _, topic := range []string{"t", "other"} {
 		req := b.commitRequest(7, "g", topic, 0, 5)
 		req.MemberID, req.Generation = m.id, m.generation
-		mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
+		mustBeCode(t, "commit", roundTrip[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
 	}
-	resp := ask[*kmsg.OffsetDeleteResponse](c, offsetDelete("g", map[string][]int32{"t": {0}, "other": {0}}))
+	resp := roundTrip[*kmsg.OffsetDeleteResponse](c, offsetDelete("g", map[string][]int32{"t": {0}, "other": {0}}))
 	mustBeCode(t, "top", resp.ErrorCode, nil)
 	mustBeCode(t, "subscribed", deletions(resp)["t"][0], kafkaproto.ErrGroupSubscribedToTopic)
 	mustBeCode(t, "not subscribed", deletions(resp)["other"][0], nil)
@@ -73,11 +73,11 @@ func TestOffsetDeleteSparesTheTopicsOfLiveMembers(t *testing.T) {
 	}
 }
 
-func TestOffsetDeleteOfAGroupThatIsNotThereSaysSoAtTheTop(t *testing.T) {
+func TestOffsetDeleteOfUnknownGroupIsTopLevelError(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	for group, want := range map[string]*kafkaproto.Error{"": kafkaproto.ErrInvalidGroupID, "absent": kafkaproto.ErrGroupIDNotFound} {
-		resp := ask[*kmsg.OffsetDeleteResponse](c, offsetDelete(group, map[string][]int32{"t": {0}}))
+		resp := roundTrip[*kmsg.OffsetDeleteResponse](c, offsetDelete(group, map[string][]int32{"t": {0}}))
 		mustBeCode(t, group, resp.ErrorCode, want)
 		if len(resp.Topics) != 0 {
 			t.Errorf("%+v", resp)

@@ -1,12 +1,13 @@
 package broker
 
-// DescribeClientQuotas (key 48): lists the quotas that a filter selects (KIP-546)
+// DescribeClientQuotas (key 48): lists the quotas that match a filter (KIP-546)
 //
 // Versions: 0-1.
 //
 // Behaviour:
-//   - Each component of the filter names a type of entity, and an exact name, the default, or any of both.
-//   - With strict set, entities with more parts than the filter are omitted.
+//   - Each filter component has an entity type, and matches an exact name, the default entity, or any entity of that
+//     type.
+//   - A strict filter omits entities that have additional components.
 
 import (
 	"maps"
@@ -18,7 +19,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Kinds of matches in a filter.
+// Match types of a filter component.
 const (
 	matchExact     = 0
 	matchDefault   = 1

@@ -1,13 +1,14 @@
 package broker
 
-// AlterClientQuotas (key 49): sets and removes quotas of users, client ids and addresses (KIP-546, KIP-612)
+// AlterClientQuotas (key 49): sets and removes quotas of users, client ids and IP addresses (KIP-546, KIP-612)
 //
 // Versions: 0-1.
 //
 // Behaviour:
-//   - Each entity has its own result, and gets all of its changes or none.
+//   - Each entity has its own result, and is changed atomically.
 //   - A null name selects the default entity.
-//   - Addresses must be IP literals. Kafka resolves host names once.
+//
+// Limitations: addresses must be IP literals. Kafka also accepts host names, which it resolves once.
 
 import (
 	"math"
@@ -19,14 +20,14 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Types of the parts of an entity.
+// Entity types of quota components.
 const (
 	quotaOfUser     = "user"
 	quotaOfClientID = "client-id"
 	quotaOfIP       = "ip"
 )
 
-// partOf returns the part of an entity that a type names; nil if there is no such type.
+// partOf returns an entity's component of the given type, or nil if the type is unknown.
 func partOf(e *security.QuotaEntity, kind string) *security.QuotaName {
 	switch kind {
 	case quotaOfUser:
@@ -39,13 +40,13 @@ func partOf(e *security.QuotaEntity, kind string) *security.QuotaName {
 	return nil
 }
 
-// entityPart is a part that an entity has.
+// entityPart is one component of a quota entity.
 type entityPart struct {
 	kind string
 	security.QuotaName
 }
 
-// wireName is the part's name in requests and answers, which is null for all others.
+// wireName returns the component's name as encoded in requests and responses, where null means the default entity.
 func (p entityPart) wireName() *string {
 	if p.Name == "" {
 		return nil
@@ -75,19 +76,19 @@ func handleAlterClientQuotas(s *Server, r *request) {
 		}
 		change := controller.AlterQuota{Entity: entity}
 		for _, op := range e.Ops {
-			if math.IsNaN(op.Value) { // refused as well, but not on the way to the controller
+			if math.IsNaN(op.Value) { // NaN cannot be sent to the controller, which rejects infinity just the same
 				op.Value = math.Inf(1)
 			}
 			change.Changes = append(change.Changes, controller.QuotaValue{Name: op.Key, Value: op.Value, Remove: op.Remove})
 		}
 		command.Entities = append(command.Entities, change)
 	}
-	answers, err := submit[[]controller.AlterQuotasAnswer](s, command, 0)
+	results, err := submit[[]controller.AlterQuotasAnswer](s, command, 0)
 	if err != nil {
 		r.fail(err)
 		return
 	}
-	for _, a := range answers {
+	for _, a := range results {
 		var parts []kmsg.AlterClientQuotasRequestEntryEntity
 		for _, p := range partsOf(a.Entity) {
 			parts = append(parts, kmsg.AlterClientQuotasRequestEntryEntity{Type: p.kind, Name: p.wireName()})

@@ -39,7 +39,7 @@ func TestQuotasAreSetAndDescribed(t *testing.T) {
 			alterQuota("user=bob", "producer_byte_rate", math.NaN(), false), alterQuota("host=x", "producer_byte_rate", 1, false), alterQuota("user=", "producer_byte_rate", 1, false),
 		}
 		got := map[string]string{}
-		for _, e := range ask[*kmsg.AlterClientQuotasResponse](c, req).Entries {
+		for _, e := range roundTrip[*kmsg.AlterClientQuotasResponse](c, req).Entries {
 			var parts []string
 			for _, p := range e.Entity {
 				name := "*"
@@ -80,7 +80,7 @@ func TestQuotasAreSetAndDescribed(t *testing.T) {
 	} {
 		req := at(1, kmsg.NewPtrDescribeClientQuotasRequest())
 		req.Components, req.Strict = q.filter, q.strict
-		resp := ask[*kmsg.DescribeClientQuotasResponse](c, req)
+		resp := roundTrip[*kmsg.DescribeClientQuotasResponse](c, req)
 		var got []string
 		for _, e := range resp.Entries {
 			var parts []string

@@ -1,12 +1,12 @@
 package broker
 
-// DescribeUserScramCredentials (key 50): which SCRAM mechanisms users have a password for (KIP-554)
+// DescribeUserScramCredentials (key 50): lists the SCRAM mechanisms for which users have credentials (KIP-554)
 //
 // Versions: 0.
 //
 // Behaviour:
 //   - An empty or null list selects all users.
-//   - The response has the iterations, and nothing that helps to guess a password.
+//   - The response has the iteration counts, but no salts or keys.
 
 import (
 	"slices"

@@ -1,15 +1,15 @@
 package broker
 
-// AlterUserScramCredentials (key 51): sets and deletes passwords for SCRAM (KIP-554)
+// AlterUserScramCredentials (key 51): sets and deletes SCRAM credentials (KIP-554)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - A request names each user once, with one mechanism.
-//   - The client sends the salted password, the salt and an iteration count of 4,096 to 16,384. Only the verifier is forwarded to the
-//     controller and stored.
-//   - With an authorizer only superusers change the credentials of a superuser. Not as Kafka: there any principal with ALTER on the cluster
-//     can become one.
+//   - A request may name each user once, with one mechanism.
+//   - The client sends the salted password, the salt and an iteration count of 4,096 to 16,384. Only the verifier is
+//     forwarded to the controller and stored.
+//   - With an authorizer, only superusers may change a superuser's credentials. This differs from Kafka, where any
+//     principal with ALTER on the cluster can do so, and thereby become a superuser.
 
 import (
 	"maps"
@@ -23,40 +23,40 @@ import (
 )
 
 func handleAlterUserSCRAMCredentials(s *Server, r *request) {
-	answers := map[string]error{} // by user
+	results := map[string]error{} // by user
 	command := readAlterScram(r.req.(*kmsg.AlterUserSCRAMCredentialsRequest), func(user controller.ScramUser, next *security.ScramCredential) bool {
-		if answers[user.Name] == nil {
-			answers[user.Name] = r.mayAlterCredentialsOf(user.Name)
+		if results[user.Name] == nil {
+			results[user.Name] = r.mayAlterCredentialsOf(user.Name)
 		}
-		if answers[user.Name] == nil {
-			answers[user.Name] = s.nodeCredential.checkChange(user, next)
+		if results[user.Name] == nil {
+			results[user.Name] = s.nodeCredential.checkChange(user, next)
 		}
-		return answers[user.Name] == nil
+		return results[user.Name] == nil
 	})
 	// A user's changes are rejected together.
-	command.Remove = slices.DeleteFunc(command.Remove, func(u controller.ScramUser) bool { return answers[u.Name] != nil })
-	command.Set = slices.DeleteFunc(command.Set, func(set controller.ScramSet) bool { return answers[set.User.Name] != nil })
+	command.Remove = slices.DeleteFunc(command.Remove, func(u controller.ScramUser) bool { return results[u.Name] != nil })
+	command.Set = slices.DeleteFunc(command.Set, func(set controller.ScramSet) bool { return results[set.User.Name] != nil })
 	if len(command.Remove)+len(command.Set) > 0 {
 		decided, err := submit[[]controller.AlterScramAnswer](s, command, 0)
-		for user, refused := range answers {
-			if refused == nil {
-				answers[user] = err
+		for user, rejected := range results {
+			if rejected == nil {
+				results[user] = err
 			}
 		}
 		for _, a := range decided {
-			answers[a.Name] = a.Err
+			results[a.Name] = a.Err
 		}
 	}
 	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
-	for _, user := range slices.Sorted(maps.Keys(answers)) {
+	for _, user := range slices.Sorted(maps.Keys(results)) {
 		result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
-		result.User, result.ErrorCode, result.ErrorMessage = user, kafkaproto.Code(answers[user]), kafkaproto.Message(answers[user])
+		result.User, result.ErrorCode, result.ErrorMessage = user, kafkaproto.Code(results[user]), kafkaproto.Message(results[user])
 		resp.Results = append(resp.Results, result)
 	}
 	r.reply(resp)
 }
 
-// readAlterScram reads the changes to the users that are allowed.
+// readAlterScram builds the controller command from the changes that allowed accepts.
 func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(user controller.ScramUser, next *security.ScramCredential) bool) (c controller.AlterScramCredentials) {
 	for _, d := range req.Deletions {
 		if user := (controller.ScramUser{Name: d.Name, Mechanism: security.ScramMechanism(d.Mechanism)}); allowed(user, nil) {
@@ -73,9 +73,9 @@ func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(use
 	return c
 }
 
-// mayAlterCredentialsOf returns why the client may not change a user's credentials, or nil.
+// mayAlterCredentialsOf returns an error if the client may not change a user's credentials.
 func (r *request) mayAlterCredentialsOf(user string) error {
-	if err := r.authorize(alterCluster, theCluster); err != nil {
+	if err := r.authorize(alterCluster, clusterResource); err != nil {
 		return err
 	}
 	a := r.conn.s.authorizer

@@ -17,7 +17,7 @@ func scramUpsertion(user string, mechanism int8) kmsg.AlterUserSCRAMCredentialsR
 
 func alterScram(c *client, req *kmsg.AlterUserSCRAMCredentialsRequest) string {
 	out := ""
-	for _, r := range ask[*kmsg.AlterUserSCRAMCredentialsResponse](c, req).Results {
+	for _, r := range roundTrip[*kmsg.AlterUserSCRAMCredentialsResponse](c, req).Results {
 		out += fmt.Sprintf("%s:%d ", r.User, r.ErrorCode)
 	}
 	return out
@@ -43,7 +43,7 @@ func TestScramCredentialsAreKeptAndDescribed(t *testing.T) {
 			req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
 		}
 		var got []string
-		for _, r := range ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c, req).Results {
+		for _, r := range roundTrip[*kmsg.DescribeUserSCRAMCredentialsResponse](c, req).Results {
 			mechanisms := []int8{}
 			for _, info := range r.CredentialInfos {
 				mechanisms = append(mechanisms, info.Mechanism)
@@ -60,8 +60,8 @@ func TestOnlySuperusersChangeASuperusersCredentials(t *testing.T) {
 	b := withACLs(t)
 	root, alice := b.dialAs("root"), b.dialAs("alice")
 	create := at(3, kmsg.NewPtrCreateACLsRequest())
-	create.Creations = []kmsg.CreateACLsRequestCreation{newACL(kmsg.ACLResourceTypeCluster, theCluster, "User:alice", kmsg.ACLOperationAlter)}
-	ask[*kmsg.CreateACLsResponse](root, create)
+	create.Creations = []kmsg.CreateACLsRequestCreation{newACL(kmsg.ACLResourceTypeCluster, clusterResource, "User:alice", kmsg.ACLOperationAlter)}
+	roundTrip[*kmsg.CreateACLsResponse](root, create)
 	req := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{scramUpsertion("bob", 1), scramUpsertion("root", 1)}}
 	if got := alterScram(alice, req); got != fmt.Sprintf("bob:0 root:%d ", kafkaproto.ErrClusterAuthorizationFailed.Num) {
 		t.Errorf("alice: %s", got)

@@ -1,13 +1,13 @@
 package broker
 
-// DescribeQuorum (key 55): the leader, the epoch, the high watermark and the members of the metadata quorum (KIP-595)
+// DescribeQuorum (key 55): returns the leader, epoch, high watermark and members of the metadata quorum (KIP-595)
 //
-// Versions: 0-2. Times from 1 (KIP-836), directory ids and listeners from 2 (KIP-853).
+// Versions: 0-2. Timestamps (KIP-836) from 1, directory ids and listeners (KIP-853) from 2.
 //
 // Behaviour:
-//   - The only partition is __cluster_metadata-0. A request for anything else, or for more, gets UNKNOWN_TOPIC_OR_PARTITION for all
-//     that it names.
-//   - Offsets are indexes of the quorum's log. Of members other than the leader they are not known: -1.
+//   - The request must name exactly __cluster_metadata-0. Otherwise all its partitions get UNKNOWN_TOPIC_OR_PARTITION.
+//   - Offsets are indexes in the quorum's Raft log. An offset that is not known for a member other than the leader is
+//     -1.
 
 import (
 	"net"
@@ -26,14 +26,14 @@ func handleDescribeQuorum(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	resp.ErrorMessage = kmsg.StringPtr("")
 	resp.Topics, resp.Nodes = []kmsg.DescribeQuorumResponseTopic{}, []kmsg.DescribeQuorumResponseNode{}
-	if !asksForMetadata(req) {
-		refuseQuorum(req, resp, kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition."))
+	if !namesMetadataPartition(req) {
+		failQuorumPartitions(req, resp, kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition."))
 		r.reply(resp)
 		return
 	}
 	state, err := s.quorum.Describe()
 	if err != nil {
-		refuseQuorum(req, resp, err)
+		failQuorumPartitions(req, resp, err)
 		r.reply(resp)
 		return
 	}
@@ -48,19 +48,19 @@ func handleDescribeQuorum(s *Server, r *request) {
 	r.reply(resp)
 }
 
-func asksForMetadata(req *kmsg.DescribeQuorumRequest) bool {
+func namesMetadataPartition(req *kmsg.DescribeQuorumRequest) bool {
 	return len(req.Topics) == 1 && req.Topics[0].Topic == kafkaproto.MetadataTopic &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
 }
 
-// refuseQuorum answers for each partition that was asked for.
-func refuseQuorum(req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse, err error) {
+// failQuorumPartitions adds an entry with err for each requested partition.
+func failQuorumPartitions(req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse, err error) {
 	for i := range req.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		for _, asked := range req.Topics[i].Partitions {
+		for _, requested := range req.Topics[i].Partitions {
 			p := kmsg.NewDescribeQuorumResponseTopicPartition()
-			p.Partition, p.ErrorCode, p.ErrorMessage = asked.Partition, kafkaproto.Code(err), kafkaproto.Message(err)
+			p.Partition, p.ErrorCode, p.ErrorMessage = requested.Partition, kafkaproto.Code(err), kafkaproto.Message(err)
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
@@ -85,7 +85,7 @@ func millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// controllerListener is the name of the listener at which other members reach this one.
+// controllerListener returns the name of the listener that quorum members use to reach this node.
 func controllerListener(c *config.Config) string {
 	if names := c.List("controller.listener.names"); len(names) > 0 {
 		return names[0]
@@ -93,7 +93,7 @@ func controllerListener(c *config.Config) string {
 	return "CONTROLLER"
 }
 
-// quorumNodes lists where the voters can be reached by other members.
+// quorumNodes returns the voters' controller endpoints.
 func (s *Server) quorumNodes(voters []controller.QuorumMember) []kmsg.DescribeQuorumResponseNode {
 	name := controllerListener(s.config)
 	out := make([]kmsg.DescribeQuorumResponseNode, 0, len(voters))

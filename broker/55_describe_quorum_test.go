@@ -14,8 +14,8 @@ import (
 func (q *testQuorum) Describe() (controller.QuorumState, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.refuse != nil {
-		if err := q.refuse(nil); err != nil {
+	if q.reject != nil {
+		if err := q.reject(nil); err != nil {
 			return controller.QuorumState{}, err
 		}
 	}
@@ -44,10 +44,10 @@ func quorumRequest(version int16, topic string, partitions ...int32) *kmsg.Descr
 	return req
 }
 
-func TestDescribeQuorumTellsWhoLeadsAndHowFarEveryoneIs(t *testing.T) {
+func TestDescribeQuorumReportsLeaderAndOffsets(t *testing.T) {
 	c := startServer(t, nil).dial()
 	for version := range int16(3) {
-		resp := ask[*kmsg.DescribeQuorumResponse](c, quorumRequest(version, "__cluster_metadata", 0))
+		resp := roundTrip[*kmsg.DescribeQuorumResponse](c, quorumRequest(version, "__cluster_metadata", 0))
 		p := resp.Topics[0].Partitions[0]
 		if resp.ErrorCode != 0 || p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != 7 || p.HighWatermark != 41 || len(p.Observers) != 1 {
 			t.Fatalf("v%d: %+v", version, resp)
@@ -77,7 +77,7 @@ func TestDescribeQuorumKnowsNoOtherPartition(t *testing.T) {
 	for _, req := range []*kmsg.DescribeQuorumRequest{
 		quorumRequest(2, "__cluster_metadata", 1), quorumRequest(2, "other", 0), quorumRequest(2, "__cluster_metadata", 0, 1),
 	} {
-		resp := ask[*kmsg.DescribeQuorumResponse](c, req)
+		resp := roundTrip[*kmsg.DescribeQuorumResponse](c, req)
 		for _, p := range resp.Topics[0].Partitions {
 			mustBeCode(t, resp.Topics[0].Topic, p.ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 		}
@@ -87,9 +87,9 @@ func TestDescribeQuorumKnowsNoOtherPartition(t *testing.T) {
 	}
 }
 
-func TestDescribeQuorumOfAFollowerSaysSo(t *testing.T) {
+func TestDescribeQuorumOnFollowerFails(t *testing.T) {
 	b := startBroker(t)
-	b.quorum.refuse = func(controller.Command) error { return kafkaproto.ErrNotLeaderOrFollower }
-	resp := ask[*kmsg.DescribeQuorumResponse](b.dial(), quorumRequest(1, "__cluster_metadata", 0))
+	b.quorum.reject = func(controller.Command) error { return kafkaproto.ErrNotLeaderOrFollower }
+	resp := roundTrip[*kmsg.DescribeQuorumResponse](b.dial(), quorumRequest(1, "__cluster_metadata", 0))
 	mustBeCode(t, "metadata", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
 }

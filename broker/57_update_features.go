@@ -1,11 +1,13 @@
 package broker
 
-// UpdateFeatures (key 57, versions 0-2): sets the levels of finalized features (KIP-584), all of the request or none. The active
-// controller decides (controller/features_update.go).
+// UpdateFeatures (key 57): sets finalized feature levels (KIP-584)
 //
-//   - Versions 0 and 1 answer with a row for each feature as well, but not where the request failed.
-//   - Version 0 can't lower a level: Kafka 4 ignores its allowDowngrade.
-//   - From version 1 on the upgrade type says whether a lower level is meant, and validateOnly changes nothing.
+// Versions: 0-2. The upgrade type, which allows a downgrade, and validateOnly from 1.
+//
+// Behaviour:
+//   - The active controller applies all updates of a request or none (controller/features_update.go).
+//   - In versions 0-1, a successful response also has an entry for each feature.
+//   - Version 0 cannot downgrade, because its allowDowngrade field is ignored, as in Kafka 4.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,9 +32,9 @@ func handleUpdateFeatures(s *Server, r *request) {
 	}
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	for i := range req.FeatureUpdates {
-		row := kmsg.NewUpdateFeaturesResponseResult()
-		row.Feature, row.ErrorMessage = req.FeatureUpdates[i].Feature, kmsg.StringPtr("NONE") // Kafka's text for no error
-		resp.Results = append(resp.Results, row)
+		entry := kmsg.NewUpdateFeaturesResponseResult()
+		entry.Feature, entry.ErrorMessage = req.FeatureUpdates[i].Feature, kmsg.StringPtr("NONE") // Kafka's text for no error
+		resp.Results = append(resp.Results, entry)
 	}
 	r.reply(resp)
 }

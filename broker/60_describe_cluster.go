@@ -1,13 +1,14 @@
 package broker
 
-// DescribeCluster (key 60): the cluster's id, its brokers on the client's listener, and the controller (KIP-700)
+// DescribeCluster (key 60): returns the cluster id, the controller, and the brokers on the client's listener (KIP-700)
 //
-// Versions: 0-2. The endpoint type (KIP-919) from 1, fenced brokers (KIP-1073) from 2 if the request asks for them.
+// Versions: 0-2. The endpoint type (KIP-919) from 1, fenced brokers on request (KIP-1073) from 2.
 //
 // Behaviour:
-//   - Endpoint type 1 is brokers. Type 2 is controllers, which a client's listener can't reach: MISMATCHED_ENDPOINT_TYPE. Any other is
-//     UNSUPPORTED_ENDPOINT_TYPE. On the controllers' listener it is the other way round (controller_server.go).
-//   - With a private tagged field it is a request about links, health or replica consistency (extensions.go).
+//   - A broker listener serves endpoint type 1 (brokers), and returns MISMATCHED_ENDPOINT_TYPE for type 2
+//     (controllers). The controller listener does the opposite (controller_server.go). Other types get
+//     UNSUPPORTED_ENDPOINT_TYPE.
+//   - Private tagged fields carry requests about links, health or replica consistency (extensions.go).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,7 +45,7 @@ func handleDescribeCluster(s *Server, r *request) {
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = r.operationsOnCluster()
 	}
-	for b := range t.named() {
+	for b := range t.advertised() {
 		address, ok := t.address(b)
 		if !ok || b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
 			continue

@@ -1,11 +1,11 @@
 package broker
 
-// DescribeProducers (key 61): returns the active producers of a partition (KIP-664)
+// DescribeProducers (key 61): returns the active producers of partitions (KIP-664)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - Each has its last sequence, and the start of the transaction that it has open.
+//   - Each producer is listed with its last sequence number, and the start offset of its open transaction.
 //   - Idle producers are listed until they expire (producer.id.expiration.ms).
 
 import (
@@ -48,11 +48,11 @@ func (s *Server) describeProducers(r *request, image *controller.Image, topic st
 	if !ok {
 		return kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition.")
 	}
-	here, err := s.partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(p.Partition)})
+	replica, err := s.partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(p.Partition)})
 	if err != nil {
 		return err
 	}
-	producers, err := here.Producers()
+	producers, err := replica.Producers()
 	if err != nil {
 		return err
 	}

@@ -22,15 +22,15 @@ func TestDescribeProducersListsIdleOnesAndOpenTransactions(t *testing.T) {
 	c := b.dial()
 	c.mustProduce("t", 0, "nobody's")
 	idempotent := buildBatch(func(k *kafkaproto.Builder) { k.ProducerID, k.ProducerEpoch, k.BaseSequence = 900, 3, 4 }, "a", "b", "c")
-	mustBeCode(t, "idempotent", ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, idempotent)).Topics[0].Partitions[0].ErrorCode, nil)
+	mustBeCode(t, "idempotent", roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, idempotent)).Topics[0].Partitions[0].ErrorCode, nil)
 	transactional := produceRequest("t", 0, buildBatch(func(k *kafkaproto.Builder) {
 		k.ProducerID, k.ProducerEpoch, k.BaseSequence, k.Transactional = 901, 0, 0, true
 	}, "d"))
 	id := "txn"
 	transactional.TransactionID = &id
-	mustBeCode(t, "transactional", ask[*kmsg.ProduceResponse](c, transactional).Topics[0].Partitions[0].ErrorCode, nil)
+	mustBeCode(t, "transactional", roundTrip[*kmsg.ProduceResponse](c, transactional).Topics[0].Partitions[0].ErrorCode, nil)
 
-	resp := ask[*kmsg.DescribeProducersResponse](c, producersRequest("t", 0, 1)).Topics[0].Partitions
+	resp := roundTrip[*kmsg.DescribeProducersResponse](c, producersRequest("t", 0, 1)).Topics[0].Partitions
 	if len(resp[0].ActiveProducers) != 2 || len(resp[1].ActiveProducers) != 0 {
 		t.Fatalf("%+v", resp)
 	}
@@ -44,13 +44,13 @@ func TestDescribeProducersListsIdleOnesAndOpenTransactions(t *testing.T) {
 	}
 }
 
-func TestDescribeProducersNamesWhatIsNotThere(t *testing.T) {
+func TestDescribeProducersOfUnknownPartitions(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
-	p := ask[*kmsg.DescribeProducersResponse](c, producersRequest("t", 0, 7)).Topics[0].Partitions
+	p := roundTrip[*kmsg.DescribeProducersResponse](c, producersRequest("t", 0, 7)).Topics[0].Partitions
 	mustBeCode(t, "t-0", p[0].ErrorCode, nil)
 	mustBeCode(t, "t-7", p[1].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
-	p = ask[*kmsg.DescribeProducersResponse](c, producersRequest("none", 0)).Topics[0].Partitions
+	p = roundTrip[*kmsg.DescribeProducersResponse](c, producersRequest("none", 0)).Topics[0].Partitions
 	mustBeCode(t, "none-0", p[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 }

@@ -1,10 +1,15 @@
 package broker
 
-// UnregisterBroker (key 64, version 0): unregisters a decommissioned broker. The active controller decides (controller/brokers.go).
+// UnregisterBroker (key 64): unregisters a decommissioned broker through the active controller (controller/brokers.go)
 //
-//   - A broker that is alive is rejected with INVALID_REQUEST. Kafka unregisters it, and leaves it in its partitions' replica lists.
-//   - Its id stays in the replicas of its partitions, as in Kafka: move them before, or it shows as a missing replica.
-//   - If it is stopped and not a voter, it is also removed from the metadata quorum. A broker that comes back registers again.
+// Versions: 0.
+//
+// Behaviour:
+//   - A live broker is rejected with INVALID_REQUEST. Kafka unregisters it, and leaves it in its partitions' replica
+//     lists.
+//   - As in Kafka, the broker's id stays in replica lists, where it shows as a missing replica. Reassign its partitions
+//     first.
+//   - A stopped broker that is not a voter is also removed from the metadata quorum. If it returns, it registers again.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

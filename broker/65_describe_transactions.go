@@ -1,11 +1,11 @@
 package broker
 
-// DescribeTransactions (key 65): the state of transactional ids, from their coordinator (KIP-664)
+// DescribeTransactions (key 65): returns the state of transactional ids from their coordinator (KIP-664)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - Each id has its own error. An unknown one is TRANSACTIONAL_ID_NOT_FOUND.
+//   - Each id has its own error. An unknown id gets TRANSACTIONAL_ID_NOT_FOUND.
 //   - Topics that the client may not describe are omitted.
 
 import (
@@ -19,7 +19,7 @@ func handleDescribeTransactions(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeTransactionsRequest)
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
 	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(req.TransactionalIDs))
-	answer := newMultiReply(r, resp, len(req.TransactionalIDs))
+	parts := newMultiReply(r, resp, len(req.TransactionalIDs))
 	for i, id := range req.TransactionalIDs {
 		out := &resp.TransactionStates[i]
 		out.Default()
@@ -30,18 +30,18 @@ func handleDescribeTransactions(s *Server, r *request) {
 		}
 		if err != nil {
 			out.ErrorCode = kafkaproto.Code(err)
-			answer.done()
+			parts.done()
 			continue
 		}
-		s.askTransaction(id, txns.Describe{TransactionalID: id}, func(value any, err error) {
-			d, err := answerOf[txns.Description](value, err)
+		s.submitToTransaction(id, txns.Describe{TransactionalID: id}, func(value any, err error) {
+			d, err := typedReply[txns.Description](value, err)
 			if out.ErrorCode = kafkaproto.Code(err); err == nil {
 				r.describeTransaction(out, &d)
 			}
-			answer.done()
+			parts.done()
 		})
 	}
-	answer.done()
+	parts.done()
 }
 
 func (r *request) describeTransaction(out *kmsg.DescribeTransactionsResponseTransactionState, d *txns.Description) {

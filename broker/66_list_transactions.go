@@ -1,13 +1,13 @@
 package broker
 
-// ListTransactions (key 66): the transactional ids that this broker coordinates (KIP-664)
+// ListTransactions (key 66): lists the transactional ids that this broker coordinates (KIP-664)
 //
-// Versions: 0-2. A filter by duration (KIP-994) from 1, by a pattern of the id (KIP-1152) from 2.
+// Versions: 0-2. A duration filter (KIP-994) from 1, an id pattern (KIP-1152) from 2.
 //
 // Behaviour:
 //   - Unknown state filters are listed in the response, and match nothing.
-//   - The pattern is a regular expression of RE2 for the whole id. One that can't be read is INVALID_REGULAR_EXPRESSION, as is one
-//     that exceeds regex.Names or maxMatchCost.
+//   - The pattern is an RE2 regular expression that must match the whole id. It gets INVALID_REGULAR_EXPRESSION if it
+//     is malformed, or exceeds the limits of regex.Names or maxMatchCost.
 //   - Ids that the client may not describe are omitted.
 
 import (
@@ -64,7 +64,7 @@ func handleListTransactions(s *Server, r *request) {
 
 // listTransactions waits for all coordinators. The caller applies the expensive filters, which must not delay a coordinator.
 func (s *Server) listTransactions(r *request, input txns.List) (all []txns.Description, _ error) {
-	if _, ok := s.txns.Partitions(); !ok { // the topic does not exist, so no transactional id does
+	if _, ok := s.txns.Partitions(); !ok { // without __transaction_state there are no transactional ids
 		return nil, nil
 	}
 	var values []any
@@ -82,7 +82,7 @@ func (s *Server) listTransactions(r *request, input txns.List) (all []txns.Descr
 		return nil, kafkaproto.ErrCoordinatorNotAvailable
 	}
 	for _, v := range values {
-		listed, err := answerOf[[]txns.Description](v, nil)
+		listed, err := typedReply[[]txns.Description](v, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -1,14 +1,17 @@
 package broker
 
-// ConsumerGroupHeartbeat (key 68): reports a member's subscription and owned partitions, and returns its assignment (KIP-848)
+// ConsumerGroupHeartbeat (key 68): reports a member's subscription and owned partitions, and returns its assignment
+// (KIP-848)
 //
-// Versions: 0-1. Subscriptions by regular expression from 1 on, where members choose their ids themselves.
+// Versions: 0-1. From 1 on, members can subscribe by regular expression, and generate their own member ids.
 //
 // Behaviour:
-//   - A member joins with epoch 0, and leaves with -1; a static member leaves temporarily with -2.
-//   - Null fields are unchanged. Topics that the member may not describe are TOPIC_AUTHORIZATION_FAILED; those that a regular expression
-//     finds are omitted.
-//   - If the cluster has group.version 0, or group.coordinator.rebalance.protocols lacks "consumer", the response is UNSUPPORTED_VERSION.
+//   - A member joins with epoch 0, and leaves with -1. A static member leaves temporarily with -2.
+//   - A null field means that its value is unchanged.
+//   - Subscribing to a topic that the member may not describe fails with TOPIC_AUTHORIZATION_FAILED. A regular
+//     expression skips such topics.
+//   - The request gets UNSUPPORTED_VERSION if group.version is 0, or if group.coordinator.rebalance.protocols lacks
+//     "consumer".
 
 import (
 	"encoding/base64"
@@ -41,18 +44,18 @@ func handleConsumerGroupHeartbeat(s *Server, r *request) {
 		r.fail(err)
 		return
 	}
-	s.askGroup(req.Group, consumerHeartbeat(s, r, req), func(value any, err error) {
-		answer, err := answerOf[*consumer.HeartbeatAnswer](value, err)
+	s.submitToGroup(req.Group, consumerHeartbeat(s, r, req), func(value any, err error) {
+		result, err := typedReply[*consumer.HeartbeatAnswer](value, err)
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 			r.reply(resp)
 			return
 		}
-		resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &answer.MemberID, answer.Epoch, int32(answer.Interval.Milliseconds())
-		if answer.IsAssigned {
-			resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: make([]kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic, len(answer.Assigned))}
-			for i, t := range answer.Assigned {
+		resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &result.MemberID, result.Epoch, int32(result.Interval.Milliseconds())
+		if result.IsAssigned {
+			resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: make([]kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic, len(result.Assigned))}
+			for i, t := range result.Assigned {
 				resp.Assignment.Topics[i] = kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: t.Topic, Partitions: t.Partitions}
 			}
 		}
@@ -60,17 +63,18 @@ func handleConsumerGroupHeartbeat(s *Server, r *request) {
 	})
 }
 
-// servesConsumerGroups tells whether groups may speak the consumer protocol.
+// servesConsumerGroups reports whether the consumer rebalance protocol (KIP-848) is enabled.
 func servesConsumerGroups(s *Server) bool {
 	return s.servesProtocol(controller.GroupVersion, "consumer")
 }
 
-// servesProtocol tells whether the cluster has the feature that a protocol of groups needs, and this broker is to serve it.
+// servesProtocol reports whether a rebalance protocol is enabled, both by its cluster feature and in this broker's
+// configuration.
 func (s *Server) servesProtocol(feature, protocol string) bool {
 	return s.quorum.Image().Features()[feature] >= 1 && slices.Contains(s.config.List("group.coordinator.rebalance.protocols"), protocol)
 }
 
-// consumerHeartbeat makes the coordinator's input.
+// consumerHeartbeat builds the coordinator's input.
 func consumerHeartbeat(s *Server, r *request, req *kmsg.ConsumerGroupHeartbeatRequest) consumer.Heartbeat {
 	in := consumer.Heartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
@@ -83,14 +87,15 @@ func consumerHeartbeat(s *Server, r *request, req *kmsg.ConsumerGroupHeartbeatRe
 	for _, t := range req.Topics {
 		in.Owned = append(in.Owned, assign.TopicPartitions{Topic: t.TopicID, Partitions: t.Partitions})
 	}
-	// Clients send their expression only once, but any heartbeat may refresh it. The search can outlive the request.
+	// A client sends its regular expression only once, but any heartbeat may trigger a re-evaluation, so each one
+	// supplies the ACL check. The evaluation can outlive the request.
 	if subject := r.subject; s.authorizer != nil && r.principal.Type != nodes.PrincipalType {
 		in.MayDescribe = func(topic string) bool { return s.authorizer.allows(subject, describeTopic, topic) }
 	}
 	return in
 }
 
-// randomID is an id as Kafka makes them: 16 random bytes in base64url, of which the first character is no dash.
+// randomID generates an id in Kafka's format: a random UUID in base64url that does not start with a dash.
 func randomID(rand env.Rand) string {
 	var id [16]byte
 	for {

@@ -1,12 +1,12 @@
 package broker
 
-// ConsumerGroupDescribe (key 69): the state and the members of consumer groups (KIP-848)
+// ConsumerGroupDescribe (key 69): returns the state and members of consumer groups (KIP-848)
 //
-// Versions: 0-1. Whether a member speaks the classic protocol (KIP-1099) from 1 on.
+// Versions: 0-1. The member type, classic or consumer (KIP-1099), from 1.
 //
 // Behaviour:
-//   - Each group has its own error. One that does not exist, or is a classic one, is GROUP_ID_NOT_FOUND.
-//   - A group with a topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
+//   - Each group has its own error. An unknown or classic group gets GROUP_ID_NOT_FOUND.
+//   - A group with a topic that the client may not describe gets TOPIC_AUTHORIZATION_FAILED.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,8 +33,8 @@ func handleConsumerGroupDescribe(s *Server, r *request) {
 			g.done()
 			continue
 		}
-		s.askGroup(group, consumer.DescribeGroup{Group: group}, func(value any, err error) {
-			d, err := answerOf[consumer.DescribedGroup](value, err)
+		s.submitToGroup(group, consumer.DescribeGroup{Group: group}, func(value any, err error) {
+			d, err := typedReply[consumer.DescribedGroup](value, err)
 			if err == nil && !r.maySee(&d) {
 				err = kafkaproto.ErrTopicAuthorizationFailed.With("The group has described topic(s) that the client is not authorized to describe.")
 			}
@@ -52,7 +52,7 @@ func handleConsumerGroupDescribe(s *Server, r *request) {
 	g.done()
 }
 
-// mayDescribeGroup refuses a group that the client may not see, and one without a name.
+// mayDescribeGroup returns an error if the client may not describe the group, or if the group id is empty.
 func (r *request) mayDescribeGroup(group string) error {
 	if err := r.authorize(describeGroup, group); err != nil || group != "" {
 		return err
@@ -60,7 +60,7 @@ func (r *request) mayDescribeGroup(group string) error {
 	return kafkaproto.ErrInvalidGroupID
 }
 
-// maySee tells whether the client may see all topics that members have or are to have.
+// maySee reports whether the client may describe all topics in the members' current and target assignments.
 func (r *request) maySee(d *consumer.DescribedGroup) bool {
 	for i := range d.Members {
 		for _, topics := range [][]consumer.DescribedTopic{d.Members[i].Assigned, d.Members[i].Target} {

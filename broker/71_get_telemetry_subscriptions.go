@@ -1,16 +1,16 @@
 package broker
 
-// GetTelemetrySubscriptions (key 71): which metrics a client is to push, and how often (KIP-714)
+// GetTelemetrySubscriptions (key 71): returns the metrics that a client should push, and the push interval (KIP-714)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - A client without an id gets one.
-//   - It gets the metrics of all subscriptions that match it, and the shortest of their intervals. Without any it has no metrics to push, and
-//     asks again after 5 minutes.
-//   - A client that asks again before the interval is over gets THROTTLING_QUOTA_EXCEEDED.
-//   - Apache Kafka serves keys 71 and 72 only where a plugin takes the metrics. Here /metrics of the admin listener has them, so they are
-//     served where there is one.
+//   - A client without an instance id is assigned one.
+//   - The client gets the metrics of all matching subscriptions, and the shortest of their intervals. If none matches,
+//     it pushes nothing and repeats the request after 5 minutes.
+//   - A client that repeats the request before the interval has passed gets THROTTLING_QUOTA_EXCEEDED.
+//   - Kafka serves keys 71 and 72 only if a plugin receives the metrics. StreamBus serves them if it has an admin
+//     listener, whose /metrics endpoint exposes them.
 //   - Clients push cumulative values, as Prometheus expects. Kafka requests deltas.
 
 import (
@@ -22,7 +22,7 @@ import (
 
 const keyGetTelemetrySubscriptions = 71
 
-// telemetryCodecs are the compressions of pushed metrics, in the order in which Kafka prefers them.
+// telemetryCodecs are the accepted compression types for pushed metrics, in Kafka's order of preference.
 var telemetryCodecs = []int8{
 	int8(kafkaproto.CodecZstd), int8(kafkaproto.CodecLZ4), int8(kafkaproto.CodecGzip), int8(kafkaproto.CodecSnappy),
 }
@@ -35,7 +35,7 @@ func handleGetTelemetrySubscriptions(s *Server, r *request) {
 	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
 	c, err := s.clientMetrics.Subscription(metricsRequest(r, id))
 	if err != nil {
-		s.refusedMetrics(err)
+		s.noteMetricsRejected(err)
 		resp.ErrorCode = kafkaproto.Code(err)
 		r.reply(resp)
 		return

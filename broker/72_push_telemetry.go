@@ -1,15 +1,17 @@
 package broker
 
-// PushTelemetry (key 72): metrics of a client (KIP-714)
+// PushTelemetry (key 72): receives a client's metrics (KIP-714)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - /metrics of the admin listener serves them until the client has been silent for three intervals, or a minute after its last push.
-//   - A client may push once in its interval, else it gets THROTTLING_QUOTA_EXCEEDED. Its terminating push may come at any time.
-//   - When its subscription has changed it gets UNKNOWN_SUBSCRIPTION_ID, and asks for the new one.
-//   - Metrics larger than telemetry.max.bytes are TELEMETRY_TOO_LARGE. Those that can't be read, or are larger after decompression, are
-//     INVALID_RECORD, after which Java clients push no more.
+//   - The admin listener's /metrics endpoint exposes them until the client has been silent for three intervals, or
+//     until a minute after its terminating push.
+//   - A client may push once per interval, and otherwise gets THROTTLING_QUOTA_EXCEEDED. Its terminating push is
+//     allowed at any time.
+//   - After its subscription has changed, it gets UNKNOWN_SUBSCRIPTION_ID and requests the new one.
+//   - A payload above telemetry.max.bytes gets TELEMETRY_TOO_LARGE. One that is malformed, or exceeds the limit after
+//     decompression, gets INVALID_RECORD, after which Java clients stop pushing.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +25,7 @@ const keyPushTelemetry = 72
 func handlePushTelemetry(s *Server, r *request) {
 	resp := kmsg.NewPtrPushTelemetryResponse()
 	if err := s.pushTelemetry(r, r.req.(*kmsg.PushTelemetryRequest)); err != nil {
-		s.refusedMetrics(err)
+		s.noteMetricsRejected(err)
 		resp.ErrorCode = kafkaproto.Code(err)
 	}
 	r.reply(resp)
@@ -58,8 +60,8 @@ func (s *Server) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) error
 	return nil
 }
 
-// refusedMetrics counts an error of GetTelemetrySubscriptions or PushTelemetry.
-func (s *Server) refusedMetrics(err error) {
+// noteMetricsRejected counts an error of GetTelemetrySubscriptions or PushTelemetry.
+func (s *Server) noteMetricsRejected(err error) {
 	if s.events.ClientMetricsRefused != nil {
 		s.events.ClientMetricsRefused(kafkaproto.Code(err))
 	}

@@ -1,12 +1,13 @@
 package broker
 
-// ListConfigResources (key 74): the names of the resources that have properties (KIP-1142)
+// ListConfigResources (key 74): lists the resources that have configs (KIP-1142)
 //
 // Versions: 0-1. Version 0 (ListClientMetricsResources, KIP-714) lists only client metrics subscriptions.
 //
 // Behaviour:
-//   - Topics, brokers and their loggers are always listed; groups and client metrics subscriptions if something is set on them.
-//   - A request without types gets all of them. An unknown type makes the request UNSUPPORTED_VERSION.
+//   - Topics, brokers and broker loggers are always listed. Groups and client metrics subscriptions are listed if they
+//     have a config set.
+//   - An empty type list selects all types. An unknown type fails the request with UNSUPPORTED_VERSION.
 
 import (
 	"iter"
@@ -69,7 +70,7 @@ func (t topology) configResources(kind kmsg.ConfigResourceType) iter.Seq[string]
 		}
 	}
 	return func(yield func(string) bool) {
-		for b := range t.named() {
+		for b := range t.advertised() {
 			if !b.Fenced && t.reachable(b) && !yield(strconv.Itoa(int(b.ID))) {
 				return
 			}

@@ -1,13 +1,14 @@
 package broker
 
-// DescribeTopicPartitions (key 75): partitions page by page, with the eligible leader replicas (KIP-966)
+// DescribeTopicPartitions (key 75): describes partitions in pages, including their eligible leader replicas (KIP-966)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - An empty list asks for all topics. Topics are answered in the order of their names.
-//   - A page has as many partitions as the request and max.request.partition.size.limit allow. The next page begins at the cursor.
-//   - A cursor must name one of the topics that are asked for.
+//   - An empty topic list selects all topics. Topics are returned in name order.
+//   - The request's limit and max.request.partition.size.limit bound the partitions per page. The next page starts at
+//     the returned cursor.
+//   - A cursor must name one of the requested topics.
 
 import (
 	"slices"
@@ -47,7 +48,7 @@ func handleDescribeTopicPartitions(s *Server, r *request) {
 	r.reply(page.resp)
 }
 
-// pageOfTopics is the topics from the cursor on, in order, each once.
+// pageOfTopics returns the sorted, distinct topic names from the cursor on.
 func pageOfTopics(image *controller.Image, req *kmsg.DescribeTopicPartitionsRequest) ([]string, error) {
 	first := ""
 	if req.Cursor != nil {
@@ -78,7 +79,7 @@ func pageOfTopics(image *controller.Image, req *kmsg.DescribeTopicPartitionsRequ
 	return names, nil
 }
 
-// topicPage is an answer that is being filled.
+// topicPage is a response under construction.
 type topicPage struct {
 	topology
 	r    *request
@@ -86,10 +87,11 @@ type topicPage struct {
 	left int // partitions that still fit
 }
 
-// add puts a topic's partitions into the page, from the given one on. False: the page is full, and the cursor is set.
+// add appends a topic's partitions to the page, starting with partition from. If the page is full, it sets the cursor
+// and returns false.
 func (p *topicPage) add(name string, from int32) bool {
 	if p.left == 0 {
-		p.cut(name, 0)
+		p.setCursor(name, 0)
 		return false
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -101,7 +103,7 @@ func (p *topicPage) add(name string, from int32) bool {
 	}
 	out.IsInternal = kafkaproto.InternalTopic(name)
 	out.AuthorizedOperations = p.r.operations(kmsg.ACLResourceTypeTopic, name, topicOperations)
-	t, err := findTopic(p.image, sessionKey{name: name})
+	t, err := findTopic(p.image, partitionKey{name: name})
 	if err != nil {
 		out.ErrorCode = kafkaproto.Code(whyMissing(name, nil))
 		p.resp.Topics = append(p.resp.Topics, out)
@@ -116,13 +118,13 @@ func (p *topicPage) add(name string, from int32) bool {
 	p.left -= end - first
 	p.resp.Topics = append(p.resp.Topics, out)
 	if end < len(t.Partitions) {
-		p.cut(name, int32(end))
+		p.setCursor(name, int32(end))
 		return false
 	}
 	return true
 }
 
-func (p *topicPage) cut(name string, partition int32) {
+func (p *topicPage) setCursor(name string, partition int32) {
 	next := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
 	next.Topic, next.Partition = name, partition
 	p.resp.NextCursor = &next
@@ -137,7 +139,7 @@ func (p *topicPage) partition(from *controller.Partition) kmsg.DescribeTopicPart
 	return out
 }
 
-// orEmpty makes an empty array of a null one: Kafka never answers null here.
+// orEmpty replaces nil with an empty slice, because Kafka never returns null in these fields.
 func orEmpty(ids []int32) []int32 {
 	if ids == nil {
 		return []int32{}

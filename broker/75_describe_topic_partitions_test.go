@@ -29,7 +29,7 @@ func TestDescribeTopicPartitionsGoesPageByPage(t *testing.T) {
 		var seen []string
 		req := describeRequest(limit)
 		for pages := 0; ; pages++ {
-			resp := ask[*kmsg.DescribeTopicPartitionsResponse](c, req)
+			resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, req)
 			count := 0
 			for _, topic := range resp.Topics {
 				for _, p := range topic.Partitions {
@@ -51,11 +51,11 @@ func TestDescribeTopicPartitionsGoesPageByPage(t *testing.T) {
 	}
 }
 
-func TestDescribeTopicPartitionsAnswersLikeMetadata(t *testing.T) {
+func TestDescribeTopicPartitionsMatchesMetadata(t *testing.T) {
 	b := startServer(t, nil, withConfig("max.request.partition.size.limit=3"))
 	topic := b.createTopic("topic", 2)
 	c := b.dial()
-	resp := ask[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(2000, "topic", "absent", "bad/name", "topic"))
+	resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(2000, "topic", "absent", "bad/name", "topic"))
 	if len(resp.Topics) != 3 || resp.NextCursor != nil {
 		t.Fatalf("%+v", resp)
 	}
@@ -69,7 +69,7 @@ func TestDescribeTopicPartitionsAnswersLikeMetadata(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	b.createTopic("wide", 9)
-	resp = ask[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(2000, "wide"))
+	resp = roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(2000, "wide"))
 	if len(resp.Topics[0].Partitions) != 3 || resp.NextCursor == nil || resp.NextCursor.Partition != 3 {
 		t.Errorf("the broker's own limit does not hold: %+v", resp)
 	}
@@ -81,15 +81,15 @@ func TestDescribeTopicPartitionsCursorMustFit(t *testing.T) {
 	c := b.dial()
 	req := describeRequest(10, "topic")
 	req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "other"}
-	refused := ask[*kmsg.DescribeTopicPartitionsResponse](c, req).Topics[0]
-	mustBeCode(t, "cursor of another topic", refused.ErrorCode, kafkaproto.ErrInvalidRequest)
-	if refused.Topic == nil || *refused.Topic != "topic" {
-		t.Errorf("%+v", refused)
+	rejected := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, req).Topics[0]
+	mustBeCode(t, "cursor of another topic", rejected.ErrorCode, kafkaproto.ErrInvalidRequest)
+	if rejected.Topic == nil || *rejected.Topic != "topic" {
+		t.Errorf("%+v", rejected)
 	}
 	req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "topic", Partition: -1}
-	mustBeCode(t, "negative partition", ask[*kmsg.DescribeTopicPartitionsResponse](c, req).Topics[0].ErrorCode, kafkaproto.ErrInvalidRequest)
+	mustBeCode(t, "negative partition", roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, req).Topics[0].ErrorCode, kafkaproto.ErrInvalidRequest)
 	req.Cursor.Partition = 7
-	if resp := ask[*kmsg.DescribeTopicPartitionsResponse](c, req); len(resp.Topics[0].Partitions) != 0 || resp.NextCursor != nil {
+	if resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, req); len(resp.Topics[0].Partitions) != 0 || resp.NextCursor != nil {
 		t.Errorf("a cursor behind the end: %+v", resp)
 	}
 }

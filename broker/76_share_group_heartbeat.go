@@ -2,12 +2,12 @@ package broker
 
 // ShareGroupHeartbeat (key 76): reports a share group member's subscription, and returns its assignment (KIP-932)
 //
-// Versions: 1. Version 0 was a preview, which Kafka has dropped, too.
+// Versions: 1. Version 0 was a preview, which Kafka has removed too.
 //
 // Behaviour:
-//   - A member joins with epoch 0, and leaves with -1. Members choose their ids themselves.
-//   - Topics that the member may not describe are TOPIC_AUTHORIZATION_FAILED.
-//   - If the cluster has share.version 0, all requests of share groups are UNSUPPORTED_VERSION.
+//   - A member joins with epoch 0, and leaves with -1. Members generate their own ids.
+//   - Subscribing to a topic that the member may not describe fails with TOPIC_AUTHORIZATION_FAILED.
+//   - If share.version is 0, all share group requests get UNSUPPORTED_VERSION.
 
 import (
 	"reflect"
@@ -43,18 +43,18 @@ func handleShareGroupHeartbeat(server *Server, r *request) {
 		Group: req.GroupID, MemberID: req.MemberID, Epoch: req.MemberEpoch, Rack: req.RackID,
 		ClientID: textOf(r.header.ClientID), ClientHost: memberHost(r.conn.ip), Topics: req.SubscribedTopicNames,
 	}
-	s.askGroup(req.GroupID, in, func(value any, err error) {
-		answer, err := answerOf[*share.HeartbeatAnswer](value, err)
+	s.submitToGroup(req.GroupID, in, func(value any, err error) {
+		result, err := typedReply[*share.HeartbeatAnswer](value, err)
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 			r.reply(resp)
 			return
 		}
-		resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &answer.MemberID, answer.Epoch, int32(answer.Interval.Milliseconds())
-		if answer.IsAssigned {
-			resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{TopicPartitions: make([]kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition, len(answer.Assigned))}
-			for i, t := range answer.Assigned {
+		resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &result.MemberID, result.Epoch, int32(result.Interval.Milliseconds())
+		if result.IsAssigned {
+			resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{TopicPartitions: make([]kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition, len(result.Assigned))}
+			for i, t := range result.Assigned {
 				resp.Assignment.TopicPartitions[i] = kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: t.Topic, Partitions: t.Partitions}
 			}
 		}
@@ -62,13 +62,13 @@ func handleShareGroupHeartbeat(server *Server, r *request) {
 	})
 }
 
-// servesShareGroups tells whether the cluster has share groups.
-func (s *sharing) servesShareGroups() bool {
+// servesShareGroups reports whether share groups are enabled in the cluster.
+func (s *shareServer) servesShareGroups() bool {
 	return s.quorum.Image().Features()[controller.ShareVersion] >= 1
 }
 
-// refuse answers a whole request with an error. As in Kafka, the answer names no topics.
-func (s *sharing) refuse(r *request, err error) {
+// reject fails a request with a top-level error. As in Kafka, the response lists no topics.
+func (s *shareServer) reject(r *request, err error) {
 	resp := r.req.ResponseKind()
 	setError(reflect.ValueOf(resp).Elem(), err)
 	r.reply(resp)
@@ -83,7 +83,7 @@ var shareErrors = map[*kafkaproto.Error]string{
 	kafkaproto.ErrGroupAuthorizationFailed: "Group authorization failed.",
 }
 
-// withText gives an error a message, which the answers to admin clients have.
+// withText adds Kafka's default message to an error without one, for responses to admin clients.
 func withText(err error) error {
 	if known := kafkaproto.ErrorForCode(kafkaproto.Code(err)); err != nil && kafkaproto.Message(err) == nil && shareErrors[known] != "" {
 		return known.With("%s", shareErrors[known])
@@ -91,11 +91,12 @@ func withText(err error) error {
 	return err
 }
 
-// longestMember is the length of a UUID as text.
-const longestMember = 36
+// maxMemberIDLength is the length of a UUID in text form.
+const maxMemberIDLength = 36
 
-// checkShareMember checks what all requests of members have: a group that the client may read, and an id.
-func (s *sharing) checkShareMember(r *request, group, member *string) error {
+// checkShareMember makes the checks common to all member requests: share groups are enabled, the client has READ on the
+// group, and the member id is valid.
+func (s *shareServer) checkShareMember(r *request, group, member *string) error {
 	if !s.servesShareGroups() {
 		return kafkaproto.ErrUnsupportedVersion
 	}
@@ -105,9 +106,9 @@ func (s *sharing) checkShareMember(r *request, group, member *string) error {
 	if err := r.authorize(readGroup, *group); err != nil {
 		return err
 	}
-	if member == nil || *member == "" || len(*member) > longestMember && len([]rune(*member)) > longestMember {
+	if member == nil || *member == "" || len(*member) > maxMemberIDLength && len([]rune(*member)) > maxMemberIDLength {
 		return kafkaproto.ErrInvalidRequest
 	}
-	*group, *member = strings.Clone(*group), strings.Clone(*member) // they stay longer than the request's frame
+	*group, *member = strings.Clone(*group), strings.Clone(*member) // they outlive the request's frame
 	return nil
 }

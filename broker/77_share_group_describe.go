@@ -1,12 +1,12 @@
 package broker
 
-// ShareGroupDescribe (key 77): the state and the members of share groups (KIP-932)
+// ShareGroupDescribe (key 77): returns the state and members of share groups (KIP-932)
 //
 // Versions: 1.
 //
 // Behaviour:
-//   - Each group has its own error. One that does not exist, or is of another type, is GROUP_ID_NOT_FOUND.
-//   - A group with a topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
+//   - Each group has its own error. An unknown group, or one of another type, gets GROUP_ID_NOT_FOUND.
+//   - A group with a topic that the client may not describe gets TOPIC_AUTHORIZATION_FAILED.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,8 +34,8 @@ func handleShareGroupDescribe(server *Server, r *request) {
 			g.done()
 			continue
 		}
-		s.askGroup(group, share.DescribeGroup{Group: group}, func(value any, err error) {
-			d, err := answerOf[share.DescribedGroup](value, err)
+		s.submitToGroup(group, share.DescribeGroup{Group: group}, func(value any, err error) {
+			d, err := typedReply[share.DescribedGroup](value, err)
 			if err == nil && !r.maySeeShares(&d) {
 				err = kafkaproto.ErrTopicAuthorizationFailed.With("The group has described topic(s) that the client is not authorized to describe.")
 			}

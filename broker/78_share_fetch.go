@@ -2,14 +2,16 @@ package broker
 
 // ShareFetch (key 78): acquires records for a share group member, and applies its acknowledgements (KIP-932)
 //
-// Versions: 1-2. Renewed locks (KIP-1222), and exact numbers of records (KIP-1206), from 2 on.
+// Versions: 1-2. Lock renewal (KIP-1222) and exact record limits (KIP-1206) from 2.
 //
 // Behaviour:
-//   - Records are sent from the log as they are. The response lists the acquired ranges separately.
-//   - The response waits until there are records, for max.wait.ms at most, and until the acknowledgements are persisted.
-//   - A request that renews locks gets no records. The renewal would be of little use if the member waited for them.
-//   - A member has a session on each node. When the session or its connection ends, its records are released.
-//   - If there are too many sessions, the member is told so after max.wait.ms.
+//   - Batches are sent from the log unchanged. The response lists the acquired offset ranges separately.
+//   - The response is delayed until records are available or max.wait.ms has passed, and until the acknowledgements are
+//     persisted.
+//   - A request that renews locks acquires no records, because waiting for them would defeat the renewal.
+//   - A member has one session per node. When the session or its connection ends, the member's acquired records are
+//     released.
+//   - At the session limit, the member gets SHARE_SESSION_LIMIT_REACHED after max.wait.ms.
 
 import (
 	"slices"
@@ -28,15 +30,15 @@ func handleShareFetch(server *Server, r *request) {
 	req := r.req.(*kmsg.ShareFetchRequest)
 	err := s.checkShareMember(r, req.GroupID, req.MemberID)
 	if err == nil && req.IsRenewAck && (req.MaxBytes != 0 || req.MinBytes != 0 || req.MaxRecords != 0 || req.MaxWaitMillis != 0) {
-		err = kafkaproto.ErrInvalidRequest // it renews locks, and wants records
+		err = kafkaproto.ErrInvalidRequest // a renewal must not also request records
 	}
 	if err != nil {
-		s.refuse(r, err)
+		s.reject(r, err)
 		return
 	}
 	f := &shareFetch{
-		s: s, r: r, image: s.quorum.Image(), records: int(req.MaxRecords), size: int(req.BatchSize), exact: req.Version >= 2 && req.ShareAcquireMode == 1,
-		maxBytes: r.fetchLimit(min(s.limits.fetchBytes, int(max(req.MaxBytes, 0)))), wait: time.Duration(max(req.MaxWaitMillis, 0)) * time.Millisecond,
+		s: s, r: r, image: s.quorum.Image(), maxRecords: int(req.MaxRecords), batchSize: int(req.BatchSize), exact: req.Version >= 2 && req.ShareAcquireMode == 1,
+		maxBytes: r.fetchLimit(min(s.limits.fetchBytes, int(max(req.MaxBytes, 0)))), maxWait: time.Duration(max(req.MaxWaitMillis, 0)) * time.Millisecond,
 	}
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
 	named, acks := f.partitionsOf(req)
@@ -45,16 +47,16 @@ func handleShareFetch(server *Server, r *request) {
 	case epoch == firstShareEpoch && len(acks) > 0:
 		err = kafkaproto.ErrInvalidRequest
 	case epoch == firstShareEpoch:
-		var room bool
-		if f.session, room = s.begin(r.conn, key); !room {
-			f.refuse()
+		var opened bool
+		if f.session, opened = s.begin(r.conn, key); !opened {
+			f.rejectSessionLimit()
 			return
 		}
 	default:
 		f.session, err = s.next(r.conn, key, epoch)
 	}
 	if err != nil {
-		s.refuse(r, err)
+		s.reject(r, err)
 		return
 	}
 	f.first, f.last = req.ShareSessionEpoch == firstShareEpoch, req.ShareSessionEpoch == lastShareEpoch
@@ -62,33 +64,33 @@ func handleShareFetch(server *Server, r *request) {
 		var fits bool
 		if f.partitions, fits = s.update(f.session, named, forgotten(req)); !fits {
 			s.end(f.session)
-			f.refuse()
+			f.rejectSessionLimit()
 			return
 		}
 	}
 	if f.last || req.IsRenewAck {
 		f.partitions = nil
 	}
-	if !s.memory.mayDelay(r, int64(len(f.partitions))*elementCost) { // each waiting request has a copy of the session
-		f.wait = 0
+	if !s.memory.mayDelay(r, int64(len(f.partitions))*elementCost) { // each delayed request holds a copy of the session's partitions
+		f.maxWait = 0
 	}
 	r.releaseFrame()
 	f.acks = s.acknowledge(r, f.image, f.session, acks, ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}, f.partDone)
 	f.begin()
 }
 
-// partitionsOf returns the partitions that a request names, and its answers for records.
-func (f *shareFetch) partitionsOf(req *kmsg.ShareFetchRequest) (named []sessionKey, acks []shareAck) {
+// partitionsOf returns a request's partitions and acknowledgements.
+func (f *shareFetch) partitionsOf(req *kmsg.ShareFetchRequest) (named []partitionKey, acks []shareAck) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			key := sessionKey{byID: true, id: t.TopicID, partition: p.Partition}
+			key := partitionKey{byID: true, id: t.TopicID, partition: p.Partition}
 			named = append(named, key)
 			if len(p.AcknowledgementBatches) == 0 {
 				continue
 			}
-			a := shareAck{at: key}
+			a := shareAck{tp: key}
 			for _, b := range p.AcknowledgementBatches {
 				a.batches = append(a.batches, delivery.Ack{First: kafkaproto.Offset(b.FirstOffset), Last: kafkaproto.Offset(b.LastOffset), Types: b.AcknowledgeTypes})
 			}
@@ -98,59 +100,59 @@ func (f *shareFetch) partitionsOf(req *kmsg.ShareFetchRequest) (named []sessionK
 	return named, acks
 }
 
-func forgotten(req *kmsg.ShareFetchRequest) (out []sessionKey) {
+func forgotten(req *kmsg.ShareFetchRequest) (out []partitionKey) {
 	for _, t := range req.ForgottenTopicsData {
 		for _, p := range t.Partitions {
-			out = append(out, sessionKey{byID: true, id: t.TopicID, partition: p})
+			out = append(out, partitionKey{byID: true, id: t.TopicID, partition: p})
 		}
 	}
 	return out
 }
 
-// shareAck is what a member says of the records of a partition, and what became of that.
+// shareAck holds a member's acknowledgements for one partition, and their outcome.
 type shareAck struct {
-	at      sessionKey
-	batches []delivery.Ack
-	taken   bool // as far as its form goes
-	err     error
+	tp        partitionKey
+	batches   []delivery.Ack
+	submitted bool // passed validation, and was handed to the share partition
+	err       error
 }
 
-// ackRules are what a request may say.
+// ackRules specifies whether a request may contain RENEW acknowledgements.
 type ackRules struct {
-	renews  bool // its version knows renewals
-	renewal bool // it says that it has some
+	renews  bool // the request's version supports them
+	renewal bool // the request has IsRenewAck set
 }
 
-// acknowledge has a member's answers stored. done is called for each partition when that is done, perhaps before acknowledge returns; it must not block. The
-// errors belong to the caller after that.
-func (s *sharing) acknowledge(r *request, image *controller.Image, session *shareSession, acks []shareAck, rules ackRules, done func()) []shareAck {
+// acknowledge validates and persists a member's acknowledgements. It calls done once for each partition, possibly
+// before it returns, and done must not block. The caller may read a partition's error after that call.
+func (s *shareServer) acknowledge(r *request, image *controller.Image, session *shareSession, acks []shareAck, rules ackRules, done func()) []shareAck {
 	for i := range acks {
 		a := &acks[i]
 		finish := func(err error) {
 			a.err = err
 			done()
 		}
-		topic, err := findTopic(image, a.at)
+		topic, err := findTopic(image, a.tp)
 		if err == nil {
 			err = rules.check(a.batches)
 		}
 		if err == nil {
 			err = r.authorize(readTopic, topic.Name)
 		}
-		if err == nil && (a.at.partition < 0 || int(a.at.partition) >= len(topic.Partitions)) {
+		if err == nil && (a.tp.partition < 0 || int(a.tp.partition) >= len(topic.Partitions)) {
 			err = kafkaproto.ErrUnknownTopicOrPartition
 		}
 		if err != nil || len(a.batches) == 0 {
 			finish(err)
 			continue
 		}
-		a.taken = true
-		s.deliveries.Acknowledge(shares.Key{Group: session.group, Topic: a.at.id, Partition: a.at.partition}, session.member, a.batches, finish)
+		a.submitted = true
+		s.deliveries.Acknowledge(shares.Key{Group: session.group, Topic: a.tp.id, Partition: a.tp.partition}, session.member, a.batches, finish)
 	}
 	return acks
 }
 
-// check refuses answers that contradict themselves. Kafka: KafkaApis.validateAcknowledgementBatches.
+// check rejects malformed or overlapping acknowledgement batches, like KafkaApis.validateAcknowledgementBatches.
 func (rules ackRules) check(batches []delivery.Ack) error {
 	highest := delivery.Reject
 	if rules.renews {
@@ -169,17 +171,18 @@ func (rules ackRules) check(batches []delivery.Ack) error {
 	return nil
 }
 
-// leaderFor finds who leads a partition that this node does not, and adds its address to those that an answer has already. Beside another error both results
-// are -1, and without one 0, as in Kafka. Kafka has 0 beside errors, too: franz-go takes that for a node, and never comes back to the partition.
-func (s *sharing) leaderFor(r *request, at sessionKey, err error, known func(id int32) bool, add func(id int32, l controller.Listener, rack *string)) (id, epoch int32) {
+// leaderFor returns the leader hint for a partition's error, and calls add with the leader's endpoint unless the
+// response already has it. On success both results are 0, as in Kafka. For errors unrelated to leadership they are -1.
+// Kafka returns 0 there too, but franz-go takes that for a node id and never returns to the partition.
+func (s *shareServer) leaderFor(r *request, tp partitionKey, err error, known func(id int32) bool, add func(id int32, l controller.Listener, rack *string)) (id, epoch int32) {
 	if err == nil {
 		return 0, 0
 	}
-	if !wantsLeader(err) {
+	if !needsLeaderHint(err) {
 		return -1, int32(kafkaproto.NoLeaderEpoch)
 	}
 	image := s.quorum.Image()
-	leader, leaderEpoch := s.newLeader(image, at, -1, kafkaproto.NoLeaderEpoch)
+	leader, leaderEpoch := s.newLeader(image, tp, -1, kafkaproto.NoLeaderEpoch)
 	if leader >= 0 && !known(leader) {
 		if l, rack, ok := endpoint(r.conn.topology(image), leader); ok {
 			add(leader, l, rack)

@@ -38,7 +38,7 @@ func (b *testBroker) setGroup(group, name, value string) {
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
 	}}
-	mustBeCode(b.t, name, ask[*kmsg.IncrementalAlterConfigsResponse](b.dial(), req).Resources[0].ErrorCode, nil)
+	mustBeCode(b.t, name, roundTrip[*kmsg.IncrementalAlterConfigsResponse](b.dial(), req).Resources[0].ErrorCode, nil)
 }
 
 // share has a member join group g, which reads topic t from its beginning, and waits until it has all partitions.
@@ -49,10 +49,10 @@ func (b *testBroker) share(member string) *sharer {
 	req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: member, SubscribedTopicNames: []string{"t"}}
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKey = "g"
-	ask[*kmsg.FindCoordinatorResponse](s.client, find)
+	roundTrip[*kmsg.FindCoordinatorResponse](s.client, find)
 	topic, _ := b.quorum.Image().Topic("t")
 	testwait.Until(b.t, member+" has partitions", func() bool {
-		resp := ask[*kmsg.ShareGroupHeartbeatResponse](s.client, req)
+		resp := roundTrip[*kmsg.ShareGroupHeartbeatResponse](s.client, req)
 		mustBeCode(b.t, "heartbeat", resp.ErrorCode, nil)
 		req.MemberEpoch = resp.MemberEpoch
 		return resp.Assignment != nil && len(resp.Assignment.TopicPartitions) == 1 && resp.Assignment.TopicPartitions[0].TopicID == topic.ID
@@ -94,7 +94,7 @@ func (s *sharer) request(acks ...string) *kmsg.ShareFetchRequest {
 // fetch returns what the member gets: "0: 0-2/1 [a b c]" for three records of partition 0, delivered for the first time.
 func (s *sharer) fetch(acks ...string) string {
 	s.b.t.Helper()
-	return s.show(ask[*kmsg.ShareFetchResponse](s.client, s.request(acks...)))
+	return s.show(roundTrip[*kmsg.ShareFetchResponse](s.client, s.request(acks...)))
 }
 
 func (s *sharer) show(resp *kmsg.ShareFetchResponse) string {
@@ -117,7 +117,7 @@ func (s *sharer) show(resp *kmsg.ShareFetchResponse) string {
 				text += fmt.Sprint(" ", valuesIn(s.b.t, p.Records))
 			}
 			if empty := fmt.Sprint(p.Partition, ":"); s.epoch == 1 && text == empty {
-				continue // the first answer names every partition
+				continue // the first response lists every partition
 			}
 			out = append(out, text)
 		}
@@ -169,10 +169,10 @@ func TestAMemberWaitsForRecords(t *testing.T) {
 	}
 	third := anna.request()
 	third.MaxWaitMillis = 20
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, third)), "")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, third)), "")
 }
 
-func TestALockThatEndsLetsOthersHaveTheRecord(t *testing.T) {
+func TestExpiredLockReleasesRecord(t *testing.T) {
 	b := startSharing(t, 1, withConfig("group.share.min.record.lock.duration.ms=1000"))
 	b.setGroup("g", "share.record.lock.duration.ms", "1000")
 	b.dial().mustProduce("t", 0, "a")
@@ -180,13 +180,13 @@ func TestALockThatEndsLetsOthersHaveTheRecord(t *testing.T) {
 	anna.wants(anna.fetch(), "0: 0-0/1 [a]")
 	req := bert.request()
 	req.MaxWaitMillis = 60_000
-	bert.wants(bert.show(ask[*kmsg.ShareFetchResponse](bert.client, req)), "0: 0-0/2 [a]")
+	bert.wants(bert.show(roundTrip[*kmsg.ShareFetchResponse](bert.client, req)), "0: 0-0/2 [a]")
 	last := anna.request("0:0-0:1")
 	last.MaxWaitMillis = 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0: INVALID_RECORD_STATE")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "0: INVALID_RECORD_STATE")
 }
 
-func TestWhatIsNotCommittedIsNotShared(t *testing.T) {
+func TestShareFetchSkipsUncommittedRecords(t *testing.T) {
 	b := startSharing(t, 1, withOpenTransactions())
 	c := b.dial()
 	b.setGroup("g", "share.isolation.level", "read_committed")
@@ -197,11 +197,11 @@ func TestWhatIsNotCommittedIsNotShared(t *testing.T) {
 		}, fmt.Sprint(commit))
 		req := produceRequest("t", 0, batch)
 		req.TransactionID = ptr("id")
-		mustBeCode(t, "produce", ask[*kmsg.ProduceResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
+		mustBeCode(t, "produce", roundTrip[*kmsg.ProduceResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
 		end := kmsg.NewPtrWriteTxnMarkersRequest()
 		end.Version = 1
 		end.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: int64(id), Committed: commit, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}}}}
-		ask[*kmsg.WriteTxnMarkersResponse](c, end)
+		roundTrip[*kmsg.WriteTxnMarkersResponse](c, end)
 	}
 	c.mustProduce("t", 0, "z")
 	anna := b.share("anna")
@@ -230,16 +230,16 @@ func TestShareSessionsHaveTheirEpochs(t *testing.T) {
 	bert, carl := b.share("bert"), b.share("carl")
 	late := bert.request()
 	late.MaxWaitMillis = 10
-	bert.wants(bert.show(ask[*kmsg.ShareFetchResponse](bert.client, late)), "")
+	bert.wants(bert.show(roundTrip[*kmsg.ShareFetchResponse](bert.client, late)), "")
 	late = carl.request()
 	late.MaxWaitMillis = 10
-	carl.wants(carl.show(ask[*kmsg.ShareFetchResponse](carl.client, late)), "SHARE_SESSION_LIMIT_REACHED")
+	carl.wants(carl.show(roundTrip[*kmsg.ShareFetchResponse](carl.client, late)), "SHARE_SESSION_LIMIT_REACHED")
 	anna.epoch = -1
 	anna.wants(anna.fetch(), "")
 	bert.wants(bert.fetch(), "0: 1-1/2 [a b]")
 }
 
-func TestWrongAnswersAreRefusedAndLoseNothing(t *testing.T) {
+func TestInvalidAcknowledgementsAreRejectedWithoutLoss(t *testing.T) {
 	b := startSharing(t, 1)
 	b.dial().mustProduce("t", 0, "a", "b", "c")
 	anna := b.share("anna")
@@ -250,7 +250,7 @@ func TestWrongAnswersAreRefusedAndLoseNothing(t *testing.T) {
 	} {
 		req := anna.request(ack)
 		req.MaxWaitMillis = 0
-		if got := anna.show(ask[*kmsg.ShareFetchResponse](anna.client, req)); !strings.HasSuffix(got, ": "+want) {
+		if got := anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, req)); !strings.HasSuffix(got, ": "+want) {
 			t.Errorf("%s: %q, want %s", ack, got, want)
 		}
 	}
@@ -259,17 +259,17 @@ func TestWrongAnswersAreRefusedAndLoseNothing(t *testing.T) {
 	bert.wants(bert.fetch("7:0-1:1"), "7: UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_OR_PARTITION")
 	renew := anna.request("0:0-2:4")
 	renew.IsRenewAck = true
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, renew)), "INVALID_REQUEST")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, renew)), "INVALID_REQUEST")
 	anna.epoch--
 	renew = anna.request("0:0-2:4")
 	renew.IsRenewAck, renew.MaxWaitMillis, renew.MaxBytes, renew.MaxRecords = true, 0, 0, 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, renew)), "0:")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, renew)), "0:")
 	last := anna.request("0:0-2:1")
 	last.MaxWaitMillis = 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
 	last = anna.request("0:0-2:1")
 	last.MaxWaitMillis = 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:") // done already
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "0:") // already acknowledged
 }
 
 // Clients move a partition with an error to the leader that is named beside it, and node 0 may exist.
@@ -284,7 +284,7 @@ func TestOnlyAPartitionThatHasMovedNamesALeader(t *testing.T) {
 	ack.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 		AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: 9, LastOffset: 9, AcknowledgeTypes: []int8{1}}},
 	}}}}
-	p := ask[*kmsg.ShareAcknowledgeResponse](anna.client, ack).Topics[0].Partitions[0]
+	p := roundTrip[*kmsg.ShareAcknowledgeResponse](anna.client, ack).Topics[0].Partitions[0]
 	if p.ErrorCode == 0 || p.CurrentLeader.LeaderID != -1 || p.CurrentLeader.LeaderEpoch != -1 {
 		t.Errorf("ShareAcknowledge: error %d, leader %v", p.ErrorCode, p.CurrentLeader)
 	}
@@ -293,13 +293,13 @@ func TestOnlyAPartitionThatHasMovedNamesALeader(t *testing.T) {
 func TestWithoutTheFeatureThereAreNoShareGroups(t *testing.T) {
 	b := startSharing(t, 1)
 	c := b.dial()
-	resp := ask[*kmsg.UpdateFeaturesResponse](c, updateFeatures(1, featureUpdate(controller.ShareVersion, 0, 2)))
+	resp := roundTrip[*kmsg.UpdateFeaturesResponse](c, updateFeatures(1, featureUpdate(controller.ShareVersion, 0, 2)))
 	mustBeCode(t, "downgrade", resp.ErrorCode, nil)
 	req := kmsg.NewPtrShareFetchRequest()
 	req.Version = 1
-	mustBeCode(t, "fetch", ask[*kmsg.ShareFetchResponse](c, req).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	mustBeCode(t, "fetch", roundTrip[*kmsg.ShareFetchResponse](c, req).ErrorCode, kafkaproto.ErrUnsupportedVersion)
 	beat := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"t"}}
-	mustBeCode(t, "heartbeat", ask[*kmsg.ShareGroupHeartbeatResponse](c, beat).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	mustBeCode(t, "heartbeat", roundTrip[*kmsg.ShareGroupHeartbeatResponse](c, beat).ErrorCode, kafkaproto.ErrUnsupportedVersion)
 }
 
 func TestRejectedRecordsBecomeDeadLetters(t *testing.T) {
@@ -314,11 +314,11 @@ func TestRejectedRecordsBecomeDeadLetters(t *testing.T) {
 	anna.wants(anna.fetch("2:0-2:321"), "2: 1-1/2 [a b c]")
 	last := anna.request("2:1-1:2")
 	last.MaxWaitMillis = 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "2:")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "2:")
 	var letters []string
 	testwait.Until(t, "both letters are there", func() bool {
 		letters = letters[:0]
-		resp := ask[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0))
+		resp := roundTrip[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0))
 		for bytes := resp.Topics[0].Partitions[0].RecordBatches; len(bytes) > 0; {
 			batch, rest, err := kafkaproto.NextBatch(bytes)
 			must(t, err)
@@ -338,12 +338,12 @@ func TestRejectedRecordsBecomeDeadLetters(t *testing.T) {
 		"a topic=t partition=2 offset=0 group=g delivery.count=1 message=Offset rejected by client.",
 		"b topic=t partition=2 offset=1 group=g delivery.count=2 message=Offset delivery count exceeded the threshold.",
 	}
-	if slices.Sort(letters); !slices.Equal(letters, want) { // they are on their way at the same time
+	if slices.Sort(letters); !slices.Equal(letters, want) { // they are written concurrently, in any order
 		t.Errorf("got %q", letters)
 	}
 }
 
-// The log between the first and the last record of a run may be longer than what a bundle of letters holds.
+// The log between the first and the last record of a range may exceed the size of one dead-letter batch.
 func TestDeadLettersHaveCopiesHoweverLargeTheLogIs(t *testing.T) {
 	b := startSharing(t, 1, withConfig("errors.deadletterqueue.auto.create.topics.enable=true"))
 	b.setGroup("g", "errors.deadletterqueue.topic.name", "dlq.g")
@@ -354,15 +354,15 @@ func TestDeadLettersHaveCopiesHoweverLargeTheLogIs(t *testing.T) {
 	anna := b.share("anna")
 	first := anna.request()
 	first.MaxBytes = 2 << 20
-	if got := anna.show(ask[*kmsg.ShareFetchResponse](anna.client, first)); !strings.HasPrefix(got, "0: 0-3/1 ") {
+	if got := anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, first)); !strings.HasPrefix(got, "0: 0-3/1 ") {
 		t.Fatalf("got %.100q", got)
 	}
 	last := anna.request("0:0-3:1331")
 	last.MaxWaitMillis = 0
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
 	var letters []string
 	testwait.Until(t, "both letters are there", func() bool {
-		letters = valuesIn(t, ask[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0)).Topics[0].Partitions[0].RecordBatches)
+		letters = valuesIn(t, roundTrip[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0)).Topics[0].Partitions[0].RecordBatches)
 		return len(letters) == 2
 	})
 	if !slices.Equal(letters, []string{"a", "b"}) {
@@ -370,8 +370,8 @@ func TestDeadLettersHaveCopiesHoweverLargeTheLogIs(t *testing.T) {
 	}
 }
 
-// TestDeadLettersThatMayNotBeWrittenHoldNobodyUp: the records are done without them.
-func TestDeadLettersThatMayNotBeWrittenHoldNobodyUp(t *testing.T) {
+// If the dead-letter topic cannot be written, the records are still completed.
+func TestUnwritableDeadLettersDoNotBlockDelivery(t *testing.T) {
 	for name, topic := range map[string]string{"another prefix": "letters", "no such topic": "dlq.missing", "a topic that does not take them": "dlq.others"} {
 		t.Run(name, func(t *testing.T) {
 			b := startSharing(t, 1)
@@ -384,17 +384,17 @@ func TestDeadLettersThatMayNotBeWrittenHoldNobodyUp(t *testing.T) {
 			anna.wants(anna.fetch(), "0: 0-1/1 [a b]")
 			last := anna.request("0:0-1:31")
 			last.MaxWaitMillis = 0
-			anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
+			anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
 			testwait.Until(t, "both records are done", func() bool {
 				req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
-				topics := ask[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
+				topics := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
 				return len(topics) == 1 && topics[0].Partitions[0].StartOffset == 2
 			})
 			if _, ok := b.quorum.Image().Topic("dlq.missing"); ok {
 				t.Error("a topic was created that nobody allowed")
 			}
 			for _, other := range []string{"letters", "dlq.others"} {
-				if resp := ask[*kmsg.FetchResponse](c, fetchRequest(other, 0, 0)); len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
+				if resp := roundTrip[*kmsg.FetchResponse](c, fetchRequest(other, 0, 0)); len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
 					t.Errorf("there is a letter in %s", other)
 				}
 			}
@@ -402,7 +402,7 @@ func TestDeadLettersThatMayNotBeWrittenHoldNobodyUp(t *testing.T) {
 	}
 }
 
-func TestANewGroupKeepsItsPlaceWhenLeadersChange(t *testing.T) {
+func TestNewShareGroupKeepsStartOffsetAcrossLeaderChange(t *testing.T) {
 	b := startSharing(t, 1)
 	c := b.dial()
 	c.mustProduce("t", 0, "old")
@@ -410,13 +410,13 @@ func TestANewGroupKeepsItsPlaceWhenLeadersChange(t *testing.T) {
 	b.setGroup("g", "share.auto.offset.reset", "latest")
 	first := anna.request()
 	first.MaxWaitMillis = 200
-	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, first)), "")
+	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, first)), "")
 	testwait.Until(t, "its place is stored", func() bool {
 		req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
-		topics := ask[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
+		topics := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
 		return len(topics) == 1 && topics[0].Partitions[0].StartOffset == 1 && topics[0].Partitions[0].Lag == 0
 	})
-	b.registerAnew()
+	b.reregister()
 	c.mustProduce("t", 0, "meanwhile")
 	anna.wants(anna.fetch(), "0: 1-1/1 [meanwhile]")
 }
@@ -426,7 +426,7 @@ func TestAMemberAboveItsQuotaKeepsItsRecords(t *testing.T) {
 	b.dial().mustProduce("t", 0, strings.Repeat("x", 30_000))
 	anna := b.share("anna")
 	b.setQuota(security.ConsumerByteRate, 1_000)
-	resp := ask[*kmsg.ShareFetchResponse](anna.client, anna.request())
+	resp := roundTrip[*kmsg.ShareFetchResponse](anna.client, anna.request())
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions[0].AcquiredRecords) != 1 || resp.ThrottleMillis == 0 {
 		t.Errorf("%d topics, throttled for %d ms", len(resp.Topics), resp.ThrottleMillis)
 	}

@@ -32,14 +32,14 @@ func handleShareAcknowledge(server *Server, r *request) {
 		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, req.ShareSessionEpoch)
 	}
 	if err != nil {
-		s.refuse(r, err)
+		s.reject(r, err)
 		return
 	}
 	var acks []shareAck
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			a := shareAck{at: sessionKey{byID: true, id: t.TopicID, partition: t.Partitions[j].Partition}}
+			a := shareAck{tp: partitionKey{byID: true, id: t.TopicID, partition: t.Partitions[j].Partition}}
 			for _, b := range t.Partitions[j].AcknowledgementBatches {
 				a.batches = append(a.batches, delivery.Ack{First: kafkaproto.Offset(b.FirstOffset), Last: kafkaproto.Offset(b.LastOffset), Types: b.AcknowledgeTypes})
 			}
@@ -63,21 +63,21 @@ func handleShareAcknowledge(server *Server, r *request) {
 	done()
 }
 
-func (s *sharing) acknowledged(r *request, group string, acks []shareAck) kmsg.Response {
+func (s *shareServer) acknowledged(r *request, group string, acks []shareAck) kmsg.Response {
 	resp := kmsg.NewPtrShareAcknowledgeResponse()
 	resp.AcquisitionLockTimeoutMillis = int32(s.deliveries.LockTime(group).Milliseconds())
-	any := slices.ContainsFunc(acks, func(a shareAck) bool { return a.taken })
+	any := slices.ContainsFunc(acks, func(a shareAck) bool { return a.submitted })
 	for i := range acks {
 		a := &acks[i]
 		if len(a.batches) == 0 && a.err == nil && !any {
 			continue // as in Kafka
 		}
-		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != a.at.id {
-			resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: a.at.id})
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != a.tp.id {
+			resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: a.tp.id})
 		}
 		t := &resp.Topics[len(resp.Topics)-1]
-		out := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: a.at.partition, ErrorCode: kafkaproto.Code(a.err), ErrorMessage: kafkaproto.Message(a.err)}
-		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = s.leaderFor(r, a.at, a.err,
+		out := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: a.tp.partition, ErrorCode: kafkaproto.Code(a.err), ErrorMessage: kafkaproto.Message(a.err)}
+		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = s.leaderFor(r, a.tp, a.err,
 			func(id int32) bool {
 				return slices.ContainsFunc(resp.NodeEndpoints, func(n kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return n.NodeID == id })
 			},

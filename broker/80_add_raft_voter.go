@@ -1,15 +1,19 @@
 package broker
 
-// AddRaftVoter (key 80, versions 0-1): adds a voter to the metadata quorum (KIP-853). The active controller does it
-// (controller/quorum/voters.go).
+// AddRaftVoter (key 80): adds a voter to the metadata quorum through the active controller (KIP-853;
+// controller/quorum/voters.go)
 //
-//   - The node must run, and have joined the cluster with this directory. One that lacks some of the log gets a moment to catch up.
-//   - REQUEST_TIMED_OUT: it has not caught up, or another change of the quorum is in progress. DUPLICATE_VOTER: the id is already a voter,
-//     with any directory id.
-//   - The listener of controllers must be named, as in Kafka, but its address is not used: the leader knows the one at which the node joined,
-//     so that a wrong one can't cut a voter off.
-//   - The response is sent when the change is committed. Version 1 can ask for an earlier one, which only Kafka's own controllers need:
-//     they could not fetch the change before.
+// Versions: 0-1.
+//
+// Behaviour:
+//   - The node must be running, and must have joined the cluster with this directory id. If it is behind, it gets a
+//     short time to catch up.
+//   - REQUEST_TIMED_OUT means that it has not caught up, or that another quorum change is in progress. DUPLICATE_VOTER
+//     means that the node id is already a voter, with any directory id.
+//   - As in Kafka, the request must include the controller listener, but its address is ignored. The leader uses the
+//     address with which the node joined, so that a wrong one cannot make a voter unreachable.
+//   - The response is always sent after the change is committed. Version 1 can request an earlier one, but only Kafka's
+//     own controllers need that, because they cannot fetch the change while they wait.
 
 import (
 	"slices"
@@ -38,7 +42,7 @@ func handleAddRaftVoter(s *Server, r *request) {
 	r.reply(kmsg.NewPtrAddRaftVoterResponse())
 }
 
-// checkVoter returns what is wrong with a request to add or remove a voter, in Kafka's words.
+// checkVoter validates a request to add or remove a voter, using Kafka's error messages.
 func checkVoter(change, cluster string, given *string, id int32, directory [16]byte) error {
 	switch {
 	case given != nil && *given != cluster:

@@ -9,20 +9,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// recordAlterations makes the quorum of a broker answer AlterQuorum with an error, and returns the last one that it got.
-func recordAlterations(b *testBroker, answer error) *controller.AlterQuorum {
+// recordAlterations makes the broker's quorum return result for AlterQuorum, and returns a pointer to the last such
+// command.
+func recordAlterations(b *testBroker, result error) *controller.AlterQuorum {
 	got := &controller.AlterQuorum{}
-	b.quorum.refuse = func(c controller.Command) error {
+	b.quorum.reject = func(c controller.Command) error {
 		if a, ok := c.(controller.AlterQuorum); ok {
 			*got = a
-			return answer
+			return result
 		}
 		return nil
 	}
 	return got
 }
 
-func TestVotersAreCheckedBeforeTheControllerIsAsked(t *testing.T) {
+func TestVoterRequestsAreValidatedBeforeSubmit(t *testing.T) {
 	b := startBroker(t)
 	got := recordAlterations(b, kafkaproto.ErrDuplicateVoter)
 	c := b.dial()
@@ -38,10 +39,10 @@ func TestVotersAreCheckedBeforeTheControllerIsAsked(t *testing.T) {
 		{"no listener", kmsg.AddRaftVoterRequest{VoterID: 4, VoterDirectoryID: [16]byte{5}}, kafkaproto.ErrInvalidRequest},
 		{"another listener", kmsg.AddRaftVoterRequest{VoterID: 4, VoterDirectoryID: [16]byte{5}, Listeners: []kmsg.AddRaftVoterRequestListener{{Name: "PLAINTEXT"}}}, kafkaproto.ErrInvalidRequest},
 	} {
-		mustBeCode(t, test.name, ask[*kmsg.AddRaftVoterResponse](c, &test.req).ErrorCode, test.want)
+		mustBeCode(t, test.name, roundTrip[*kmsg.AddRaftVoterResponse](c, &test.req).ErrorCode, test.want)
 		remove := &kmsg.RemoveRaftVoterRequest{ClusterID: test.req.ClusterID, VoterID: test.req.VoterID, VoterDirectoryID: test.req.VoterDirectoryID}
 		if test.req.VoterID < 0 || test.req.VoterDirectoryID == [16]byte{} || test.req.ClusterID != nil {
-			mustBeCode(t, "remove: "+test.name, ask[*kmsg.RemoveRaftVoterResponse](c, remove).ErrorCode, test.want)
+			mustBeCode(t, "remove: "+test.name, roundTrip[*kmsg.RemoveRaftVoterResponse](c, remove).ErrorCode, test.want)
 		}
 	}
 	if *got != (controller.AlterQuorum{}) {
@@ -54,7 +55,7 @@ func TestTheQuorumIsChangedByTheController(t *testing.T) {
 	c := b.dial()
 	got := recordAlterations(b, kafkaproto.ErrRequestTimedOut.With("why"))
 	for version := range int16(2) {
-		resp := ask[*kmsg.AddRaftVoterResponse](c, &kmsg.AddRaftVoterRequest{
+		resp := roundTrip[*kmsg.AddRaftVoterResponse](c, &kmsg.AddRaftVoterRequest{
 			Version: version, VoterID: 4, VoterDirectoryID: [16]byte{5}, Listeners: []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER"}},
 		})
 		if resp.ErrorCode != kafkaproto.ErrRequestTimedOut.Num || resp.ErrorMessage == nil || *resp.ErrorMessage != "why" {
@@ -64,11 +65,11 @@ func TestTheQuorumIsChangedByTheController(t *testing.T) {
 			t.Errorf("version %d: %+v", version, *got)
 		}
 	}
-	mustBeCode(t, "remove a voter", ask[*kmsg.RemoveRaftVoterResponse](c, &kmsg.RemoveRaftVoterRequest{VoterID: 4, VoterDirectoryID: [16]byte{5}}).ErrorCode, kafkaproto.ErrRequestTimedOut)
+	mustBeCode(t, "remove a voter", roundTrip[*kmsg.RemoveRaftVoterResponse](c, &kmsg.RemoveRaftVoterRequest{VoterID: 4, VoterDirectoryID: [16]byte{5}}).ErrorCode, kafkaproto.ErrRequestTimedOut)
 	if want := (controller.AlterQuorum{Change: controller.RemoveVoter, ID: 4, Directory: [16]byte{5}}); *got != want {
 		t.Errorf("%+v", *got)
 	}
-	mustBeCode(t, "remove a controller", ask[*kmsg.UnregisterControllerResponse](c, &kmsg.UnregisterControllerRequest{ControllerID: 4}).ErrorCode, kafkaproto.ErrRequestTimedOut)
+	mustBeCode(t, "remove a controller", roundTrip[*kmsg.UnregisterControllerResponse](c, &kmsg.UnregisterControllerRequest{ControllerID: 4}).ErrorCode, kafkaproto.ErrRequestTimedOut)
 	if want := (controller.AlterQuorum{Change: controller.RemoveController, ID: 4}); *got != want {
 		t.Errorf("%+v", *got)
 	}
@@ -78,12 +79,12 @@ func TestOnlyADeadBrokerIsUnregistered(t *testing.T) {
 	b := startBroker(t)
 	c := b.dial()
 	unregister := func(id int32) int16 {
-		return ask[*kmsg.UnregisterBrokerResponse](c, &kmsg.UnregisterBrokerRequest{BrokerID: id}).ErrorCode
+		return roundTrip[*kmsg.UnregisterBrokerResponse](c, &kmsg.UnregisterBrokerRequest{BrokerID: id}).ErrorCode
 	}
 	mustBeCode(t, "unknown", unregister(9), kafkaproto.ErrBrokerIDNotRegistered)
-	answer, err := b.quorum.Submit(t.Context(), controller.RegisterBroker{ID: 9, Incarnation: [16]byte{9}})
+	result, err := b.quorum.Submit(t.Context(), controller.RegisterBroker{ID: 9, Incarnation: [16]byte{9}})
 	must(t, err)
-	epoch := answer.(controller.RegisterBrokerAnswer).Epoch
+	epoch := result.(controller.RegisterBrokerAnswer).Epoch
 	for _, change := range []controller.Command{controller.UnfenceBroker{ID: 9, Epoch: epoch}, controller.FenceBroker{ID: 9, Epoch: epoch}} {
 		_, err := b.quorum.Submit(t.Context(), change)
 		must(t, err)

@@ -1,12 +1,17 @@
 package broker
 
-// RemoveRaftVoter (key 81, version 0): removes a voter from the metadata quorum (KIP-853). The active controller does it
-// (controller/quorum/voters.go).
+// RemoveRaftVoter (key 81): removes a voter from the metadata quorum through the active controller (KIP-853;
+// controller/quorum/voters.go)
 //
+// Versions: 0.
+//
+// Behaviour:
 //   - The node remains a broker, and becomes an observer.
-//   - VOTER_NOT_FOUND: no voter has this id and directory. REQUEST_TIMED_OUT: another change of the quorum is in progress.
-//   - INVALID_REQUEST if fewer than a majority of the other voters respond. Kafka allows the removal, and loses its quorum.
-//   - The active controller may be removed: another one takes over.
+//   - VOTER_NOT_FOUND means that no voter has this id and directory id. REQUEST_TIMED_OUT means that another quorum
+//     change is in progress.
+//   - The request gets INVALID_REQUEST unless a majority of the other voters is responding. Kafka allows such a
+//     removal, and loses its quorum.
+//   - The active controller may be removed, in which case another voter takes over.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,17 +1,19 @@
 package broker
 
-// StreamsGroupHeartbeat (key 88): reports a member's metadata and running tasks, and returns its task assignment (KIP-1071)
+// StreamsGroupHeartbeat (key 88): reports a member's metadata and running tasks, and returns its task assignment
+// (KIP-1071)
 //
-// Versions: 0-1. A status for missing client tags, and the acceptable lag as 64 bits, from 1 on.
+// Versions: 0-1. A status for missing client tags, and a 64-bit acceptable recovery lag, from 1.
 //
 // Behaviour:
-//   - A member joins with epoch 0 and its topology, and leaves with -1; a static member leaves temporarily with -2.
-//   - Null fields are unchanged.
-//   - Internal topics that are missing are created after the response (streams_topics.go). The status MISSING_INTERNAL_TOPICS says what
-//     went wrong before.
-//   - If the cluster has streams.version 0, or group.coordinator.rebalance.protocols lacks "streams", the response is UNSUPPORTED_VERSION.
+//   - A member joins with epoch 0 and its topology, and leaves with -1. A static member leaves temporarily with -2.
+//   - A null field means that its value is unchanged.
+//   - Missing internal topics are created in the background (streams_topics.go). The MISSING_INTERNAL_TOPICS status
+//     reports earlier failures.
+//   - The request gets UNSUPPORTED_VERSION if streams.version is 0, or if group.coordinator.rebalance.protocols lacks
+//     "streams".
 //
-// Not implemented: topics by regular expression, another topology for the same group, and warm-up tasks, all of which Kafka 4.4 lacks, too.
+// Not implemented: source topics by regular expression, topology updates, and warm-up tasks. Kafka 4.4 lacks these too.
 
 import (
 	"strings"
@@ -40,18 +42,18 @@ func handleStreamsGroupHeartbeat(s *Server, r *request) {
 		r.replyToStreams(nil, err)
 		return
 	}
-	s.askGroup(req.Group, in, func(value any, err error) {
-		answer, err := answerOf[*streams.HeartbeatAnswer](value, err)
-		r.replyToStreams(answer, err)
+	s.submitToGroup(req.Group, in, func(value any, err error) {
+		result, err := typedReply[*streams.HeartbeatAnswer](value, err)
+		r.replyToStreams(result, err)
 	})
 }
 
-// servesStreamsGroups tells whether there may be streams groups.
+// servesStreamsGroups reports whether the streams rebalance protocol is enabled.
 func servesStreamsGroups(s *Server) bool {
 	return s.servesProtocol(controller.StreamsVersion, "streams")
 }
 
-// checkTopology refuses topics that an application may not use.
+// checkTopology rejects a topology with internal, invalid or unauthorized topics.
 func (r *request) checkTopology(t *streams.Topology) error {
 	var internal, invalid []string
 	names := t.Topics()
@@ -76,7 +78,7 @@ func (r *request) checkTopology(t *streams.Topology) error {
 	return nil
 }
 
-// streamsHeartbeat makes the coordinator's input.
+// streamsHeartbeat builds the coordinator's input.
 func streamsHeartbeat(r *request, req *kmsg.StreamsGroupHeartbeatRequest) streams.Heartbeat {
 	in := streams.Heartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
@@ -129,7 +131,7 @@ func internalTopics(from []kmsg.TopicInfo) []streams.InternalTopic {
 	return out
 }
 
-// tasksOf reads a list of tasks; nil for null.
+// tasksOf converts a task list. It returns nil for a null list.
 func tasksOf(from []kmsg.TaskIDs) *assign.Tasks {
 	if from == nil {
 		return nil
@@ -155,31 +157,31 @@ func offsetsOf(from []kmsg.TaskOffset) []assign.TaskOffset {
 	return out
 }
 
-// replyToStreams sends the coordinator's answer, and creates the topics that it names.
-func (r *request) replyToStreams(answer *streams.HeartbeatAnswer, err error) {
+// replyToStreams responds with the coordinator's result, and starts creating any missing internal topics.
+func (r *request) replyToStreams(result *streams.HeartbeatAnswer, err error) {
 	if err != nil {
 		r.fail(err)
 		return
 	}
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.EndpointInformationEpoch = answer.MemberID, answer.Epoch, answer.EndpointEpoch
-	resp.HeartbeatIntervalMillis, resp.TaskOffsetIntervalMillis = int32(answer.Interval.Milliseconds()), int32(answer.OffsetInterval.Milliseconds())
-	if resp.AcceptableRecoveryLag = answer.RecoveryLag; answer.Epoch < 0 {
+	resp.MemberID, resp.MemberEpoch, resp.EndpointInformationEpoch = result.MemberID, result.Epoch, result.EndpointEpoch
+	resp.HeartbeatIntervalMillis, resp.TaskOffsetIntervalMillis = int32(result.Interval.Milliseconds()), int32(result.OffsetInterval.Milliseconds())
+	if resp.AcceptableRecoveryLag = result.RecoveryLag; result.Epoch < 0 {
 		resp.AcceptableRecoveryLag = -1 // the member has left
 	}
-	resp.Status = make([]kmsg.StreamsGroupHeartbeatResponseStatus, len(answer.Statuses))
-	for i, status := range answer.Statuses {
+	resp.Status = make([]kmsg.StreamsGroupHeartbeatResponseStatus, len(result.Statuses))
+	for i, status := range result.Statuses {
 		resp.Status[i] = kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(status.Code), StatusDetail: status.Text}
 		if status.Code == streams.MissingInternalTopics {
-			resp.Status[i].StatusDetail += r.createInternal(answer.MissingTopics, 2*answer.Interval)
+			resp.Status[i].StatusDetail += r.createInternal(result.MissingTopics, 2*result.Interval)
 		}
 	}
-	if answer.IsAssigned {
-		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(answer.Active), taskIDs(answer.Standby), taskIDs(answer.Warmup)
+	if result.IsAssigned {
+		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(result.Active), taskIDs(result.Standby), taskIDs(result.Warmup)
 	}
-	if answer.TellsEndpoints {
-		resp.PartitionsByUserEndpoint = make([]kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint, len(answer.Endpoints))
-		for i, e := range answer.Endpoints {
+	if result.TellsEndpoints {
+		resp.PartitionsByUserEndpoint = make([]kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint, len(result.Endpoints))
+		for i, e := range result.Endpoints {
 			to := &resp.PartitionsByUserEndpoint[i]
 			to.UserEndpoint = kmsg.Endpoint{Host: e.Endpoint.Host, Port: e.Endpoint.Port}
 			for _, t := range e.Active {
@@ -193,7 +195,7 @@ func (r *request) replyToStreams(answer *streams.HeartbeatAnswer, err error) {
 	r.reply(resp)
 }
 
-// taskIDs lists tasks by subtopology, never nil.
+// taskIDs groups tasks by subtopology. It never returns nil.
 func taskIDs(ts assign.Tasks) []kmsg.TaskIDs {
 	out := []kmsg.TaskIDs{}
 	for _, t := range ts {

@@ -29,7 +29,7 @@ func countWords() *kmsg.StreamsGroupHeartbeatRequestTopology {
 	}}
 }
 
-// streamsBeat is StreamsGroupHeartbeat of a member that has nothing new to say. With epoch 0 it joins.
+// streamsBeat returns a StreamsGroupHeartbeat without changes. With epoch 0 the member joins.
 func streamsBeat(version int16, group, member string, epoch int32) *kmsg.StreamsGroupHeartbeatRequest {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = version, group, member, epoch
@@ -47,7 +47,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 	b := startGroups(t, atOnce)
 	c := b.dial()
 	for version := range int16(2) {
-		joined := ask[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(version, "g", fmt.Sprint("m", version), 0))
+		joined := roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(version, "g", fmt.Sprint("m", version), 0))
 		mustBeCode(t, "join", joined.ErrorCode, nil)
 		if joined.HeartbeatIntervalMillis != 5000 || joined.TaskOffsetIntervalMillis != 60_000 || joined.ActiveTasks == nil || version == 1 && joined.AcceptableRecoveryLag != 10_000 {
 			t.Errorf("version %d: %+v", version, joined)
@@ -69,7 +69,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 	}
 	epoch := int32(2)
 	testwait.Until(t, "the first member has its tasks", func() bool {
-		resp := ask[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(1, "g", "m0", epoch))
+		resp := roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(1, "g", "m0", epoch))
 		mustBeCode(t, "heartbeat", resp.ErrorCode, nil)
 		epoch = resp.MemberEpoch
 		return len(resp.Status) == 0 && reflect.DeepEqual(resp.ActiveTasks, []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: []int32{0}}, {SubtopologyID: "1", Partitions: []int32{0}}})
@@ -77,7 +77,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 }
 
 func TestHeartbeatsOfStreamsReachTheCoordinatorWhole(t *testing.T) {
-	b, asked := captureGroups(t, &streams.HeartbeatAnswer{
+	b, lastInput := captureGroups(t, &streams.HeartbeatAnswer{
 		MemberID: "m", Epoch: 3, Interval: time.Second, OffsetInterval: time.Minute, RecoveryLag: 7, IsAssigned: true, Standby: assign.Tasks{{Subtopology: "1", Partition: 2}},
 		TellsEndpoints: true, EndpointEpoch: 4, Statuses: []streams.Status{{Code: streams.StaleTopology, Text: "old"}},
 		Endpoints: []streams.EndpointPartitions{{Endpoint: streams.Endpoint{Host: "here", Port: 65535}, Active: []streams.TopicPartitions{{Topic: "t", Partitions: []int32{1}}}}},
@@ -88,12 +88,12 @@ func TestHeartbeatsOfStreamsReachTheCoordinatorWhole(t *testing.T) {
 	req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "zone", Value: "a"}}
 	req.ActiveTasks = []kmsg.TaskIDs{{SubtopologyID: "1", Partitions: []int32{3, 2}}, {SubtopologyID: "0", Partitions: []int32{1}}}
 	req.TaskOffsets = []kmsg.TaskOffset{{SubtopologyID: "1", Partition: 2, Offset: 9}}
-	resp := ask[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), req)
+	resp := roundTrip[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), req)
 	if resp.MemberID != "m" || resp.MemberEpoch != 3 || resp.HeartbeatIntervalMillis != 1000 || resp.AcceptableRecoveryLag != 7 || resp.EndpointInformationEpoch != 4 ||
 		resp.ActiveTasks == nil || resp.StandbyTasks[0].Partitions[0] != 2 || resp.Status[0].StatusDetail != "old" || resp.PartitionsByUserEndpoint[0].UserEndpoint.Port != 65535 {
 		t.Errorf("%+v", resp)
 	}
-	got := asked().(streams.Heartbeat)
+	got := lastInput().(streams.Heartbeat)
 	if got.Group != "g" || got.MemberID != "m" || *got.InstanceID != "one" || *got.Rack != "rack" || *got.Process != "process" || got.RebalanceTimeout != time.Minute ||
 		got.ClientHost != "/127.0.0.1" || *got.Endpoint != (streams.Endpoint{Host: "here", Port: 65535}) || got.Tags[0].Key != "zone" || !got.ShutDown || !got.KnowsTags ||
 		fmt.Sprint(*got.Active) != "[{0 1} {1 2} {1 3}]" || got.Offsets[0].Offset != 9 || got.Ends != nil || got.EndpointEpoch != 3 {
@@ -102,13 +102,13 @@ func TestHeartbeatsOfStreamsReachTheCoordinatorWhole(t *testing.T) {
 	if s := got.Topology.Subtopologies[1]; s.Changelogs[0].Configs[0].Key != "cleanup.policy" || s.Copartitioned[0].RepartitionSources[0] != 0 || s.RepartitionSources[0].Name != "g-words-repartition" {
 		t.Errorf("%+v", s)
 	}
-	ask[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), streamsBeat(0, "g", "m", 3))
-	if got := asked().(streams.Heartbeat); got.Topology != nil || got.Active != nil || got.Process != nil || got.Tags != nil || got.Offsets != nil || got.RebalanceTimeout >= 0 || got.KnowsTags {
+	roundTrip[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), streamsBeat(0, "g", "m", 3))
+	if got := lastInput().(streams.Heartbeat); got.Topology != nil || got.Active != nil || got.Process != nil || got.Tags != nil || got.Offsets != nil || got.RebalanceTimeout >= 0 || got.KnowsTags {
 		t.Errorf("null fields: %+v", got)
 	}
 }
 
-func TestTopologiesWithTopicsThatNoApplicationMayHaveAreRefused(t *testing.T) {
+func TestTopologiesWithForbiddenTopicsAreRejected(t *testing.T) {
 	b := startGroups(t)
 	c := b.dial()
 	for topic, want := range map[string]string{
@@ -117,15 +117,15 @@ func TestTopologiesWithTopicsThatNoApplicationMayHaveAreRefused(t *testing.T) {
 	} {
 		req := streamsBeat(1, "g", "m", 0)
 		req.Topology.Subtopologies[0].RepartitionSinkTopics = []string{topic}
-		resp := ask[*kmsg.StreamsGroupHeartbeatResponse](c, req)
+		resp := roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, req)
 		if mustBeCode(t, topic, resp.ErrorCode, kafkaproto.ErrStreamsInvalidTopology); resp.ErrorMessage == nil || *resp.ErrorMessage != want {
 			t.Errorf("%s: %+v", topic, resp)
 		}
 	}
 }
 
-func TestStreamsGroupsAreToldWhyTheirTopicsAreMissing(t *testing.T) {
-	rec := &recorder{asked: map[right]bool{}, refuses: func(right) bool { return false }}
+func TestStreamsStatusExplainsMissingTopics(t *testing.T) {
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
 	b := startGroups(t, atOnce, func(s *brokerSetup) { s.authorizer = rec })
 	c := b.dial()
 	epoch := int32(0)
@@ -134,19 +134,19 @@ func TestStreamsGroupsAreToldWhyTheirTopicsAreMissing(t *testing.T) {
 		if epoch == 0 {
 			req.Topology.Subtopologies[1].StateChangelogTopics[0].Configs[0].Value = "burn"
 		}
-		resp := ask[*kmsg.StreamsGroupHeartbeatResponse](c, req)
+		resp := roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, req)
 		mustBeCode(t, "heartbeat", resp.ErrorCode, nil)
 		if epoch = resp.MemberEpoch; len(resp.Status) == 0 {
 			return ""
 		}
 		return resp.Status[0].StatusDetail
 	}
-	rec.during(func(need right) bool { return need == createOnCluster || need == createTopic }, func() {
+	rec.during(func(need permission) bool { return need == createOnCluster || need == createTopic }, func() {
 		if got := beat(); !strings.HasSuffix(got, "; Unauthorized to CREATE on topics g-counts-changelog, g-words-repartition.") {
 			t.Error(got)
 		}
 	})
-	rec.during(func(right) bool { return false }, func() {})
+	rec.during(func(permission) bool { return false }, func() {})
 	testwait.Until(t, "the status has the reason", func() bool {
 		return strings.Contains(beat(), "; Creation failed: g-counts-changelog (")
 	})
@@ -155,7 +155,7 @@ func TestStreamsGroupsAreToldWhyTheirTopicsAreMissing(t *testing.T) {
 	}
 }
 
-// Names of topics may come once and never again. Their failures must not take the place of new ones for ever.
+// A topic name may never be requested again. Its failure must expire, or it would crowd out newer ones.
 func TestOldFailuresToCreateTopicsAreForgotten(t *testing.T) {
 	var c internalCreations
 	now := time.UnixMilli(1_700_000_000_000)
@@ -178,19 +178,19 @@ func TestOldFailuresToCreateTopicsAreForgotten(t *testing.T) {
 func TestStreamsGroupsCanBeOff(t *testing.T) {
 	b := startGroups(t, withConfig("group.coordinator.rebalance.protocols=classic,consumer"))
 	c := b.dial()
-	mustBeCode(t, "heartbeat", ask[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(1, "g", "m", 0)).ErrorCode, kafkaproto.ErrUnsupportedVersion)
-	mustBeCode(t, "describe", ask[*kmsg.StreamsGroupDescribeResponse](c, describeStreamsRequest(1, "g")).Groups[0].ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	mustBeCode(t, "heartbeat", roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(1, "g", "m", 0)).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	mustBeCode(t, "describe", roundTrip[*kmsg.StreamsGroupDescribeResponse](c, describeStreamsRequest(1, "g")).Groups[0].ErrorCode, kafkaproto.ErrUnsupportedVersion)
 	b = startGroups(t)
-	resp := ask[*kmsg.UpdateFeaturesResponse](b.dial(), updateFeatures(1, featureUpdate(controller.StreamsVersion, 0, 2)))
+	resp := roundTrip[*kmsg.UpdateFeaturesResponse](b.dial(), updateFeatures(1, featureUpdate(controller.StreamsVersion, 0, 2)))
 	mustBeCode(t, "downgrade", resp.ErrorCode, nil)
-	mustBeCode(t, "heartbeat", ask[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), streamsBeat(1, "g", "m", 0)).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	mustBeCode(t, "heartbeat", roundTrip[*kmsg.StreamsGroupHeartbeatResponse](b.dial(), streamsBeat(1, "g", "m", 0)).ErrorCode, kafkaproto.ErrUnsupportedVersion)
 }
 
-func TestDescriptionsOfTopologiesAreNotTaken(t *testing.T) {
+func TestTopologyDescriptionsAreUnsupported(t *testing.T) {
 	b := startGroups(t)
 	req := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateRequest()
 	req.Group, req.MemberID = "g", "m"
-	resp := ask[*kmsg.StreamsGroupTopologyDescriptionUpdateResponse](b.dial(), req)
+	resp := roundTrip[*kmsg.StreamsGroupTopologyDescriptionUpdateResponse](b.dial(), req)
 	mustBeCode(t, "update", resp.ErrorCode, kafkaproto.ErrUnsupportedVersion)
 	if resp.ErrorMessage == nil || *resp.ErrorMessage != "The broker has no streams group topology description plugin configured." {
 		t.Errorf("%+v", resp)

@@ -1,14 +1,15 @@
 package broker
 
-// StreamsGroupDescribe (key 89): the state, the topology and the members of streams groups (KIP-1071)
+// StreamsGroupDescribe (key 89): returns the state, topology and members of streams groups (KIP-1071)
 //
-// Versions: 0-1. The assignor, and the status of the topology's description (KIP-1331), from 1 on.
+// Versions: 0-1. The assignor and the topology description status (KIP-1331) from 1.
 //
 // Behaviour:
-//   - Each group has its own error. One that does not exist, or is of another type, is GROUP_ID_NOT_FOUND.
-//   - A group with a topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
+//   - Each group has its own error. An unknown group, or one of another type, gets GROUP_ID_NOT_FOUND.
+//   - A group with a topic that the client may not describe gets TOPIC_AUTHORIZATION_FAILED.
 //
-// Not implemented: descriptions of topologies, which Kafka keeps in a Java plugin. The status says that none is stored.
+// Not implemented: topology descriptions, which Kafka stores through a Java plugin. The status always reports that none
+// is stored.
 
 import (
 	"cmp"
@@ -39,8 +40,8 @@ func handleStreamsGroupDescribe(s *Server, r *request) {
 			g.done()
 			continue
 		}
-		s.askGroup(group, streams.DescribeGroup{Group: group}, func(value any, err error) {
-			d, err := answerOf[streams.DescribedGroup](value, err)
+		s.submitToGroup(group, streams.DescribeGroup{Group: group}, func(value any, err error) {
+			d, err := typedReply[streams.DescribedGroup](value, err)
 			if err == nil && slices.ContainsFunc(d.Topology.Topics(), func(topic string) bool { return r.authorize(describeTopic, topic) != nil }) {
 				err = kafkaproto.ErrTopicAuthorizationFailed.With("The described group uses topics that the client is not authorized to describe.")
 			}

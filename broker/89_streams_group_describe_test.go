@@ -14,7 +14,7 @@ func describeStreamsRequest(version int16, groups ...string) *kmsg.StreamsGroupD
 	return req
 }
 
-func TestStreamsGroupDescribeTellsOfMembersInEveryVersion(t *testing.T) {
+func TestStreamsGroupDescribeReturnsMembersInEveryVersion(t *testing.T) {
 	b := startGroups(t, atOnce)
 	c := b.dial()
 	b.createTopic("g-words-repartition", 2)
@@ -22,12 +22,12 @@ func TestStreamsGroupDescribeTellsOfMembersInEveryVersion(t *testing.T) {
 	join := streamsBeat(1, "g", "m", 0)
 	join.InstanceID, join.UserEndpoint = ptr("here"), &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: "host", Port: 1}
 	join.TaskOffsets = []kmsg.TaskOffset{{SubtopologyID: "1", Partition: 1, Offset: 9}}
-	mustBeCode(t, "join", ask[*kmsg.StreamsGroupHeartbeatResponse](c, join).ErrorCode, nil)
+	mustBeCode(t, "join", roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, join).ErrorCode, nil)
 	b.joinAlone(c, "classic")
 	for version := range int16(2) {
 		req := describeStreamsRequest(version, "absent", "classic", "", "g")
 		req.IncludeTopologyDescription, req.IncludeAuthorizedOperations = true, true
-		resp := ask[*kmsg.StreamsGroupDescribeResponse](c, req)
+		resp := roundTrip[*kmsg.StreamsGroupDescribeResponse](c, req)
 		for i, want := range []string{"Group absent not found.", "Group classic is not a streams group."} {
 			if got := resp.Groups[i]; got.ErrorCode != kafkaproto.ErrGroupIDNotFound.Num || *got.ErrorMessage != want || got.Topology != nil {
 				t.Errorf("version %d: %+v", version, got)

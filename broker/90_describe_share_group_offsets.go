@@ -2,12 +2,13 @@ package broker
 
 // DescribeShareGroupOffsets (key 90): returns the start offsets and lag of share groups (KIP-932)
 //
-// Versions: 0-1. The lag (KIP-1226) from 1 on.
+// Versions: 0-1. The lag (KIP-1226) from 1.
 //
 // Behaviour:
-//   - Without topics, all initialized partitions are described, except for topics that the client may not describe.
-//   - A partition without a start offset has -1, and no error.
-//   - If its share coordinator is unavailable, a partition has that error. Kafka reports -1 alone, which a link would take for no offset.
+//   - A null topic list selects all initialized partitions, except those of topics that the client may not describe.
+//   - A partition without a start offset gets -1, and no error.
+//   - If a partition's share coordinator is unavailable, the partition gets that error. Kafka returns only -1, which a
+//     cluster link would mistake for a missing offset.
 
 import (
 	"errors"
@@ -44,28 +45,28 @@ func handleDescribeShareGroupOffsets(server *Server, r *request) {
 	r.reply(resp)
 }
 
-// shareOffsets describes the partitions that a request names, or those that the group has begun.
-func (s *sharing) shareOffsets(r *request, g *kmsg.DescribeShareGroupOffsetsRequestGroup) (out []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, err error) {
+// shareOffsets describes the requested partitions, or all that the group has initialized.
+func (s *shareServer) shareOffsets(r *request, g *kmsg.DescribeShareGroupOffsetsRequestGroup) (out []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, err error) {
 	image := s.quorum.Image()
 	var wanted []share.NamedPartitions
 	if g.Topics == nil {
-		answer := make(chan error, 1)
-		s.askGroup(g.GroupID, share.ListPartitions{Group: g.GroupID}, func(value any, err error) {
-			wanted, err = answerOf[[]share.NamedPartitions](value, err)
-			answer <- err
+		result := make(chan error, 1)
+		s.submitToGroup(g.GroupID, share.ListPartitions{Group: g.GroupID}, func(value any, err error) {
+			wanted, err = typedReply[[]share.NamedPartitions](value, err)
+			result <- err
 		})
-		if err := <-answer; err != nil {
+		if err := <-result; err != nil {
 			return nil, err
 		}
 	}
-	var refused []kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	var failed []kmsg.DescribeShareGroupOffsetsResponseGroupTopic
 	for _, t := range g.Topics {
 		if err := r.authorize(describeTopic, t.Topic); err != nil {
-			refused = append(refused, unknownOffsets(t.Topic, t.Partitions, err))
+			failed = append(failed, unknownOffsets(t.Topic, t.Partitions, err))
 		} else if topic, ok := image.Topic(t.Topic); ok {
 			wanted = append(wanted, share.NamedPartitions{Name: t.Topic, TopicPartitions: assign.TopicPartitions{Topic: topic.ID, Partitions: t.Partitions}})
 		} else {
-			refused = append(refused, unknownOffsets(t.Topic, t.Partitions, nil))
+			failed = append(failed, unknownOffsets(t.Topic, t.Partitions, nil))
 		}
 	}
 	for _, t := range wanted {
@@ -79,24 +80,25 @@ func (s *sharing) shareOffsets(r *request, g *kmsg.DescribeShareGroupOffsetsRequ
 		out = append(out, topic)
 	}
 	s.fillShareOffsets(g.GroupID, out)
-	return append(out, refused...), nil
+	return append(out, failed...), nil
 }
 
 func unknownOffsets(topic string, partitions []int32, err error) kmsg.DescribeShareGroupOffsetsResponseGroupTopic {
 	out := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: topic}
 	for _, p := range partitions {
-		row := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p, StartOffset: -1, Lag: -1, ErrorCode: kafkaproto.Code(err), ErrorMessage: coordinatorMessage(withText(err))}
-		out.Partitions = append(out.Partitions, row)
+		entry := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p, StartOffset: -1, Lag: -1, ErrorCode: kafkaproto.Code(err), ErrorMessage: coordinatorMessage(withText(err))}
+		out.Partitions = append(out.Partitions, entry)
 	}
 	return out
 }
 
-// fillShareOffsets asks share coordinators where a group stands, and the partitions' leaders where the records end.
-func (s *sharing) fillShareOffsets(group string, topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
+// fillShareOffsets gets the start offsets from the share coordinators and the end offsets from the partition leaders,
+// and computes the lag.
+func (s *shareServer) fillShareOffsets(group string, topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	done := map[machine.Place]int32{} // how many records behind the start are done
-	var places []machine.Place
+	done := map[machine.Place]int32{} // records after the start offset whose delivery is complete
+	var partitions []machine.Place
 	_, stateExists := s.quorum.Image().Topic(kafkaproto.ShareGroupsTopic)
 	for i := range topics {
 		t := &topics[i]
@@ -119,14 +121,14 @@ func (s *sharing) fillShareOffsets(group string, topics []kmsg.DescribeShareGrou
 				if summary.Start >= 0 && summary.CompleteCount >= 0 {
 					at := machine.Place{Topic: t.Topic, Partition: p.Partition}
 					mu.Lock()
-					done[at], places = summary.CompleteCount, append(places, at)
+					done[at], partitions = summary.CompleteCount, append(partitions, at)
 					mu.Unlock()
 				}
 			})
 		}
 	}
 	all.Wait()
-	ends := s.state.Ends(places)
+	ends := s.state.Ends(partitions)
 	for i := range topics {
 		t := &topics[i]
 		for j := range t.Partitions {

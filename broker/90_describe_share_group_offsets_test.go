@@ -19,7 +19,7 @@ func TestShareOffsetsReportUnavailableCoordinator(t *testing.T) {
 		state := *b.state
 		state.Shares = failingShareCoordinator{cause}
 		rows := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, 1)
-		s := &sharing{Server: b.server, state: &state}
+		s := &shareServer{Server: b.server, state: &state}
 		s.fillShareOffsets("g", []kmsg.DescribeShareGroupOffsetsResponseGroupTopic{{Topic: "t", Partitions: rows}})
 		if rows[0].ErrorCode != want || rows[0].StartOffset != -1 {
 			t.Errorf("%v: got %+v", cause, rows[0])

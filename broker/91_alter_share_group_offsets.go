@@ -5,7 +5,8 @@ package broker
 // Versions: 0.
 //
 // Behaviour:
-//   - Each partition has its own error. A group with members is NON_EMPTY_GROUP, and one of another type GROUP_ID_NOT_FOUND.
+//   - Each partition has its own error. A group with members gets NON_EMPTY_GROUP, and a group of another type
+//     GROUP_ID_NOT_FOUND.
 //   - A group that does not exist is created.
 
 import (
@@ -23,7 +24,7 @@ func handleAlterShareGroupOffsets(server *Server, r *request) {
 		err = s.memory.groups.admit(r, req.GroupID, false)
 	}
 	if err != nil {
-		s.refuse(r, withText(err))
+		s.reject(r, withText(err))
 		return
 	}
 	image := s.quorum.Image()
@@ -53,10 +54,10 @@ func handleAlterShareGroupOffsets(server *Server, r *request) {
 		}
 		in.Topics = append(in.Topics, offsets)
 	}
-	s.askGroup(req.GroupID, in, func(value any, err error) {
-		altered, err := answerOf[[]share.AlteredTopic](value, err)
+	s.submitToGroup(req.GroupID, in, func(value any, err error) {
+		altered, err := typedReply[[]share.AlteredTopic](value, err)
 		if err != nil {
-			s.refuse(r, withText(err))
+			s.reject(r, withText(err))
 			return
 		}
 		for _, t := range altered {
@@ -70,8 +71,8 @@ func handleAlterShareGroupOffsets(server *Server, r *request) {
 	})
 }
 
-// checkShareAdmin checks what admin requests about one group's offsets need.
-func (s *sharing) checkShareAdmin(r *request, need right, group string) error {
+// checkShareAdmin makes the checks common to requests that change a share group's offsets.
+func (s *shareServer) checkShareAdmin(r *request, need permission, group string) error {
 	if !s.servesShareGroups() {
 		return kafkaproto.ErrUnsupportedVersion
 	}

@@ -4,8 +4,8 @@ package broker
 //
 // Versions: 0.
 //
-// Behaviour: each topic has its own error. A group with members is NON_EMPTY_GROUP, and one that does not exist, or is of another type,
-// GROUP_ID_NOT_FOUND.
+// Behaviour: each topic has its own error. A group with members gets NON_EMPTY_GROUP. An unknown group, or one of
+// another type, gets GROUP_ID_NOT_FOUND.
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ func handleDeleteShareGroupOffsets(server *Server, r *request) {
 	s := &server.sharing
 	req := r.req.(*kmsg.DeleteShareGroupOffsetsRequest)
 	if err := s.checkShareAdmin(r, deleteGroup, req.GroupID); err != nil {
-		s.refuse(r, withText(err))
+		s.reject(r, withText(err))
 		return
 	}
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
@@ -32,13 +32,13 @@ func handleDeleteShareGroupOffsets(server *Server, r *request) {
 		}
 		in.Topics = append(in.Topics, t.Topic)
 	}
-	s.askGroup(req.GroupID, in, func(value any, err error) {
-		deleted, err := answerOf[[]share.DeletedTopic](value, err)
+	s.submitToGroup(req.GroupID, in, func(value any, err error) {
+		deleted, err := typedReply[[]share.DeletedTopic](value, err)
 		if errors.Is(err, kafkaproto.ErrGroupIDNotFound) {
 			err = kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", req.GroupID)
 		}
 		if err != nil {
-			s.refuse(r, withText(err))
+			s.reject(r, withText(err))
 			return
 		}
 		for _, t := range deleted {

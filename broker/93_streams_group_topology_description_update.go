@@ -1,10 +1,11 @@
 package broker
 
-// StreamsGroupTopologyDescriptionUpdate (key 93): a member sends the text of its topology (KIP-1331)
+// StreamsGroupTopologyDescriptionUpdate (key 93): submits a description of a member's topology (KIP-1331)
 //
-// Versions: 0
+// Versions: 0.
 //
-// Behaviour: UNSUPPORTED_VERSION, as Kafka answers without a plugin that stores such texts. No heartbeat asks clients for them.
+// Behaviour: the request always fails with UNSUPPORTED_VERSION, as it does in Kafka without a plugin that stores
+// descriptions. Heartbeat responses never request one.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,12 +1,16 @@
 package broker
 
-// UnregisterController (key 94, version 0): unregisters a decommissioned controller (KIP-1312). The active controller does it
-// (controller/quorum/voters.go). It needs level 33 of metadata.version.
+// UnregisterController (key 94): unregisters a decommissioned controller through the active one (KIP-1312;
+// controller/quorum/voters.go)
 //
-//   - CONTROLLER_ID_NOT_REGISTERED: no such node is in the metadata quorum. INVALID_REQUEST: it is the active controller.
-//   - INVALID_REQUEST, too, for a voter or a running node. Kafka unregisters those, and they register again immediately.
-//   - A node that is a registered broker stays in the quorum as an observer, because the broker needs the metadata: nothing is left to do
-//     then.
+// Versions: 0. It requires metadata.version level 33.
+//
+// Behaviour:
+//   - A node that is not in the metadata quorum gets CONTROLLER_ID_NOT_REGISTERED.
+//   - The active controller, a voter and a running node get INVALID_REQUEST. Kafka unregisters the latter two, and they
+//     immediately register again.
+//   - For a node that is a registered broker, the request has no effect. It stays in the quorum as an observer, because
+//     the broker needs the metadata.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,15 +1,22 @@
 package broker
 
-// Admission of large requests.
+// Admission of expensive requests.
 //
-// A frame's size says little about the memory that it takes to handle it: one byte can be an array element that gets a map entry, a
-// coordinator input and an error message. So each request's cost is estimated from its shape, before it is decoded. Cheap requests
-// proceed at once. The others wait for a lease from the handler pool of their class:
+// A frame's size is a poor measure of the memory needed to handle it. A single byte can be an array element that turns
+// into a map entry, a coordinator input and an error message. So before a request is decoded, its cost is estimated
+// from its shape: the number of array elements and string bytes (requestCost). There are three outcomes:
 //
-//   - Admin requests keep it until the response has been sent.
-//   - Writes and polls can wait for followers, records or other members, so they return it when the handler returns. Until the response
-//     has been sent they count towards the principal's delayedRequests quota. If that is used up, they keep the lease, and fetches
-//     do not wait for records.
+//   - A cheap request, up to freeCost, proceeds without accounting. This is the normal case: a Produce request for 10
+//     partitions of one topic costs about 6 KB, whatever the size of its records.
+//   - A request above memoryPools.maxCost closes the connection.
+//   - Any other request blocks the reader until it gets a lease from the handler pool of its class (handlerPool).
+//
+// Admin requests keep the lease until their response has been sent. Writes and polls can wait a long time for
+// followers, records or other members, and must not block the pool meanwhile. They release the lease when the handler
+// returns, and count towards the principal's delayedRequests quota until the response has been sent. If that quota is
+// used up, they keep the lease instead, and fetches do not wait for records.
+//
+// Requests from authenticated cluster nodes are not subject to the estimate.
 
 import (
 	"fmt"
@@ -25,11 +32,12 @@ import (
 )
 
 const (
-	// freeCost is covered by the connection's own share of the budget.
+	// freeCost is the cost up to which a request needs no admission. Each connection's share of the budget covers it.
 	freeCost = 64 << 10
 	// elementCost is the estimate for an array element and its part of the response.
 	elementCost = 512
-	// copies is how often a string or a response is in memory at once: decoded, in messages or records, and in a growing buffer.
+	// copies is the number of copies of a string or response that can be in memory at once: decoded, in messages or
+	// records, and in a growing buffer.
 	copies = 6
 	// configsCost is the estimate for one resource in a DescribeConfigs response.
 	configsCost = 16 << 10
@@ -37,7 +45,7 @@ const (
 	lookupCost = 1 << 20
 )
 
-// handlerPool returns the class of an API.
+// handlerPool returns the pool for an API's class: writes, polls or admin requests.
 func handlerPool(key kmsg.Key) poolID {
 	switch key {
 	case kmsg.Produce, kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.DeleteRecords:
@@ -51,7 +59,7 @@ func handlerPool(key kmsg.Key) poolID {
 	return adminHandlers
 }
 
-// requestCost estimates the memory that the contents of a request take, besides its frame.
+// requestCost estimates the memory needed to decode and handle a request, excluding its frame.
 func requestCost(key kmsg.Key, frameBytes int, shape kafkaproto.RequestShape) int64 {
 	cost := shape.Elements*elementCost + shape.StringBytes*copies
 	switch key {
@@ -73,7 +81,8 @@ type admission struct {
 
 var admissions = sync.Pool{New: func() any { return new(admission) }}
 
-// decode admits and decodes a request. The caller must release handling when the handler has returned.
+// decode admits and decodes a request, and may block the reader until memory is available. The caller must release the
+// handling lease when the handler has returned.
 func (m *memoryPools) decode(r *request, body []byte, handling *fairshare.Lease) (err error) {
 	r.req, err = kafkaproto.DecodeAdmittedRequest(r.header.Key, r.header.Version, body, func(shape kafkaproto.RequestShape) error {
 		return m.admit(r, shape, handling)
@@ -114,6 +123,8 @@ func searchesRecords(req *kmsg.ListOffsetsRequest) bool {
 	return false
 }
 
+// admit estimates a request's cost from its shape and from the expected size of its response, and acquires memory
+// unless the request is cheap.
 func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling *fairshare.Lease) error {
 	if r.principal.Type == nodes.PrincipalType {
 		return nil
@@ -126,7 +137,9 @@ func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling 
 	}
 	free := int64(freeCost)
 	switch {
-	case key == kmsg.Produce, key == kmsg.DescribeCluster: // a private call may wait for admin requests of its own
+	// No response size is predicted for these. DescribeCluster carries private calls, which may wait for admin requests
+	// of their own.
+	case key == kmsg.Produce, key == kmsg.DescribeCluster:
 	case key == kmsg.Fetch || key == kmsg.ShareFetch:
 		free = c.memory.freeFetchCost()
 	case key == kmsg.DescribeConfigs:
@@ -143,7 +156,8 @@ func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling 
 	return m.acquire(r, cost, handling)
 }
 
-// freeFetchCost is freeCost for a fetch. A client can pipeline hundreds, and make each wait for days.
+// freeFetchCost returns freeCost for a fetch, halved for each request already queued on the connection, down to 1/64. A
+// client can pipeline hundreds of fetches, and make each wait for days.
 func (c *connMemory) freeFetchCost() int64 { return freeCost >> min(c.backlog, 6) }
 
 func (m *memoryPools) admissionOf(r *request) *admission {
@@ -156,7 +170,8 @@ func (m *memoryPools) admissionOf(r *request) *admission {
 	return a
 }
 
-// mayDelay reports whether a fetch may wait with so much memory, and charges it. Only the fetch's handler may call it.
+// mayDelay reports whether a fetch may hold cost bytes while it waits, and if so charges them. Only the fetch's handler
+// may call it.
 func (m *memoryPools) mayDelay(r *request, cost int64) bool {
 	if cost <= r.conn.memory.freeFetchCost() {
 		return true
@@ -165,23 +180,29 @@ func (m *memoryPools) mayDelay(r *request, cost int64) bool {
 	return delayed.Resize(max(cost, delayed.Bytes()))
 }
 
+// acquire blocks the reader until cost bytes of the request's handler pool are available. The lease is stored in
+// handling if it ends when the handler returns, and in the request's admission if it must last until the response has
+// been sent.
 func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease) error {
 	c := r.conn
 	id := handlerPool(kmsg.Key(r.header.Key))
 	a := m.admissionOf(r)
 	delayed := id != adminHandlers && a.delayed.Resize(cost)
 	lease := handling
-	if !delayed && !r.inCrowd() { // a rebalance waits for other requests of this pool; the group's memory has its own limit
+	// A rebalance waits for other members' requests, which need this pool, so it must not keep a lease. Group memory
+	// has its own limit.
+	if !delayed && !r.isRebalance() {
 		a.leased = true
 		c.memory.leases.Add(1)
 		lease = &a.lease
 	}
-	if a.leased || !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(r.header.Key) { // the lease must not be held behind earlier responses
+	// Wait for the earlier responses first, so that the lease is not held while they are pending.
+	if a.leased || !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(r.header.Key) {
 		c.endFetchWait()
 		c.in.awaitResponses(r)
 	}
-	if c.loginUntil.Load() != 0 {
-		return nil // loginFrames bounds these
+	if c.authDeadline.Load() != 0 {
+		return nil // unauthenticatedFrames already bounds these requests
 	}
 	if c.options.Gateway != nil {
 		id = gatewayHandlers
@@ -193,7 +214,7 @@ func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease)
 	return nil
 }
 
-// release ends a request's admission, if it has one. It may be called more than once.
+// release returns the memory of a request's admission, if it has one. It may be called more than once.
 func (c *connMemory) release(r *request) {
 	if r.admission.Load() == nil {
 		return
@@ -209,13 +230,14 @@ func (c *connMemory) release(r *request) {
 	}
 }
 
-// noteResponse records the size of a response that reflects the cluster's state more than its request.
+// noteResponse records the size of a large admin response to a small request, such as Metadata for all topics. admit
+// uses it to predict the cost of the principal's next request of that API.
 func (c *connMemory) noteResponse(r *request) {
-	if r.sent < maxBufferBytes || r.sent < 64*r.bytesIn || r.api.key < 0 || handlerPool(kmsg.Key(r.api.key)) != adminHandlers {
+	if r.bytesOut < maxBufferBytes || r.bytesOut < 64*r.bytesIn || r.api.key < 0 || handlerPool(kmsg.Key(r.api.key)) != adminHandlers {
 		return
 	}
 	if a := c.account.Load(); a != nil {
 		recent := &a.responseBytes[r.api.key]
-		recent.Store(max(recent.Load(), int32(min(r.sent, math.MaxInt32))))
+		recent.Store(max(recent.Load(), int32(min(r.bytesOut, math.MaxInt32))))
 	}
 }

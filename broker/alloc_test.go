@@ -7,7 +7,8 @@ import (
 	"github.com/streambus/streambus/internal/invariants"
 )
 
-// These tests count the allocations of a whole request, from its frame to its answer, in the server, in its log, and in the test's reading.
+// These tests count the allocations of a whole request, from frame to response, including those of the log and the test
+// client.
 const (
 	produceAllocs = 12
 	fetchAllocs   = 14
@@ -15,16 +16,16 @@ const (
 
 // allocations sends a request many times, and returns the allocations of this process for each.
 func allocations(c *client, frame []byte) float64 {
-	ask := func(times int) {
+	send := func(times int) {
 		for range times {
 			c.exchange(frame)
 		}
 	}
 	const times = 1000
-	ask(times / 5) // fills pools
+	send(times / 5) // fills pools
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	ask(times)
+	send(times)
 	runtime.ReadMemStats(&after)
 	return float64(after.Mallocs-before.Mallocs) / times
 }
@@ -51,12 +52,12 @@ func TestRequestsAllocateNothingForARecord(t *testing.T) {
 	manyP, manyF := measure(1000)
 	t.Logf("produce: %.1f allocations with 10 records, %.1f with 1000; fetch: %.1f and %.1f", fewP, manyP, fewF, manyF)
 	for what, got := range map[string][3]float64{"Produce": {fewP, manyP, produceAllocs}, "Fetch": {fewF, manyF, fetchAllocs}} {
-		few, many, most := got[0], got[1], got[2]
+		few, many, limit := got[0], got[1], got[2]
 		if many > few+4 {
 			t.Errorf("%s: %.1f allocations for 1000 records, %.1f for 10", what, many, few)
 		}
-		if max(few, many) > most {
-			t.Errorf("%s: %.1f allocations, %v are allowed", what, max(few, many), most)
+		if max(few, many) > limit {
+			t.Errorf("%s: %.1f allocations, %v are allowed", what, max(few, many), limit)
 		}
 	}
 }

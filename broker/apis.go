@@ -1,30 +1,34 @@
 package broker
 
-// handler answers a request. It runs on the connection's goroutine, in the order of arrival, and must see to it that the
-// request is answered exactly once: reply, replyChunks, noReply or fail, now or later, from any goroutine.
+// handler handles one request. It runs on the connection's reader goroutine, in arrival order. It must ensure that the
+// request is completed exactly once, with reply, replyChunks, noReply, fail or one of their variants. That may happen
+// before the handler returns, or later on any goroutine.
 type handler func(s *Server, r *request)
 
-// api is one row of the table of what is served.
+// api is one entry of the API table.
 type api struct {
 	key        int16
 	name       string
 	minVersion int16
 	maxVersion int16
 	handle     handler
-	// pipelined: the connection's next request may start before this one is answered, so the handler must not block for
-	// long. Without it the handler may wait (a round of raft), and the next request starts only after the answer.
+	// pipelined allows the connection's next request to start before this one has completed. The handler must not block
+	// for long, because it holds up the reader. Without the flag, the request runs alone on its connection, as every
+	// request does in Kafka, and its handler may block, for example on a Raft commit.
 	pipelined bool
-	// changes: the request changes the cluster, so the audit log has it. internal/changes must describe it.
+	// changes marks requests that modify the cluster, which the audit log records. internal/changes must be able to
+	// describe them.
 	changes bool
-	// needs: the rights that a request must have, see authorize.go.
-	needs rule
+	// needs lists the ACLs that the request requires; see authorize.go.
+	needs aclRule
 }
 
-// maxAPIKey is the highest key of Kafka 4.4 and what kmsg knows beyond it.
+// maxAPIKey is an upper bound on the API keys of Kafka 4.4 and of kmsg.
 const maxAPIKey = 127
 
-// apis is the table: ApiVersions is printed from it, and what has no row is not served. One row, one file NN_name.go.
-// Ranges are those of Apache Kafka 4.4.0, with the older versions that old clients and devices still send.
+// apis is the API table. It drives dispatch and the ApiVersions response, so an API without an entry is not served.
+// Each entry has a handler file NN_name.go. The version ranges are those of Apache Kafka 4.4.0, plus the older versions
+// that old clients and devices still send.
 var apis = []api{
 	{key: 0, name: "Produce", minVersion: 0, maxVersion: 13, handle: handleProduce, pipelined: true,
 		needs: eachResource(writeTransactionalID, writeTopic)},
@@ -53,9 +57,9 @@ var apis = []api{
 	{key: 16, name: "ListGroups", minVersion: 0, maxVersion: 5, handle: handleListGroups,
 		needs: eachResource(describeCluster, describeGroup)},
 	{key: 17, name: "SaslHandshake", minVersion: 0, maxVersion: 1, handle: handleSASLHandshake,
-		needs: noRight},
+		needs: noPermission},
 	{key: 18, name: "ApiVersions", minVersion: 0, maxVersion: 5, handle: handleAPIVersions,
-		needs: noRight},
+		needs: noPermission},
 	{key: 19, name: "CreateTopics", minVersion: 0, maxVersion: 7, handle: handleCreateTopics, changes: true,
 		needs: eachResource(createOnCluster, createTopic, describeTopicConfigs)},
 	{key: 20, name: "DeleteTopics", minVersion: 0, maxVersion: 6, handle: handleDeleteTopics, changes: true,
@@ -91,15 +95,15 @@ var apis = []api{
 	{key: 35, name: "DescribeLogDirs", minVersion: 0, maxVersion: 5, handle: handleDescribeLogDirs,
 		needs: onCluster(describeCluster)},
 	{key: 36, name: "SaslAuthenticate", minVersion: 0, maxVersion: 2, handle: handleSASLAuthenticate,
-		needs: noRight},
+		needs: noPermission},
 	{key: 37, name: "CreatePartitions", minVersion: 0, maxVersion: 3, handle: handleCreatePartitions, changes: true,
 		needs: eachResource(alterTopic)},
 	{key: 38, name: "CreateDelegationToken", minVersion: 0, maxVersion: 3, handle: handleCreateDelegationToken, changes: true,
 		needs: eachResource(createUserTokens)},
 	{key: 39, name: "RenewDelegationToken", minVersion: 0, maxVersion: 2, handle: handleRenewDelegationToken, changes: true,
-		needs: noRight},
+		needs: noPermission},
 	{key: 40, name: "ExpireDelegationToken", minVersion: 0, maxVersion: 2, handle: handleExpireDelegationToken, changes: true,
-		needs: noRight},
+		needs: noPermission},
 	{key: 41, name: "DescribeDelegationToken", minVersion: 0, maxVersion: 3, handle: handleDescribeDelegationToken,
 		needs: eachResource(describeToken, describeTokensOf)},
 	{key: 42, name: "DeleteGroups", minVersion: 0, maxVersion: 3, handle: handleDeleteGroups, changes: true,
@@ -127,7 +131,7 @@ var apis = []api{
 	{key: 57, name: "UpdateFeatures", minVersion: 0, maxVersion: 2, handle: handleUpdateFeatures, changes: true,
 		needs: onCluster(alterCluster)},
 	{key: 60, name: "DescribeCluster", minVersion: 0, maxVersion: 2, handle: handleDescribeCluster,
-		needs: noRight},
+		needs: noPermission},
 	{key: 61, name: "DescribeProducers", minVersion: 0, maxVersion: 0, handle: handleDescribeProducers,
 		needs: eachResource(readTopic)},
 	{key: 64, name: "UnregisterBroker", minVersion: 0, maxVersion: 0, handle: handleUnregisterBroker, changes: true,
@@ -141,9 +145,9 @@ var apis = []api{
 	{key: 69, name: "ConsumerGroupDescribe", minVersion: 0, maxVersion: 1, handle: handleConsumerGroupDescribe,
 		needs: eachResource(describeGroup, describeTopic)},
 	{key: 71, name: "GetTelemetrySubscriptions", minVersion: 0, maxVersion: 0, handle: handleGetTelemetrySubscriptions,
-		needs: noRight},
+		needs: noPermission},
 	{key: 72, name: "PushTelemetry", minVersion: 0, maxVersion: 0, handle: handlePushTelemetry,
-		needs: noRight},
+		needs: noPermission},
 	{key: 74, name: "ListConfigResources", minVersion: 0, maxVersion: 1, handle: handleListConfigResources,
 		needs: onCluster(describeBrokerConfigs)},
 	{key: 75, name: "DescribeTopicPartitions", minVersion: 0, maxVersion: 0, handle: handleDescribeTopicPartitions,
@@ -186,7 +190,7 @@ var apis = []api{
 		needs: onCluster(alterCluster)},
 }
 
-// api finds the row for a key, nil if it isn't served.
+// api returns the table entry for an API key, or nil if it is not served.
 func (s *Server) api(key int16) *api {
 	if key < 0 || key > maxAPIKey {
 		return nil

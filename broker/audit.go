@@ -1,6 +1,7 @@
 package broker
 
-// The events of the audit log: authentications, denials and changes (docs/audit.md). A resource that a list leaves out is no denial.
+// Audit log events: authentications, denials and changes (docs/audit.md). Omitting an unauthorized resource from a
+// listing does not count as a denial.
 
 import (
 	"crypto/tls"
@@ -28,7 +29,7 @@ type requestAudit struct {
 	tokenID        string // of the delegation token that the request changes
 }
 
-// event has the fields that all events of a request share.
+// event returns an audit event with the fields that are common to all events of the request.
 func (r *request) event(kind audit.Kind) audit.Event {
 	e := audit.Event{
 		Event: kind, Principal: r.principal.String(), Host: r.conn.ip, Listener: r.conn.listener, Client: textOf(r.header.ClientID), API: r.api.name,
@@ -47,7 +48,7 @@ func errorName(code int16) string {
 }
 
 // noteDenied records that a principal lacks a permission.
-func (r *request) noteDenied(need right, resource string, err error) {
+func (r *request) noteDenied(need permission, resource string, err error) {
 	if r.conn.s.audit == nil {
 		return
 	}
@@ -93,9 +94,9 @@ func noteChanges(r *request, api string, list *changes.List) {
 }
 
 // noteAutoCreated records the topics that were created as a side effect of the request with the event e.
-func (s *Server) noteAutoCreated(e audit.Event, answers []controller.CreateTopicAnswer) {
+func (s *Server) noteAutoCreated(e audit.Event, results []controller.CreateTopicAnswer) {
 	var events []audit.Event
-	for _, a := range answers {
+	for _, a := range results {
 		if a.Err == nil {
 			e.Resource = a.Name
 			e.Detail = fmt.Sprintf("topic created automatically; partitions=%d", a.NumPartitions)
@@ -106,8 +107,9 @@ func (s *Server) noteAutoCreated(e audit.Event, answers []controller.CreateTopic
 	s.audit.NoteRequest(&audit.Budget{}, events...)
 }
 
-// commitRun tells offset resets from the periodic commits of a consumer that assigns its own partitions. The requests are the same, so the
-// audit log gets the first few of each run: commits for one group on one connection, without a pause.
+// commitRun distinguishes offset resets from the periodic commits of a consumer with manually assigned partitions. The
+// requests look the same, so the audit log records the first few of each run. A run is a series of commits for one
+// group on one connection, without a long pause.
 type commitRun struct {
 	group string
 	last  time.Time
@@ -119,7 +121,8 @@ const (
 	commitRunPause     = time.Minute
 )
 
-// mayBeReset is called by the connection's reader for every OffsetCommit.
+// mayBeReset reports whether an OffsetCommit should be audited as a possible offset reset. The reader calls it for
+// every commit.
 func (c *commitRun) mayBeReset(req *kmsg.OffsetCommitRequest, now time.Time) bool {
 	if req.Version > 0 && req.Generation >= 0 {
 		return false
@@ -139,15 +142,16 @@ func removesOthers(req *kmsg.LeaveGroupRequest) bool {
 	})
 }
 
-// fromBroker reports whether another broker sent a request. Without a cluster secret, only the client id tells.
+// fromBroker reports whether another broker sent the request. Without a cluster secret, the client id is the only
+// indication.
 func fromBroker(r *request) bool {
-	return r.principal.Type == nodes.PrincipalType || !r.conn.s.onlyNodesAct && strings.HasPrefix(textOf(r.header.ClientID), "broker-")
+	return r.principal.Type == nodes.PrincipalType || !r.conn.s.requireNodeAuth && strings.HasPrefix(textOf(r.header.ClientID), "broker-")
 }
 
-// certificateMechanism stands in the field api for authentication by a client certificate.
+// certificateMechanism is the value of the audit event's api field for authentication by client certificate.
 const certificateMechanism = "SSL"
 
-var errLoginAbandoned = errors.New("the connection ended during authentication")
+var errAuthAbandoned = errors.New("the connection ended during authentication")
 
 // noteAuthentication records a successful or failed authentication.
 func (c *conn) noteAuthentication(mechanism string, err error) {

@@ -58,7 +58,7 @@ func expectEvents(t *testing.T, lines []string, want map[string]int) {
 func TestEveryChangingAPIIsAuditedWithItsOutcome(t *testing.T) {
 	t.Parallel()
 	alice := security.User("alice")
-	rec := &recorder{asked: map[right]bool{}, refuses: func(right) bool { return false }, as: &alice}
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }, as: &alice}
 	b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec }, withConfig("delegation.token.secret.key=k"))
 	b.createTopic("doomed", 1)
 	requests := guardedRequests(b)
@@ -72,7 +72,7 @@ func TestEveryChangingAPIIsAuditedWithItsOutcome(t *testing.T) {
 		}
 		for _, g := range requests[a.key] {
 			c := b.dial()
-			rec.during(func(right) bool { return true }, func() {
+			rec.during(func(permission) bool { return true }, func() {
 				list := changes.Describe(g.req, c.receive(c.send(g.req), g.req), changes.Context{})
 				if slices.ContainsFunc(list.Changes, func(c changes.Change) bool { return c.Code == 0 }) {
 					t.Errorf("%s was denied, but is recorded as %+v", a.name, list.Changes)
@@ -150,7 +150,7 @@ func TestAuditNamesWhoAuthenticates(t *testing.T) {
 	c := startServer(t, nil, option, withLogin(plainLogin(0))).dial()
 	c.shake(1, "PLAIN")
 	c.authenticate("\x00bob\x00wrong")
-	ask[*kmsg.ApiVersionsResponse](startServer(t, nil, option, withTLS("ssl.client.auth=required")).dial(), apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](startServer(t, nil, option, withTLS("ssl.client.auth=required")).dial(), apiVersionsRequest(3))
 	noRules := func(s *brokerSetup) { s.names = &security.PrincipalMapping{} }
 	startServer(t, nil, option, withTLS("ssl.client.auth=required"), noRules).dial().mustBeClosed()
 	expectEvents(t, events(), map[string]int{"login.failed PLAIN bob": 1, "login SSL": 1, "login.failed SSL CN=server": 1})

@@ -2,17 +2,18 @@ package broker
 
 // Authorization: the permissions that each request needs, and where they are checked.
 //
-// Every row of the API table has a rule (apis.go, column needs). There are three kinds:
-//   - noRight: any client may send the request.
-//   - onCluster(right): the right is on the cluster as a whole, so dispatch checks it before the handler runs. A denied request gets the
-//     error in every error field of its response (request.fail).
-//   - eachResource(rights...): the rights are on topics, groups or transactional ids, or one of several suffices. The handler calls
-//     request.authorize for each resource, at the place where Kafka does, because only it knows how to continue with the authorized ones.
+// Every entry of the API table has a rule (api.needs), which is one of three kinds:
+//   - noPermission: any client may send the request.
+//   - onCluster(permission): the permission applies to the cluster as a whole, so dispatch checks it before the handler
+//     runs. A denied request gets the error in every error field of its response (request.fail).
+//   - eachResource(permissions...): the permissions apply to topics, groups or transactional ids, or any one of several
+//     suffices. The handler calls request.authorize for each resource, at the same point as Kafka, because only the
+//     handler knows how to continue with the authorized ones.
 //
 // ACLs come from the metadata image. All resources of a request are checked against the same snapshot.
 //
-// A server without an authorizer allows everything, which costs one branch for each check. TestHandlersCheckTheRightsOfTheirRow
-// compares what handlers ask for with their rows.
+// A server without an authorizer allows everything, at the cost of one branch per check.
+// TestHandlersCheckDeclaredPermissions compares the checks that handlers make with their table entries.
 
 import (
 	"math"
@@ -27,91 +28,92 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// right is an operation on a type of resource.
-type right struct {
+// permission is an ACL operation on a resource type.
+type permission struct {
 	operation kmsg.ACLOperation
 	resource  kmsg.ACLResourceType
 }
 
 var (
-	readTopic            = right{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}
-	writeTopic           = right{kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic}
-	createTopic          = right{kmsg.ACLOperationCreate, kmsg.ACLResourceTypeTopic}
-	deleteTopic          = right{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeTopic}
-	alterTopic           = right{kmsg.ACLOperationAlter, kmsg.ACLResourceTypeTopic}
-	describeTopic        = right{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic}
-	describeTopicConfigs = right{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeTopic}
-	alterTopicConfigs    = right{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeTopic}
+	readTopic            = permission{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}
+	writeTopic           = permission{kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic}
+	createTopic          = permission{kmsg.ACLOperationCreate, kmsg.ACLResourceTypeTopic}
+	deleteTopic          = permission{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeTopic}
+	alterTopic           = permission{kmsg.ACLOperationAlter, kmsg.ACLResourceTypeTopic}
+	describeTopic        = permission{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic}
+	describeTopicConfigs = permission{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeTopic}
+	alterTopicConfigs    = permission{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeTopic}
 
-	readGroup            = right{kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup}
-	deleteGroup          = right{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeGroup}
-	describeGroup        = right{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup}
-	describeGroupConfigs = right{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeGroup}
-	alterGroupConfigs    = right{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeGroup}
+	readGroup            = permission{kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup}
+	deleteGroup          = permission{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeGroup}
+	describeGroup        = permission{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup}
+	describeGroupConfigs = permission{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeGroup}
+	alterGroupConfigs    = permission{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeGroup}
 
-	writeTransactionalID    = right{kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId}
-	describeTransactionalID = right{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId}
+	writeTransactionalID    = permission{kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId}
+	describeTransactionalID = permission{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId}
 
-	createOnCluster       = right{kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster}
-	deleteOnCluster       = right{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeCluster}
-	alterCluster          = right{kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster}
-	describeCluster       = right{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster}
-	clusterAction         = right{kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster}
-	describeBrokerConfigs = right{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeCluster}
-	alterBrokerConfigs    = right{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeCluster}
-	idempotentWrite       = right{kmsg.ACLOperationIdempotentWrite, kmsg.ACLResourceTypeCluster}
+	createOnCluster       = permission{kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster}
+	deleteOnCluster       = permission{kmsg.ACLOperationDelete, kmsg.ACLResourceTypeCluster}
+	alterCluster          = permission{kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster}
+	describeCluster       = permission{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster}
+	clusterAction         = permission{kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster}
+	describeBrokerConfigs = permission{kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeCluster}
+	alterBrokerConfigs    = permission{kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeCluster}
+	idempotentWrite       = permission{kmsg.ACLOperationIdempotentWrite, kmsg.ACLResourceTypeCluster}
 
-	describeToken    = right{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken}
-	createUserTokens = right{kmsg.ACLOperationCreateTokens, kmsg.ACLResourceTypeUser}
-	describeTokensOf = right{kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser}
+	describeToken    = permission{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken}
+	createUserTokens = permission{kmsg.ACLOperationCreateTokens, kmsg.ACLResourceTypeUser}
+	describeTokensOf = permission{kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser}
 )
 
-// theCluster is the name of the only resource of type cluster.
-const theCluster = security.TheCluster
+// clusterResource is the name of the only resource of type CLUSTER.
+const clusterResource = security.TheCluster
 
-// rule says which rights the requests of an API key need, and who checks them. The zero rule is invalid.
-type rule struct {
-	checks checkedBy
-	rights []right
+// aclRule specifies which permissions an API needs, and which code checks them. The zero value is invalid.
+type aclRule struct {
+	checks      checkedBy
+	permissions []permission
 }
 
 type checkedBy int8
 
 const (
-	checkedByNobody checkedBy = iota + 1
+	notChecked checkedBy = iota + 1
 	checkedByDispatch
 	checkedByHandler
 )
 
-var noRight = rule{checks: checkedByNobody}
+var noPermission = aclRule{checks: notChecked}
 
-func onCluster(r right) rule { return rule{checkedByDispatch, []right{r}} }
+func onCluster(r permission) aclRule { return aclRule{checkedByDispatch, []permission{r}} }
 
-func eachResource(rights ...right) rule { return rule{checkedByHandler, rights} }
+func eachResource(permissions ...permission) aclRule { return aclRule{checkedByHandler, permissions} }
 
-// authorizer decides who may do what.
+// authorizer decides whether a principal may perform an operation.
 type authorizer interface {
-	// subject returns what the rules say about a client, when it sends a request. The connection's goroutine calls it.
+	// subject returns the client's current ACL state. The connection's reader calls it for each request.
 	subject(p *peer) *subject
-	// allows is called from any goroutine, and for each partition of a produce or fetch request.
-	allows(s *subject, need right, resource string) bool
-	// allowsAny tells whether the client has a right on at least one resource, whichever that is.
-	allowsAny(r *request, need right) bool
+	// allows reports whether the client has a permission on a resource. It is called from any goroutine, and for each
+	// partition of a Produce or Fetch request.
+	allows(s *subject, need permission, resource string) bool
+	// allowsAny reports whether the client has a permission on at least one resource.
+	allowsAny(r *request, need permission) bool
 	superUser(who security.Principal) bool
 }
 
-// aclAuthorizer decides by the ACLs of the cluster, as Kafka's StandardAuthorizer does.
+// aclAuthorizer applies the cluster's ACLs, like Kafka's StandardAuthorizer.
 type aclAuthorizer struct {
 	security.Authorizer
 	quorum Quorum
 }
 
-// newAuthorizer makes the authorizer that the configuration asks for; nil if it doesn't.
+// newAuthorizer returns the configured authorizer, or nil if authorizer.class.name is not set.
 func newAuthorizer(c *config.Config, q Quorum) authorizer {
 	if c.String("authorizer.class.name") == "" {
 		return nil
 	}
-	superUsers, _ := security.ParseSuperUsers(c.String("super.users")) // config has checked it
+	superUsers, _ := security.ParseSuperUsers(c.String("super.users")) // already validated by package config
 	return &aclAuthorizer{security.Authorizer{SuperUsers: superUsers, AllowIfNoACL: c.Bool("allow.everyone.if.no.acl.found")}, q}
 }
 
@@ -123,18 +125,19 @@ func (a *aclAuthorizer) subject(p *peer) *subject {
 	return p.subject
 }
 
-func (a *aclAuthorizer) allows(s *subject, need right, resource string) bool {
+func (a *aclAuthorizer) allows(s *subject, need permission, resource string) bool {
 	return s.allows(need, resource)
 }
 
 func (a *aclAuthorizer) superUser(who security.Principal) bool { return a.SuperUsers[who] }
 
-func (a *aclAuthorizer) allowsAny(r *request, need right) bool {
+func (a *aclAuthorizer) allowsAny(r *request, need permission) bool {
 	return r.subject.AllowsAny(r.subject.address, need.operation, need.resource)
 }
 
-// authorize returns nil if the request's principal has a right on a resource, else Kafka's error for the type of the resource.
-func (r *request) authorize(need right, resource string) error {
+// authorize returns nil if the request's principal has a permission on a resource. Otherwise it records the denial in
+// the audit log, and returns Kafka's authorization error for the resource type.
+func (r *request) authorize(need permission, resource string) error {
 	if r.may(need, resource) {
 		return nil
 	}
@@ -143,23 +146,25 @@ func (r *request) authorize(need right, resource string) error {
 	return err
 }
 
-// may is authorize for what the answer leaves out where the right is missing: nobody was refused anything then.
-func (r *request) may(need right, resource string) bool {
+// may reports whether the principal has a permission, without auditing a denial. Use it to filter listings, where a
+// missing permission only omits an entry.
+func (r *request) may(need permission, resource string) bool {
 	s := r.conn.s
-	if s.authorizer == nil && !s.onlyNodesAct {
+	if s.authorizer == nil && !s.requireNodeAuth {
 		return true
 	}
 	switch {
-	case r.principal.Type == nodes.PrincipalType: // it knows the secret, with which it could also command the controller
+	case r.principal.Type == nodes.PrincipalType: // it has the cluster secret, which also gives it control of the controller
 		return true
 	case s.authorizer != nil:
 		return s.authorizer.allows(r.subject, need, resource)
 	}
-	return need != clusterAction // there are no other rules
+	return need != clusterAction // without an authorizer, only inter-broker requests are restricted
 }
 
-// Rights returns a function that tells whether somebody who has no connection to a server has a right on a resource or, if it has no name, on at
-// least one. Without an authorizer everybody has every right.
+// Rights returns a function that checks the ACLs of a client that has no Kafka connection. The function reports whether
+// the client may perform an operation on the named resource or, if the name is empty, on at least one resource. Without
+// an authorizer it allows everything.
 func Rights(c *config.Config, q Quorum, who security.Client) func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool {
 	a, ok := newAuthorizer(c, q).(*aclAuthorizer)
 	if !ok {
@@ -174,8 +179,8 @@ func Rights(c *config.Config, q Quorum, who security.Client) func(operation kmsg
 	}
 }
 
-// errorFor is Kafka's error for who lacks a right.
-func errorFor(need right) error {
+// errorFor returns Kafka's error for a missing permission.
+func errorFor(need permission) error {
 	switch need.resource {
 	case kmsg.ACLResourceTypeDelegationToken, kmsg.ACLResourceTypeUser:
 		return kafkaproto.ErrDelegationTokenAuthorizationFailed
@@ -189,14 +194,14 @@ func errorFor(need right) error {
 	return kafkaproto.ErrClusterAuthorizationFailed
 }
 
-// mayOnAny tells whether the request's principal has a right on at least one resource.
-func (r *request) mayOnAny(need right) bool {
+// mayOnAny reports whether the request's principal has a permission on at least one resource.
+func (r *request) mayOnAny(need permission) bool {
 	return r.conn.s.authorizer == nil || r.conn.s.authorizer.allowsAny(r, need)
 }
 
-// authorizeTopic is authorize for a topic that may be named by its id. An id that no topic has is not refused: the caller finds that
-// out by itself, and answers UNKNOWN_TOPIC_ID.
-func (r *request) authorizeTopic(need right, image *controller.Image, key sessionKey) error {
+// authorizeTopic is authorize for a topic that may be identified by id. An unknown id passes, because the caller's own
+// lookup then fails with UNKNOWN_TOPIC_ID.
+func (r *request) authorizeTopic(need permission, image *controller.Image, key partitionKey) error {
 	if r.conn.s.authorizer == nil {
 		return nil
 	}
@@ -209,57 +214,58 @@ func (r *request) authorizeTopic(need right, image *controller.Image, key sessio
 	return nil
 }
 
-// authorizeEither returns nil if the principal has a right on the cluster, or another right on a resource; else the error for the
-// resource.
-func (r *request) authorizeEither(cluster, need right, resource string) error {
-	if r.may(cluster, theCluster) {
+// authorizeEither returns nil if the principal has either the cluster permission or the permission on the resource.
+// Otherwise it returns the error for the resource.
+func (r *request) authorizeEither(cluster, need permission, resource string) error {
+	if r.may(cluster, clusterResource) {
 		return nil
 	}
 	return r.authorize(need, resource)
 }
 
-// authorizeConfigs checks the right to an operation on the configs of a topic, a group, or anything else, which belongs to the
-// cluster.
+// authorizeConfigs authorizes an operation on the configs of a topic or group. All other config resources are
+// authorized on the cluster.
 func (r *request) authorizeConfigs(operation kmsg.ACLOperation, of kmsg.ConfigResourceType, name string) error {
 	switch of {
 	case kmsg.ConfigResourceTypeTopic:
 		if operation == kmsg.ACLOperationAlterConfigs && topicconfig.Reserved(name, r.conn.s.config) {
-			break // its configs name its owner
+			break // the configs of the schema registry's topic name its owner, so they need the cluster permission
 		}
-		return r.authorize(right{operation, kmsg.ACLResourceTypeTopic}, name)
+		return r.authorize(permission{operation, kmsg.ACLResourceTypeTopic}, name)
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return r.authorize(right{operation, kmsg.ACLResourceTypeGroup}, name)
+		return r.authorize(permission{operation, kmsg.ACLResourceTypeGroup}, name)
 	}
-	return r.authorize(right{operation, kmsg.ACLResourceTypeCluster}, theCluster)
+	return r.authorize(permission{operation, kmsg.ACLResourceTypeCluster}, clusterResource)
 }
 
-// Operations that Kafka knows for each type of resource (KIP-430), as bit fields of its operation codes.
+// The operations that Kafka defines for each resource type (KIP-430), as bit sets of operation codes.
 const (
 	topicOperations   int32 = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
 	clusterOperations int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-	// groupOperations: read, delete, describe, and their configs.
-	groupOperations int32 = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
-	notAsked        int32 = math.MinInt32
+	// groupOperations are READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+	groupOperations        int32 = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
+	operationsNotRequested int32 = math.MinInt32
 )
 
-// operations returns which of the operations in the bit field all the principal may do on a resource.
+// operations returns the subset of the operations in all that the principal may perform on a resource.
 func (r *request) operations(on kmsg.ACLResourceType, resource string, all int32) int32 {
 	if r.conn.s.authorizer == nil {
 		return all
 	}
 	allowed := int32(0)
 	for operation := kmsg.ACLOperationRead; operation <= kmsg.ACLOperationIdempotentWrite; operation++ {
-		if all&(1<<operation) != 0 && r.may(right{operation, on}, resource) {
+		if all&(1<<operation) != 0 && r.may(permission{operation, on}, resource) {
 			allowed |= 1 << operation
 		}
 	}
 	return allowed
 }
 
-// operationsOnCluster are none for who may not describe the cluster.
+// operationsOnCluster returns the principal's authorized cluster operations, or none if it lacks DESCRIBE on the
+// cluster.
 func (r *request) operationsOnCluster() int32 {
-	if !r.may(describeCluster, theCluster) {
+	if !r.may(describeCluster, clusterResource) {
 		return 0
 	}
-	return r.operations(kmsg.ACLResourceTypeCluster, theCluster, clusterOperations)
+	return r.operations(kmsg.ACLResourceTypeCluster, clusterResource, clusterOperations)
 }

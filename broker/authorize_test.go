@@ -15,13 +15,13 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-func TestEveryRowSaysWhichRightsItNeeds(t *testing.T) {
+func TestEveryAPIDeclaresPermissions(t *testing.T) {
 	for _, a := range apis {
 		needs := a.needs
 		valid := map[checkedBy]bool{
-			checkedByNobody:   len(needs.rights) == 0,
-			checkedByDispatch: len(needs.rights) == 1 && needs.rights[0].resource == kmsg.ACLResourceTypeCluster,
-			checkedByHandler:  len(needs.rights) > 0,
+			notChecked:        len(needs.permissions) == 0,
+			checkedByDispatch: len(needs.permissions) == 1 && needs.permissions[0].resource == kmsg.ACLResourceTypeCluster,
+			checkedByHandler:  len(needs.permissions) > 0,
 		}
 		if !valid[needs.checks] {
 			t.Errorf("the row of %s has no rule that says what a request needs: %+v", a.name, needs)
@@ -29,12 +29,13 @@ func TestEveryRowSaysWhichRightsItNeeds(t *testing.T) {
 	}
 }
 
-// recorder is an authorizer that stores the rights that it is asked for, and refuses those in refuses.
+// recorder is an authorizer that records the permissions that are checked, and denies those for which denies returns
+// true.
 type recorder struct {
 	mu      sync.Mutex
-	asked   map[right]bool
-	refuses func(right) bool
-	as      *security.Principal // who clients are; nil: anonymous
+	checked map[permission]bool
+	denies  func(permission) bool
+	as      *security.Principal // the principal of all clients; nil means anonymous
 }
 
 func (r *recorder) subject(p *peer) *subject {
@@ -49,38 +50,40 @@ func (r *recorder) subject(p *peer) *subject {
 
 func (r *recorder) superUser(security.Principal) bool { return false }
 
-func (r *recorder) allowsAny(of *request, need right) bool { return r.allows(of.subject, need, "any") }
+func (r *recorder) allowsAny(of *request, need permission) bool {
+	return r.allows(of.subject, need, "any")
+}
 
-func (r *recorder) allows(_ *subject, need right, resource string) bool {
+func (r *recorder) allows(_ *subject, need permission, resource string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if resource == "" {
 		panic("the authorizer was asked about a resource without a name")
 	}
-	r.asked[need] = true
-	return !r.refuses(need)
+	r.checked[need] = true
+	return !r.denies(need)
 }
 
-// during sends requests and returns the rights that their handlers asked for.
-func (r *recorder) during(refuses func(right) bool, send func()) map[right]bool {
+// during calls send, and returns the permissions that the handlers checked meanwhile.
+func (r *recorder) during(denies func(permission) bool, send func()) map[permission]bool {
 	r.mu.Lock()
-	r.asked, r.refuses = map[right]bool{}, refuses
+	r.checked, r.denies = map[permission]bool{}, denies
 	r.mu.Unlock()
 	send()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.asked
+	return r.checked
 }
 
-// guarded is a request, and the errors that its answer has if nothing is allowed.
+// guarded is a request, with the errors that its response has if every permission is denied.
 type guarded struct {
 	req  kmsg.Request
 	want []*kafkaproto.Error
 }
 
-func TestHandlersCheckTheRightsOfTheirRow(t *testing.T) {
+func TestHandlersCheckDeclaredPermissions(t *testing.T) {
 	alice := security.User("alice")
-	rec := &recorder{asked: map[right]bool{}, refuses: func(right) bool { return false }, as: &alice}
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }, as: &alice}
 	b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec }, withConfig("auto.create.topics.enable=true", "delegation.token.secret.key=k"))
 	if _, err := b.quorum.Submit(t.Context(), controller.CreateToken{Owner: security.User("bob"), Lifetime: 1e6, Renewal: 1e6}); err != nil {
 		t.Fatal(err)
@@ -90,29 +93,29 @@ func TestHandlersCheckTheRightsOfTheirRow(t *testing.T) {
 	mustBeCode(t, "send", b.initProducer("running").send("x"), nil)
 	requests := guardedRequests(b)
 	for _, a := range apis {
-		asked := map[right]bool{}
+		checked := map[permission]bool{}
 		for _, g := range requests[a.key] {
 			c := b.dial()
-			maps.Copy(asked, rec.during(func(right) bool { return true }, func() {
+			maps.Copy(checked, rec.during(func(permission) bool { return true }, func() {
 				got := errorsIn(c.receive(c.send(g.req), g.req))
 				if !slices.Equal(got, codesOf(g.want)) {
 					t.Errorf("%s without any right: errors %v, want %v", a.name, got, codesOf(g.want))
 				}
 			}))
-			onCluster := func(r right) bool { return r.resource == kmsg.ACLResourceTypeCluster }
-			maps.Copy(asked, rec.during(onCluster, func() { c.receive(c.send(g.req), g.req) }))
-			maps.Copy(asked, rec.during(func(right) bool { return false }, func() { c.receive(c.send(g.req), g.req) }))
+			onCluster := func(r permission) bool { return r.resource == kmsg.ACLResourceTypeCluster }
+			maps.Copy(checked, rec.during(onCluster, func() { c.receive(c.send(g.req), g.req) }))
+			maps.Copy(checked, rec.during(func(permission) bool { return false }, func() { c.receive(c.send(g.req), g.req) }))
 		}
-		for _, need := range a.needs.rights {
-			if !asked[need] {
+		for _, need := range a.needs.permissions {
+			if !checked[need] {
 				t.Errorf("%s: nobody checks %v %v", a.name, need.operation, need.resource)
 			}
-			delete(asked, need)
+			delete(checked, need)
 		}
 		if a.key == 75 {
-			continue // its answer always has what the client may do with a topic, for which it asks for every right
+			continue // its response always includes the authorized operations, so it checks every permission
 		}
-		for need := range asked {
+		for need := range checked {
 			t.Errorf("%s: the handler checks %v %v, which its row does not name", a.name, need.operation, need.resource)
 		}
 	}
@@ -150,7 +153,7 @@ func errorsIn(resp kmsg.Response) []int16 {
 	return slices.Compact(codes)
 }
 
-// guardedRequests has requests for each key that need all the rights of its row.
+// guardedRequests returns requests for each API key that together need all of its declared permissions.
 func guardedRequests(b *testBroker) map[int16][]guarded {
 	topic, _ := b.quorum.Image().Topic("t")
 	only := func(errs ...*kafkaproto.Error) []*kafkaproto.Error { return errs }
@@ -302,29 +305,29 @@ func guardedRequests(b *testBroker) map[int16][]guarded {
 	}
 }
 
-func TestWhoMayNotDescribeSeesNothingInLists(t *testing.T) {
-	rec := &recorder{asked: map[right]bool{}, refuses: func(right) bool { return false }}
+func TestListingsOmitUnauthorizedResources(t *testing.T) {
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
 	b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec })
 	c := b.dial()
 	b.mustCommit(c, "g", "t", 0, 1)
-	rec.during(func(need right) bool { return need != describeGroup }, func() {
+	rec.during(func(need permission) bool { return need != describeGroup }, func() {
 		all := at(12, metadataRequest())
 		all.Topics = nil
-		if resp := ask[*kmsg.MetadataResponse](c, all); len(resp.Topics) != 0 {
+		if resp := roundTrip[*kmsg.MetadataResponse](c, all); len(resp.Topics) != 0 {
 			t.Errorf("Metadata of all topics has %d", len(resp.Topics))
 		}
-		if resp := ask[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(10)); len(resp.Topics) != 0 {
+		if resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(10)); len(resp.Topics) != 0 {
 			t.Errorf("DescribeTopicPartitions of all topics has %d", len(resp.Topics))
 		}
-		if resp := ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "")); resp.Groups[0].ErrorCode != 0 || len(resp.Groups[0].Topics) != 0 {
+		if resp := roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "")); resp.Groups[0].ErrorCode != 0 || len(resp.Groups[0].Topics) != 0 {
 			t.Errorf("OffsetFetch of all offsets: %+v", resp.Groups[0])
 		}
-		if resp := ask[*kmsg.ListGroupsResponse](c, at(5, kmsg.NewPtrListGroupsRequest())); len(resp.Groups) != 1 {
+		if resp := roundTrip[*kmsg.ListGroupsResponse](c, at(5, kmsg.NewPtrListGroupsRequest())); len(resp.Groups) != 1 {
 			t.Errorf("ListGroups has %d groups, want the one that may be described", len(resp.Groups))
 		}
 		cluster := kmsg.NewPtrDescribeClusterRequest()
 		cluster.IncludeClusterAuthorizedOperations = true
-		if resp := ask[*kmsg.DescribeClusterResponse](c, cluster); resp.ClusterAuthorizedOperations != 0 {
+		if resp := roundTrip[*kmsg.DescribeClusterResponse](c, cluster); resp.ClusterAuthorizedOperations != 0 {
 			t.Errorf("DescribeCluster tells operations %b", resp.ClusterAuthorizedOperations)
 		}
 	})

@@ -12,11 +12,12 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// autoCreateMillis is how long a request waits for a topic that it creates.
+// autoCreateMillis is the timeout for creating a topic automatically.
 const autoCreateMillis = 5000
 
-// createOnDemand creates topics for a request that blocks its connection meanwhile. Without a controller it fails at once: the client
-// repeats the request, and its writes to other topics would otherwise wait behind each attempt.
+// createOnDemand creates topics on behalf of a request, which blocks its connection meanwhile. Without a controller it
+// fails immediately. The client will retry, and its writes to other topics would otherwise be held up behind each
+// attempt.
 func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.CreateTopicAnswer, error) {
 	if s.partitions.LeaseExpired() {
 		return nil, kafkaproto.ErrNotController.With("this broker reaches no active controller")
@@ -24,11 +25,11 @@ func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.C
 	return submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
 }
 
-// createMissing creates the topics that a Metadata request names and that don't exist, if the configuration and the client's rights allow
-// it. It returns the errors for the client by topic. Clients may retry after most of them, but not after those of invalid names and missing
-// rights.
+// createMissing auto-creates the unknown topics of a Metadata request, if the configuration and the client's ACLs allow
+// it. It returns the error for each topic that was not created. All are retriable, except those for invalid names and
+// missing permissions.
 func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string]error {
-	if asksForAll(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation || s.quorum.Image().Standby() != nil {
+	if requestsAllTopics(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation || s.quorum.Image().Standby() != nil {
 		return nil
 	}
 	failed := map[string]error{}
@@ -42,7 +43,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	if len(topics) == 0 {
 		return failed
 	}
-	answers, err := s.createOnDemand(topics)
+	results, err := s.createOnDemand(topics)
 	if err != nil {
 		s.log.Warn("cannot auto-create topics", "topics", len(topics), "first", topics[0].Name, "error", err)
 		for _, t := range topics {
@@ -50,8 +51,8 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 		}
 		return failed
 	}
-	s.noteAutoCreated(r.event(audit.Changed), answers)
-	for _, a := range answers {
+	s.noteAutoCreated(r.event(audit.Changed), results)
+	for _, a := range results {
 		switch {
 		case a.Err == nil:
 		case errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists): // another request has created it
@@ -65,8 +66,8 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	return failed
 }
 
-// missingTopics returns the topics that the request names and that don't exist. It leaves out invalid and reserved names, and topics that
-// the client has no right to see.
+// missingTopics returns the requested topics that do not exist. It skips invalid and reserved names, and topics that
+// the client may not describe.
 func (s *Server) missingTopics(r *request, req *kmsg.MetadataRequest) []controller.CreateTopic {
 	image := s.quorum.Image()
 	seen := map[string]bool{}
@@ -84,8 +85,8 @@ func (s *Server) missingTopics(r *request, req *kmsg.MetadataRequest) []controll
 	return topics
 }
 
-// topicOnDemand returns the settings of a topic that is created because a request names it: the broker's defaults, or for a coordinator's
-// topic what the coordinator needs.
+// topicOnDemand returns the settings for an auto-created topic: the broker's defaults, or the coordinator's settings
+// for an internal topic.
 func (s *Server) topicOnDemand(name string, image *controller.Image) controller.CreateTopic {
 	t := controller.CreateTopic{Name: name, NumPartitions: -1, ReplicationFactor: -1}
 	keys, internal := internalTopicKeys[name]
@@ -109,8 +110,8 @@ func (s *Server) topicOnDemand(name string, image *controller.Image) controller.
 	return t
 }
 
-// internalTopicKeys has what Kafka sets for each coordinator's topic: configs that are always the same, and the broker properties with the
-// others.
+// internalTopicKeys has Kafka's settings for each internal topic: its fixed configs, and the names of the broker
+// properties that supply the others.
 var internalTopicKeys = map[string]struct {
 	fixed                                         map[string]string
 	partitions, replication, segmentBytes, minISR string
@@ -131,8 +132,8 @@ var internalTopicKeys = map[string]struct {
 	},
 }
 
-// internalReplicas returns the replication factor of a coordinator's topic: what key is set to, or else Kafka's default of 3, reduced to
-// the number of active brokers.
+// internalReplicas returns the replication factor of an internal topic. If the property key is set, its value applies.
+// Otherwise Kafka's default of 3 is capped at the number of active brokers.
 func (s *Server) internalReplicas(key string, image *controller.Image) int16 {
 	factor := s.config.Int(key)
 	if s.config.Origin(key) != 0 {

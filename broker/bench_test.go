@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// records makes a batch of n records of 100 bytes.
+// recordsOf100 builds a batch of n records of 100 bytes.
 func recordsOf100(n int) []byte {
 	values := make([]string, n)
 	for i := range values {
@@ -19,13 +19,13 @@ func recordsOf100(n int) []byte {
 	return batchOf(values...)
 }
 
-// inFlight is how many requests the benchmarks' client sends before it waits for an answer, as producers do by default.
+// inFlight is the number of requests that the benchmark client keeps in flight, as producers do by default.
 const inFlight = 5
 
-// drive sends frame b.N times over one connection, and reads as many answers.
+// drive sends frame b.N times over one connection, and reads the responses.
 func drive(b *testing.B, broker *testBroker, frame []byte, records int) {
 	c := broker.dial()
-	go func() { // the first inFlight requests are sent before any answer is read
+	go func() { // the first inFlight requests are sent before any response is read
 		for range inFlight {
 			_, _ = c.nc.Write(frame)
 		}
@@ -49,7 +49,7 @@ func drive(b *testing.B, broker *testBroker, frame []byte, records int) {
 	b.ReportMetric(float64(records)*float64(b.N)/b.Elapsed().Seconds(), "records/s")
 }
 
-// BenchmarkFrames measures everything before and after the partition: reading, decoding, ordering, answering.
+// BenchmarkFrames measures the request path without a partition: reading, decoding, ordering and responding.
 func BenchmarkFrames(b *testing.B) {
 	for _, n := range []int{10, 1000} {
 		b.Run(fmt.Sprintf("records=%d", n), func(b *testing.B) {
@@ -78,7 +78,7 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkFetch measures answers from the page cache: small ones are read and written, large ones go by sendfile.
+// BenchmarkFetch measures responses from the page cache. Small ones are copied, and large ones use sendfile.
 func BenchmarkFetch(b *testing.B) {
 	for _, size := range []int{1 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
@@ -88,7 +88,7 @@ func BenchmarkFetch(b *testing.B) {
 			for range max(size/100_000, 1) {
 				c.mustProduce("t", 0, string(bytes.Repeat([]byte{'x'}, min(size, 100_000)-100)))
 			}
-			must(b, c.nc.SetReadDeadline(time.Time{})) // that of the last Produce would end a long run
+			must(b, c.nc.SetReadDeadline(time.Time{})) // the deadline of the last Produce would end a long run
 			frame := frameOf(fetchRequest("t", 0, 0), 1)
 			b.SetBytes(int64(size))
 			b.ReportAllocs()

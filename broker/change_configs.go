@@ -13,28 +13,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// configChange is a change that AlterConfigs or IncrementalAlterConfigs asks for on one resource, and its outcome. The controller
-// applies APPEND and SUBTRACT to what is set at that moment, so that two requests at the same time both take effect.
+// configChange is the change that AlterConfigs or IncrementalAlterConfigs requests for one resource, and its outcome.
+// APPEND and SUBTRACT are applied by the controller to the value that is current then, so that concurrent requests both
+// take effect.
 type configChange struct {
 	controller.ChangeConfig
 	names     map[string]bool
 	nullKeys  []string // keys with a null value where a value is needed
-	duplicate bool     // a key is named twice
+	duplicate bool     // a key appears twice
 	unknownOp bool     // op is unknown
 	op        kmsg.IncrementalAlterConfigOp
-	logger    *kmsg.IncrementalAlterConfigsRequestResource // the request, if it is about loggers
+	logger    *kmsg.IncrementalAlterConfigsRequestResource // set if the resource is a BROKER_LOGGER
 	err       error
 }
 
-const tiered = "remote.storage.enable"
+const remoteStorageKey = "remote.storage.enable"
 
-// errKeepsTiered has Kafka's words.
+// errKeepsTiered uses Kafka's message.
 var errKeepsTiered = kafkaproto.ErrInvalidConfig.With("It is invalid to disable remote storage without deleting remote data. " +
 	"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
 	"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
 
-// errComplete is the error of a change that this broker has made itself, and that must not go to the controller. Clients don't see it.
-var errComplete = errors.New("complete")
+// errAppliedLocally marks a change that this broker has applied itself, and that must not be sent to the controller.
+// Clients never see it.
+var errAppliedLocally = errors.New("complete")
 
 // add adds the operation on one key.
 func (c *configChange) add(name string, op kmsg.IncrementalAlterConfigOp, value *string) {
@@ -61,8 +63,8 @@ func (c *configChange) add(name string, op kmsg.IncrementalAlterConfigOp, value 
 	}
 }
 
-// changeConfigs makes the checks that need this broker's own configuration, passes the changes on to the controller, and stores
-// each resource's error in changes. The error that it returns concerns the whole request.
+// changeConfigs runs the checks that need this broker's configuration, submits the valid changes to the controller, and
+// stores each resource's error in changes. A returned error applies to the whole request.
 func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly bool) error {
 	type resource struct {
 		kind controller.ConfigKind
@@ -73,7 +75,7 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 		named[resource{changes[i].Kind, changes[i].Name}]++
 	}
 	command := controller.ChangeConfigs{ValidateOnly: validateOnly}
-	var asked []*configChange
+	var submitted []*configChange
 	image := s.quorum.Image()
 	for i := range changes {
 		c := &changes[i]
@@ -87,30 +89,30 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 				c.err = s.checkChange(image, c, validateOnly)
 			}
 		}
-		if c.err == errComplete {
+		if c.err == errAppliedLocally {
 			c.err = nil
 			continue
 		}
 		if c.err == nil {
 			command.Resources = append(command.Resources, c.ChangeConfig)
-			asked = append(asked, c)
+			submitted = append(submitted, c)
 		}
 	}
-	if len(asked) == 0 {
+	if len(submitted) == 0 {
 		return nil
 	}
-	answers, err := submit[[]controller.ChangeConfigsAnswer](s, command, 0)
+	results, err := submit[[]controller.ChangeConfigsAnswer](s, command, 0)
 	if err != nil {
 		return err
 	}
-	for i, a := range answers {
-		asked[i].err = a.Err
+	for i, a := range results {
+		submitted[i].err = a.Err
 	}
 	return nil
 }
 
-// checkChange checks a change against the protocol and against this broker's own configuration. Most checks of topics' values are made by
-// the controller.
+// checkChange validates a change against the protocol and this broker's configuration. The controller does most of the
+// validation of topic config values.
 func (s *Server) checkChange(image *controller.Image, c *configChange, validateOnly bool) error {
 	switch {
 	case c.duplicate:
@@ -141,14 +143,14 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if err != nil {
 			return err
 		}
-		if before[tiered] == "true" && next[tiered] != "true" && next["remote.log.delete.on.disable"] != "true" {
+		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" {
 			return errKeepsTiered
 		}
 		checked := pointers(next)
 		if before[config.IcebergModeKey] == next[config.IcebergModeKey] { // a broker without a warehouse must accept other changes
 			delete(checked, config.IcebergModeKey)
 		}
-		return s.checkTogether(checked)
+		return s.checkConfigCombination(checked)
 	case controller.ClientMetricsConfig:
 		return nil
 	}
@@ -199,7 +201,8 @@ func (s *Server) checkBrokerChange(image *controller.Image, c *configChange) err
 	return nil
 }
 
-// mustBeThisNode checks that name is this node's id. unexpected is the format of the error; its arguments are this node's id and the name.
+// mustBeThisNode returns an error unless name is this node's id. unexpected is the error's format string, which
+// receives the node id and the name.
 func (s *Server) mustBeThisNode(name, unexpected string) error {
 	id, err := brokerNamed(name)
 	switch {

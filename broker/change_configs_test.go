@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// followDynamic lets what is set on brokers take effect, as a node does.
+// followDynamic applies dynamic broker configs, as a node does.
 func followDynamic(c *config.Config) func(*controller.Image, controller.Changes) {
 	return func(next *controller.Image, changes controller.Changes) {
 		if changes.ConfigsOf(controller.BrokerConfig) {

@@ -19,7 +19,7 @@ func metricsRequest(r *request, id clientmetrics.InstanceID) clientmetrics.Reque
 	}
 }
 
-// attributeOf returns what a subscription can choose a client by.
+// attributeOf returns a client attribute on which a metrics subscription can match.
 func attributeOf(r *request, id clientmetrics.InstanceID, name string) (string, bool) {
 	switch name {
 	case config.MatchInstanceID:
@@ -39,7 +39,7 @@ func attributeOf(r *request, id clientmetrics.InstanceID, name string) (string, 
 	return "", false
 }
 
-// unknownSoftware is the name and the version of a client that has told neither.
+// unknownSoftware is the software name and version of a client that has not reported them.
 const unknownSoftware = "unknown"
 
 func softwareOf(r *request) string { return cmp.Or(r.conn.software, unknownSoftware) }

@@ -20,13 +20,13 @@ func withMetricsReceiver() brokerOption {
 	return withEvents(Events{ClientMetrics: func(ClientMetricsEvent) error { return nil }})
 }
 
-// metricsBroker takes the metrics of clients.
+// metricsBroker is a broker that receives client metrics.
 type metricsBroker struct {
 	*testBroker
 	*client
 	clock  *env.FakeClock
 	pushed []ClientMetricsEvent
-	refuse error // what is said of pushed metrics
+	reject error // returned for pushed metrics
 }
 
 func startMetrics(t *testing.T, settings ...string) *metricsBroker {
@@ -34,7 +34,7 @@ func startMetrics(t *testing.T, settings ...string) *metricsBroker {
 	take := func(e ClientMetricsEvent) error {
 		e.OTLP = bytes.Clone(e.OTLP)
 		m.pushed = append(m.pushed, e)
-		return m.refuse
+		return m.reject
 	}
 	m.testBroker = startBroker(t, withClock(m.clock), withEvents(Events{ClientMetrics: take}),
 		withConfig(append(settings, "connections.max.idle.ms=1000000000")...))
@@ -61,10 +61,10 @@ func (c *client) subscription(id clientmetrics.InstanceID) *kmsg.GetTelemetrySub
 	c.t.Helper()
 	req := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
 	req.ClientInstanceID = id
-	return ask[*kmsg.GetTelemetrySubscriptionsResponse](c, req)
+	return roundTrip[*kmsg.GetTelemetrySubscriptionsResponse](c, req)
 }
 
-// mustSubscribe asks for a subscription, which must be there.
+// mustSubscribe requests a subscription, which must exist.
 func (c *client) mustSubscribe(id clientmetrics.InstanceID) *kmsg.GetTelemetrySubscriptionsResponse {
 	c.t.Helper()
 	got := c.subscription(id)
@@ -80,14 +80,14 @@ func (c *client) push(s *kmsg.GetTelemetrySubscriptionsResponse, change ...func(
 	for _, f := range change {
 		f(req)
 	}
-	return ask[*kmsg.PushTelemetryResponse](c, req).ErrorCode
+	return roundTrip[*kmsg.PushTelemetryResponse](c, req).ErrorCode
 }
 
 func terminating(req *kmsg.PushTelemetryRequest) { req.Terminating = true }
 
-func TestClientsAreAskedForMetricsOnlyWhereSomebodyTakesThem(t *testing.T) {
+func TestTelemetryAPIsNeedAReceiver(t *testing.T) {
 	offers := func(b *testBroker) bool {
-		resp := ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
+		resp := roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
 		return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
 			return k.ApiKey == keyGetTelemetrySubscriptions || k.ApiKey == keyPushTelemetry
 		})
@@ -128,7 +128,7 @@ func TestWithoutSubscriptionsClientsHaveNothingToPush(t *testing.T) {
 	}
 }
 
-func TestAClientAsksAndPushesOnceInItsInterval(t *testing.T) {
+func TestTelemetryIsLimitedToOncePerInterval(t *testing.T) {
 	m := startMetrics(t)
 	m.subscribe("a", "*", "1000", "")
 	s := m.mustSubscribe(clientmetrics.InstanceID{})
@@ -148,7 +148,7 @@ func TestAClientAsksAndPushesOnceInItsInterval(t *testing.T) {
 	}
 }
 
-func TestAClientWhoseSubscriptionHasChangedAsksForTheNewOneAtOnce(t *testing.T) {
+func TestChangedSubscriptionCanBeFetchedImmediately(t *testing.T) {
 	m := startMetrics(t)
 	m.subscribe("a", "*", "60000", "")
 	s := m.mustSubscribe(clientmetrics.InstanceID{})
@@ -168,7 +168,7 @@ func TestAClientWhoseSubscriptionHasChangedAsksForTheNewOneAtOnce(t *testing.T) 
 	}
 }
 
-func TestPushesThatAreRefused(t *testing.T) {
+func TestPushTelemetryErrors(t *testing.T) {
 	m := startMetrics(t, "telemetry.max.bytes=100")
 	m.subscribe("a", "*", "1000", "")
 	packed := func(codec kafkaproto.Codec, size int) func(*kmsg.PushTelemetryRequest) {
@@ -200,7 +200,7 @@ func TestPushesThatAreRefused(t *testing.T) {
 			t.Errorf("%v: got %d bytes", codec, len(last.OTLP))
 		}
 	}
-	m.refuse = errors.New("no metrics")
+	m.reject = errors.New("no metrics")
 	mustBeCode(t, "no OTLP", m.push(m.mustSubscribe(clientmetrics.InstanceID{})), kafkaproto.ErrInvalidRecord)
 }
 

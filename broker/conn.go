@@ -22,83 +22,97 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// conn is one client connection. Its reader goroutine reads frames, runs the handlers of requests, and writes the answers that are
-// ready when a handler returns. Small answers that become ready later are written by tasks (package taskpool). Large answers, and answers to a
-// client that reads slowly, get a goroutine that ends when everything is written. So an idle connection costs one goroutine.
+// conn is one client connection.
 //
-// The queue from head to tail holds the requests in the order of their arrival, and the writer takes them from its head
-// only: that is what keeps answers in order behind a fetch that waits.
+// Its reader goroutine (serve) reads requests and runs their handlers in arrival order. Requests can complete in any
+// order and on any goroutine, but the Kafka protocol requires responses in request order. So dispatch appends each
+// request to a queue (head to tail) before its handler runs, and responses are written only from the head of that
+// queue. For example, if a client sends a Fetch that waits and then a Produce, the records are appended at once, but
+// the Produce response is held back until the Fetch response has been written.
+//
+// There is no permanent writer goroutine, so an idle connection costs one goroutine. The writer is whichever goroutine
+// has set the writing flag, and it clears the flag when the head of the queue is not complete. It is one of these:
+//
+//   - The reader, for responses that are ready when a handler returns (flush).
+//   - A task (package taskpool), for small responses that become ready later (writeReady). A task must not block on the
+//     socket.
+//   - A temporary goroutine, for large responses and for clients that read slowly.
+//   - A goroutine that completes a delayed fetch and may block, such as that of its timer (request.replyChunksInline).
 type conn struct {
 	peer
 	listenerSecurity
 	s      *Server
 	nc     net.Conn
-	raw    syscall.RawConn // of the socket; nil where there is no descriptor
+	raw    syscall.RawConn // the underlying socket; nil if it has no file descriptor
 	in     frameReader
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	reserved bool          // an inline turn, see package taskpool; the reader's own
-	ready    taskpool.Task // writeReady
-	socket   socketState
+	inlineReserved bool          // see reserveInline; reader only
+	writeTask      taskpool.Task // writeReady, bound once
+	socket         socketState
 
-	gateway  *gateway.Client // nil until a request is forwarded; the reader's own
+	gateway  *gateway.Client // nil until a request is forwarded; reader only
 	caughtUp atomic.Bool     // the last forwarded fetch returned few records
 
-	mu       sync.Mutex
-	changed  sync.Cond // on mu: an answer became ready or was written, or the connection ended
-	head     *request
-	tail     *request
-	queued   int
-	pending  int      // bytes of answers that are ready and not written
-	current  *request // whose handler is running: the reader will look at it when that returns
-	writing  bool
-	closed   bool
-	draining bool
-	reason   error
+	mu           sync.Mutex
+	changed      sync.Cond // on mu: a response became ready or was written, or the connection ended
+	head         *request
+	tail         *request
+	queued       int
+	pendingBytes int      // size of pre-encoded responses that are ready but not written
+	current      *request // its handler is running, so the reader will write its response; see complete
+	writing      bool
+	closed       bool
+	draining     bool
+	reason       error
 
-	sessionless atomic.Pointer[fetchSession] // see takeSessionless
-	sharing     atomic.Bool                  // a share session began here
-	active      atomic.Int64                 // unix nanoseconds of the last frame or write: for the sweeper
-	reading     atomic.Int64                 // when the piece of a frame that is being read began, 0 between frames
-	sending     atomic.Int64                 // when the write that is going on made progress last, 0 if none is
-	mutedUntil  atomic.Int64                 // unix nanoseconds until which nothing is read, see quota.go
-	memory      connMemory
-	requested   bool // a frame was whole already, so the peer speaks Kafka
+	sessionless     atomic.Pointer[fetchSession] // see takeSessionless
+	hasShareSession atomic.Bool                  // a share session was opened on this connection
+
+	// These four times are in Unix nanoseconds. The sweeper (listener.go) uses the first three to detect idle and
+	// stalled connections.
+	lastActive   atomic.Int64 // last request read or response written
+	readingSince atomic.Int64 // start of the current step of a frame; 0 between frames
+	sendingSince atomic.Int64 // last progress of the current write; 0 if there is none
+	mutedUntil   atomic.Int64 // end of quota throttling; see quota.go
+
+	memory        connMemory
+	receivedFrame bool // a complete frame has arrived, so the peer speaks the Kafka protocol
 }
 
-// peer is who is at the other end of a connection. What can change belongs to the reader.
+// peer identifies the client of a connection. Only the reader goroutine may use the fields that change.
 type peer struct {
-	listener string // by which it came in
+	listener string // name of the listener that accepted the connection
 	remote   string
 	ip       string
-	address  netip.Addr // the same
+	address  netip.Addr // ip, parsed
 
-	known     bool                // it came by ServeKnown
-	forwarded bool                // and from a gateway
-	principal *security.Principal // of the next request
-	groups    security.Groups     // change only together with principal
-	subject   *subject            // see authorizer; nil before the first request
-	standby   standby.Conn
-	commits   commitRun
+	preauthenticated bool                // opened by ServeKnown
+	forwarded        bool                // opened by ServeKnown for a gateway
+	principal        *security.Principal // applies to the next request
+	groups           security.Groups     // change only together with principal
+	subject          *subject            // see authorizer; nil before the first request
+	standby          standby.Conn
+	commits          commitRun
 
-	software, softwareVersion string                   // what ApiVersions named
+	software, softwareVersion string                   // from ApiVersions
 	clientID                  *string                  // of the last request
-	metricsClient             clientmetrics.InstanceID // the client that began to push metrics here
+	metricsClient             clientmetrics.InstanceID // the client instance that registered for metrics on this connection
 }
 
-// socketState is what the writer knows of the socket.
+// socketState is the writer's state for the socket. It outlives each individual writer.
 type socketState struct {
 	probe  [1]byte
 	unread unreadBytes
-	// lastCached is the last piece that was looked for in the page cache and was there.
+	// lastCached is the last span that a probe found in the page cache.
 	lastCached env.Span
 	corked     bool // see cork
 	corkBy     func(socket uintptr)
 }
 
-// Limits of a connection's queue. If a client sends more requests than this, or does not read its answers, the reader stops until enough
-// answers were written.
+// Limits of a connection's queue. When a client has this many requests in flight, or this many unread response bytes,
+// the reader stops reading until enough responses have been written.
 const (
 	maxQueuedRequests = 256
 	maxPendingBytes   = 8 << 20
@@ -112,15 +126,16 @@ func newConn(s *Server, nc net.Conn, listener, ip string) *conn {
 	c.changed.L, c.options = &c.mu, &plaintextOptions
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.in.init(c)
-	c.ready = c.writeReady
-	c.active.Store(s.env.Clock.Now().UnixNano())
+	c.writeTask = c.writeReady
+	c.lastActive.Store(s.env.Clock.Now().UnixNano())
 	if sc, ok := nc.(syscall.Conn); ok {
 		c.raw, _ = sc.SyscallConn()
 	}
 	return c
 }
 
-// serve is the reader goroutine.
+// serve is the connection's reader goroutine. It postpones the flush while the read buffer holds another complete
+// request, so that the responses to pipelined requests share one write.
 func (c *conn) serve() {
 	defer c.finish()
 	if !c.handshake() {
@@ -133,7 +148,7 @@ func (c *conn) serve() {
 			c.readEnded(err)
 			return
 		}
-		c.requested = true
+		c.receivedFrame = true
 		if !c.dispatch(f) {
 			c.awaitWriter()
 			return
@@ -141,16 +156,17 @@ func (c *conn) serve() {
 		if !c.in.hasFrame() {
 			c.flush()
 		}
-		if !c.awaitRoom() {
+		if !c.awaitQueueSpace() {
 			return
 		}
 	}
 }
 
-// readEnded decides what the end of reading means: a client that hung up, a bad frame, or our own drain.
+// readEnded closes the connection after a read error. The cause may be a client disconnect, an invalid frame, or a
+// drain.
 func (c *conn) readEnded(err error) {
-	if l := c.login.running; l != nil && l.started { // some clients hang up when their OAuth token is rejected
-		c.noteAuthentication(l.by.Name, errLoginAbandoned)
+	if l := c.sasl.exchange; l != nil && l.started { // some clients disconnect when their OAuth token is rejected
+		c.noteAuthentication(l.mechanism.Name, errAuthAbandoned)
 	}
 	c.mu.Lock()
 	draining, closed := c.draining, c.closed
@@ -158,7 +174,7 @@ func (c *conn) readEnded(err error) {
 	switch {
 	case closed:
 	case draining:
-		c.hangUp()
+		c.closeGracefully()
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed):
 		c.close(errPeerClosed)
 	default:
@@ -168,7 +184,7 @@ func (c *conn) readEnded(err error) {
 
 var errPeerClosed = errors.New("closed by the client")
 
-// enqueue gives a request its place in the order of answers.
+// enqueue appends a request to the queue, which fixes the position of its response.
 func (c *conn) enqueue(r *request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -182,48 +198,64 @@ func (c *conn) enqueue(r *request) {
 	c.current = r
 }
 
-// complete marks a request as answered and has the answer written when all answers before it are. It never blocks.
+// complete marks a request as complete, and arranges for its response to be written after all earlier ones. It never
+// blocks, so any goroutine may call it.
 //
-// It starts no writer for the request whose handler is running, because the reader writes that answer when the handler returns. So
-// the reader must call flush, or start a writer, before it blocks anywhere: in a read, before a serial handler, or in awaitRoom.
+// It starts no writer for the request whose handler is still running (c.current), because the reader writes that
+// response itself when the handler returns. This saves a goroutine switch, but imposes a rule: the reader must call
+// flush or startWriterLocked before it blocks, whether on a read, before a handler that is not pipelined, or in
+// awaitQueueSpace. Otherwise the client could wait for a response that no goroutine is going to write.
 func (c *conn) complete(r *request) {
 	queue := &c.s.tasks
-	if r.inCrowd() {
-		queue = &c.s.crowd
+	if r.isRebalance() {
+		queue = &c.s.rebalanceTasks
 	}
-	if c.completed(r) {
-		queue.Run(c.ready)
+	if c.markComplete(r) {
+		queue.Run(c.writeTask)
 	}
 }
 
-// inCrowd says whether a request is of a kind that is answered together with those of a whole group.
-func (r *request) inCrowd() bool {
+// isRebalance reports whether the request is a JoinGroup or SyncGroup, which complete for all members of a group at
+// once.
+func (r *request) isRebalance() bool {
 	key := kmsg.Key(r.header.Key)
 	return key == kmsg.JoinGroup || key == kmsg.SyncGroup
 }
 
-// Publishing is what log.Publisher says: a small append is about to move a partition.
+// Publishing implements log.Publisher. The log calls it on the reader goroutine, after an inline append has been
+// written and before it wakes the partition's waiters.
 func (c *conn) Publishing() { c.reserveInline() }
 
-// reserveInline reserves an inline turn for this connection's goroutine, whose handler calls it.
+// reserveInline reserves an inline turn for the reader goroutine. A handler calls it, directly or through Publishing,
+// just before it advances a partition.
+//
+// Advancing a partition creates work for other connections: delayed fetches must read again, and produce responses must
+// be written. That work is queued as tasks, because it arises while locks are held. Normally a worker goroutine runs
+// them, but at low load waking the worker's thread is most of the latency. While an inline turn is reserved no worker
+// is woken, and the reader runs the tasks itself as soon as its handler has returned (runInline). One goroutine can
+// thus read a Produce request, write the log, and send the records to a waiting consumer.
+//
+// Under high load the reader may have to wait for a processor, and the tasks would wait with it. So turns are reserved
+// only while the request rate is low. The handler must not block after it has reserved one.
 func (c *conn) reserveInline() {
-	if !c.reserved && c.s.requestRate.Low() {
-		c.reserved = true
+	if !c.inlineReserved && c.s.requestRate.Low() {
+		c.inlineReserved = true
 		c.s.tasks.ReserveInline()
 	}
 }
 
-// runInline uses the inline turn, if the handler reserved one. The handler has returned.
+// runInline runs the queued tasks if the handler reserved an inline turn. It is called after the handler has returned,
+// with no lock held.
 func (c *conn) runInline() {
-	if c.reserved {
-		c.reserved = false
+	if c.inlineReserved {
+		c.inlineReserved = false
 		c.s.tasks.RunInline()
 	}
 }
 
-// completed marks a request as answered. If it returns true, the caller owns the write side of the connection and must have c.write
-// called.
-func (c *conn) completed(r *request) bool {
+// markComplete marks a request as complete, and releases its frame. If it returns true, the caller has become the
+// connection's writer and must call c.write or schedule c.writeReady.
+func (c *conn) markComplete(r *request) bool {
 	r.releaseFrame()
 	if r.chunks != nil {
 		r.chargeResponse(chunksCost(r.chunks))
@@ -234,25 +266,27 @@ func (c *conn) completed(r *request) bool {
 		c.mu.Unlock()
 		panic("broker: duplicate response: " + r.api.name)
 	}
-	r.done, r.answered, r.wake = true, now, nil
+	r.done, r.completedAt, r.wake = true, now, nil
 	if c.closed {
 		c.mu.Unlock()
 		r.discard()
 		return false
 	}
-	c.pending += r.size
+	c.pendingBytes += r.size
 	start := c.head.done && !c.writing && c.current != r
 	if start {
 		c.writing = true
 	}
-	if !start || !r.inCrowd() { // else the reader is woken when the answer is sent, so that a crowd's readers come one by one
+	// For a rebalance response, the reader is woken only after the write. The readers of a large group then resume one
+	// by one, instead of all at once.
+	if !start || !r.isRebalance() {
 		c.changed.Broadcast()
 	}
 	c.mu.Unlock()
 	return start
 }
 
-// flush writes the answers that are ready. Only the reader calls it.
+// flush writes the responses that are ready, unless another writer is active. Only the reader calls it.
 func (c *conn) flush() {
 	c.mu.Lock()
 	c.current = nil
@@ -266,15 +300,20 @@ func (c *conn) flush() {
 	}
 }
 
-// awaitRoom blocks the reader while the queue is full, or while the last request has no answer and no other may start before it has.
-// It returns false when the connection is to end.
-func (c *conn) awaitRoom() bool {
+// awaitQueueSpace applies back-pressure before the next request is read. It blocks the reader while
+//
+//   - the last request is incomplete, and its API is not pipelined;
+//   - the client response pool is exhausted, and this connection has unsent response bytes (response_memory.go); or
+//   - the queue has reached maxQueuedRequests or maxPendingBytes.
+//
+// It returns false if the connection is closed or has been drained.
+func (c *conn) awaitQueueSpace() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed && !c.draining {
 		serial := c.tail != nil && !c.tail.done && !c.tail.api.pipelined
-		overBudget := c.pending > 0 && c.s.memory.responses.clients.exhausted()
-		if !serial && !overBudget && c.queued < maxQueuedRequests && c.pending < maxPendingBytes {
+		overBudget := c.pendingBytes > 0 && c.s.memory.responses.clients.exhausted()
+		if !serial && !overBudget && c.queued < maxQueuedRequests && c.pendingBytes < maxPendingBytes {
 			c.memory.backlog = c.queued
 			return true
 		}
@@ -285,12 +324,13 @@ func (c *conn) awaitRoom() bool {
 		return false
 	}
 	c.mu.Unlock()
-	c.hangUp()
+	c.closeGracefully()
 	c.mu.Lock()
 	return false
 }
 
-// awaitWriter waits until every answer has been written, or the connection has been closed.
+// awaitWriter blocks until all queued requests have completed and their responses have been written, or the connection
+// is closed.
 func (c *conn) awaitWriter() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -300,7 +340,8 @@ func (c *conn) awaitWriter() {
 	}
 }
 
-// startWriterLocked is called by the reader before it blocks, because nobody else writes the answer of its last handler.
+// startWriterLocked starts a writer goroutine if a response is ready. The reader calls it before it blocks, because no
+// other goroutine writes the response of its last handler (see complete).
 func (c *conn) startWriterLocked() {
 	c.current = nil
 	if c.head != nil && c.head.done && !c.writing {
@@ -309,7 +350,8 @@ func (c *conn) startWriterLocked() {
 	}
 }
 
-// drain ends the connection after all requests that have been read are answered.
+// drain starts a graceful close. Delayed requests complete immediately, and the connection is closed once every request
+// that has been read has its response.
 func (c *conn) drain() {
 	c.mu.Lock()
 	c.draining = true
@@ -320,32 +362,34 @@ func (c *conn) drain() {
 		}
 	}
 	c.changed.Broadcast()
-	c.interruptRead() // before the reader can see that it drains, and reads on in hangUp
+	c.interruptRead() // under the lock, or it could interrupt the later reads of closeGracefully
 	c.mu.Unlock()
 	for _, wake := range wakes {
 		wake()
 	}
 }
 
-// interruptRead makes the reader's call return, so that it sees that the connection ends.
+// interruptRead makes a blocked read return, so that the reader notices that the connection is ending.
 func (c *conn) interruptRead() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
 
-// hangUpTime is how long a client that drains may take to hang up too. Most do as soon as they see the end of the stream; others look
-// at a connection only when they want something of it.
-const hangUpTime = 200 * time.Millisecond
+// gracefulCloseTimeout is how long a drained connection waits for the client to close its side. Most clients do so as
+// soon as they see EOF, but some check a connection only when they next use it.
+const gracefulCloseTimeout = 200 * time.Millisecond
 
-// hangUp ends a connection that drains, on the reader's goroutine, when every answer is written: behind the last the client sees the end of
-// the stream. Requests that come meanwhile are read and dropped. The system resets a connection that is closed with unread bytes, or that
-// gets more after it was closed. Clients take a reset for another failure than the end of a stream (kafkajs gave up connecting), and their
-// systems may throw away answers that they have not read.
-func (c *conn) hangUp() {
+// closeGracefully ends a draining connection, on the reader goroutine. It waits until all responses are written,
+// half-closes the socket so that the client sees EOF after the last one, and discards any further requests.
+//
+// A plain close is not enough. The kernel sends a TCP reset if a socket is closed with unread data, or receives data
+// after the close. Clients treat a reset differently from EOF (kafkajs stopped reconnecting), and their kernel may
+// discard responses that they have not read yet.
+func (c *conn) closeGracefully() {
 	c.awaitWriter()
 	defer c.close(errServerClosed)
 	if c.closeWrite() != nil {
 		return
 	}
 	_ = c.nc.SetReadDeadline(time.Time{})
-	end := c.s.env.Clock.AfterFunc(hangUpTime, c.interruptRead)
+	end := c.s.env.Clock.AfterFunc(gracefulCloseTimeout, c.interruptRead)
 	defer end.Stop()
 	for {
 		if _, err := c.nc.Read(c.in.buf); err != nil {
@@ -354,7 +398,8 @@ func (c *conn) hangUp() {
 	}
 }
 
-// close ends the connection now. Answers that were not written are dropped.
+// close closes the connection immediately, drops unwritten responses, and wakes delayed requests. Any goroutine may
+// call it, more than once.
 func (c *conn) close(reason error) {
 	c.mu.Lock()
 	if c.closed {
@@ -362,14 +407,14 @@ func (c *conn) close(reason error) {
 		return
 	}
 	c.closed, c.reason = true, reason
-	// The queue is emptied under the lock. A request that is answered later sees that the connection is closed, and frees its answer
-	// itself; if the queue were read outside the lock, both could free it.
+	// Empty the queue under the lock. A request that completes later sees that the connection is closed, and discards
+	// its own response. If the queue were read outside the lock, a response could be discarded twice.
 	var wakes []func()
-	var answered []*request
+	var completed []*request
 	for r := c.head; r != nil; r = r.next {
 		switch {
 		case r.done:
-			answered = append(answered, r)
+			completed = append(completed, r)
 		case r.wake != nil:
 			wakes = append(wakes, r.wake)
 		}
@@ -383,7 +428,7 @@ func (c *conn) close(reason error) {
 	for _, wake := range wakes {
 		wake()
 	}
-	for _, r := range answered {
+	for _, r := range completed {
 		r.discard()
 	}
 }
@@ -397,17 +442,17 @@ func (c *conn) logClose(reason error) {
 		c.s.events.ConnectionFailed(c.listener, reason)
 	}
 	_, unauthenticated := errors.AsType[unauthenticatedError](reason)
-	if c.loginUntil.Load() != 0 { // anybody can do that as often as he likes
+	if c.authDeadline.Load() != 0 { // an unauthenticated client could flood the log
 		unauthenticated = true
 	}
-	if unauthenticated && !c.s.unauthenticatedClients.mayLog(mistakeOf(c.ip, reason), c.s.env.Clock.Now()) {
+	if unauthenticated && !c.s.logLimiter.mayLog(logKey(c.ip, reason), c.s.env.Clock.Now()) {
 		return
 	}
 	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
 		"reason", reason.Error())
 }
 
-// finish removes the connection from the server's lists when its reader ends.
+// finish releases the connection's resources when its reader exits, and recovers from a panic in the reader.
 func (c *conn) finish() {
 	if p := recover(); p != nil {
 		c.s.logPanic(p, "peer", c.remote)
@@ -421,5 +466,5 @@ func (c *conn) finish() {
 	}
 	c.s.clientMetrics.Remove(c.metricsClient)
 	c.s.sharing.disconnected(c)
-	c.s.forget(c)
+	c.s.removeConn(c)
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// startServer is startBroker without partitions, for tests of connections. rows replace rows of the table of APIs.
+// startServer is startBroker without partitions, for connection tests. rows replace entries of the API table.
 func startServer(t testing.TB, rows []api, options ...brokerOption) *testBroker {
 	t.Helper()
 	set := brokerSetup{clock: env.System().Clock}
@@ -48,7 +48,7 @@ func startServer(t testing.TB, rows []api, options ...brokerOption) *testBroker 
 	return b
 }
 
-// heldRow is a row of key 3 (Metadata) whose requests wait until the test answers them.
+// heldRow returns a table entry for key 3 (Metadata) whose requests wait until the test completes them.
 func heldRow(pipelined bool) (api, chan *request) {
 	held := make(chan *request, 1000)
 	return api{key: 3, name: "held", maxVersion: 13, pipelined: pipelined, handle: func(_ *Server, r *request) { held <- r }}, held
@@ -66,9 +66,9 @@ func apiVersionsRequest(version int16) *kmsg.ApiVersionsRequest {
 	return req
 }
 
-func answerHeld(r *request) { r.reply(kmsg.NewPtrMetadataResponse()) }
+func completeHeld(r *request) { r.reply(kmsg.NewPtrMetadataResponse()) }
 
-func TestAnswersComeInTheOrderOfRequestsWhateverIsReadyFirst(t *testing.T) {
+func TestResponsesFollowRequestOrder(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
 		row, held := heldRow(true)
 		b := startServer(t, []api{row}, options...)
@@ -85,12 +85,12 @@ func TestAnswersComeInTheOrderOfRequestsWhateverIsReadyFirst(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for _, i := range []int{99, 50, 1, 0} {
-			answerHeld(requests[i])
+			completeHeld(requests[i])
 			requests[i] = nil
 		}
 		for _, r := range slices.Backward(requests) {
 			if r != nil {
-				wg.Go(func() { answerHeld(r) })
+				wg.Go(func() { completeHeld(r) })
 			}
 		}
 		for i := range n {
@@ -102,7 +102,7 @@ func TestAnswersComeInTheOrderOfRequestsWhateverIsReadyFirst(t *testing.T) {
 	})
 }
 
-func TestARequestThatMayBlockHoldsBackTheNextUntilItIsAnswered(t *testing.T) {
+func TestNonPipelinedRequestBlocksTheNext(t *testing.T) {
 	row, held := heldRow(false)
 	b := startServer(t, []api{row})
 	c := b.dial()
@@ -113,9 +113,9 @@ func TestARequestThatMayBlockHoldsBackTheNextUntilItIsAnswered(t *testing.T) {
 		t.Fatal("the second request started before the first was answered")
 	case <-time.After(20 * time.Millisecond):
 	}
-	answerHeld(r)
+	completeHeld(r)
 	c.receive(first, metadataRequest())
-	answerHeld(<-held)
+	completeHeld(<-held)
 	c.receive(second, metadataRequest())
 }
 
@@ -133,13 +133,13 @@ func TestARequestSeesWhatTheOnesBeforeItDid(t *testing.T) {
 		t.Fatal("ListOffsets, say, started while the Produce before it was not answered")
 	case <-time.After(20 * time.Millisecond):
 	}
-	answerHeld(r)
+	completeHeld(r)
 	(<-started).reply(kmsg.NewPtrDescribeClusterResponse())
 	c.frame()
 	c.frame()
 }
 
-func TestAnAnswerBeforeARequestThatBlocksIsNotHeldBack(t *testing.T) {
+func TestBlockingHandlerDoesNotDelayEarlierResponse(t *testing.T) {
 	row, held := heldRow(false)
 	b := startServer(t, []api{row})
 	c := b.dial()
@@ -147,11 +147,11 @@ func TestAnAnswerBeforeARequestThatBlocksIsNotHeldBack(t *testing.T) {
 	if got, _ := c.frame(); got != 1 {
 		t.Fatalf("got the answer to %d first", got)
 	}
-	answerHeld(<-held)
+	completeHeld(<-held)
 	c.frame()
 }
 
-func TestASlowReaderHoldsNobodyElseUp(t *testing.T) {
+func TestSlowReaderDoesNotBlockOtherClients(t *testing.T) {
 	big := strings.Repeat("x", 1<<20)
 	row := api{key: 3, name: "big", maxVersion: 13, pipelined: true, handle: func(_ *Server, r *request) {
 		resp := kmsg.NewPtrMetadataResponse()
@@ -170,9 +170,9 @@ func TestASlowReaderHoldsNobodyElseUp(t *testing.T) {
 	slow.sendRaw(frames)
 	other := b.dial()
 	for range 10 {
-		ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
+		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
 	}
-	for i := range 2 * maxQueuedRequests { // the client that read slowly gets all answers
+	for i := range 2 * maxQueuedRequests { // the slow client still gets all responses
 		if got, _ := slow.frame(); got != int32(i) {
 			t.Fatalf("answer %d came at the place of %d", got, i)
 		}
@@ -204,7 +204,7 @@ func TestRequestsInFlightOfAConnectionAreBounded(t *testing.T) {
 		t.Fatalf("%d requests are in flight, want %d", n, maxQueuedRequests)
 	}
 	for i := range 3 * maxQueuedRequests {
-		answerHeld(<-held)
+		completeHeld(<-held)
 		if got, _ := c.frame(); got != int32(i) {
 			t.Fatalf("answer %d came at the place of %d", got, i)
 		}
@@ -217,7 +217,7 @@ func TestAPanicInAHandlerCostsItsConnectionOnly(t *testing.T) {
 	c, other := b.dial(), b.dial()
 	c.send(metadataRequest())
 	c.mustBeClosed()
-	ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
 	testwait.Until(t, "its frame is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 	if lines := strings.Join(b.logged.lines(), "\n"); !strings.Contains(lines, "broken on purpose") || !strings.Contains(lines, "conn_test.go") {
 		t.Errorf("the log has no stack: %s", lines)
@@ -246,7 +246,7 @@ func TestBadFramesCloseTheConnectionWithOneLogLine(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			before := len(b.logged.lines())
-			b.forgetUnauthenticated()
+			b.resetLogLimiter()
 			c := b.dial()
 			c.sendRaw(test.send)
 			c.mustBeClosed()
@@ -256,7 +256,7 @@ func TestBadFramesCloseTheConnectionWithOneLogLine(t *testing.T) {
 			}
 		})
 	}
-	ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 }
 
 // frameHeader is the start of a frame of size bytes with an empty client id.
@@ -267,10 +267,10 @@ func frameHeader(key, version int16, size int32) []byte {
 	return append(b, 0, 0, 0, 1, 0, 0)
 }
 
-func TestAClientThatHangsUpIsNotWorthALogLine(t *testing.T) {
+func TestClientDisconnectIsNotLogged(t *testing.T) {
 	b := startServer(t, nil)
 	c := b.dial()
-	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 	c.nc.Close()
 	testwait.Until(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
 	if lines := b.logged.lines(); len(lines) != 0 {
@@ -282,7 +282,7 @@ func TestALargeFrameArrivesWhole(t *testing.T) {
 	var got string
 	row := api{key: 3, name: "echo", maxVersion: 13, handle: func(_ *Server, r *request) {
 		got = *r.req.(*kmsg.MetadataRequest).Topics[0].Topic + "/" + *r.req.(*kmsg.MetadataRequest).Topics[99].Topic
-		answerHeld(r)
+		completeHeld(r)
 	}}
 	b := startServer(t, []api{row})
 	c := b.dial()
@@ -291,7 +291,7 @@ func TestALargeFrameArrivesWhole(t *testing.T) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat(fmt.Sprint(i%10), 30000))})
 	}
 	for range 2 { // the first frame's memory grows, the second gets it at once
-		ask[*kmsg.MetadataResponse](c, req)
+		roundTrip[*kmsg.MetadataResponse](c, req)
 		if want := strings.Repeat("0", 30000) + "/" + strings.Repeat("9", 30000); got != want {
 			t.Fatal("the frame did not arrive as it was sent")
 		}
@@ -315,9 +315,9 @@ func TestMemoryOfRequestsIsBoundedOverAllConnections(t *testing.T) {
 		t.Fatal("the second request was read beyond the limit")
 	case <-time.After(20 * time.Millisecond):
 	}
-	answerHeld(r)
+	completeHeld(r)
 	first.receive(sent, req)
-	answerHeld(<-held)
+	completeHeld(<-held)
 	second.frame()
 }
 
@@ -326,15 +326,15 @@ func TestConnectionsAreLimited(t *testing.T) {
 		t.Run(limit, func(t *testing.T) {
 			b := startServer(t, nil, withConfig(limit+"=2"))
 			first, second := b.dial(), b.dial()
-			ask[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
-			ask[*kmsg.ApiVersionsResponse](second, apiVersionsRequest(3))
+			roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
+			roundTrip[*kmsg.ApiVersionsResponse](second, apiVersionsRequest(3))
 			b.dial().mustBeClosed()
 			if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], limit) {
 				t.Errorf("logged %q", lines)
 			}
 			first.nc.Close()
 			testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 1 })
-			ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+			roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 		})
 	}
 }
@@ -347,24 +347,24 @@ func TestOverridesReplaceTheLimitOfAnAddress(t *testing.T) {
 			first.mustBeClosed()
 			continue
 		}
-		ask[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
+		roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
 		b.dial().mustBeClosed()
 	}
 }
 
-func TestOtherBrokersAreLetInWhenClientsHaveTakenAllPlaces(t *testing.T) {
+func TestBrokersAreAdmittedAtMaxConnections(t *testing.T) {
 	b := startServer(t, nil, withConfig("max.connections=2", "inter.broker.listener.name=PLAINTEXT",
 		"listeners=CLIENTS://127.0.0.1:19092,PLAINTEXT://127.0.0.1:19093", "listener.security.protocol.map=CLIENTS:PLAINTEXT,PLAINTEXT:PLAINTEXT"))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	go b.server.Serve(l, "CLIENTS")
 	clients := &testBroker{t: t, addr: l.Addr().String()}
-	works := func(c *client) { ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)) }
+	works := func(c *client) { roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)) }
 
 	first, second := clients.dial(), clients.dial()
 	works(first)
 	works(second)
-	awaitIdle(t) // the answer counts as use, and is noted when the client has it already
+	awaitIdle(t) // the response counts as activity, which is recorded after the client has received it
 	works(first)
 	clients.dial().mustBeClosed()
 
@@ -385,7 +385,7 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 	row, held := heldRow(true)
 	b := startServer(t, []api{row}, withClock(clock), withConfig("connections.max.idle.ms=60000"))
 	idle, waiting, stalled := b.dial(), b.dial(), b.dial()
-	ask[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
 	sent := waiting.send(metadataRequest())
 	r := <-held
 	stalled.sendRaw(frameHeader(3, 1, 14))
@@ -393,7 +393,7 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 		b.server.mu.Lock()
 		defer b.server.mu.Unlock()
 		for c := range b.server.conns {
-			if c.reading.Load() != 0 {
+			if c.readingSince.Load() != 0 {
 				return true
 			}
 		}
@@ -401,19 +401,19 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 	})
 	advance(t, clock, frameStall+2*sweepInterval)
 	stalled.mustBeClosed()
-	ask[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3)) // not idle for long enough
+	roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3)) // not idle for long enough
 	advance(t, clock, 70*time.Second)
 	idle.mustBeClosed()
-	answerHeld(r) // a connection with a request in flight is not idle
+	completeHeld(r) // a connection with a request in flight is not idle
 	waiting.receive(sent, metadataRequest())
 }
 
-func TestDrainAnswersWhatWasReadAndClosesTheRest(t *testing.T) {
+func TestDrainCompletesInFlightRequestsAndCloses(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
 		row, held := heldRow(true)
 		b := startServer(t, []api{row}, options...)
 		busy, idle := b.dial(), b.dial()
-		ask[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
+		roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
 		sent := busy.send(metadataRequest())
 		r := <-held
 		drained := make(chan error, 1)
@@ -427,15 +427,14 @@ func TestDrainAnswersWhatWasReadAndClosesTheRest(t *testing.T) {
 			t.Fatal("drained with a request in flight")
 		default:
 		}
-		answerHeld(r)
+		completeHeld(r)
 		busy.receive(sent, metadataRequest())
 		busy.mustBeClosed()
 		must(t, <-drained)
 	})
 }
 
-// If a request arrives while the connection drains, the client gets the answers to earlier requests and then the end of the stream, not a
-// reset.
+// If a request arrives during a drain, the client gets the responses to earlier requests and then EOF, not a reset.
 func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
 		row, held := heldRow(false) // with pipelining, a read that began before the drain could still get the next request
@@ -451,7 +450,7 @@ func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 			return r.conn.draining
 		})
 		c.send(apiVersionsRequest(3))
-		answerHeld(r)
+		completeHeld(r)
 		c.receive(sent, metadataRequest())
 		c.send(apiVersionsRequest(3))
 		if n, err := io.Copy(io.Discard, c.in); n != 0 || err != nil {
@@ -462,7 +461,7 @@ func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 	})
 }
 
-func TestDrainGivesUpWhenItsTimeIsOver(t *testing.T) {
+func TestDrainTimesOut(t *testing.T) {
 	row, held := heldRow(true)
 	b := startServer(t, []api{row})
 	c := b.dial()
@@ -474,7 +473,7 @@ func TestDrainGivesUpWhenItsTimeIsOver(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	c.mustBeClosed()
-	answerHeld(r) // has no effect after the connection was closed
+	completeHeld(r) // has no effect after the connection was closed
 }
 
 func TestEventsCountRequestsAndBytes(t *testing.T) {
@@ -529,7 +528,7 @@ func TestAFileIsSentAsItIsBySendfileAndByReading(t *testing.T) {
 	})
 }
 
-func TestWhatAnAnswerHoldsIsReleasedWhenItsClientHasGone(t *testing.T) {
+func TestDisconnectReleasesResponseResources(t *testing.T) {
 	row, held := heldRow(true)
 	b := startServer(t, []api{row})
 	c := b.dial()
@@ -555,24 +554,24 @@ func TestAListenerHasALimitOfItsOwn(t *testing.T) {
 	go b.server.Serve(l, "OTHER")
 	other := &testBroker{t: t, addr: l.Addr().String()}
 	first := b.dial()
-	ask[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
 	b.dial().mustBeClosed()
 	if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "listener.name.plaintext.max.connections") {
 		t.Errorf("logged %q", lines)
 	}
-	ask[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
-	ask[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
 	first.nc.Close()
 	testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 2 })
-	ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 }
 
 func TestConnectionsBeyondTheRateWait(t *testing.T) {
 	for _, setting := range []string{"max.connection.creation.rate=1", "listener.name.plaintext.max.connection.creation.rate=1"} {
 		clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 		b := startServer(t, nil, withClock(clock), withConfig(setting))
-		for range 10 { // what the last ten seconds have left over
-			ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+		for range 10 { // the unused allowance of the last ten seconds
+			roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 		}
 		late := b.dial()
 		sent := late.send(apiVersionsRequest(3))

@@ -18,10 +18,12 @@ var controllerKeys = []kmsg.Key{
 	kmsg.DescribeQuorum, kmsg.UpdateFeatures, kmsg.UnregisterBroker, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterController,
 }
 
-// ControllerServer answers Kafka's tools with --bootstrap-controller, by the handlers and under the rights that brokers have.
+// ControllerServer serves Kafka's tools when they run with --bootstrap-controller. It uses the same handlers and ACLs
+// as a broker.
 type ControllerServer struct{ s *Server }
 
-// NewControllerServer makes one. It uses none of the options for partitions, coordinators and other brokers.
+// NewControllerServer returns a ControllerServer. It ignores the options for partitions, coordinators and other
+// brokers.
 func NewControllerServer(o Options) *ControllerServer {
 	s := NewServer(o)
 	describe := *s.table[kmsg.DescribeCluster]
@@ -35,7 +37,7 @@ func NewControllerServer(o Options) *ControllerServer {
 	return &ControllerServer{s}
 }
 
-// Serve serves a connection to the controllers' listener, until one side closes it. It doesn't block.
+// Serve starts serving a connection of the controller listener, until either side closes it. It does not block.
 func (c *ControllerServer) Serve(nc net.Conn) {
 	c.s.mu.Lock()
 	c.s.startSweeperLocked()
@@ -50,7 +52,7 @@ func (c *ControllerServer) Close() {
 	}
 }
 
-// describeControllers answers DescribeCluster with the voters.
+// describeControllers handles DescribeCluster on the controller listener, where the response lists the voters.
 func describeControllers(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()

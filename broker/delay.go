@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/shares"
 )
 
-// skipsDelay reports whether a fetch reads records that are not due. That takes DESCRIBE_CONFIGS on the topic besides READ: a link has both
-// already, and a consumer's usual ACLs do not suffice.
+// skipsDelay reports whether a fetch bypasses the topic's delivery.delay.ms. That requires DESCRIBE_CONFIGS on the
+// topic in addition to READ: a cluster link already has both, while a consumer's usual ACLs are not enough.
 func skipsDelay(f *fetch, p *sessionPartition) (bool, error) {
 	if !f.undelayed || !p.part.Gate.Delayed() {
 		return false, nil
@@ -18,7 +18,8 @@ func skipsDelay(f *fetch, p *sessionPartition) (bool, error) {
 	return err == nil, err
 }
 
-// addWaiting responds to kafkaproto.TagWaiting.
+// addWaiting serves kafkaproto.TagWaiting, which queries the records held back by a delivery delay or by a share
+// group's redelivery backoff.
 func (l *offsetListing) addWaiting(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
 	p.UnknownTags.Each(func(tag uint32, group []byte) {
 		if tag != kafkaproto.TagWaiting {

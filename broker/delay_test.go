@@ -9,7 +9,7 @@ import (
 )
 
 func TestUndelayedFetchNeedsDescribeConfigs(t *testing.T) {
-	rec := &recorder{asked: map[right]bool{}, refuses: func(right) bool { return false }}
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
 	b := startBroker(t, func(s *brokerSetup) { s.authorizer = rec })
 	b.createTopic("delayed", 1, "delivery.delay.ms=3600000")
 	b.createTopic("ordinary", 1)
@@ -33,8 +33,8 @@ func TestUndelayedFetchNeedsDescribeConfigs(t *testing.T) {
 		if row.tagged {
 			req.UnknownTags.Set(kafkaproto.TagUndelayed, nil)
 		}
-		rec.during(func(need right) bool { return row.denied && need == describeTopicConfigs }, func() {
-			got := ask[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0]
+		rec.during(func(need permission) bool { return row.denied && need == describeTopicConfigs }, func() {
+			got := roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0]
 			mustBeCode(t, row.topic, got.ErrorCode, row.err)
 			if values := valuesIn(t, got.RecordBatches); len(values) != row.records {
 				t.Errorf("%+v: got %q", row, values)

@@ -11,26 +11,37 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// shortestHeader is what every request begins with: key, version, correlation id.
-const shortestHeader = 8
+// minHeaderBytes is the size of the fields that start every request: API key, version and correlation id.
+const minHeaderBytes = 8
 
-// dispatch starts the request in f. It returns false when the connection is to be closed (after the answers before).
+// dispatch starts the request in f, and takes over the caller's reference to the frame. It runs on the reader
+// goroutine, and
+//
+//  1. checks that the client is authenticated;
+//  2. parses the header, and looks up the API and version;
+//  3. admits and decodes the body, which may wait for memory (admission.go);
+//  4. waits for earlier responses if the API is not pipelined;
+//  5. lets a standby cluster proxy or reject the request (standby.go);
+//  6. enqueues the request, and runs its handler.
+//
+// It returns false if the connection must be closed once the earlier responses have been written.
 func (c *conn) dispatch(f *frame) bool {
 	now := c.s.env.Clock.Now()
 	nanos := now.UnixNano()
-	c.active.Store(nanos)
-	if nanos > c.gate {
-		if pass, goOn := c.passGate(f); !pass {
-			return goOn
+	c.lastActive.Store(nanos)
+	if nanos > c.authCheckAfter {
+		if pass, keepOpen := c.checkAuthenticated(f); !pass {
+			return keepOpen
 		}
 	}
 	number := c.s.counters.requests.Add(1)
 	c.s.requestRate.Observe(number, now)
 	header, body, err := kafkaproto.ParseRequestHeaderAfter(f.buf, c.clientID)
-	row := c.s.api(header.Key)
-	served := row != nil && row.minVersion <= header.Version && header.Version <= row.maxVersion
-	// Of a version that isn't served even the header's form may be another, and the answer needs none of it.
-	if err != nil && (served || len(f.buf) < shortestHeader) {
+	entry := c.s.api(header.Key)
+	served := entry != nil && entry.minVersion <= header.Version && header.Version <= entry.maxVersion
+	// An unsupported version may use an unknown header format. That is no reason to disconnect, because the error
+	// response needs only the first minHeaderBytes.
+	if err != nil && (served || len(f.buf) < minHeaderBytes) {
 		f.release()
 		c.reject(fmt.Errorf("bad request header: %w", err))
 		return false
@@ -40,12 +51,12 @@ func (c *conn) dispatch(f *frame) bool {
 	if c.s.authorizer != nil {
 		subject = c.s.authorizer.subject(&c.peer)
 	}
-	r := &request{header: header, headerFor: header.Version, conn: c, principal: c.principal, subject: subject, ctx: c.ctx, received: now, bytesIn: len(f.buf)}
+	r := &request{header: header, headerVersion: header.Version, conn: c, principal: c.principal, subject: subject, ctx: c.ctx, received: now, bytesIn: len(f.buf)}
 	r.frame.Store(f)
-	if chosen(c.s.limits.traced, number) {
+	if isSampled(c.s.limits.traceThreshold, number) {
 		r.trace = &Trace{}
 	}
-	r.api = row
+	r.api = entry
 	if !served {
 		return c.unsupported(r, body)
 	}
@@ -62,7 +73,9 @@ func (c *conn) dispatch(f *frame) bool {
 		c.endFetchWait()
 	}
 	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {
-		c.in.awaitResponses(r) // as in Kafka it sees what the requests before did, and nothing answered waits for it
+		// As in Kafka, the request sees the effects of all earlier ones. Also, no finished response is held up if its
+		// handler blocks.
+		c.in.awaitResponses(r)
 	}
 	image := c.s.quorum.Image()
 	if image.Standby() != nil && handledByStandby(r) {
@@ -72,19 +85,24 @@ func (c *conn) dispatch(f *frame) bool {
 	if c.handle(r, image) {
 		return true
 	}
-	if c.login.failed != nil {
-		c.reject(c.login.failed)
+	if c.sasl.failed != nil {
+		c.reject(c.sasl.failed)
 	}
 	return false
 }
 
-// reject ends a connection that sent what can't be answered. It is the reader's: the answers before go out first.
+// reject closes a connection whose request cannot be given any response. It writes the earlier responses first, so only
+// the reader may call it.
 func (c *conn) reject(err error) {
 	c.awaitWriter()
 	c.close(err)
 }
 
-// handle runs the handler. It returns false if the connection is to be closed. A panic in it is a bug that costs this connection, not the process.
+// handle runs the request's handler, or forwards the request if this is a gateway listener. It checks cluster-level
+// ACLs first, and measures the handler's time if a request_percentage quota exists.
+//
+// It returns false if the connection must be closed. A panic in a handler closes this connection instead of crashing
+// the process.
 func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -101,7 +119,7 @@ func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 	}
 	defer c.runInline()
 	if needs := &r.api.needs; needs.checks == checkedByDispatch {
-		if err := r.authorize(needs.rights[0], theCluster); err != nil {
+		if err := r.authorize(needs.permissions[0], clusterResource); err != nil {
 			r.fail(err)
 			return true
 		}
@@ -109,20 +127,21 @@ func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 	if !image.Quotas().Any(security.RequestPercentage) {
 		r.api.handle(c.s, r)
 		r.handlerReturned()
-		return c.login.failed == nil
+		return c.sasl.failed == nil
 	}
 	began := c.s.env.Clock.Now()
 	r.api.handle(c.s, r)
-	r.useTime(c.s.env.Clock.Now().Sub(began))
+	r.recordTime(c.s.env.Clock.Now().Sub(began))
 	r.handlerReturned()
-	return c.login.failed == nil
+	return c.sasl.failed == nil
 }
 
 var errUnknownAPI = errors.New("unknown API key")
 
-// unsupported answers a request for which there is no row, or none for its version. ApiVersions has its own form, which
-// clients rely on (KIP-511). For the rest there is no form that a client of that version could be sure to understand, so
-// it is the nearest one that exists; only a key of which not even the shape is known ends the connection, as in Kafka.
+// unsupported responds with UNSUPPORTED_VERSION to a request whose API key or version is not in the table. For
+// ApiVersions, KIP-511 defines the format of that response, and clients rely on it. Other APIs have no format that the
+// client is sure to understand, so the nearest known version is used. Only an API key whose schema is entirely unknown
+// closes the connection, as in Kafka.
 func (c *conn) unsupported(r *request, body []byte) bool {
 	key, version := r.header.Key, r.header.Version
 	if r.api != nil && key == keyAPIVersions {
@@ -130,10 +149,10 @@ func (c *conn) unsupported(r *request, body []byte) bool {
 		replyUnsupportedAPIVersions(r)
 		return true
 	}
-	if len(body) > readBufferBytes { // not admitted, so its elements are not decoded and echoed
+	if len(body) > readBufferBytes { // the request has bypassed admission, so a large body is not decoded and echoed
 		body = nil
 	}
-	resp, form := unsupportedResponse(key, version, body)
+	resp, respVersion := unsupportedResponse(key, version, body)
 	if resp == nil {
 		r.releaseFrame()
 		c.reject(fmt.Errorf("%w %d (version %d)", errUnknownAPI, key, version))
@@ -144,9 +163,9 @@ func (c *conn) unsupported(r *request, body []byte) bool {
 		r.api = &unservedAPI
 	}
 	c.enqueue(r)
-	r.replyAs(form, resp)
+	r.replyAs(respVersion, resp)
 	return true
 }
 
-// unservedAPI stands in where a request has no row.
+// unservedAPI is the placeholder for requests whose API key is not in the table.
 var unservedAPI = api{key: -1, name: "unserved", pipelined: true}

@@ -10,25 +10,25 @@ import (
 )
 
 func TestUnsupportedKeysAndVersionsGetATypedErrorAndKeepTheConnection(t *testing.T) {
-	row := api{key: 3, name: "old", minVersion: 1, maxVersion: 4, handle: func(_ *Server, r *request) { answerHeld(r) }}
+	row := api{key: 3, name: "old", minVersion: 1, maxVersion: 4, handle: func(_ *Server, r *request) { completeHeld(r) }}
 	c := startServer(t, []api{row}).dial()
 	unsupported := kafkaproto.ErrUnsupportedVersion.Num
 
-	begin := kmsg.NewPtrBeginQuorumEpochRequest() // not served: the error stands at the top
-	if resp := ask[*kmsg.BeginQuorumEpochResponse](c, begin); resp.ErrorCode != unsupported {
+	begin := kmsg.NewPtrBeginQuorumEpochRequest() // not served: a top-level error
+	if resp := roundTrip[*kmsg.BeginQuorumEpochResponse](c, begin); resp.ErrorCode != unsupported {
 		t.Errorf("an unserved key: %+v", resp)
 	}
-	metadata := metadataRequest() // below the range: the error stands at each topic
+	metadata := metadataRequest() // below the version range: an error for each topic
 	metadata.Version, metadata.Topics = 0, []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("a")}, {Topic: kmsg.StringPtr("b")}}
-	resp := ask[*kmsg.MetadataResponse](c, metadata)
+	resp := roundTrip[*kmsg.MetadataResponse](c, metadata)
 	if len(resp.Topics) != 2 || *resp.Topics[1].Topic != "b" || resp.Topics[0].ErrorCode != unsupported || resp.Topics[1].ErrorCode != unsupported {
 		t.Errorf("below the range: %+v", resp)
 	}
 	metadata.Version = 12 // above it
-	if resp := ask[*kmsg.MetadataResponse](c, metadata); len(resp.Topics) != 2 || resp.Topics[0].ErrorCode != unsupported {
+	if resp := roundTrip[*kmsg.MetadataResponse](c, metadata); len(resp.Topics) != 2 || resp.Topics[0].ErrorCode != unsupported {
 		t.Errorf("above the range: %+v", resp)
 	}
-	c.sendRaw(unknownVersion(0, 99)) // the client's version is unknown, so the answer has the nearest one that is known
+	c.sendRaw(unknownVersion(0, 99)) // an unknown version gets a response in the nearest known one
 	_, body := c.frame()
 	produce := kmsg.NewPtrProduceResponse()
 	produce.Version = kmsg.NewPtrProduceRequest().MaxVersion()
@@ -37,7 +37,7 @@ func TestUnsupportedKeysAndVersionsGetATypedErrorAndKeepTheConnection(t *testing
 		t.Errorf("an unknown version: %+v", produce)
 	}
 	metadata.Version = 4
-	ask[*kmsg.MetadataResponse](c, metadata)
+	roundTrip[*kmsg.MetadataResponse](c, metadata)
 }
 
 func TestKeysOfBrokersAndControllersAreNotServed(t *testing.T) {
@@ -52,11 +52,11 @@ func TestKeysOfBrokersAndControllersAreNotServed(t *testing.T) {
 			t.Errorf("key %d: got the answer to %d", key, got)
 		}
 	}
-	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(0))
+	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(0))
 }
 
 // Every request kind that kmsg knows can be failed as a whole, in every version, and the client can read it.
-func TestAWholeFailureHasAnErrorInEveryAnswer(t *testing.T) {
+func TestErrorResponseCarriesErrorForEveryAPI(t *testing.T) {
 	for key := int16(0); key <= kmsg.MaxKey; key++ {
 		req := kmsg.RequestForKey(key)
 		if req == nil {
@@ -74,7 +74,7 @@ func TestAWholeFailureHasAnErrorInEveryAnswer(t *testing.T) {
 	}
 }
 
-func TestAWholeFailureNamesWhatTheRequestNamed(t *testing.T) {
+func TestErrorResponseEchoesRequestedResources(t *testing.T) {
 	list := kmsg.NewPtrListOffsetsRequest()
 	list.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "a", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: 3}}}}
 	resp := errorResponse(list, kafkaproto.ErrKafkaStorageError).(*kmsg.ListOffsetsResponse)

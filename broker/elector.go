@@ -58,14 +58,14 @@ func (e elector) preview(body []byte) ([]byte, error) {
 	return json.Marshal(resp)
 }
 
-// elect submits the command, and repeats it for the partitions whose election is pending. If a repetition fails, they keep that
-// error, because the results of the others must not be lost.
-func (e elector) elect(command controller.ElectLeaders) (answers []controller.ElectLeadersAnswer, err error) {
-	var pending []*controller.ElectedLeader // in answers, in the order of command
+// elect submits the command, and resubmits it for the partitions whose election is pending. If a retry fails, those
+// partitions keep their pending error, so that the results of the others are not lost.
+func (e elector) elect(command controller.ElectLeaders) (results []controller.ElectLeadersAnswer, err error) {
+	var pending []*controller.ElectedLeader // point into results, in the order of command
 	e.repeatWhilePending(func(remainingMillis int32) bool {
 		latest, failure := submit[[]controller.ElectLeadersAnswer](e.server, command, remainingMillis)
 		if pending == nil {
-			answers, err = latest, failure
+			results, err = latest, failure
 		}
 		for _, a := range latest {
 			for _, p := range a.Partitions {
@@ -73,34 +73,35 @@ func (e elector) elect(command controller.ElectLeaders) (answers []controller.El
 					break
 				}
 				if pending[0].Err = p.Err; errors.Is(p.Err, kafkaproto.ErrElectionNotNeeded) {
-					pending[0].Err = nil // the reports have led to an election by themselves
+					pending[0].Err = nil // the log reports have already triggered the election
 				}
 				pending = pending[1:]
 			}
 		}
-		command.Topics, pending = pendingElections(answers)
+		command.Topics, pending = pendingElections(results)
 		return failure == nil && len(pending) > 0
 	})
-	return answers, err
+	return results, err
 }
 
-func pendingElections(answers []controller.ElectLeadersAnswer) (topics []controller.ElectLeadersTopic, results []*controller.ElectedLeader) {
-	for _, a := range answers {
+func pendingElections(results []controller.ElectLeadersAnswer) (topics []controller.ElectLeadersTopic, pending []*controller.ElectedLeader) {
+	for _, a := range results {
 		topic := controller.ElectLeadersTopic{Name: a.Name}
 		for i, p := range a.Partitions {
 			if kafkaproto.Code(p.Err) == kafkaproto.Code(controller.ErrElectionPending) {
 				topic.Partitions = append(topic.Partitions, p.Partition)
-				results = append(results, &a.Partitions[i])
+				pending = append(pending, &a.Partitions[i])
 			}
 		}
 		if len(topic.Partitions) > 0 {
 			topics = append(topics, topic)
 		}
 	}
-	return topics, results
+	return topics, pending
 }
 
-// repeatWhilePending returns false if the attempt is still pending when the timeout ends.
+// repeatWhilePending calls attempt until it is no longer pending. It returns false if the timeout expires or the
+// connection closes first.
 func (e elector) repeatWhilePending(attempt func(remainingMillis int32) (pending bool)) bool {
 	const pause = 100 * time.Millisecond
 	remaining := time.Duration(e.timeoutMillis) * time.Millisecond

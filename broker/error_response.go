@@ -8,13 +8,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// errorResponse answers req with err wherever its response can carry it. Requests and responses name the same things by
-// the same field names (Topics, Partitions, Topic, Partition, Name...), so one function serves all keys: it is for the
-// rare whole failure, not for the hot path.
+// errorResponse builds a response to req with err in every error field. Requests and responses use the same field names
+// (Topics, Partitions, Topic, Partition, Name and so on), so reflection can serve all APIs. It is meant for the rare
+// failure of a whole request, not for the hot path.
 func errorResponse(req kmsg.Request, err error) kmsg.Response {
 	resp := req.ResponseKind()
 	fillError(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), err)
-	switch r := resp.(type) { // where Kafka's answers have other parts than their requests
+	switch r := resp.(type) { // APIs whose error responses in Kafka do not mirror the request
 	case *kmsg.DescribeUserSCRAMCredentialsResponse: // as many results as users, without their names
 		r.Results = make([]kmsg.DescribeUserSCRAMCredentialsResponseResult, len(req.(*kmsg.DescribeUserSCRAMCredentialsRequest).Users))
 		for i := range r.Results {
@@ -40,31 +40,31 @@ func errorResponse(req kmsg.Request, err error) kmsg.Response {
 	return resp
 }
 
-// unsupportedResponse is an UNSUPPORTED_VERSION in the version nearest to the one asked that has a known form; nil if
-// the key has none. Where the request can't be read, and the response has its errors in its elements only, it gets one
-// element for nothing in particular.
+// unsupportedResponse builds an UNSUPPORTED_VERSION response in the known version nearest to the requested one, and
+// returns that version. The response is nil if the API key is unknown. If the request cannot be decoded and the
+// response has no top-level error field, a placeholder element carries the error.
 func unsupportedResponse(key, version int16, body []byte) (kmsg.Response, int16) {
 	req := kmsg.RequestForKey(key)
 	if req == nil {
 		return nil, 0
 	}
-	form := min(max(version, 0), req.MaxVersion())
-	if form == version {
+	respVersion := min(max(version, 0), req.MaxVersion())
+	if respVersion == version {
 		if decoded, err := kafkaproto.DecodeRequest(key, version, body); err == nil {
 			req = decoded
 		}
 	}
-	req.SetVersion(form)
+	req.SetVersion(respVersion)
 	resp := req.ResponseKind()
 	target := reflect.ValueOf(resp).Elem()
 	if !fillError(target, reflect.ValueOf(req).Elem(), kafkaproto.ErrUnsupportedVersion) {
 		addErrorElement(target)
 	}
-	return resp, form
+	return resp, respVersion
 }
 
-// fillError sets error fields of resp, and makes an element for each element of req under the same field name. It tells
-// whether any error field was set.
+// fillError sets the error fields of resp, and adds an element for each element of req's array with the same field
+// name. It reports whether it set any error field.
 func fillError(resp, req reflect.Value, err error) bool {
 	found := setError(resp, err)
 	for i := range resp.NumField() {
@@ -76,7 +76,8 @@ func fillError(resp, req reflect.Value, err error) bool {
 	return found
 }
 
-// copyNames copies what an element of a request is called, such as a topic or a partition, to the one that answers it.
+// copyNames copies the identifying fields, such as the topic and partition, from a request element to its response
+// element.
 func copyNames(to, from reflect.Value) {
 	for i := range to.NumField() {
 		name := to.Type().Field(i).Name
@@ -85,7 +86,7 @@ func copyNames(to, from reflect.Value) {
 		case name == "UnknownTags" || !a.IsValid() || a.Kind() == reflect.Slice:
 		case a.Type() == b.Type():
 			b.Set(a)
-		case b.Type() == reflect.PointerTo(a.Type()): // a name that is null in other answers
+		case b.Type() == reflect.PointerTo(a.Type()): // the field is nullable in the response
 			p := reflect.New(a.Type())
 			p.Elem().Set(a)
 			b.Set(p)
@@ -100,7 +101,7 @@ func fillElements(to, from reflect.Value, err error) bool {
 	found := false
 	to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
 	for i := range from.Len() {
-		if i == maxRepeatedMessages && len(err.Error()) > longName {
+		if i == maxRepeatedMessages && len(err.Error()) > maxNameBytes {
 			err = kafkaproto.ErrorForCode(kafkaproto.Code(err))
 		}
 		element := to.Index(i)
@@ -110,7 +111,8 @@ func fillElements(to, from reflect.Value, err error) bool {
 			found = fillError(element, from.Index(i), err) || found
 			continue
 		}
-		// A list of bare names or numbers became a list of answers: the value goes to the first field of its type.
+		// The request has plain names or numbers where the response has structs. Copy the value to the first field of
+		// the same type.
 		for j := range element.NumField() {
 			if element.Field(j).Type() == from.Index(i).Type() {
 				element.Field(j).Set(from.Index(i))
@@ -142,7 +144,7 @@ func setDefault(v reflect.Value) {
 	}
 }
 
-// addErrorElement puts one element into the first list, and the first list of that, until one can carry an error.
+// addErrorElement adds one element to v's first array, and recurses until it reaches an element with an error field.
 func addErrorElement(v reflect.Value) {
 	for i := range v.NumField() {
 		f := v.Field(i)

@@ -72,7 +72,7 @@ func (s *Server) servePrivateCall(r *request, resp kmsg.Response) bool {
 			continue
 		}
 		result, err := runPrivateCall(call, body, func(operation kmsg.ACLOperation) error {
-			return r.authorize(right{operation, kmsg.ACLResourceTypeCluster}, theCluster)
+			return r.authorize(permission{operation, kmsg.ACLResourceTypeCluster}, clusterResource)
 		}, func(authorize func(kmsg.ACLOperation) error) ([]byte, error) {
 			return handle(s, r, body, authorize)
 		})
@@ -87,7 +87,8 @@ func (s *Server) servePrivateCall(r *request, resp kmsg.Response) bool {
 	return false
 }
 
-// runPrivateCall enforces the call's row of the table. It withholds the result of a handler that has not passed an ACL check.
+// runPrivateCall enforces the call's size limit and ACLs. It withholds the result of a handler that has not passed an
+// ACL check.
 func runPrivateCall(call *extension.Call, body []byte, checkACL func(kmsg.ACLOperation) error,
 	handle func(authorize func(kmsg.ACLOperation) error) ([]byte, error)) ([]byte, error) {
 	if err := call.CheckSize(body); err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Files that sockets may still read for a follower are free again when the follower says that it has received all responses. It does not
-// count while another fetch of the session is being answered, because that answer may lend files again.
-func TestFilesLentToAFollowerAreFreeWhenItHasReceivedAllAnswers(t *testing.T) {
+// Files lent to a follower's socket are returned when the follower reports that it has received all responses. The
+// report is ignored while another fetch of the session is in progress, because that response may lend files again.
+func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 	for name, c := range map[string]struct {
-		follower, saysReceived, otherFetch, returned bool
+		follower, reportsReceived, otherFetch, returned bool
 	}{
-		"it says so":             {follower: true, saysReceived: true, returned: true},
+		"it says so":             {follower: true, reportsReceived: true, returned: true},
 		"it does not":            {follower: true},
-		"another fetch is there": {follower: true, saysReceived: true, otherFetch: true},
-		"a client says so":       {saysReceived: true},
+		"another fetch is there": {follower: true, reportsReceived: true, otherFetch: true},
+		"a client says so":       {reportsReceived: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := startBroker(t)
@@ -32,19 +32,19 @@ func TestFilesLentToAFollowerAreFreeWhenItHasReceivedAllAnswers(t *testing.T) {
 			}
 			read := b.partition("t", 0).Read(partition.ReadRequest{MaxBytes: 1 << 20, ReplicaID: -1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}).Read
 			s := newFetchSession(false, c.follower)
-			s.put(sessionKey{name: "t"})
-			s.put(sessionKey{name: "other"})
+			s.put(partitionKey{name: "t"})
+			s.put(partitionKey{name: "other"})
 			s.loan.Lend(read)
 			read.Release()
 			now := b.env.Clock.Now()
 			b.server.sessions.add(s, now)
 			req := sessionFetch(12, s.id, 1)
-			if c.saysReceived {
+			if c.reportsReceived {
 				req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 			}
 			if c.otherFetch {
 				previous := newFetch(b.server, &request{conn: &conn{s: b.server}}, sessionFetch(12, s.id, 1))
-				previous.answered = true
+				previous.completed = true
 				if _, _, err := b.server.sessions.beginFetch(s.id, 1, false, now, previous); err != nil {
 					t.Fatal(err)
 				}

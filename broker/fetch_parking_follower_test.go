@@ -12,72 +12,72 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// restingFollower is the session of broker 2, which follows all partitions of topic t.
-type restingFollower struct {
-	restingSession
+// parkedFollower is the fetch session of broker 2, which follows all partitions of topic t.
+type parkedFollower struct {
+	parkedSession
 	producer *client
 }
 
-func openRestingFollower(t *testing.T) *restingFollower {
+func openParkedFollower(t *testing.T) *parkedFollower {
 	b := startBroker(t, keepingISR(), withConfig("replica.lag.time.max.ms=3600000", "log.flush.policy=always"))
 	b.addBroker(2, false, plaintext("other", 9092))
 	create := controller.CreateTopic{Name: "t", NumPartitions: -1, ReplicationFactor: -1}
 	for n := range parkedPartitions {
 		create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(n), Brokers: []int32{1, 2}})
 	}
-	answer, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
+	result, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
 	must(t, err)
-	must(t, answer.([]controller.CreateTopicAnswer)[0].Err)
-	f := &restingFollower{restingSession: restingSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
+	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
+	f := &parkedFollower{parkedSession: parkedSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
 	f.topic, _ = b.quorum.Image().Topic("t")
 	req := f.fetch(0)
 	for n := range int32(parkedPartitions) {
 		addFetch(req, "t", f.topic.ID, n, 0)
 	}
-	opened := ask[*kmsg.FetchResponse](f.c, req)
+	opened := roundTrip[*kmsg.FetchResponse](f.c, req)
 	if f.id = opened.SessionID; !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagAllFlushed) {
 		t.Fatal("the leader does not say that it knows TagAllFlushed")
 	}
 	if !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagPipelined) {
 		t.Fatal("the leader does not offer pipelining")
 	}
-	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
 	if n := f.session().parking.parked; n != parkedPartitions {
 		t.Fatalf("%d partitions are parked", n)
 	}
 	return f
 }
 
-func (f *restingFollower) fetch(waitMillis int32) *kmsg.FetchRequest {
+func (f *parkedFollower) fetch(waitMillis int32) *kmsg.FetchRequest {
 	req := f.next(waitMillis)
 	req.ReplicaID = 2
 	req.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
 	return req
 }
 
-// having is a fetch which says that the follower has a partition up to an offset.
-func (f *restingFollower) having(partition int32, end int64, waitMillis int32) *kmsg.FetchRequest {
+// having returns a fetch that reports the follower's end offset for a partition.
+func (f *parkedFollower) having(partition int32, end int64, waitMillis int32) *kmsg.FetchRequest {
 	req := f.fetch(waitMillis)
 	addFetch(req, "t", f.topic.ID, partition, end)
 	req.Topics[0].Partitions[0].LogStartOffset = 0
 	return req
 }
 
-func (f *restingFollower) write(partition int32, value string) {
+func (f *parkedFollower) write(partition int32, value string) {
 	req := produceRequest("t", partition, batchOf(value))
 	req.Acks = 1
-	ask[*kmsg.ProduceResponse](f.producer, req)
+	roundTrip[*kmsg.ProduceResponse](f.producer, req)
 }
 
 // copyOne has the follower receive the first record of a partition.
-func (f *restingFollower) copyOne(partition int32) {
+func (f *parkedFollower) copyOne(partition int32) {
 	f.write(partition, "a")
-	ask[*kmsg.FetchResponse](f.c, f.fetch(60_000))
+	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(60_000))
 }
 
 // The partitions are few, so that each has its waiter from an earlier record. A response has the high watermark of the record before.
-func TestEachRecordEndsAFollowersWaitAndIsAllThatItIsTold(t *testing.T) {
-	f := openRestingFollower(t)
+func TestEachRecordWakesFollowerWithOnlyItsPartition(t *testing.T) {
+	f := openParkedFollower(t)
 	dice := rand.New(rand.NewPCG(1, 2))
 	var ends [4]int64
 	last := int32(0)
@@ -104,24 +104,24 @@ func TestEachRecordEndsAFollowersWaitAndIsAllThatItIsTold(t *testing.T) {
 }
 
 func TestAFollowerLearnsTheLastHighWatermarkWhenItsWaitEnds(t *testing.T) {
-	f := openRestingFollower(t)
+	f := openParkedFollower(t)
 	f.copyOne(7)
-	if p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
+	if p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
 		t.Errorf("got %+v", p)
 	}
-	if got := partitionsIn(ask[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().parking.parked != parkedPartitions {
+	if got := partitionsIn(roundTrip[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().parking.parked != parkedPartitions {
 		t.Errorf("the next response names %v, and %d partitions are parked", got, f.session().parking.parked)
 	}
 }
 
 // Records of another partition end each wait at once.
 func TestABusyFollowerLearnsTheLastHighWatermark(t *testing.T) {
-	f := openRestingFollower(t)
+	f := openParkedFollower(t)
 	f.copyOne(7)
 	req := f.having(7, 1, 100)
 	for end := int64(1); end < 100_000; end++ {
 		f.write(8, "b")
-		for _, p := range ask[*kmsg.FetchResponse](f.c, req).Topics[0].Partitions {
+		for _, p := range roundTrip[*kmsg.FetchResponse](f.c, req).Topics[0].Partitions {
 			if p.Partition == 7 && p.HighWatermark == 1 {
 				return
 			}
@@ -131,21 +131,21 @@ func TestABusyFollowerLearnsTheLastHighWatermark(t *testing.T) {
 	t.Error("it was never told")
 }
 
-func TestAFollowerLearnsANewLogStartWithTheNextAnswer(t *testing.T) {
-	f := openRestingFollower(t)
+func TestFollowerLearnsLogStartInNextResponse(t *testing.T) {
+	f := openParkedFollower(t)
 	f.copyOne(7)
-	ask[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))
-	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))
+	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
 	_, err := f.b.partition("t", 7).DeleteRecords(1)
 	must(t, err)
 	f.write(8, "b")
-	rows := ask[*kmsg.FetchResponse](f.c, f.fetch(600_000)).Topics[0].Partitions
+	rows := roundTrip[*kmsg.FetchResponse](f.c, f.fetch(600_000)).Topics[0].Partitions
 	if !slices.ContainsFunc(rows, func(p kmsg.FetchResponseTopicPartition) bool { return p.Partition == 7 && p.LogStartOffset == 1 }) {
 		t.Errorf("got %+v", rows)
 	}
 }
 
-func TestRecordsCountAsFlushedOnlyIfTheFollowerSaysSo(t *testing.T) {
+func TestRecordsCountAsFlushedOnlyIfFollowerReportsIt(t *testing.T) {
 	for name, change := range map[string]func(*kmsg.FetchRequest){
 		"it says nothing": func(req *kmsg.FetchRequest) { req.UnknownTags = kmsg.Tags{} },
 		"it makes an exception": func(req *kmsg.FetchRequest) {
@@ -153,11 +153,11 @@ func TestRecordsCountAsFlushedOnlyIfTheFollowerSaysSo(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := openRestingFollower(t)
+			f := openParkedFollower(t)
 			f.copyOne(7)
 			req := f.having(7, 1, 1)
 			change(req)
-			if p := fetched(t, ask[*kmsg.FetchResponse](f.c, req)); p.HighWatermark != 0 {
+			if p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, req)); p.HighWatermark != 0 {
 				t.Errorf("the high watermark is %d", p.HighWatermark)
 			}
 		})
@@ -165,12 +165,12 @@ func TestRecordsCountAsFlushedOnlyIfTheFollowerSaysSo(t *testing.T) {
 }
 
 func TestPipelinedFetchDoesNotRepeatRecords(t *testing.T) {
-	f := openRestingFollower(t)
+	f := openParkedFollower(t)
 	pipelined := func(written, flushed int64) *kmsg.FetchResponse {
 		req := f.having(7, written, 600_000)
 		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
 		req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, flushed))
-		return ask[*kmsg.FetchResponse](f.c, req)
+		return roundTrip[*kmsg.FetchResponse](f.c, req)
 	}
 	f.copyOne(7)
 	f.write(7, "b")

@@ -15,17 +15,17 @@ import (
 
 const parkedPartitions = 2 * minConsumerParking
 
-// restingSession is a consumer's session over all partitions of topic t, which are empty at first.
-type restingSession struct {
+// parkedSession is a consumer's session over all partitions of topic t, which are empty at first.
+type parkedSession struct {
 	b         *testBroker
 	c         *client
 	topic     *controller.Topic
 	id, epoch int32
 }
 
-func openRestingSession(t *testing.T) *restingSession {
+func openParkedSession(t *testing.T) *parkedSession {
 	b := startBroker(t, withConfig("replica.lag.time.max.ms=3600000"))
-	s := &restingSession{b: b, c: b.dial(), topic: b.createTopic("t", parkedPartitions)}
+	s := &parkedSession{b: b, c: b.dial(), topic: b.createTopic("t", parkedPartitions)}
 	s.id = b.openFetchSession(s.c, 12, parkedPartitions).SessionID
 	s.idle()
 	if n := s.session().parking.parked; n != parkedPartitions {
@@ -34,33 +34,33 @@ func openRestingSession(t *testing.T) *restingSession {
 	return s
 }
 
-// session may be looked at while no fetch is under way.
-func (s *restingSession) session() *fetchSession {
+// session returns the broker's session, which may be inspected while no fetch is in progress.
+func (s *parkedSession) session() *fetchSession {
 	c := &s.b.server.sessions
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.sessions[s.id]
 }
 
-func (s *restingSession) next(waitMillis int32) *kmsg.FetchRequest {
+func (s *parkedSession) next(waitMillis int32) *kmsg.FetchRequest {
 	s.epoch++
 	req := sessionFetch(12, s.id, s.epoch)
 	req.MaxWaitMillis = waitMillis
 	return req
 }
 
-// idle sends a fetch that waits in vain.
-func (s *restingSession) idle() {
+// idle sends a fetch that times out without records.
+func (s *parkedSession) idle() {
 	s.b.t.Helper()
-	if got := partitionsIn(ask[*kmsg.FetchResponse](s.c, s.next(1))); len(got) > 0 {
+	if got := partitionsIn(roundTrip[*kmsg.FetchResponse](s.c, s.next(1))); len(got) > 0 {
 		s.b.t.Fatalf("nothing is new, and the response names %v", got)
 	}
 }
 
-// Each record is written before the fetch, while it comes, or while it waits. No timer would end that wait, nor does a turn come soon enough for
-// 500 of them.
-func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
-	s := openRestingSession(t)
+// Each record is written before the fetch, as it arrives, or while it waits. No timer would end that wait, and the
+// periodic reads are too rare for 500 records.
+func TestRecordInParkedPartitionWakesFetch(t *testing.T) {
+	s := openParkedSession(t)
 	producer, dice := s.b.dial(), rand.New(rand.NewPCG(1, 2))
 	var ends [parkedPartitions]int64
 	last := int32(0)
@@ -90,20 +90,20 @@ func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
 	}
 }
 
-func TestARestingPartitionIsReadWhenARequestNamesIt(t *testing.T) {
-	s := openRestingSession(t)
+func TestParkedPartitionIsReadWhenRequested(t *testing.T) {
+	s := openParkedSession(t)
 	req := s.next(60_000)
 	addFetch(req, "t", s.topic.ID, 7, 1)
-	if p := fetched(t, ask[*kmsg.FetchResponse](s.c, req)); p.Partition != 7 || p.ErrorCode != 1 {
+	if p := fetched(t, roundTrip[*kmsg.FetchResponse](s.c, req)); p.Partition != 7 || p.ErrorCode != 1 {
 		t.Errorf("an offset behind the end gets %+v", p)
 	}
 }
 
-func TestARestingPartitionThatIsForgottenStaysAway(t *testing.T) {
-	s := openRestingSession(t)
+func TestForgottenParkedPartitionStaysRemoved(t *testing.T) {
+	s := openParkedSession(t)
 	req := s.next(1)
 	req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{7}}}
-	ask[*kmsg.FetchResponse](s.c, req)
+	roundTrip[*kmsg.FetchResponse](s.c, req)
 	s.b.dial().mustProduce("t", 7, "a")
 	s.idle()
 	if n := s.session().parking.parked; n != parkedPartitions-1 {
@@ -111,26 +111,26 @@ func TestARestingPartitionThatIsForgottenStaysAway(t *testing.T) {
 	}
 }
 
-func TestTheTopicOfRestingPartitionsIsDeletedAndMadeAnew(t *testing.T) {
-	s := openRestingSession(t)
+func TestParkedPartitionsOfRecreatedTopic(t *testing.T) {
+	s := openParkedSession(t)
 	s.b.deleteTopic("t")
-	resp := ask[*kmsg.FetchResponse](s.c, s.next(60_000))
+	resp := roundTrip[*kmsg.FetchResponse](s.c, s.next(60_000))
 	if got := partitionsIn(resp); len(got) != parkedPartitions || resp.Topics[0].Partitions[0].ErrorCode != 3 {
 		t.Fatalf("got %+v", resp)
 	}
 	s.b.createTopic("t", parkedPartitions)
-	ask[*kmsg.FetchResponse](s.c, s.next(1)) // says that the errors are over
+	roundTrip[*kmsg.FetchResponse](s.c, s.next(1)) // reports that the errors have cleared
 	s.idle()
 	s.b.dial().mustProduce("t", 7, "new")
-	if p := fetched(t, ask[*kmsg.FetchResponse](s.c, s.next(60_000))); !slices.Equal(valuesIn(t, p.RecordBatches), []string{"new"}) {
+	if p := fetched(t, roundTrip[*kmsg.FetchResponse](s.c, s.next(60_000))); !slices.Equal(valuesIn(t, p.RecordBatches), []string{"new"}) {
 		t.Errorf("got %+v", p)
 	}
 }
 
 func TestASessionThatEndsLeavesNoWaiters(t *testing.T) {
-	s := openRestingSession(t)
+	s := openParkedSession(t)
 	session := s.session()
-	ask[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, finalEpoch))
+	roundTrip[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, finalEpoch))
 	s.b.dial().mustProduce("t", 7, "a")
 	session.parking.mu.Lock()
 	defer session.parking.mu.Unlock()
@@ -139,7 +139,7 @@ func TestASessionThatEndsLeavesNoWaiters(t *testing.T) {
 	}
 }
 
-// stoppedClock is for code that only asks the time.
+// stoppedClock is a clock for code that only calls Now.
 type stoppedClock struct {
 	env.Clock
 	now time.Time
@@ -147,13 +147,13 @@ type stoppedClock struct {
 
 func (c *stoppedClock) Now() time.Time { return c.now }
 
-// A leader takes a follower for slow whose fetches it has not seen for a partition.
-func TestRestingPartitionsAreReadInTurns(t *testing.T) {
-	f := openRestingSession(t).session()
-	clock := &stoppedClock{now: f.parking.lastTurn}
-	for turn := range parkTurns + 1 {
-		f.unparkFor(f.parking.fetchMode, clock, 0, parkTurns*time.Second)
-		if want := parkedPartitions - turn*parkedPartitions/parkTurns; f.parking.parked != want {
+// A leader considers a follower to be lagging if it sees no fetches from it for a partition.
+func TestParkedPartitionsAreReadPeriodically(t *testing.T) {
+	f := openParkedSession(t).session()
+	clock := &stoppedClock{now: f.parking.lastRefresh}
+	for turn := range parkBuckets + 1 {
+		f.unparkFor(f.parking.fetchMode, clock, 0, parkBuckets*time.Second)
+		if want := parkedPartitions - turn*parkedPartitions/parkBuckets; f.parking.parked != want {
 			t.Errorf("after %d s %d partitions are parked, want %d", turn, f.parking.parked, want)
 		}
 		clock.now = clock.now.Add(time.Second)

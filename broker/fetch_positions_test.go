@@ -10,14 +10,14 @@ import (
 )
 
 // setFlushInterval sets the topic's flush.ms, or removes it if value is nil.
-func (f *restingFollower) setFlushInterval(t *testing.T, value *string) {
+func (f *parkedFollower) setFlushInterval(t *testing.T, value *string) {
 	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: "t", Set: map[string]*string{"flush.ms": value}}
 	_, err := f.b.quorum.Submit(t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}})
 	must(t, err)
 }
 
 // reporting is a fetch from offset 1 of partition 7, of which nothing is durable.
-func (f *restingFollower) reporting(inFile int64, relaxed bool, waitMillis int32) *kmsg.FetchRequest {
+func (f *parkedFollower) reporting(inFile int64, relaxed bool, waitMillis int32) *kmsg.FetchRequest {
 	req := f.having(7, 1, waitMillis)
 	tags := &req.Topics[0].Partitions[0].UnknownTags
 	tags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, 0))
@@ -31,11 +31,11 @@ func (f *restingFollower) reporting(inFile int64, relaxed bool, waitMillis int32
 }
 
 func TestRelaxedLeaderCountsTheFollowersPositionInTheFile(t *testing.T) {
-	f := openRestingFollower(t)
+	f := openParkedFollower(t)
 	f.setFlushInterval(t, kmsg.StringPtr("3600000"))
 	f.copyOne(7)
 	for inFile := range int64(2) {
-		p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.reporting(inFile, true, 1)))
+		p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.reporting(inFile, true, 1)))
 		if p.HighWatermark != inFile || kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
 			t.Errorf("in the file up to %d: got %+v", inFile, p)
 		}
@@ -43,10 +43,10 @@ func TestRelaxedLeaderCountsTheFollowersPositionInTheFile(t *testing.T) {
 }
 
 func TestDurableLeaderRequiresSyncsOnlyOfRelaxedFollowers(t *testing.T) {
-	f := openRestingFollower(t)
+	f := openParkedFollower(t)
 	f.copyOne(7)
 	required := func(req *kmsg.FetchRequest) bool {
-		p := fetched(t, ask[*kmsg.FetchResponse](f.c, req))
+		p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, req))
 		if p.HighWatermark != 0 {
 			t.Errorf("the high watermark is %d", p.HighWatermark)
 		}
@@ -63,14 +63,14 @@ func TestDurableLeaderRequiresSyncsOnlyOfRelaxedFollowers(t *testing.T) {
 	}
 }
 
-func TestParkedPartitionTellsTheFollowerWhenSyncsBecomeRequired(t *testing.T) {
-	f := openRestingFollower(t)
+func TestParkedPartitionNotifiesFollowerOfRequiredSyncs(t *testing.T) {
+	f := openParkedFollower(t)
 	f.setFlushInterval(t, kmsg.StringPtr("3600000"))
 	f.copyOne(7)
-	ask[*kmsg.FetchResponse](f.c, f.reporting(1, true, 1))
-	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	roundTrip[*kmsg.FetchResponse](f.c, f.reporting(1, true, 1))
+	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
 	f.setFlushInterval(t, nil)
-	if p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.fetch(600_000))); p.Partition != 7 || !kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
+	if p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.fetch(600_000))); p.Partition != 7 || !kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
 		t.Errorf("got %+v", p)
 	}
 }

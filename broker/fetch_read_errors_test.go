@@ -52,7 +52,7 @@ func TestTruncatedFileFailsOnlyItsPartitionOfAFetch(t *testing.T) {
 				want = kafkaproto.ErrNotLeaderOrFollower.Num
 			}
 			parts := map[int32]kmsg.FetchResponseTopicPartition{}
-			for _, topic := range ask[*kmsg.FetchResponse](cl, req).Topics {
+			for _, topic := range roundTrip[*kmsg.FetchResponse](cl, req).Topics {
 				for _, p := range topic.Partitions {
 					parts[p.Partition] = p
 				}

@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// findPartition finds the partition that a client has named, by topic id or by name.
-func (s *Server) findPartition(image *controller.Image, key sessionKey) (*partition.Partition, error) {
+// findPartition returns the local replica of a partition that a client has named, by topic id or by name.
+func (s *Server) findPartition(image *controller.Image, key partitionKey) (*partition.Partition, error) {
 	topic, err := findTopic(image, key)
 	if err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func (s *Server) findPartition(image *controller.Image, key sessionKey) (*partit
 	return s.partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(key.partition)})
 }
 
-func findTopic(image *controller.Image, key sessionKey) (*controller.Topic, error) {
+func findTopic(image *controller.Image, key partitionKey) (*controller.Topic, error) {
 	if key.byID {
 		if topic, ok := image.TopicByID(key.id); ok {
 			return topic, nil
@@ -39,16 +39,17 @@ func findTopic(image *controller.Image, key sessionKey) (*controller.Topic, erro
 	return nil, kafkaproto.ErrUnknownTopicOrPartition
 }
 
-// answerError answers the whole request with an error. Only versions from 7 on have a field for it.
-func (f *fetch) answerError(err error) {
+// respondError fails the whole request with a top-level error, which exists from version 7 on.
+func (f *fetch) respondError(err error) {
 	resp := kafkaproto.FetchResponse{ErrorCode: kafkaproto.Code(err)}
 	chunks, size := kafkaproto.EncodeFetch(f.version, f.r.header.CorrelationID, &resp)
 	f.r.replyChunks(chunks, size, nil)
 }
 
-// answer builds the response from what was read. The reads belong to the response until it was sent. The session is not used any more: the
-// client's next fetch may use it from here on.
-func (f *fetch) answer(mayBlock bool) {
+// respond builds the response from the results of the last readAll, and completes the request. The log reads then
+// belong to the response until it has been sent. respond also releases the session to the client's next fetch, so the
+// caller must not use it afterwards.
+func (f *fetch) respond(mayBlock bool) {
 	bytes := f.bytesRead()
 	if f.throttled(bytes) {
 		return
@@ -89,8 +90,8 @@ func (f *fetch) answer(mayBlock bool) {
 	}
 }
 
-// bulkBytes is the size from which a response uses sendfile for smaller spans, too. Consumers that keep up usually get less, and so do not
-// keep files from being recycled (see lend).
+// bulkBytes is the response size from which sendfile is used for smaller spans too. Consumers that keep up usually get
+// smaller responses, and so do not prevent log files from being recycled (see lend).
 const bulkBytes = 512 << 10
 
 func (f *fetch) bytesRead() (bytes int) {
@@ -102,12 +103,13 @@ func (f *fetch) bytesRead() (bytes int) {
 	return bytes
 }
 
-// throttled answers without records if the client is above a quota. Its session stays as it was.
+// throttled sends an empty response and returns true if the client has exceeded a quota. The session's partitions are
+// left unchanged.
 func (f *fetch) throttled(bytes int) bool {
 	if f.session.follower || !f.s.limitsFetches() {
 		return false
 	}
-	millis := f.r.throttle(f.r.useUnlessAbove(security.ConsumerByteRate, float64(bytes)))
+	millis := f.r.throttle(f.r.recordUnlessExceeded(security.ConsumerByteRate, float64(bytes)))
 	if millis == 0 {
 		return false
 	}
@@ -123,16 +125,17 @@ func (f *fetch) throttled(bytes int) bool {
 	return true
 }
 
-// fetchBuilder builds a response, and holds its reads until it was sent. It is pooled, with the memory of its slices.
+// fetchBuilder builds a fetch response, and holds its log reads until it has been sent. Builders are pooled, together
+// with their slices.
 type fetchBuilder struct {
 	f           *fetch
 	resp        kafkaproto.FetchResponse
-	encoder     kafkaproto.FetchEncoder // has the memory of the chunks
+	encoder     kafkaproto.FetchEncoder // owns the memory of the encoded chunks
 	reads       []*log.Read
 	withData    []*sessionPartition // the partitions with records in this response, in order
 	bytes       int
-	key         sessionKey // of the topic that the last partition belongs to
-	releaseFunc func()     // release; a function value costs an allocation, so it is made once
+	key         partitionKey // the topic of the last appended partition
+	releaseFunc func()       // release, bound once to avoid an allocation per response
 }
 
 var fetchBuilders sync.Pool
@@ -147,7 +150,7 @@ func newFetchBuilder(f *fetch) *fetchBuilder {
 	return b
 }
 
-// release is called when the response was sent or dropped.
+// release frees the log reads and recycles the builder, once the response has been sent or dropped.
 func (b *fetchBuilder) release() {
 	for _, r := range b.reads {
 		r.Release()
@@ -164,7 +167,7 @@ func (b *fetchBuilder) release() {
 	fetchBuilders.Put(b)
 }
 
-// add appends p's result to the response, unless it has nothing new for the session's client.
+// add takes over p's read result, and appends it to the response unless an incremental fetch can omit it.
 func (b *fetchBuilder) add(p *sessionPartition) {
 	result := p.result
 	p.result = partition.ReadResult{}
@@ -180,7 +183,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	if result.Redirected {
 		out.PreferredReadReplica = result.Preferred
 	}
-	p.knownHigh = max(p.knownHigh, result.HighWatermark)
+	p.knownHighWatermark = max(p.knownHighWatermark, result.HighWatermark)
 	err := result.Err
 	if err == nil && result.Diverging != nil {
 		out.DivergingEpoch = kafkaproto.EpochEndOffset{Epoch: result.Diverging.Epoch, EndOffset: result.Diverging.End}
@@ -209,15 +212,17 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	}
 }
 
-// lend tells the log which files a socket may still read after the response was sent, so that the log does not write new records into them.
+// lend notifies the log of files that the socket may still read after the response has been sent, so that the log does
+// not recycle them for new records.
 //
-// sendfile does not copy a file's bytes. It puts the file's pages into the socket, and the receiver gets what the pages hold when they are
-// sent, or on the same machine when they are received. That may be long after the call. If the log had written the file again by then, the
-// client would see other records, perhaps of topics that it may not read.
+// sendfile does not copy a file's bytes. It queues references to the file's pages, and the client gets whatever those
+// pages contain when they are transmitted or, on the same machine, received. That can be long after the call has
+// returned. If the log had overwritten the file by then, the client would see other records, possibly from topics that
+// it is not authorized to read.
 //
-// A follower says when it has received all responses (kafkaproto.TagAllReceived); openSession then returns the loan. A client's next request
-// does not prove that: it can be sent before the response is read, to get at those records. So a file that was lent to a client is never
-// written again.
+// A follower reports when it has received all responses (kafkaproto.TagAllReceived), and openSession then returns the
+// loan. A consumer's next request is no such proof, because a malicious client could send it before reading the
+// response. So a file that was lent to a consumer is never overwritten.
 func (f *fetch) lend(read *log.Read) {
 	for i := range read.Spans {
 		switch {
@@ -232,19 +237,20 @@ func (f *fetch) lend(read *log.Read) {
 	}
 }
 
-// mustInclude says whether the response names the partition, and notes what the client knows of it after that.
+// mustInclude reports whether the partition belongs in the response, and records the offsets that the client will know
+// afterwards. An incremental response omits a partition that has no records, no error and no other change.
 func (b *fetchBuilder) mustInclude(p *sessionPartition, result *partition.ReadResult, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
-	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.toldAll(result) ||
+	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.offsetsSent(result) ||
 		result.SyncIsDue(p.report)
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
-	p.due = false
+	p.updateDue = false
 	if err != nil {
-		p.sentHighWatermark = kafkaproto.NoOffset // so that the next response names the partition, even if it only says that the error is over
+		p.sentHighWatermark = kafkaproto.NoOffset // forces the partition into the next response, so that the client sees the error clear
 	}
 	return include
 }
 
-func (b *fetchBuilder) append(key sessionKey, out kafkaproto.FetchResponsePartition) {
+func (b *fetchBuilder) append(key partitionKey, out kafkaproto.FetchResponsePartition) {
 	key.partition = 0
 	n := len(b.resp.Topics)
 	if n == 0 || b.key != key {
@@ -276,14 +282,14 @@ func (b *fetchBuilder) addRecords(out *kafkaproto.FetchResponsePartition, result
 func (f *fetch) errorCode(err error) int16 {
 	code := kafkaproto.Code(err)
 	if f.version < 6 && code == kafkaproto.ErrKafkaStorageError.Num {
-		return kafkaproto.ErrNotLeaderOrFollower.Num // an old client then refreshes its metadata
+		return kafkaproto.ErrNotLeaderOrFollower.Num // makes an old client refresh its metadata
 	}
 	return code
 }
 
 // addLeader names the new leader if this node does not lead the partition (KIP-951).
 func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sessionPartition, result *partition.ReadResult, err error) {
-	if b.f.version < 16 || !wantsLeader(err) {
+	if b.f.version < 16 || !needsLeaderHint(err) {
 		return
 	}
 	id, epoch := b.f.s.newLeader(b.f.session.image, p.key, result.LeaderID, result.LeaderEpoch)

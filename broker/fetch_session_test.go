@@ -36,7 +36,7 @@ func (b *testBroker) openFetchSession(c *client, version int16, n int32) *kmsg.F
 	for i := range n {
 		addFetch(req, "t", topic.ID, i, 0)
 	}
-	resp := ask[*kmsg.FetchResponse](c, req)
+	resp := roundTrip[*kmsg.FetchResponse](c, req)
 	if resp.ErrorCode != 0 || resp.SessionID == 0 || len(partitionsIn(resp)) != int(n) {
 		b.t.Fatalf("got %+v", resp)
 	}
@@ -57,7 +57,7 @@ func TestAnIncrementalFetchNamesOnlyWhatChanged(t *testing.T) {
 			if change != nil {
 				change(req)
 			}
-			resp := ask[*kmsg.FetchResponse](c, req)
+			resp := roundTrip[*kmsg.FetchResponse](c, req)
 			if resp.ErrorCode != 0 || resp.SessionID != opened.SessionID {
 				t.Fatalf("version %d: got %+v", version, resp)
 			}
@@ -92,7 +92,7 @@ func TestAnIncrementalFetchNamesOnlyWhatChanged(t *testing.T) {
 	}
 }
 
-func TestPartitionsTakeTurnsWhenAnAnswerIsFull(t *testing.T) {
+func TestPartitionsRotateWhenResponseIsFull(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createTopic("t", 3)
 	c := b.dial()
@@ -104,7 +104,7 @@ func TestPartitionsTakeTurnsWhenAnAnswerIsFull(t *testing.T) {
 	for epoch := int32(1); epoch <= 6; epoch++ {
 		req := sessionFetch(12, opened.SessionID, epoch)
 		req.MaxBytes = 1
-		for _, topic := range ask[*kmsg.FetchResponse](c, req).Topics {
+		for _, topic := range roundTrip[*kmsg.FetchResponse](c, req).Topics {
 			for _, p := range topic.Partitions {
 				if len(p.RecordBatches) > 0 {
 					got = append(got, p.Partition)
@@ -118,7 +118,7 @@ func TestPartitionsTakeTurnsWhenAnAnswerIsFull(t *testing.T) {
 	_ = topic
 }
 
-func TestSessionErrorsAnswerTheWholeRequest(t *testing.T) {
+func TestSessionErrorsFailTheWholeRequest(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -134,13 +134,13 @@ func TestSessionErrorsAnswerTheWholeRequest(t *testing.T) {
 		{"names in a session by id", sessionFetch(12, byID, 1), kafkaproto.ErrFetchSessionTopicIDError},
 	}
 	for _, test := range tests {
-		resp := ask[*kmsg.FetchResponse](c, test.req)
+		resp := roundTrip[*kmsg.FetchResponse](c, test.req)
 		wantCode(t, test.name, resp.ErrorCode, test.want)
 		if len(resp.Topics) != 0 || resp.SessionID != 0 {
 			t.Errorf("%s: got %+v", test.name, resp)
 		}
 	}
-	if resp := ask[*kmsg.FetchResponse](c, sessionFetch(12, byName, 1)); resp.ErrorCode != 0 {
+	if resp := roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, byName, 1)); resp.ErrorCode != 0 {
 		t.Errorf("a session was harmed by what failed: %+v", resp)
 	}
 }
@@ -152,10 +152,10 @@ func TestAFullFetchEndsTheSessionItNames(t *testing.T) {
 	id := b.openFetchSession(c, 12, 1).SessionID
 	end := fetchRequest("t", 0, 0)
 	end.SessionID, end.SessionEpoch = id, -1
-	if resp := ask[*kmsg.FetchResponse](c, end); resp.SessionID != 0 || len(partitionsIn(resp)) != 1 {
+	if resp := roundTrip[*kmsg.FetchResponse](c, end); resp.SessionID != 0 || len(partitionsIn(resp)) != 1 {
 		t.Errorf("got %+v", resp)
 	}
-	wantCode(t, "ended", ask[*kmsg.FetchResponse](c, sessionFetch(12, id, 1)).ErrorCode, kafkaproto.ErrFetchSessionIDNotFound)
+	wantCode(t, "ended", roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, id, 1)).ErrorCode, kafkaproto.ErrFetchSessionIDNotFound)
 	if n := b.server.Stats().FetchSessions; n != 0 {
 		t.Errorf("%d sessions are left", n)
 	}
@@ -170,7 +170,7 @@ func TestASessionWithoutPartitionsEnds(t *testing.T) {
 	forget := kmsg.NewFetchRequestForgottenTopic()
 	forget.Topic, forget.Partitions = "t", []int32{0}
 	req.ForgottenTopics = append(req.ForgottenTopics, forget)
-	if resp := ask[*kmsg.FetchResponse](c, req); resp.ErrorCode != 0 || resp.SessionID != 0 {
+	if resp := roundTrip[*kmsg.FetchResponse](c, req); resp.ErrorCode != 0 || resp.SessionID != 0 {
 		t.Errorf("got %+v", resp)
 	}
 	if n := b.server.Stats().FetchSessions; n != 0 {
@@ -178,27 +178,27 @@ func TestASessionWithoutPartitionsEnds(t *testing.T) {
 	}
 }
 
-func TestTheEndOfAnErrorIsToldInASession(t *testing.T) {
+func TestIncrementalFetchReportsClearedError(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
 	req := sessionFetch(12, 0, 0)
 	addFetch(req, "t", kafkaproto.TopicID{}, 0, 0)
 	addFetch(req, "later", kafkaproto.TopicID{}, 0, 0)
-	opened := ask[*kmsg.FetchResponse](c, req)
+	opened := roundTrip[*kmsg.FetchResponse](c, req)
 	wantCode(t, "not there", opened.Topics[1].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
-	resp := ask[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 1))
+	resp := roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 1))
 	if len(resp.Topics) != 1 || resp.Topics[0].Topic != "later" || resp.Topics[0].Partitions[0].ErrorCode == 0 {
 		t.Errorf("an error is told every time: got %+v", resp)
 	}
 	b.createTopic("later", 1)
-	resp = ask[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 2))
+	resp = roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 2))
 	if len(resp.Topics) != 1 || resp.Topics[0].Topic != "later" || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Errorf("created: got %+v", resp)
 	}
 }
 
-func TestATopicMadeAnewIsReadByNameAndUnknownByItsOldID(t *testing.T) {
+func TestRecreatedTopicIsFoundByNameNotByOldID(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -206,11 +206,11 @@ func TestATopicMadeAnewIsReadByNameAndUnknownByItsOldID(t *testing.T) {
 	b.deleteTopic("t")
 	b.createTopic("t", 1)
 	c.mustProduce("t", 0, "anew")
-	resp := ask[*kmsg.FetchResponse](c, sessionFetch(12, byName, 1))
+	resp := roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, byName, 1))
 	if got := valuesIn(t, resp.Topics[0].Partitions[0].RecordBatches); !slices.Equal(got, []string{"anew"}) {
 		t.Errorf("by name: got %v", got)
 	}
-	resp = ask[*kmsg.FetchResponse](c, sessionFetch(13, byID, 1))
+	resp = roundTrip[*kmsg.FetchResponse](c, sessionFetch(13, byID, 1))
 	wantCode(t, "by id", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicID)
 }
 
@@ -223,7 +223,7 @@ func TestTheNextFetchOfASessionEndsTheOneThatWaits(t *testing.T) {
 	waiting.MaxWaitMillis = 60_000
 	sent := c.send(waiting)
 	b.waits(1)
-	if resp := ask[*kmsg.FetchResponse](again, sessionFetch(12, id, 2)); resp.ErrorCode != 0 {
+	if resp := roundTrip[*kmsg.FetchResponse](again, sessionFetch(12, id, 2)); resp.ErrorCode != 0 {
 		t.Errorf("got %+v", resp)
 	}
 	if resp := c.receive(sent, waiting).(*kmsg.FetchResponse); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
@@ -239,14 +239,15 @@ func TestSessionsAreBoundedByTheCachesSlots(t *testing.T) {
 	b.openFetchSession(c, 12, 1)
 	req := sessionFetch(12, 0, 0)
 	addFetch(req, "t", kafkaproto.TopicID{}, 0, 0)
-	if resp := ask[*kmsg.FetchResponse](c, req); resp.SessionID != 0 || len(partitionsIn(resp)) != 1 {
+	if resp := roundTrip[*kmsg.FetchResponse](c, req); resp.SessionID != 0 || len(partitionsIn(resp)) != 1 {
 		t.Errorf("got %+v", resp)
 	}
 }
 
-// A follower that asks for a partition again, before the response to its last request has come, ignores what that answer says of the
-// partition. So the next response must have the high watermark again. Otherwise the follower would not know it until the next record comes.
-func TestAFollowerThatAsksAnewIsToldTheHighWatermarkAgain(t *testing.T) {
+// A follower that requests a partition again, before the response to its previous request has arrived, ignores that
+// response's entry for the partition. The next response must therefore repeat the high watermark, or the follower would
+// not learn it until the next record.
+func TestRepeatedFollowerRequestResendsHighWatermark(t *testing.T) {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 18
 	addFetch(req, "t", kafkaproto.TopicID{1}, 0, 7)
@@ -254,7 +255,7 @@ func TestAFollowerThatAsksAnewIsToldTheHighWatermarkAgain(t *testing.T) {
 		s := newFetchSession(true, follower)
 		s.update(req)
 		p := s.first
-		p.sentHighWatermark, p.sentLogStart = 7, 3 // as a response has said
+		p.sentHighWatermark, p.sentLogStart = 7, 3 // as if a response had carried them
 		s.update(req)
 		if again := p.sentHighWatermark == kafkaproto.NoOffset && p.sentLogStart == kafkaproto.NoOffset; again != follower {
 			t.Errorf("follower %v: what was told is %d from %d", follower, p.sentHighWatermark, p.sentLogStart)

@@ -31,7 +31,7 @@ func TestAFetchWithoutASessionKnowsNothingOfTheOneBefore(t *testing.T) {
 		}
 	}
 	for round, wanted := range [][]int32{{0, 1}, {1, 0}, {2}, {3, 0, 2}, {0, 1, 2, 3}, {1}, {}, {3, 1}} {
-		resp := ask[*kmsg.FetchResponse](c, plainFetch(int64(round%3), wanted...))
+		resp := roundTrip[*kmsg.FetchResponse](c, plainFetch(int64(round%3), wanted...))
 		if got := partitionsIn(resp); resp.SessionID != 0 || !slices.Equal(got, wanted) {
 			t.Fatalf("asked for %v, got %v", wanted, got)
 		}
@@ -49,10 +49,10 @@ func TestAFetchWithoutASessionKnowsNothingOfTheOneBefore(t *testing.T) {
 	}
 	// A session that is opened in between does not share partitions with them.
 	opened := b.openFetchSession(c, 12, 2)
-	if got := partitionsIn(ask[*kmsg.FetchResponse](c, plainFetch(0, 3))); !slices.Equal(got, []int32{3}) {
+	if got := partitionsIn(roundTrip[*kmsg.FetchResponse](c, plainFetch(0, 3))); !slices.Equal(got, []int32{3}) {
 		t.Errorf("beside a session: got %v", got)
 	}
-	if resp := ask[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 1)); !slices.Equal(partitionsIn(resp), []int32{0, 1}) {
+	if resp := roundTrip[*kmsg.FetchResponse](c, sessionFetch(12, opened.SessionID, 1)); !slices.Equal(partitionsIn(resp), []int32{0, 1}) {
 		t.Errorf("in the session: got %v", partitionsIn(resp))
 	}
 }

@@ -12,51 +12,58 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// fetch is one Fetch request that is being handled.
+// fetch is one Fetch request in progress. It is also the counterpart of Kafka's DelayedFetch.
 //
-// answerOrWait reads all partitions on the connection's goroutine. If that is enough for a response (see readAll), the fetch is answered at
-// once. Else it releases what it has read and registers a waiter with each partition. Whenever one of them gets records, a task reads all
-// partitions again. A timer ends the wait after max.wait.ms; so do the end of the connection and the next fetch of the session.
+//  1. respondOrWait reads all partitions on the connection's reader goroutine. A read only locates the records as
+//     spans, so it is cheap to repeat. If the result is enough (see readAll), the fetch completes immediately.
+//  2. Otherwise the fetch releases its reads, registers a waiter with each partition, and starts a timer. The handler
+//     returns, and no goroutine is left waiting.
+//  3. When a partition changes, the waiter schedules readAgain as a task. That repeats the reads, and completes the
+//     fetch if they are now enough.
+//  4. forceComplete ends the wait with whatever is available: after max.wait.ms, when the connection ends, or when the
+//     session's next fetch arrives.
+//
+// These events can race. mu serializes them, and the completed flag ensures that only one of them responds.
 type fetch struct {
-	s             *Server
-	r             *request
-	version       int16
-	replica       int32 // -1 or lower for consumers
-	brokerEpoch   int64 // of the replica, -1 if it doesn't say
-	readCommitted bool
-	undelayed     bool // see kafkaproto.TagUndelayed
-	anyReplica    bool // see partition.ReadRequest, also for near
-	near          func(int32) bool
-	wantsHigh     bool // the follower waits for the high watermark of a partition
-	reportOnly    bool // the response has no records; see kafkaproto.TagPipelined
-	minBytes      int
-	maxBytes      int
-	wait          time.Duration
-	session       *fetchSession
-	full          bool // the response names every partition
-	cacheSession  bool // the client asked for a session, which begins with the response
+	s                  *Server
+	r                  *request
+	version            int16
+	replica            int32 // negative for consumers
+	brokerEpoch        int64 // the follower's broker epoch; -1 if the request has none
+	readCommitted      bool
+	undelayed          bool // see kafkaproto.TagUndelayed
+	anyReplica         bool // a follower may serve this consumer; for this and near, see partition.ReadRequest
+	near               func(int32) bool
+	wantsHighWatermark bool // the follower also waits for a high watermark to advance
+	reportOnly         bool // the fetch only reports the follower's positions, and gets no records; see kafkaproto.TagPipelined
+	minBytes           int
+	maxBytes           int
+	maxWait            time.Duration
+	session            *fetchSession
+	full               bool // a full fetch, whose response lists every partition
+	cacheSession       bool // the client requested a new session, which is cached when the response is built
 
-	mu       sync.Mutex // held while partitions are read; guards the session's partitions and the fields below
-	hasRead  bool       // readAll has run once
-	answered bool
-	waiter   *partition.Waiter
-	waiting  []*partition.Partition
-	timer    env.Timer
+	mu        sync.Mutex // held while partitions are read; guards the session's partitions and the fields below
+	hasRead   bool       // readAll has run once
+	completed bool
+	waiter    *partition.Waiter
+	waiting   []*partition.Partition
+	timer     env.Timer
 }
 
-// answerOrWait answers at once, or waits. The caller holds mu.
-func (f *fetch) answerOrWait() {
+// respondOrWait completes the fetch immediately, or turns it into a delayed fetch. The caller holds mu.
+func (f *fetch) respondOrWait() {
 	if f.replica >= 0 {
-		f.r.conn.reserveInline() // the follower's position may move the high watermark, and so let producers be answered
+		f.r.conn.reserveInline() // the follower's position may advance the high watermark, and so complete Produce requests
 	}
 	enough := f.readAll()
-	if enough || f.wait <= 0 || f.reportOnly || f.full && f.session.first == nil {
+	if enough || f.maxWait <= 0 || f.reportOnly || f.full && f.session.first == nil {
 		f.finish(false)
 		return
 	}
 	f.releaseReads()
-	if !f.r.wait(f.answerNow) {
-		// The connection drains or was closed.
+	if !f.r.beginWait(f.forceComplete) {
+		// The connection is draining or closed.
 		f.readAll()
 		f.finish(false)
 		return
@@ -64,8 +71,9 @@ func (f *fetch) answerOrWait() {
 	f.waiter = f.newWaiter()
 	f.session.waits++
 	f.session.parking.setWake(f.waiter)
-	f.timer = f.s.env.Clock.AfterFunc(f.wait, f.answerNow)
-	// This readAll registers the waiter. It also finds the records that have come since the first one.
+	f.timer = f.s.env.Clock.AfterFunc(f.maxWait, f.forceComplete)
+	// This readAll registers the waiter with each partition before reading it. It also finds records that arrived after
+	// the first readAll, for which the waiter will not fire.
 	if f.readAll() {
 		f.finish(false)
 		return
@@ -73,26 +81,28 @@ func (f *fetch) answerOrWait() {
 	f.releaseReads()
 }
 
-// newWaiter makes a waiter for records that a consumer may read, or for those that a follower may read.
+// newWaiter returns a waiter for the events that matter to this client. A consumer waits for the high watermark. A
+// follower waits for new records in the log, and also for the high watermark if it serves consumers.
 func (f *fetch) newWaiter() *partition.Waiter {
-	if f.wantsHigh {
-		return partition.NewServingReplicaWaiter(f.partitionMoved)
+	if f.wantsHighWatermark {
+		return partition.NewServingReplicaWaiter(f.partitionChanged)
 	}
 	if f.replica >= 0 {
-		return partition.NewReplicaWaiter(f.partitionMoved)
+		return partition.NewReplicaWaiter(f.partitionChanged)
 	}
-	return partition.NewWaiter(f.partitionMoved)
+	return partition.NewWaiter(f.partitionChanged)
 }
 
-// partitionMoved is called by the goroutine that moved a partition. That may be one of the storage engine's, with locks held, so a task
-// reads the partitions.
-func (f *fetch) partitionMoved() { f.s.tasks.Run(f.readAgain) }
+// partitionChanged is the waiter's callback. It may run on a storage engine goroutine with locks held, so it leaves the
+// reads to a task.
+func (f *fetch) partitionChanged() { f.s.tasks.Run(f.readAgain) }
 
-// readAgain is a task, see package taskpool.
+// readAgain completes a delayed fetch if enough data is now available, like tryComplete in Kafka. It runs as a task,
+// and must not block. It re-arms the waiter before reading, so that no change is missed.
 func (f *fetch) readAgain() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.answered {
+	if f.completed {
 		return
 	}
 	f.waiter.Arm()
@@ -103,55 +113,65 @@ func (f *fetch) readAgain() {
 	f.releaseReads()
 }
 
-// answerNow answers with the records that are there. It is called when max.wait.ms have passed, when the connection drains or was closed,
-// and when the session's next fetch has come. The caller may block.
-func (f *fetch) answerNow() {
+// forceComplete responds with whatever records are available. It is called when max.wait.ms has passed, when the
+// connection is drained or closed, and when the session's next fetch arrives. It may block while it writes the
+// response.
+func (f *fetch) forceComplete() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.answered {
+	if f.completed {
 		return
 	}
 	f.readAll()
 	f.finish(true)
 }
 
-// readAll reads every partition that is not parked, and says whether that is enough for a response: min.bytes, or something urgent.
+// readAll reads every partition that is not parked, and reports whether the fetch should complete now. That is the case
+// if
+//
+//   - a partition has an urgent result, such as an error;
+//   - the request has no known partition to wait for (see isUnknown); or
+//   - the records satisfy min.bytes.
+//
+// The results stay in the session's partitions. The caller must follow with finish or releaseReads.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
-	f.session.unparkFor(f.fetchMode(), f.s.env.Clock, f.wait, f.s.limits.maxParkTime)
+	f.session.unparkFor(f.fetchMode(), f.s.env.Clock, f.maxWait, f.s.limits.maxParkTime)
 	if f.session.image == nil { // the first pass
 		f.session.backlogged = min(len(f.session.partitions), maxAssumedBacklogs)
 	}
 	if f.session.image != image {
 		f.session.image = image
-		f.session.images++
+		f.session.imageChanges++
 	}
-	room := newFetchRoom(f.r.responsePool(), f.maxBytes, f.session.backlogged)
-	defer room.release()
+	budget := newFetchBudget(f.r.responsePool(), f.maxBytes, f.session.backlogged)
+	defer budget.release()
 	var urgent, anyKnown bool
 	for next := f.session.first; next != nil; {
 		p := next
 		next = p.next
-		f.read(p, &room)
+		f.read(p, &budget)
 		if !f.hasRead {
 			p.unknownAtFirst = f.replica < 0 && isUnknown(p.result.Err)
 		}
-		if f.session.settle(p) {
+		if f.session.tryPark(p) {
 			p.unknownAtFirst = false
 			continue
 		}
 		anyKnown = anyKnown || !p.unknownAtFirst
 		urgent = urgent || p.urgent()
-		f.wantsHigh = f.wantsHigh || p.knownHigh != kafkaproto.AnyHighWatermark
+		f.wantsHighWatermark = f.wantsHighWatermark || p.knownHighWatermark != kafkaproto.AnyHighWatermark
 	}
 	f.hasRead = true
 	if !f.reportOnly {
-		f.session.backlogged = room.limited
+		f.session.backlogged = budget.limited
 	}
-	return urgent || !anyKnown && f.session.parking.parked == 0 || room.satisfies(f.minBytes)
+	return urgent || !anyKnown && f.session.parking.parked == 0 || budget.satisfies(f.minBytes)
 }
 
-// fetchMode disables parking for a consumer that followers may serve: where it should read changes without a word to waiters.
+// fetchMode returns the fetch's mode. Parking applies only to incremental fetches of large enough sessions. It is
+// disabled for a consumer that followers may serve, because the preferred read replica can change without any waiter
+// firing.
 func (f *fetch) fetchMode() fetchMode {
 	minPartitions := minConsumerParking
 	if f.replica >= 0 {
@@ -160,37 +180,41 @@ func (f *fetch) fetchMode() fetchMode {
 	return fetchMode{f.replica, f.brokerEpoch, f.readCommitted, f.undelayed, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= minPartitions}
 }
 
-// urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
-// waits for, a sync that it must begin, or a follower to read from. The way back to the leader is not urgent. The leader may still name this follower for a moment, and
-// the client would go to and fro without a pause.
+// urgent reports whether the client needs the partition's result immediately. That applies to an error, a diverging
+// epoch, a high watermark that a follower is waiting for, a sync that a follower must start, and a redirect to a
+// follower.
+//
+// A redirect back to the leader is not urgent. The leader may briefly still prefer this follower, and the client would
+// bounce between the two in a tight loop.
 func (p *sessionPartition) urgent() bool {
 	r := &p.result
-	return r.Err != nil && !p.unknownAtFirst || r.Diverging != nil || r.HighWatermark > p.knownHigh || r.SyncIsDue(p.report) ||
+	return r.Err != nil && !p.unknownAtFirst || r.Diverging != nil || r.HighWatermark > p.knownHighWatermark || r.SyncIsDue(p.report) ||
 		r.Redirected && r.Preferred != r.LeaderID
 }
 
-// isUnknown says whether an error means that a partition is not in the metadata.
+// isUnknown reports whether err means that a partition is not in the metadata.
 //
-// A partition that was unknown when the request came does not end a consumer's wait if the request has known ones, too, as in Kafka.
-// Otherwise a client that still names a deleted topic would fetch without a pause. A follower is answered at once. It may have learned of a
-// new topic before this node, and leaves the partition out for a moment.
+// As in Kafka, a partition that was already unknown when the request arrived does not end a consumer's wait, provided
+// that the request also has known partitions. Otherwise a client that still fetches a deleted topic would spin. A
+// follower does get an immediate response: it may have learned of a new topic before this node did, and it backs off
+// from that partition.
 func isUnknown(err error) bool {
 	return errors.Is(err, kafkaproto.ErrUnknownTopicOrPartition) || errors.Is(err, kafkaproto.ErrUnknownTopicID)
 }
 
 // read reads one partition into p.result.
-func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
+func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if err := f.authorize(p.key); err != nil {
 		p.result = failedRead(err)
 		return
 	}
-	if p.part == nil || p.foundIn != f.session.images { // there may be a new topic of that name
+	if p.part == nil || p.resolvedIn != f.session.imageChanges { // the metadata has changed, so the topic may have been re-created
 		var err error
 		if p.part, err = f.s.findPartition(f.session.image, p.key); err != nil {
 			p.result = failedRead(err)
 			return
 		}
-		p.foundIn = f.session.images
+		p.resolvedIn = f.session.imageChanges
 	}
 	if f.waiter != nil && p.waitedIn != f.session.waits && !p.hasOwnWaiter() {
 		p.waitedIn = f.session.waits
@@ -203,24 +227,25 @@ func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 		return
 	}
 	currentEpoch, lastEpoch := p.currentEpoch, p.lastEpoch
-	if f.replica < 0 && sentOn(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata { // it knows no epoch of a mirror, and must not learn one
+	// This client of a standby does not know the mirror's leader epochs, and must not learn them.
+	if f.replica < 0 && redirectLink(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata {
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
-	if room.scarce {
+	if budget.scarce {
 		p.cursor = log.Cursor{} // frees the index entries that it has read ahead
 	}
-	maxBytes := min(max(p.maxBytes, 0), room.bytesLeft())
+	maxBytes := min(max(p.maxBytes, 0), budget.bytesLeft())
 	p.result = p.part.Read(partition.ReadRequest{
-		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
+		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: budget.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
-		ReplicaID: f.replica, Session: f.session.contact, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
-		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,
+		ReplicaID: f.replica, Session: f.session.followerSession, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
+		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: budget.partitionSpans(), Deferrable: f.replica < 0,
 	})
 	p.gotCorrupt = false
 	if p.result.Err != nil {
 		p.part.CountFetch(0, f.replica >= 0, true)
-		f.session.contact.Forget(p.part)
-		p.part = nil // look it up again next time
+		f.session.followerSession.Forget(p.part)
+		p.part = nil // forces a new lookup on the next read
 	}
 	if p.result.Read == nil {
 		return
@@ -228,24 +253,25 @@ func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 	if p.result.Read.Limited && p.result.Read.Bytes == 0 {
 		f.s.memory.responses.filesNeeded.Store(true)
 	}
-	room.add(&p.result, maxBytes)
+	budget.add(&p.result, maxBytes)
 }
 
-// authorize checks the right to read a topic. Followers need the right of brokers instead; the error is the same.
-func (f *fetch) authorize(key sessionKey) error {
+// authorize checks READ on the topic. A follower needs CLUSTER_ACTION instead, but gets the same error.
+func (f *fetch) authorize(key partitionKey) error {
 	if f.replica < 0 {
-		if l := sentOn(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing && !readsFromMirrors(f.r, l) {
-			return kafkaproto.ErrNotLeaderOrFollower // the writes have moved since this fetch began to wait
+		if l := redirectLink(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing && !readsFromMirrors(f.r, l) {
+			return kafkaproto.ErrNotLeaderOrFollower // this cluster has become a standby while the fetch was waiting
 		}
 		return f.r.authorizeTopic(readTopic, f.session.image, key)
 	}
-	if f.r.authorize(clusterAction, theCluster) != nil {
+	if f.r.authorize(clusterAction, clusterResource) != nil {
 		return kafkaproto.ErrTopicAuthorizationFailed
 	}
 	return nil
 }
 
-// failedRead is the result for a partition that was not read. As in Kafka its aborted transactions are none, and not null.
+// failedRead returns the result for a partition that could not be read. As in Kafka, its list of aborted transactions
+// is empty rather than null.
 func failedRead(err error) partition.ReadResult {
 	return partition.ReadResult{
 		Aborted: []log.AbortedTxn{},
@@ -254,16 +280,17 @@ func failedRead(err error) partition.ReadResult {
 	}
 }
 
-// releaseReads releases what readAll has read, if it is not sent.
+// releaseReads releases the results of readAll when they are not going to be sent.
 func (f *fetch) releaseReads() {
 	for p := f.session.first; p != nil; p = p.next {
 		p.dropResult()
 	}
 }
 
-// finish answers with what readAll has read. With mayBlock, this goroutine may write the response to the socket itself.
+// finish unregisters the fetch, and responds with the results of the last readAll. If mayBlock is set, the calling
+// goroutine may write the response itself.
 func (f *fetch) finish(mayBlock bool) {
-	f.answered = true
+	f.completed = true
 	for _, p := range f.waiting {
 		p.Unwait(f.waiter)
 	}
@@ -272,8 +299,8 @@ func (f *fetch) finish(mayBlock bool) {
 		f.session.parking.setWake(nil)
 		f.timer.Stop()
 	}
-	if contact := f.session.contact; contact != nil {
+	if contact := f.session.followerSession; contact != nil {
 		contact.Responding(f.s.env.Clock.Now())
 	}
-	f.answer(mayBlock)
+	f.respond(mayBlock)
 }

@@ -1,7 +1,8 @@
 package broker
 
-// The broker's two sides of a gateway listener: passing requests to package gateway, and serving the connections that it forwards.
-// topology.go builds the cluster view of gateway clients.
+// Gateway listeners. This file has both of the broker's roles: passing a client's requests to package gateway, and
+// serving the connections that gateways open on behalf of their clients. topology.go builds the cluster view that
+// gateway clients see.
 
 import (
 	"fmt"
@@ -15,22 +16,24 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// ForwardedListener is the name under which metrics and the audit log have the connections that gateways make for their clients.
+// ForwardedListener is the listener name, in metrics and the audit log, of the connections that gateways open for their
+// clients.
 const ForwardedListener = "FORWARDED"
 
-// Gateway makes a listener one address for the whole cluster.
+// Gateway makes a listener present the whole cluster as one broker, at a single address.
 type Gateway struct {
-	// Host and Port are the address that clients are told.
+	// Host and Port are the advertised address.
 	Host string
 	Port int32
-	// Dial returns a connection that the broker of a node serves by ServeKnown, as one of ForwardedListener. One for fetches should be a
-	// socket even within a node, so that records need not be copied.
+	// Dial connects to a node's broker, which serves the connection with ServeKnown under ForwardedListener. A
+	// connection for fetches should be a real socket even within one node, so that records need not be copied.
 	Dial func(node int32, who security.Client, fetches bool) (net.Conn, error)
 }
 
 var errNotByGateway = kafkaproto.ErrInvalidRequest.With("per-broker changes are not supported on a gateway listener: change the cluster-wide default, or use another listener")
 
-// forwards says whether a request of a gateway listener is passed on. A Produce that any broker refuses as a whole is not: parts of it might pass.
+// forwards reports whether a gateway listener forwards a request. A Produce request that every broker would reject as a
+// whole is handled locally, because its parts might be accepted once it has been split.
 func forwards(req kmsg.Request) bool {
 	if p, ok := req.(*kmsg.ProduceRequest); ok {
 		producers := transactionalProducers(p)
@@ -39,19 +42,19 @@ func forwards(req kmsg.Request) bool {
 	return gateway.Forwards(req)
 }
 
-// forward gives a request of a gateway listener to the nodes that can answer it. They check rights and count quotas.
+// forward passes a gateway listener's request to the nodes that can serve it. Those nodes check ACLs and apply quotas.
 func forward(r *request) {
 	c := r.conn
 	if c.gateway == nil {
 		c.gateway = newGatewayClient(c)
 	}
-	if !r.wait(c.gateway.Drain) {
+	if !r.beginWait(c.gateway.Drain) {
 		c.gateway.Drain()
 	}
 	frame := r.frame.Load()
 	frame.retain()
 	defer frame.release()
-	if kmsg.Key(r.header.Key) != kmsg.Produce { // records count towards the limit of memory until they are answered
+	if kmsg.Key(r.header.Key) != kmsg.Produce { // records stay charged to request memory until the response arrives
 		r.releaseFrame()
 	}
 	reserved := reserveForwardedFetch(r)
@@ -59,7 +62,7 @@ func forward(r *request) {
 		r.responsePool().release(reserved)
 		switch {
 		case a.Body != nil:
-			r.replyAppended(a.Body)
+			r.replyBody(a.Body)
 		case a.Chunks != nil:
 			c.caughtUp.Store(a.Size < minBufferBytes/2)
 			r.replyChunks(a.Chunks, a.Size, a.Release)
@@ -93,7 +96,8 @@ func reserveForwardedFetch(r *request) (reserved int) {
 	return reserved
 }
 
-// newGatewayClient is called after the login. A client that logs in again keeps its principal and groups.
+// newGatewayClient is called after authentication. The client's principal and groups cannot change afterwards, even by
+// re-authentication.
 func newGatewayClient(c *conn) *gateway.Client {
 	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address, Groups: c.groups}
 	return gateway.NewClient(gateway.Options{
@@ -101,7 +105,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 		SendsPipes: c.raw != nil && c.tls == nil,
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
-			if err != nil && s.unauthenticatedClients.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
+			if err != nil && s.logLimiter.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
 				s.log.Warn("the gateway can't reach a node", "listener", c.listener, "node", node, "error", err)
 			}
 			return nc, err
@@ -130,8 +134,8 @@ func newGatewayClient(c *conn) *gateway.Client {
 	})
 }
 
-// endFetchWait answers the fetch that waits on a forwarded connection, because the next request has come. That is how a gateway takes a
-// question back.
+// endFetchWait completes the delayed fetch at the tail of the queue, because another request has arrived. A gateway
+// uses this to cancel a fetch on a forwarded connection.
 func (c *conn) endFetchWait() {
 	var wake func()
 	c.mu.Lock()
@@ -144,7 +148,7 @@ func (c *conn) endFetchWait() {
 	}
 }
 
-// brokerID is the id by which a connection's client knows this broker.
+// brokerID returns the id under which the client knows this broker.
 func (c *conn) brokerID() int32 {
 	if c.options.Gateway != nil {
 		return kafkaproto.GatewayID
@@ -152,12 +156,13 @@ func (c *conn) brokerID() int32 {
 	return c.s.nodeID
 }
 
-// namesBroker says whether a resource of configs is that of a single broker.
+// namesBroker reports whether a config resource refers to one specific broker.
 func namesBroker(kind kmsg.ConfigResourceType, name string) bool {
 	return name != "" && (kind == kmsg.ConfigResourceTypeBroker || kind == kmsg.ConfigResourceTypeBrokerLogger)
 }
 
-// ownName returns this node's id in place of the one by which the client knows it, and other names of resources as they are.
+// ownName translates a config resource name from the broker id that the client knows to this node's real id. Other
+// names are returned unchanged.
 func (c *conn) ownName(kind kmsg.ConfigResourceType, name string) string {
 	if namesBroker(kind, name) && name == strconv.Itoa(int(c.brokerID())) {
 		return strconv.Itoa(int(c.s.nodeID))

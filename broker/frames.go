@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/broker/internal/fairshare"
 )
 
-// frame has the bytes of one request. Code that keeps a slice of them holds a reference. The last release returns the buffer to its pool,
-// and its size to the server's limit of memory.
+// frame holds the bytes of one request, without the size prefix. It is reference-counted: code that keeps a slice of
+// buf must hold a reference. The last release returns the buffer for reuse, and its lease to the memory pool.
 type frame struct {
 	buf   []byte
 	refs  atomic.Int32
@@ -55,7 +55,7 @@ func bufferClass(n int) int {
 	return bits.Len(uint(n-1)) - minBufferBits
 }
 
-// getBuffer returns a buffer of length n, of unspecified content.
+// getBuffer returns a buffer of length n. It is not zeroed, and may hold another client's data.
 func getBuffer(n int) []byte {
 	class := bufferClass(n)
 	if class >= len(bufferPools) {

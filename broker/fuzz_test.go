@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// FuzzDispatch sends frames with arbitrary content. The broker must answer or close the connection, release the frames' memory, and serve
-// the next client. No handler may panic.
+// FuzzDispatch sends frames with arbitrary content. The broker must respond or close the connection, release the
+// frames' memory, and serve the next client. No handler may panic.
 func FuzzDispatch(f *testing.F) {
 	for _, a := range apis {
 		for version := a.minVersion; version <= a.maxVersion; version++ {
@@ -54,7 +54,7 @@ func FuzzDispatch(f *testing.F) {
 		_ = nc.SetReadDeadline(time.Now().Add(readTimeout))
 		_, _ = c.in.WriteTo(discard{})
 		other := b.dial()
-		ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
+		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
 		other.nc.Close()
 		for _, line := range b.logged.lines() {
 			if strings.Contains(line, "panic") {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// evictionInterval is the least time between two evictions. It lets clients that have no other node use what this one still serves.
+// evictionInterval is the minimum time between two evictions. In between, clients that can reach no other node can use
+// whatever this one still serves.
 const evictionInterval = 5 * time.Second
 
 var errIsolatedGateway = errors.New("the node is cut off from the cluster, so the gateway's client must reconnect to another one")

@@ -15,85 +15,88 @@ import (
 // Shared code of the group handlers: submitting inputs to a coordinator, waiting for other members, and merging the responses of several
 // coordinators.
 
-// askGroup sends an input of package groups to a group's coordinator. done is called once, on any goroutine, perhaps before askGroup
-// returns. It must not block.
-func (s *Server) askGroup(group string, input any, done func(value any, err error)) {
+// submitToGroup passes an input of package groups to a group's coordinator. done is called once, on any goroutine,
+// possibly before submitToGroup returns. It must not block.
+func (s *Server) submitToGroup(group string, input any, done func(value any, err error)) {
 	if s.groups == nil {
 		done(nil, kafkaproto.ErrCoordinatorNotAvailable)
 		return
 	}
 	n, ok := s.groups.Partitions()
 	if !ok {
-		// The topic of the coordinators does not exist yet. The client then sends FindCoordinator, which creates it.
+		// __consumer_offsets does not exist yet. This error makes the client send FindCoordinator, which creates it.
 		done(nil, kafkaproto.ErrNotCoordinator)
 		return
 	}
 	s.groups.Submit(kafkaproto.CoordinatorPartition(group, n), input, done)
 }
 
-// answerOf converts a coordinator's answer to the type that belongs to the input.
-func answerOf[A any](value any, err error) (answer A, _ error) {
+// typedReply converts a coordinator's reply to the type that its input defines. An unexpected type becomes
+// UNKNOWN_SERVER_ERROR.
+func typedReply[A any](value any, err error) (result A, _ error) {
 	if err != nil {
-		return answer, err
+		return result, err
 	}
-	answer, ok := value.(A)
+	result, ok := value.(A)
 	if !ok {
-		return answer, kafkaproto.ErrUnknownServerError
+		return result, kafkaproto.ErrUnknownServerError
 	}
-	return answer, nil
+	return result, nil
 }
 
-// parked is a request that may wait for other members of a group for minutes. If its connection drains or is closed it is answered at once,
-// and the coordinator's later answer is ignored.
-type parked struct {
-	r        *request
-	answered atomic.Bool
+// waitingRequest is a request that may wait for minutes, typically for the other members of a group. If its connection
+// is drained or closed, it completes immediately, and the coordinator's later reply is ignored.
+type waitingRequest struct {
+	r         *request
+	completed atomic.Bool
 }
 
-// park lets r wait. If the connection drains or is closed meanwhile, r is answered with the result of onEnd. If that has happened already,
-// park returns false, and the caller must not answer.
+// newWaitingRequest lets r wait. If the connection is drained or closed in the meantime, r completes with the response
+// from onEnd. If that has already happened, waits is false and the caller must not respond.
 //
-// After park the request's frame may be released at any time. The caller must have copied what it needs of it.
-func park(r *request, onEnd func() kmsg.Response) (p *parked, waits bool) {
-	p = &parked{r: r}
+// The request's frame may be released at any time after this call, so the caller must already have copied the bytes
+// that it needs.
+func newWaitingRequest(r *request, onEnd func() kmsg.Response) (p *waitingRequest, waits bool) {
+	p = &waitingRequest{r: r}
 	end := func() { p.reply(onEnd()) }
-	if !r.wait(end) {
+	if !r.beginWait(end) {
 		end()
 		return p, false
 	}
 	return p, true
 }
 
-func (p *parked) reply(resp kmsg.Response) {
-	if p.answered.CompareAndSwap(false, true) {
+func (p *waitingRequest) reply(resp kmsg.Response) {
+	if p.completed.CompareAndSwap(false, true) {
 		p.r.reply(resp)
 	}
 }
 
-// multiReply answers a request when all coordinators that it needs have answered. Each answer fills its own part of the response, so no
-// lock is needed.
+// multiReply completes a request once all coordinators involved have replied. Each reply fills its own part of the
+// response, so no lock is needed.
 type multiReply struct {
 	r       *request
 	resp    kmsg.Response
 	pending atomic.Int32
 }
 
-// newMultiReply waits for one call of done for each part, and for one by the handler when it has asked all coordinators. So the request
-// can't be answered before that.
+// newMultiReply expects one call of done for each part, plus one from the handler after it has submitted all parts. The
+// extra call keeps the request from completing while the handler is still using it.
 func newMultiReply(r *request, resp kmsg.Response, parts int) *multiReply {
 	g := &multiReply{r: r, resp: resp}
 	g.pending.Store(int32(parts) + 1)
 	return g
 }
 
-// done is called when a part is complete. The last call answers the request.
+// done marks one part as complete. The last call sends the response.
 func (g *multiReply) done() {
 	if g.pending.Add(-1) == 0 {
 		g.r.reply(g.resp)
 	}
 }
 
-// newMemberID makes a new member's id: its instance id, or else its client id, and a random UUID (RFC 4122, version 4).
+// newMemberID generates a member id: the group instance id, or else the client id, followed by a random UUID (RFC 4122,
+// version 4).
 func newMemberID(rand env.Rand, clientID string, instanceID *string) string {
 	if instanceID != nil {
 		clientID = *instanceID
@@ -104,7 +107,8 @@ func newMemberID(rand env.Rand, clientID string, instanceID *string) string {
 	return fmt.Sprintf("%s-%x-%x-%x-%x-%x", clientID, u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 }
 
-// memberHost is a client's address in the form that Kafka's group tools print: that of Java's InetAddress without a name, "/1.2.3.4".
+// memberHost formats a client's address as Kafka's group tools print it, which is Java's InetAddress without a host
+// name: "/1.2.3.4".
 func memberHost(ip string) string {
 	a, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -125,7 +129,7 @@ func memberHost(ip string) string {
 	return host
 }
 
-// textOf returns the string that s points to, "" for nil.
+// textOf dereferences a nullable string. It returns "" for nil.
 func textOf(s *string) string {
 	if s == nil {
 		return ""

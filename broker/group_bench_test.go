@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// BenchmarkHeartbeat measures heartbeats from frame to answer, network included: one at a time, as a member sends them.
+// BenchmarkHeartbeat measures the round trip of heartbeats, sent one at a time as a member does.
 func BenchmarkHeartbeat(b *testing.B) {
 	broker := startGroups(b, onDisk())
 	c := broker.dial()
@@ -16,7 +16,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for range b.N {
-		if resp := ask[*kmsg.HeartbeatResponse](c, req); resp.ErrorCode != 0 {
+		if resp := roundTrip[*kmsg.HeartbeatResponse](c, req); resp.ErrorCode != 0 {
 			b.Fatal(resp)
 		}
 	}
@@ -36,7 +36,7 @@ func BenchmarkOffsetCommit(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			for range b.N {
-				if resp := ask[*kmsg.OffsetCommitResponse](c, req); resp.Topics[0].Partitions[0].ErrorCode != 0 {
+				if resp := roundTrip[*kmsg.OffsetCommitResponse](c, req); resp.Topics[0].Partitions[0].ErrorCode != 0 {
 					b.Fatal(resp)
 				}
 			}

@@ -24,7 +24,7 @@ func startGroups(t testing.TB, options ...brokerOption) *testBroker {
 	b := startBroker(t, append([]brokerOption{withConfig("offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0")}, options...)...)
 	b.createTopic("t", 2)
 	b.createTopic("other", 1)
-	mustBeCode(t, "find", ask[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(3, groupCoordinator, "g")).ErrorCode, nil)
+	mustBeCode(t, "find", roundTrip[*kmsg.FindCoordinatorResponse](b.dial(), findCoordinator(3, groupCoordinator, "g")).ErrorCode, nil)
 	b.awaitGroups()
 	return b
 }
@@ -34,11 +34,11 @@ func (b *testBroker) awaitGroups() {
 	b.t.Helper()
 	c := b.dial()
 	testwait.Until(b.t, "the coordinators are loaded", func() bool {
-		return ask[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
+		return roundTrip[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 	})
 }
 
-// fakeGroups stands for the coordinators in tests that set their answers. It answers on the caller's goroutine.
+// fakeGroups replaces the coordinators in tests that supply their replies. It replies on the caller's goroutine.
 type fakeGroups struct {
 	submit func(partition int32, input any, done func(any, error))
 	none   bool // the coordinators' topic does not exist
@@ -141,11 +141,11 @@ func (b *testBroker) commitRequest(version int16, group, topic string, partition
 // mustCommit commits an offset with version 8.
 func (b *testBroker) mustCommit(c *client, group, topic string, partition int32, offset int64) {
 	b.t.Helper()
-	resp := ask[*kmsg.OffsetCommitResponse](c, b.commitRequest(8, group, topic, partition, offset))
+	resp := roundTrip[*kmsg.OffsetCommitResponse](c, b.commitRequest(8, group, topic, partition, offset))
 	mustBeCode(b.t, "commit", resp.Topics[0].Partitions[0].ErrorCode, nil)
 }
 
-// fetchOffsetsRequest asks for one topic's partitions; without a topic for all that there is.
+// fetchOffsetsRequest returns an OffsetFetch for one topic's partitions, or for all offsets if topic is empty.
 func (b *testBroker) fetchOffsetsRequest(version int16, group, topic string, partitions ...int32) *kmsg.OffsetFetchRequest {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	one := kmsg.NewOffsetFetchRequestGroup()
@@ -162,7 +162,7 @@ func (b *testBroker) fetchOffsetsRequest(version int16, group, topic string, par
 	return req
 }
 
-// offsetsIn are the rows of an answer with one group, as "topic:partition offset epoch metadata error".
+// offsetsIn formats the entries of a response with one group as "topic:partition offset epoch metadata error".
 func (b *testBroker) offsetsIn(resp *kmsg.OffsetFetchResponse) []string {
 	rows := []string{}
 	row := func(topic string, p kmsg.OffsetFetchResponseTopicPartition) {
@@ -189,7 +189,7 @@ func (b *testBroker) offsetsIn(resp *kmsg.OffsetFetchResponse) []string {
 // committed is one committed offset, -1 if there is none.
 func (b *testBroker) committed(c *client, group, topic string, partition int32) int64 {
 	b.t.Helper()
-	resp := ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, group, topic, partition))
+	resp := roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, group, topic, partition))
 	mustBeCode(b.t, "fetch offsets", resp.ErrorCode, nil)
 	mustBeCode(b.t, "fetch offsets", resp.Topics[0].Partitions[0].ErrorCode, nil)
 	return resp.Topics[0].Partitions[0].Offset
@@ -200,7 +200,7 @@ func (c *client) described(group string) kmsg.DescribeGroupsResponseGroup {
 	c.t.Helper()
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Version, req.Groups = 5, []string{group}
-	return ask[*kmsg.DescribeGroupsResponse](c, req).Groups[0]
+	return roundTrip[*kmsg.DescribeGroupsResponse](c, req).Groups[0]
 }
 
 // awaitState waits until a group has a state and a number of members, because requests on other connections may not have arrived yet.
@@ -266,8 +266,7 @@ func errorPlaces(v reflect.Value, path string, into map[string]int16) {
 	}
 }
 
-// errorPlace is the path of the field in which each key's response says that this broker is not the coordinator. All other error codes
-// must be 0.
+// errorPlace returns the path of the response field that carries a coordinator error. All other error codes must be 0.
 func errorPlace(req kmsg.Request) string {
 	switch version := req.GetVersion(); req.(type) {
 	case *kmsg.OffsetCommitRequest:
@@ -285,20 +284,20 @@ func errorPlace(req kmsg.Request) string {
 	return ""
 }
 
-func TestErrorsOfCoordinatorsStandWhereEachVersionHasThem(t *testing.T) {
-	var answer error
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(nil, answer) }})
+func TestCoordinatorErrorFieldsByVersion(t *testing.T) {
+	var result error
+	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(nil, result) }})
 	c := b.dial()
 	for _, err := range []*kafkaproto.Error{
 		kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorLoadInProgress, kafkaproto.ErrCoordinatorNotAvailable,
 	} {
-		answer = err
+		result = err
 		for _, req := range groupRequests(b) {
 			want := err.Num
 			if _, ok := req.(*kmsg.HeartbeatRequest); ok && err == kafkaproto.ErrCoordinatorLoadInProgress {
 				want = 0
 			}
-			resp := ask[kmsg.Response](c, req)
+			resp := roundTrip[kmsg.Response](c, req)
 			places := map[string]int16{}
 			errorPlaces(reflect.ValueOf(resp).Elem(), "", places)
 			for place, code := range places {
@@ -313,46 +312,46 @@ func TestErrorsOfCoordinatorsStandWhereEachVersionHasThem(t *testing.T) {
 	}
 }
 
-func TestWithoutATopicForThemThereAreNoGroups(t *testing.T) {
+func TestNoGroupsWithoutOffsetsTopic(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 2)
 	c := b.dial()
-	list := ask[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest())
+	list := roundTrip[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest())
 	if list.ErrorCode != 0 || len(list.Groups) != 0 {
 		t.Errorf("ListGroups: %+v", list)
 	}
-	mustBeCode(t, "heartbeat", ask[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", "m", 1)).ErrorCode, kafkaproto.ErrNotCoordinator)
-	mustBeCode(t, "join", ask[*kmsg.JoinGroupResponse](c, joinRequest(5, "g", "", "range")).ErrorCode, kafkaproto.ErrNotCoordinator)
+	mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", "m", 1)).ErrorCode, kafkaproto.ErrNotCoordinator)
+	mustBeCode(t, "join", roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(5, "g", "", "range")).ErrorCode, kafkaproto.ErrNotCoordinator)
 }
 
-func TestGroupsAreAskedOfTheirPartition(t *testing.T) {
-	asked := map[string]int32{}
+func TestGroupRequestsGoToTheirCoordinatorPartition(t *testing.T) {
+	requested := map[string]int32{}
 	b := startFakeGroups(t, &fakeGroups{submit: func(partition int32, input any, done func(any, error)) {
-		asked[input.(classic.DescribeGroup).Group] = partition
+		requested[input.(classic.DescribeGroup).Group] = partition
 		done(classic.DescribedGroup{State: "Empty"}, nil)
 	}})
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	for i := range 20 {
 		req.Groups = append(req.Groups, fmt.Sprint("group-", i))
 	}
-	resp := ask[*kmsg.DescribeGroupsResponse](b.dial(), req)
+	resp := roundTrip[*kmsg.DescribeGroupsResponse](b.dial(), req)
 	for i, g := range resp.Groups {
-		if g.Group != req.Groups[i] || asked[g.Group] != kafkaproto.CoordinatorPartition(g.Group, 3) {
-			t.Errorf("row %d: %s was asked of partition %d", i, g.Group, asked[g.Group])
+		if g.Group != req.Groups[i] || requested[g.Group] != kafkaproto.CoordinatorPartition(g.Group, 3) {
+			t.Errorf("row %d: %s was asked of partition %d", i, g.Group, requested[g.Group])
 		}
 	}
 }
 
-func TestAnswersOfTheWrongKindAreAnErrorNotAPanic(t *testing.T) {
+func TestWrongReplyTypeIsAnErrorNotAPanic(t *testing.T) {
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(42, nil) }})
 	c := b.dial()
 	for _, req := range groupRequests(b) {
 		switch req.(type) {
-		case *kmsg.HeartbeatRequest, *kmsg.DeleteGroupsRequest: // have no answer but success
+		case *kmsg.HeartbeatRequest, *kmsg.DeleteGroupsRequest: // their coordinator replies have no value
 			continue
 		}
 		places := map[string]int16{}
-		errorPlaces(reflect.ValueOf(ask[kmsg.Response](c, req)).Elem(), "", places)
+		errorPlaces(reflect.ValueOf(roundTrip[kmsg.Response](c, req)).Elem(), "", places)
 		if places[errorPlace(req)] != kafkaproto.ErrUnknownServerError.Num {
 			t.Errorf("key %d version %d: %v", req.Key(), req.GetVersion(), places)
 		}
@@ -362,7 +361,7 @@ func TestAnswersOfTheWrongKindAreAnErrorNotAPanic(t *testing.T) {
 	}
 }
 
-func TestAParkedJoinIsAnsweredWhenTheBrokerDrains(t *testing.T) {
+func TestDrainCompletesWaitingJoin(t *testing.T) {
 	later := make(chan func(any, error), 2)
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
 	joins, syncs := b.dial(), b.dial()
@@ -381,11 +380,11 @@ func TestAParkedJoinIsAnsweredWhenTheBrokerDrains(t *testing.T) {
 	}
 	mustBeCode(t, "sync", syncs.receive(synced, sync).(*kmsg.SyncGroupResponse).ErrorCode, kafkaproto.ErrNotCoordinator)
 	must(t, <-drained)
-	first(classic.JoinGroupAnswer{}, nil) // ignored, because the request was answered when its connection drained
+	first(classic.JoinGroupAnswer{}, nil) // ignored, because the drain has already completed the request
 	second(classic.SyncGroupAnswer{}, nil)
 }
 
-func TestAParkedJoinOutlivesItsConnection(t *testing.T) {
+func TestWaitingJoinOutlivesItsConnection(t *testing.T) {
 	later := make(chan func(any, error), 1)
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
 	c := b.dial()
@@ -399,13 +398,13 @@ func TestAParkedJoinOutlivesItsConnection(t *testing.T) {
 	}
 }
 
-func TestManyGroupsAreAnsweredOnceWhenAllCoordinatorsHave(t *testing.T) {
+func TestMultiGroupRequestWaitsForAllCoordinators(t *testing.T) {
 	const count = 5000
 	var waiting []func(any, error)
-	asked := make(chan struct{})
+	requested := make(chan struct{})
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
 		if waiting = append(waiting, done); len(waiting) == count {
-			close(asked)
+			close(requested)
 		}
 	}})
 	req := kmsg.NewPtrDescribeGroupsRequest()
@@ -415,7 +414,7 @@ func TestManyGroupsAreAnsweredOnceWhenAllCoordinatorsHave(t *testing.T) {
 	}
 	c := b.dial()
 	id := c.send(req)
-	<-asked
+	<-requested
 	for i, done := range waiting {
 		if i%2 == 0 {
 			go done(classic.DescribedGroup{State: "Empty"}, nil)
@@ -468,13 +467,13 @@ func TestGroupsAndTheirOffsetsOutliveAChangeOfLeaders(t *testing.T) {
 		b.mustCommit(c, fmt.Sprint("simple-", i), "t", 1, int64(i))
 	}
 	before := c.described("g")
-	b.registerAnew()
+	b.reregister()
 	b.awaitGroups()
 	after := c.described("g")
 	if !reflect.DeepEqual(before, after) || after.State != "Stable" || string(after.Members[0].MemberAssignment) != "all" {
 		t.Errorf("before %+v\nafter %+v", before, after)
 	}
-	mustBeCode(t, "heartbeat", ask[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", member.id, member.generation)).ErrorCode, nil)
+	mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", member.id, member.generation)).ErrorCode, nil)
 	for i := range 20 {
 		if got := b.committed(c, fmt.Sprint("simple-", i), "t", 1); got != int64(i) {
 			t.Errorf("simple-%d: %d", i, got)
@@ -487,7 +486,7 @@ func TestAHeartbeatSucceedsWhileItsGroupIsBeingLoaded(t *testing.T) {
 		done(nil, kafkaproto.ErrCoordinatorLoadInProgress)
 	}})
 	for v := range int16(5) {
-		mustBeCode(t, "heartbeat", ask[*kmsg.HeartbeatResponse](b.dial(), heartbeatRequest(v, "g", "m", 1)).ErrorCode, nil)
+		mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](b.dial(), heartbeatRequest(v, "g", "m", 1)).ErrorCode, nil)
 	}
 }
 
@@ -500,9 +499,9 @@ type joined struct {
 // joinAlone makes the only member of a group, by JoinGroup version 3. Its assignment is "all".
 func (b *testBroker) joinAlone(c *client, group string) joined {
 	b.t.Helper()
-	resp := ask[*kmsg.JoinGroupResponse](c, joinRequest(3, group, "", "range"))
+	resp := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(3, group, "", "range"))
 	mustBeCode(b.t, "join", resp.ErrorCode, nil)
-	sync := ask[*kmsg.SyncGroupResponse](c, syncRequest(3, group, resp.MemberID, resp.Generation, resp.MemberID, "all"))
+	sync := roundTrip[*kmsg.SyncGroupResponse](c, syncRequest(3, group, resp.MemberID, resp.Generation, resp.MemberID, "all"))
 	mustBeCode(b.t, "sync", sync.ErrorCode, nil)
 	return joined{resp.MemberID, resp.Generation}
 }
@@ -516,7 +515,7 @@ func TestOffsetsOfADeletedTopicGoToo(t *testing.T) {
 	b.mustCommit(c, "g", "other", 0, 6)
 	b.deleteTopic("t")
 	b.createTopic("t", 2)
-	if got := b.offsetsIn(ask[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, "g", ""))); len(got) != 1 || !strings.HasPrefix(got[0], "other:0 6") {
+	if got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, "g", ""))); len(got) != 1 || !strings.HasPrefix(got[0], "other:0 6") {
 		t.Errorf("offsets %v", got)
 	}
 	_, err := b.quorum.Submit(t.Context(), controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "other"}}})
@@ -537,11 +536,11 @@ func (r drainingRand) Read(p []byte) {
 	r.Rand.Read(p)
 }
 
-// A drain may answer a request while its handler still reads the frame.
-func TestWhatAMemberSaysIsReadBeforeADrainCanGiveItsFrameBack(t *testing.T) {
-	said := make(chan string, 1)
+// A drain may complete a request while its handler is still reading the frame.
+func TestJoinMetadataIsCopiedBeforeDrainReleasesFrame(t *testing.T) {
+	metadata := make(chan string, 1)
 	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, in any, _ func(any, error)) {
-		said <- string(in.(classic.JoinGroup).Protocols[0].Metadata)
+		metadata <- string(in.(classic.JoinGroup).Protocols[0].Metadata)
 	}})
 	b.server.env.Rand = drainingRand{b.env.Rand, func() {
 		for c := range b.server.conns {
@@ -558,11 +557,11 @@ func TestWhatAMemberSaysIsReadBeforeADrainCanGiveItsFrameBack(t *testing.T) {
 	mustBeCode(t, "join", resp.ErrorCode, kafkaproto.ErrNotCoordinator)
 	must(t, b.server.Drain(t.Context())) // the handler has ended
 	select {
-	case got := <-said:
+	case got := <-metadata:
 		if got != "mine" {
 			t.Errorf("the member says %q", got)
 		}
-	default: // the drain had answered the request, so the coordinator was not asked
+	default: // the drain completed the request before it reached the coordinator
 	}
 }
 
@@ -573,7 +572,7 @@ func TestCoordinatorsTopicsDoNotGrow(t *testing.T) {
 	for i := range 10 {
 		b.mustCommit(c, fmt.Sprint("g", i), "t", 0, int64(i))
 	}
-	resp := ask[*kmsg.CreatePartitionsResponse](c, growRequest(3, grow(kafkaproto.OffsetsTopic, 5)))
+	resp := roundTrip[*kmsg.CreatePartitionsResponse](c, growRequest(3, grow(kafkaproto.OffsetsTopic, 5)))
 	mustBeCode(t, "grow", resp.Topics[0].ErrorCode, kafkaproto.ErrInvalidPartitions)
 	b.awaitGroups()
 	for i := range 10 {

@@ -99,7 +99,7 @@ func (q laterQuorum) Submit(ctx context.Context, c controller.Command) (any, err
 // onDisk puts the log on a real disk, without injected faults.
 func onDisk() brokerOption { return func(s *brokerSetup) { s.onDisk = true } }
 
-// withOpenTransactions acts as a coordinator that says that every transaction is open.
+// withOpenTransactions installs a fake coordinator that verifies every transaction as open.
 func withOpenTransactions() brokerOption {
 	return func(s *brokerSetup) { s.verifier = openTransactions{} }
 }
@@ -271,9 +271,9 @@ func (b *testBroker) createTopic(name string, partitions int32, configs ...strin
 		k, v, _ := strings.Cut(kv, "=")
 		topic.Configs[k] = &v
 	}
-	answer, err := b.quorum.Submit(context.Background(), controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
+	result, err := b.quorum.Submit(context.Background(), controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
 	must(b.t, err)
-	must(b.t, answer.([]controller.CreateTopicAnswer)[0].Err)
+	must(b.t, result.([]controller.CreateTopicAnswer)[0].Err)
 	got, _ := b.quorum.Image().Topic(name)
 	return got
 }
@@ -284,20 +284,20 @@ func (b *testBroker) deleteTopic(name string) {
 	must(b.t, err)
 }
 
-// registerAnew does what a restart does to the metadata: all partitions get a new leader epoch.
-func (b *testBroker) registerAnew() {
+// reregister changes the metadata as a restart does: all partitions get a new leader epoch.
+func (b *testBroker) reregister() {
 	b.t.Helper()
 	b.quorum.registration.Incarnation[0]++
-	answer, err := b.quorum.Submit(context.Background(), b.quorum.registration)
+	result, err := b.quorum.Submit(context.Background(), b.quorum.registration)
 	must(b.t, err)
-	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: answer.(controller.RegisterBrokerAnswer).Epoch})
+	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
 	must(b.t, err)
 }
 
 // partition is a topic's partition on this node.
 func (b *testBroker) partition(topic string, n int32) *partition.Partition {
 	b.t.Helper()
-	p, err := b.server.findPartition(b.quorum.Image(), sessionKey{name: topic, partition: n})
+	p, err := b.server.findPartition(b.quorum.Image(), partitionKey{name: topic, partition: n})
 	must(b.t, err)
 	return p
 }
@@ -310,8 +310,8 @@ type testQuorum struct {
 	mu       sync.Mutex
 	machine  *controller.Machine
 	watchers []func(*controller.Image, controller.Changes)
-	// refuse, if set, is called before each command. An error stands for a quorum without a majority.
-	refuse func(controller.Command) error
+	// reject, if set, is called before each command. An error simulates a quorum without a majority.
+	reject func(controller.Command) error
 
 	imageMu sync.RWMutex
 	image   *controller.Image
@@ -322,25 +322,25 @@ func newTestQuorum(t testing.TB, clock env.Clock, directory [16]byte, port int) 
 	q := &testQuorum{clock: clock, image: controller.NewImage()}
 	q.machine = controller.NewMachine(q.image, controller.Defaults{NumPartitions: 1, ReplicationFactor: 1, SessionTimeout: time.Hour})
 	submit := func(c controller.Command) any {
-		answer, err := q.Submit(context.Background(), c)
+		result, err := q.Submit(context.Background(), c)
 		must(t, err)
-		return answer
+		return result
 	}
 	submit(controller.CreateCluster{ID: [16]byte{1, 2, 3}})
 	q.registration = controller.RegisterBroker{
 		ID: 1, Incarnation: [16]byte{9}, Directories: [][16]byte{directory}, Clean: true,
 		Listeners: []controller.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(port)}},
 	}
-	answer := submit(q.registration)
-	submit(controller.UnfenceBroker{ID: 1, Epoch: answer.(controller.RegisterBrokerAnswer).Epoch})
+	result := submit(q.registration)
+	submit(controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
 	return q
 }
 
 func (q *testQuorum) Submit(_ context.Context, c controller.Command) (any, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.refuse != nil {
-		if err := q.refuse(c); err != nil {
+	if q.reject != nil {
+		if err := q.reject(c); err != nil {
 			return nil, err
 		}
 	}
@@ -397,7 +397,7 @@ func (l *logBuffer) lines() []string {
 	return strings.FieldsFunc(l.b.String(), func(r rune) bool { return r == '\n' })
 }
 
-// client is a raw connection: requests go out and answers come in as frames, one at a time or pipelined.
+// client is a raw connection that sends and receives frames, one at a time or pipelined.
 type client struct {
 	t           testing.TB
 	nc          net.Conn
@@ -406,7 +406,7 @@ type client struct {
 	id          string // client id
 }
 
-// readTimeout is how long a test waits for an answer that it expects.
+// readTimeout is how long a test waits for an expected response.
 const readTimeout = 20 * time.Second
 
 func (b *testBroker) dial() *client {
@@ -448,7 +448,7 @@ func (c *client) sendRaw(b []byte) {
 	must(c.t, err)
 }
 
-// exchange sends a frame and skips its answer, without an allocation.
+// exchange sends a frame and discards its response, without allocating.
 func (c *client) exchange(frame []byte) {
 	c.sendRaw(frame)
 	head, err := c.in.Peek(4)
@@ -457,7 +457,7 @@ func (c *client) exchange(frame []byte) {
 	must(c.t, err)
 }
 
-// frame reads the next answer: its correlation id and what follows.
+// frame reads the next response, and returns its correlation id and the bytes after it.
 func (c *client) frame() (correlation int32, body []byte) {
 	c.t.Helper()
 	_ = c.nc.SetReadDeadline(time.Now().Add(readTimeout))
@@ -470,7 +470,7 @@ func (c *client) frame() (correlation int32, body []byte) {
 	return int32(binary.BigEndian.Uint32(body)), body[4:]
 }
 
-// receive reads the answer to req, which must be the next.
+// receive reads the next response, which must belong to req.
 func (c *client) receive(correlation int32, req kmsg.Request) kmsg.Response {
 	c.t.Helper()
 	got, body := c.frame()
@@ -487,8 +487,8 @@ func (c *client) receive(correlation int32, req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// ask sends req and waits for its answer.
-func ask[R kmsg.Response](c *client, req kmsg.Request) R {
+// roundTrip sends req, and waits for its response.
+func roundTrip[R kmsg.Response](c *client, req kmsg.Request) R {
 	c.t.Helper()
 	return c.receive(c.send(req), req).(R)
 }
@@ -537,7 +537,7 @@ func produceRequest(topic string, partition int32, records []byte) *kmsg.Produce
 // mustProduce sends values as one batch and returns their base offset.
 func (c *client) mustProduce(topic string, partition int32, values ...string) int64 {
 	c.t.Helper()
-	resp := ask[*kmsg.ProduceResponse](c, produceRequest(topic, partition, batchOf(values...)))
+	resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest(topic, partition, batchOf(values...)))
 	p := resp.Topics[0].Partitions[0]
 	if p.ErrorCode != 0 {
 		c.t.Fatalf("produce: %v", kafkaproto.ErrorForCode(p.ErrorCode))

@@ -13,7 +13,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// icebergStatus asks the committers of those topics that have a table, within a bounded time. The result is sorted.
+// icebergStatus queries the Iceberg committers of the given topics, within a bounded time. The result is sorted, and
+// omits topics without a table.
 type icebergStatus func(ctx context.Context, topics []string, partitions bool) []icebergstatus.Topic
 
 // serve is the callHandler of extension.IcebergStatus.
@@ -40,7 +41,8 @@ func (status icebergStatus) serve(s *Server, r *request, body []byte, _ func(kms
 	return json.Marshal(icebergstatus.Response{Topics: found})
 }
 
-// selectIcebergTopics checks the named topics. Without any, it returns those with a table that the client may describe.
+// selectIcebergTopics validates and authorizes the named topics. If none are named, it returns all topics that have a
+// table and that the client may describe.
 func selectIcebergTopics(image *controller.Image, r *request, named []string) ([]string, error) {
 	for _, topic := range named {
 		if err := controller.ValidateTopicName(topic); err != nil {

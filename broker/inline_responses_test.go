@@ -14,26 +14,26 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The goroutine of one connection writes small answers to another client, which does not read for a while.
+// One connection's goroutine writes small responses to another client, which stops reading for a while.
 func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
-	const requests = 40 * maxQueuedRequests // so many that their answers don't fit into the socket
+	const requests = 40 * maxQueuedRequests // enough for the responses to overflow the socket's buffer
 	held := make(chan *request, requests)
 	holding := api{key: 3, name: "holding", maxVersion: 13, pipelined: true, handle: func(_ *Server, r *request) { held <- r }}
-	var answered atomic.Int64
-	answering := api{key: keyAPIVersions, name: "answering", maxVersion: 4, pipelined: true, handle: func(_ *Server, r *request) {
-		r.conn.reserved = true // regardless of the request rate
+	var completed atomic.Int64
+	completing := api{key: keyAPIVersions, name: "answering", maxVersion: 4, pipelined: true, handle: func(_ *Server, r *request) {
+		r.conn.inlineReserved = true // regardless of the request rate
 		r.conn.s.tasks.ReserveInline()
 		for len(held) > 0 {
 			s := <-held
 			frame := make([]byte, inlineBytes)
 			binary.BigEndian.PutUint32(frame, inlineBytes-4)
 			binary.BigEndian.PutUint32(frame[4:], uint32(s.header.CorrelationID))
-			answered.Add(1)
+			completed.Add(1)
 			s.replyChunks([]kafkaproto.Chunk{{Bytes: frame}}, len(frame), nil)
 		}
 		r.reply(kmsg.NewPtrApiVersionsResponse())
 	}}
-	b := startServer(t, []api{holding, answering})
+	b := startServer(t, []api{holding, completing})
 	slow, other := b.dial(), b.dial()
 	var frames []byte
 	for i := range requests {
@@ -41,10 +41,10 @@ func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 	}
 	go slow.sendRaw(frames)
 	testwait.Until(t, "the slow one has its bound of answers that it does not take", func() bool {
-		ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(0))
+		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(0))
 		return len(held) == 0 && b.queued(slow) == maxQueuedRequests
 	})
-	if answered.Load() == requests {
+	if completed.Load() == requests {
 		t.Fatal("the socket has taken all answers")
 	}
 	order := make(chan int32, requests)
@@ -54,8 +54,8 @@ func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 			order <- got
 		}
 	}()
-	for answered.Load() < requests {
-		ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(0))
+	for completed.Load() < requests {
+		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(0))
 	}
 	for i := range requests {
 		if got := <-order; got != int32(i) {
@@ -64,8 +64,8 @@ func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 	}
 }
 
-// If the page cache has one piece of an answer, it is not asked for the pieces that follow closely.
-func TestPiecesBehindOneThatIsCachedAreNotLookedFor(t *testing.T) {
+// If one span of a response is in the page cache, the spans shortly after it are not probed.
+func TestSpansAfterCachedSpanAreNotProbed(t *testing.T) {
 	fs := env.NewMem()
 	var files [2]env.File
 	for i := range files {
@@ -94,34 +94,34 @@ func TestPiecesBehindOneThatIsCachedAreNotLookedFor(t *testing.T) {
 	}
 }
 
-// The bytes written since the socket was last seen empty limit what is written without asking the system again.
-func TestASocketTakesAFewSmallAnswersUnseen(t *testing.T) {
+// The bytes written since the socket was last seen empty limit how much more is written without checking it again.
+func TestSmallResponsesFitWithoutCheckingSocket(t *testing.T) {
 	var u unreadBytes
-	if !u.hasRoomFor(inlineBytes) || u.hasRoomFor(inlineBytes+1) {
+	if !u.fits(inlineBytes) || u.fits(inlineBytes+1) {
 		t.Error("an empty socket takes 4 KiB and no more")
 	}
 	u.add(100)
-	if !u.hasRoomFor(inlineBytes-100) || u.hasRoomFor(inlineBytes-99) {
+	if !u.fits(inlineBytes-100) || u.fits(inlineBytes-99) {
 		t.Error("100 bytes are not counted off")
 	}
 	for range inlineWrites - 1 {
 		u.add(1)
 	}
-	if u.hasRoomFor(1) {
+	if u.fits(1) {
 		t.Error("there is no end to the writes")
 	}
 	u.large = true
-	if rest := largeFactor*inlineBytes - u.bytes; !u.hasRoomFor(rest) || u.hasRoomFor(rest+1) {
+	if rest := largeFactor*inlineBytes - u.bytes; !u.fits(rest) || u.fits(rest+1) {
 		t.Error("wrong capacity of a large send buffer")
 	}
 	u = unreadBytes{}
 	u.add(1 << 20)
-	if u.hasRoomFor(0) {
+	if u.fits(0) {
 		t.Error("a large answer is forgotten")
 	}
 }
 
-// queued returns how many requests of a client have answers that were not written yet.
+// queued returns the number of a client's requests whose responses have not been written.
 func (b *testBroker) queued(cl *client) int {
 	b.server.mu.Lock()
 	defer b.server.mu.Unlock()
@@ -135,8 +135,9 @@ func (b *testBroker) queued(cl *client) int {
 	return 0
 }
 
-// A task writes such an answer itself if the estimate fits into the socket. With one that is too low it could wait for a client.
-func TestAnswersOfARebalanceAreNoLargerThanEstimated(t *testing.T) {
+// A task writes such a response itself if the estimate fits into the socket. An estimate that is too low could block
+// it.
+func TestRebalanceResponsesAreNoLargerThanEstimated(t *testing.T) {
 	long := strings.Repeat("x", 20_000)
 	for _, resp := range []kmsg.Response{
 		&kmsg.JoinGroupResponse{}, &kmsg.JoinGroupResponse{ProtocolType: &long, Protocol: &long, LeaderID: long, MemberID: long},
@@ -146,8 +147,8 @@ func TestAnswersOfARebalanceAreNoLargerThanEstimated(t *testing.T) {
 		for version := range resp.MaxVersion() + 1 {
 			resp.SetVersion(version)
 			frame := resp.AppendTo(kafkaproto.AppendResponseHeader(make([]byte, 4), resp.Key(), version, 1))
-			if most := maxEncodedSize(resp); len(frame) > most {
-				t.Errorf("%T in version %d has %d bytes, and the estimate is %d", resp, version, len(frame), most)
+			if limit := maxEncodedSize(resp); len(frame) > limit {
+				t.Errorf("%T in version %d has %d bytes, and the estimate is %d", resp, version, len(frame), limit)
 			}
 		}
 	}

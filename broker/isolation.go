@@ -10,16 +10,18 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// isolation keeps one response from naming this broker as the leader of partitions in which it has probably been replaced
-// (replication.Isolated). The broker does not know its successors, so the client has to ask another broker.
+// isolation keeps one response from naming this broker as the leader of partitions for which it has probably been
+// replaced (replication.Isolated). The broker does not know the new leaders, so the client has to get its metadata from
+// another broker.
 //
-// An error alone does not achieve that, because clients ask whichever broker they are connected to. So if the client has no other use for this
-// broker, the response omits it from the broker list, and the connection ends. Java's client reacts to the first, librdkafka to the second.
+// An error alone does not achieve that, because clients request metadata from a broker to which they are already
+// connected. So if the client needs this broker for no other partition, the response omits it from the broker list, and
+// the connection is closed. The Java client reacts to the omission, and librdkafka to the disconnect.
 type isolation struct {
-	partitions *partition.Manager
-	self       int32
-	hidden     bool // a leadership was left out
-	named      bool // the response names this broker as a leader
+	partitions    *partition.Manager
+	self          int32
+	hidden        bool // the response hides this broker's leadership of some partition
+	namedAsLeader bool // the response names this broker as a leader
 }
 
 // newIsolation returns nil while the broker holds a lease.
@@ -30,19 +32,22 @@ func newIsolation(partitions *partition.Manager, self int32) *isolation {
 	return &isolation{partitions: partitions, self: self}
 }
 
-// hides reports whether the response must not name the leader that the metadata has for a partition. i may be nil.
+// hides reports whether the response must omit a partition's leader. i may be nil.
 func (i *isolation) hides(id kafkaproto.TopicPartition, leader int32) bool {
 	if i == nil || leader != i.self {
 		return false
 	}
 	isolated := i.partitions.Authority(id) == replication.Isolated
 	i.hidden = i.hidden || isolated
-	i.named = i.named || !isolated
+	i.namedAsLeader = i.namedAsLeader || !isolated
 	return isolated
 }
 
-// redirects reports whether the client should leave this broker. The node's own admin API and console have nowhere else to go.
-func (i *isolation) redirects(c *conn) bool { return i != nil && i.hidden && !i.named && !c.known }
+// redirects reports whether the client should be moved to another broker. The node's own admin API and console are
+// exempt, because they cannot use another one.
+func (i *isolation) redirects(c *conn) bool {
+	return i != nil && i.hidden && !i.namedAsLeader && !c.preauthenticated
+}
 
 // unlist removes this broker from a Metadata response, unless it is the only one.
 func (i *isolation) unlist(resp *kmsg.MetadataResponse) {

@@ -11,18 +11,18 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Who came by the admin API finds a place on a full broker, takes none of the clients', and is told the brokers by their ids.
+// An admin API client is admitted by a full broker, uses no client slot, and gets symbolic broker addresses.
 func TestKnownClientsNeedNoPort(t *testing.T) {
 	b := startBroker(t, withConfig("max.connections=1", "max.connections.per.ip=1"))
 	full := b.dial()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version = 12
-	ask[*kmsg.MetadataResponse](full, req)
-	here, there := net.Pipe()
-	defer here.Close()
+	roundTrip[*kmsg.MetadataResponse](full, req)
+	replica, there := net.Pipe()
+	defer replica.Close()
 	b.server.ServeKnown(there, AdminListener, security.Client{Principal: security.User("alice"), Address: netip.MustParseAddr("127.0.0.1")})
-	alice := &client{t: t, nc: here, in: bufio.NewReader(here), id: "test"}
-	brokers := ask[*kmsg.MetadataResponse](alice, req).Brokers
+	alice := &client{t: t, nc: replica, in: bufio.NewReader(replica), id: "test"}
+	brokers := roundTrip[*kmsg.MetadataResponse](alice, req).Brokers
 	if len(brokers) != 1 || brokers[0].Host != "node-1" {
 		t.Fatalf("told of %+v", brokers)
 	}
@@ -32,7 +32,7 @@ func TestKnownClientsNeedNoPort(t *testing.T) {
 	if _, ok := ParseNodeAddress("localhost:9092"); ok {
 		t.Error("any address is that of a node")
 	}
-	if got := ask[*kmsg.MetadataResponse](full, req).Brokers; len(got) != 1 || got[0].Host == "node-1" {
+	if got := roundTrip[*kmsg.MetadataResponse](full, req).Brokers; len(got) != 1 || got[0].Host == "node-1" {
 		t.Errorf("other clients are told of %+v", got)
 	}
 }

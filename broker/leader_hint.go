@@ -7,16 +7,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// wantsLeader says whether the answer to a fetch names the current leader beside an error (KIP-951).
-func wantsLeader(err error) bool {
+// needsLeaderHint reports whether a fetch response includes the current leader along with this error (KIP-951).
+func needsLeaderHint(err error) bool {
 	return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) || errors.Is(err, kafkaproto.ErrFencedLeaderEpoch)
 }
 
-// newLeader returns the leader to name beside such an error. id and epoch are what the partition said. If id is negative, the metadata
-// decides. The result is -1 if there is no leader.
-func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, epoch kafkaproto.LeaderEpoch) (int32, kafkaproto.LeaderEpoch) {
+// newLeader returns the leader hint for such an error, or -1 if no hint can be given. id and epoch come from the
+// partition. If id is negative, the metadata image is used instead.
+func (s *Server) newLeader(image *controller.Image, key partitionKey, id int32, epoch kafkaproto.LeaderEpoch) (int32, kafkaproto.LeaderEpoch) {
 	if image.Standby() != nil || epoch-epochIn(image, key) >= controller.MirrorEpochGap/2 {
-		return -1, kafkaproto.NoLeaderEpoch // see standby.go; a partition learns before the image that its cluster has become a standby
+		// Clients must not learn a standby's leader epochs (standby.go). The epoch gap detects a partition that already
+		// knows that its cluster has become a standby, before the image does.
+		return -1, kafkaproto.NoLeaderEpoch
 	}
 	if id < 0 {
 		topic, err := findTopic(image, key)
@@ -26,14 +28,14 @@ func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, ep
 		p := topic.Partitions[key.partition]
 		id, epoch = p.Leader, p.LeaderEpoch
 	}
-	if id == s.nodeID && s.partitions.LeaseExpired() { // it may have been replaced
+	if id == s.nodeID && s.partitions.LeaseExpired() { // this broker may have been replaced as leader
 		return -1, kafkaproto.NoLeaderEpoch
 	}
 	return id, epoch
 }
 
 // epochIn returns the leader epoch of a partition, 0 if the image lacks it.
-func epochIn(image *controller.Image, key sessionKey) kafkaproto.LeaderEpoch {
+func epochIn(image *controller.Image, key partitionKey) kafkaproto.LeaderEpoch {
 	if topic, err := findTopic(image, key); err == nil && hasPartition(topic, key.partition) {
 		return topic.Partitions[key.partition].LeaderEpoch
 	}

@@ -14,15 +14,15 @@ import (
 func (b *testBroker) createElsewhere(name string) *controller.Topic {
 	b.t.Helper()
 	submit := func(c controller.Command) any {
-		answer, err := b.quorum.Submit(context.Background(), c)
+		result, err := b.quorum.Submit(context.Background(), c)
 		must(b.t, err)
-		return answer
+		return result
 	}
-	answer := submit(controller.RegisterBroker{
+	result := submit(controller.RegisterBroker{
 		ID: 2, Incarnation: [16]byte{2}, Directories: [][16]byte{{2}}, Clean: true, Rack: kmsg.StringPtr("r2"),
 		Listeners: []controller.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "kafka2", Port: 9999}},
 	})
-	submit(controller.UnfenceBroker{ID: 2, Epoch: answer.(controller.RegisterBrokerAnswer).Epoch})
+	submit(controller.UnfenceBroker{ID: 2, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
 	created := submit(controller.CreateTopics{Topics: []controller.CreateTopic{{
 		Name: name, NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2}}},
 	}}})
@@ -31,14 +31,14 @@ func (b *testBroker) createElsewhere(name string) *controller.Topic {
 	return topic
 }
 
-func TestProduceSaysWhoLeadsInstead(t *testing.T) {
+func TestProduceReturnsLeaderHint(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createElsewhere("t")
 	c := b.dial()
 	for version := int16(3); version <= 13; version++ {
 		req := produceRequest("t", 0, batchOf("x"))
 		req.Version, req.Topics[0].TopicID = version, topic.ID
-		resp := ask[*kmsg.ProduceResponse](c, req)
+		resp := roundTrip[*kmsg.ProduceResponse](c, req)
 		p := produced(t, resp)
 		wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
 		if version < 10 {
@@ -54,15 +54,15 @@ func TestProduceSaysWhoLeadsInstead(t *testing.T) {
 	}
 }
 
-func TestFetchSaysWhoLeadsInstead(t *testing.T) {
+func TestFetchReturnsLeaderHint(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createElsewhere("t")
 	c := b.dial()
 	for version := int16(4); version <= 18; version++ {
 		req := fetchRequest("t", 0, 0)
 		req.Version, req.Topics[0].TopicID = version, topic.ID
-		addFetch(req, "t", topic.ID, 0, 0) // named twice, answered once
-		resp := ask[*kmsg.FetchResponse](c, req)
+		addFetch(req, "t", topic.ID, 0, 0) // a duplicate gets a single entry
+		resp := roundTrip[*kmsg.FetchResponse](c, req)
 		p := fetched(t, resp)
 		wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
 		if hinted := p.CurrentLeader.LeaderID == 2 && len(resp.Brokers) == 1 && resp.Brokers[0].Host == "kafka2"; hinted != (version >= 16) {

@@ -9,15 +9,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Links is what the broker needs of package link.
+// Links is the broker's view of package link.
 type Links interface {
-	// Serve answers a request about links. Before it does anything it calls authorize with the operation on the cluster that the request needs, and
-	// with words for the audit log. mayAlterUser says why the client may not set a user's credentials.
+	// Serve handles a request about cluster links. Before it acts, it calls authorize with the required cluster
+	// operation and a description for the audit log. mayAlterUser returns an error if the client may not set a user's
+	// credentials.
 	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error, mayAlterUser func(name string) error) ([]byte, error)
-	// AskSource sends Metadata or FindCoordinator to the cluster that takes the writes, within a bounded time.
+	// AskSource sends Metadata or FindCoordinator to the active cluster, with a timeout.
 	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
-	// Relay sends Produce, OffsetCommit, Heartbeat or LeaveGroup to the leaders or the coordinator in that cluster, within a bounded time. Topics need both
-	// name and id. The answer to Produce has a row for each batch, in their order; after an error none of them was written.
+	// Relay sends Produce, OffsetCommit, Heartbeat or LeaveGroup to the leaders or the coordinator in the active
+	// cluster, with a timeout. Topics need both a name and an id. A Produce response has one entry per batch, in
+	// request order. If Relay returns an error, no batch was written.
 	Relay(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// Serve accepts connections until l is closed, by Drain, by Close or by the caller. It blocks. listenerName is Kafka's name of the
-// listener; Metadata answers with the brokers' addresses on the listener of that name.
+// Serve accepts connections, and blocks until l is closed by Drain, Close or the caller. listenerName is the Kafka
+// listener name: Metadata responses on these connections advertise each broker's address for that listener.
 func (s *Server) Serve(l net.Listener, listenerName string) {
 	s.mu.Lock()
 	if s.closed || s.draining {
@@ -46,7 +46,8 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 		if errors.Is(err, net.ErrClosed) || s.ctx.Err() != nil {
 			break
 		}
-		// Most likely the process has no free file descriptors. Connections that end free some, so wait and try again.
+		// The process has most likely run out of file descriptors. Closing connections free some, so back off and
+		// retry.
 		failures++
 		if failures == 1 {
 			s.log.Error("cannot accept a connection", "listener", listenerName, "err", err)
@@ -60,36 +61,36 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 	s.mu.Unlock()
 }
 
-// accept starts to serve a connection, unless a limit of connections forbids it.
+// accept applies the listener's security options to a new connection, and starts serving it.
 func (s *Server) accept(nc net.Conn, listenerName string) {
 	c := newConn(s, nc, listenerName, peerIP(nc))
 	c.secure()
 	c.start()
 }
 
-// start is accept for a connection that nobody serves yet.
+// start registers the connection and starts its reader, or closes it if a connection limit has been reached.
 func (c *conn) start() {
 	s := c.s
 	s.mu.Lock()
-	refused, replaced := s.admitLocked(c)
-	if refused == "" {
+	rejection, replaced := s.admitLocked(c)
+	if rejection == "" {
 		s.conns[c] = struct{}{}
-		s.perIP[c.countedAt()]++
+		s.perIP[c.limitAddress()]++
 		s.perListener[c.listener]++
 		s.running.Add(1)
 	}
 	s.mu.Unlock()
-	if refused != "" {
-		s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", refused)
+	if rejection != "" {
+		s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", rejection)
 		if s.events.ConnectionRefused != nil {
-			s.events.ConnectionRefused(c.listener, refused)
+			s.events.ConnectionRefused(c.listener, rejection)
 		}
 		c.cancel()
 		c.nc.Close()
 		return
 	}
 	if replaced != nil {
-		replaced.close(errGaveWay)
+		replaced.close(errEvictedForBroker)
 	}
 	if s.events.ConnectionOpened != nil {
 		s.events.ConnectionOpened(c.listener)
@@ -97,12 +98,12 @@ func (c *conn) start() {
 	go c.serve()
 }
 
-// forget removes a connection that has ended from the server's lists.
-func (s *Server) forget(c *conn) {
+// removeConn unregisters a connection whose reader has exited.
+func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.perListener[c.listener]--
-	if at := c.countedAt(); s.perIP[at] == 1 {
+	if at := c.limitAddress(); s.perIP[at] == 1 {
 		delete(s.perIP, at)
 	} else {
 		s.perIP[at]--
@@ -136,7 +137,7 @@ func (s *Server) logPanic(p any, args ...any) {
 // The sweeper checks all connections once a second, so that no connection needs a timer or a deadline of its own.
 const (
 	sweepInterval = time.Second
-	// frameStall is how long a piece of a frame may take to arrive: frameStep bytes, and then each doubling.
+	// frameStall is the timeout for each step of a frame: the first frameStep bytes, and then each doubling.
 	frameStall = 30 * time.Second
 	// congestedStall is how long a connection may make no progress while other requests wait for its memory.
 	congestedStall = 5 * time.Second
@@ -155,6 +156,8 @@ func (s *Server) startSweeperLocked() {
 	}
 }
 
+// sweep runs once per sweepInterval. It closes connections that have timed out, that stall while memory is scarce, or
+// whose credentials were revoked, and starts the server's other periodic work.
 func (s *Server) sweep() {
 	now := s.env.Clock.Now()
 	type victim struct {
@@ -172,7 +175,7 @@ func (s *Server) sweep() {
 	for c := range s.conns {
 		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
-		} else if since := c.sending.Load(); pressure && since != 0 && now.UnixNano()-since > int64(stalledResponseTimeout) {
+		} else if since := c.sendingSince.Load(); pressure && since != 0 && now.UnixNano()-since > int64(stalledResponseTimeout) {
 			victims = append(victims, victim{c, errResponseStalled})
 		} else if handedOver {
 			victims = append(victims, victim{c, errDiskStalled})
@@ -196,24 +199,25 @@ func (s *Server) sweep() {
 	}
 }
 
-// overdue returns why the connection must be closed, nil if it may stay open.
+// overdue returns the timeout that the connection has exceeded, or nil. A connection with a delayed request is not
+// idle.
 func (c *conn) overdue(now int64, idle time.Duration) error {
-	if until := c.loginUntil.Load(); until != 0 && now > until {
-		return errLoginTime
+	if until := c.authDeadline.Load(); until != 0 && now > until {
+		return errAuthTimeout
 	}
-	if since := c.reading.Load(); since != 0 && now-since > int64(frameStall) {
+	if since := c.readingSince.Load(); since != 0 && now-since > int64(frameStall) {
 		return errStalled
 	}
 	if idle <= 0 {
 		return nil
 	}
-	if since := c.sending.Load(); since != 0 {
+	if since := c.sendingSince.Load(); since != 0 {
 		if now-since > int64(idle) {
 			return errNotRead
 		}
 		return nil
 	}
-	if now-c.active.Load() <= int64(idle) {
+	if now-c.lastActive.Load() <= int64(idle) {
 		return nil
 	}
 	c.mu.Lock()

@@ -11,14 +11,15 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// ListenerOptions say how a listener knows its clients, and whether it encrypts. The zero value is a listener with PLAINTEXT.
+// ListenerOptions configures a listener's encryption and authentication. The zero value means PLAINTEXT.
 type ListenerOptions struct {
-	TLS *certs.TLS // nil: none
-	// Names make a user's name of the subject of a certificate (ssl.principal.mapping.rules). nil: the subject is the name.
+	TLS *certs.TLS // nil disables TLS
+	// Names maps a certificate's subject to a user name (ssl.principal.mapping.rules). If it is nil, the subject is the
+	// name.
 	Names *security.PrincipalMapping
-	// Login are the mechanisms by which clients must log in. None: they need not.
+	// Login lists the enabled SASL mechanisms. If it is empty, the listener does not require SASL.
 	Login []LoginMechanism
-	// Gateway is nil unless the listener is one.
+	// Gateway is set for a gateway listener, and nil otherwise.
 	Gateway *Gateway
 	// ClientsOnly makes the listener reject Options.NodeLogin.
 	ClientsOnly bool
@@ -26,14 +27,15 @@ type ListenerOptions struct {
 
 var plaintextOptions ListenerOptions
 
-// listenerSecurity is how a client comes in to a connection: by TLS, and by logging in. But for loginUntil and credentials it is the reader's own.
+// listenerSecurity is a connection's TLS and SASL state. Only the reader uses it, except for authDeadline and
+// credentials, which the sweeper checks.
 type listenerSecurity struct {
-	options     *ListenerOptions
-	tls         *tls.Conn // conn.nc, if the listener has TLS
-	gate        int64     // see login.go
-	login       login
-	loginUntil  atomic.Int64 // when the client must be ready to send requests, 0 if it is
-	credentials credentials
+	options        *ListenerOptions
+	tls            *tls.Conn // conn.nc, if the listener has TLS
+	authCheckAfter int64     // in Unix nanoseconds; see sasl.go
+	sasl           saslState
+	authDeadline   atomic.Int64 // for TLS and SASL, in Unix nanoseconds; 0 once both have completed
+	credentials    credentials
 }
 
 // nodeCredential is how other brokers authenticate. Both fields may be nil.
@@ -58,7 +60,7 @@ func (o *ListenerOptions) PrincipalOf(c *x509.Certificate) (security.Principal, 
 	return security.User(name), err
 }
 
-// nameOf returns the user whom a certificate names.
+// nameOf returns the user name for a client certificate.
 func (o *ListenerOptions) nameOf(c *x509.Certificate) (string, error) {
 	subject, err := security.DistinguishedName(c.RawSubject)
 	if err != nil || o.Names == nil {

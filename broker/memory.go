@@ -10,17 +10,19 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// poolID names a pool of request memory. Requests that may wait for each other use different pools.
+// poolID identifies a pool of request memory. A request that finds its pool exhausted waits. Requests that may depend
+// on each other therefore use different pools: for example, Produce requests must not hold all the memory that the
+// replica fetches which acknowledge them would need.
 type poolID int
 
 const (
-	// Frames; see reader.go.
+	// Pools for frames; see reader.go.
 	requestFrames  poolID = iota // queued.max.request.bytes
 	priorityFrames               // small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers
 	gatewayFrames
-	loginFrames // before authentication
+	unauthenticatedFrames // frames received before authentication
 
-	// Decoded requests; see admission.go.
+	// Pools for decoded requests; see admission.go.
 	writeHandlers
 	pollHandlers
 	adminHandlers
@@ -29,7 +31,8 @@ const (
 	numPools
 )
 
-// quotaID names a limit on memory that clients hold for a long time.
+// quotaID identifies a limit on memory that clients hold for a long time. Waiting for such memory is pointless, so a
+// charge above the limit fails instead.
 type quotaID int
 
 const (
@@ -40,7 +43,20 @@ const (
 	numQuotas
 )
 
-// memoryPools are a server's shares of the node's memory budget.
+// memoryPools divides the server's share of node.memory.bytes. Kafka limits only the raw bytes of queued requests. Here
+// each kind of memory that a client can make the broker hold has a limit:
+//
+//	memory                        accounted in          at the limit
+//	request frames                pools (reader.go)     the reader waits
+//	decoded requests              pools (admission.go)  the reader waits
+//	delayed requests              quotas                fetches do not wait for records
+//	fetch and share sessions      quotas                the client gets no session
+//	unsent responses              response_memory.go    responses shrink, then the reader waits
+//	groups, transactional ids,    state_limits.go       new ones are rejected
+//	producer ids
+//
+// Except for responses, usage is tracked per principal (account), so that one principal cannot starve the others. The
+// sweeper closes a connection that stalls while it holds memory for which others wait (blocksOthers).
 type memoryPools struct {
 	pools        [numPools]fairshare.Pool
 	quotas       [numQuotas]fairshare.Quota
@@ -55,7 +71,7 @@ type memoryPools struct {
 	accounts map[security.Principal]*account
 }
 
-// account is the memory of one principal.
+// account tracks the memory that one principal holds.
 type account struct {
 	pools  [numPools]fairshare.Holder
 	quotas [numQuotas]fairshare.Holder
@@ -68,10 +84,10 @@ type account struct {
 const unauthenticatedBytes = 32 << 20
 
 func (m *memoryPools) init(s *Server, budget resources.Memory) {
-	m.pools[requestFrames].Limit = s.limits.heldBytes
-	m.pools[priorityFrames].Limit = s.limits.heldBytes / 8
-	m.pools[gatewayFrames].Limit = s.limits.heldBytes
-	m.pools[loginFrames].Limit = min(unauthenticatedBytes, budget.Requests()/8)
+	m.pools[requestFrames].Limit = s.limits.queuedRequestBytes
+	m.pools[priorityFrames].Limit = s.limits.queuedRequestBytes / 8
+	m.pools[gatewayFrames].Limit = s.limits.queuedRequestBytes
+	m.pools[unauthenticatedFrames].Limit = min(unauthenticatedBytes, budget.Requests()/8)
 	for id := writeHandlers; id < numPools; id++ {
 		m.pools[id].Limit = budget.Handlers()
 	}
@@ -85,13 +101,13 @@ func (m *memoryPools) init(s *Server, budget resources.Memory) {
 	m.accounts = map[security.Principal]*account{}
 }
 
-// connMemory is the accounting of one connection.
+// connMemory is the memory accounting state of one connection.
 type connMemory struct {
 	account   atomic.Pointer[account]
-	principal *security.Principal // of account; only the reader uses it
-	backlog   int                 // unsent responses when the reader last looked; only the reader uses it
+	principal *security.Principal // owner of account; reader only
+	backlog   int                 // queued requests at the reader's last check; reader only
 	leases    atomic.Int32        // requests that hold memory of a handler pool until their response is sent
-	received  atomic.Int64        // when a frame that waits for its client last made progress, in unix nanoseconds; 0 if there is none
+	received  atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
 }
 
 // accountOf returns the account of the connection's current principal. Only the reader may call it.
@@ -159,7 +175,7 @@ func (m *memoryPools) blocksOthers(c *conn, now int64) bool {
 	if stalled(c.memory.received.Load()) && m.pools[c.in.pool()].Congested() {
 		return true
 	}
-	return c.memory.leases.Load() > 0 && stalled(c.sending.Load()) && m.handlersWait()
+	return c.memory.leases.Load() > 0 && stalled(c.sendingSince.Load()) && m.handlersWait()
 }
 
 // handlersWait reports whether any request is waiting for admission.
@@ -172,7 +188,8 @@ func (m *memoryPools) handlersWait() bool {
 	return false
 }
 
-// longName is the longest name that a connection keeps without a charge. No topic name is longer.
-const longName = 255
+// maxNameBytes is the longest client-supplied name that a connection stores without charging for it. No topic name is
+// longer.
+const maxNameBytes = 255
 
-func truncateName(name string) string { return strings.Clone(name[:min(len(name), longName)]) }
+func truncateName(name string) string { return strings.Clone(name[:min(len(name), maxNameBytes)]) }

@@ -27,9 +27,9 @@ func pipeTo(t *testing.T, b *testBroker) (net.Conn, *conn) {
 	return client, c
 }
 
-func writePieces(t *testing.T, nc net.Conn, pieces ...[]byte) {
-	for _, piece := range pieces {
-		_, err := nc.Write(piece)
+func writeChunks(t *testing.T, nc net.Conn, chunks ...[]byte) {
+	for _, chunk := range chunks {
+		_, err := nc.Write(chunk)
 		must(t, err)
 	}
 }
@@ -37,11 +37,11 @@ func writePieces(t *testing.T, nc net.Conn, pieces ...[]byte) {
 func TestFrameIsChargedForReceivedBytes(t *testing.T) {
 	b := startServer(t, nil)
 	client, _ := pipeTo(t, b)
-	writePieces(t, client, frameHeader(0, 9, 100<<20), make([]byte, 1000))
+	writeChunks(t, client, frameHeader(0, 9, 100<<20), make([]byte, 1000))
 	if held := b.server.Stats().HeldBytes; held != 0 {
 		t.Errorf("1000 bytes hold %d", held)
 	}
-	writePieces(t, client, make([]byte, 100_000))
+	writeChunks(t, client, make([]byte, 100_000))
 	if held := b.server.Stats().HeldBytes; held < 100_000 || held > 200_000 {
 		t.Errorf("101,000 bytes hold %d", held)
 	}
@@ -51,7 +51,7 @@ func TestStalledFrameIsClosedEarlyWhenOthersWait(t *testing.T) {
 	clock := env.NewFakeClock(sessionTime)
 	b := startServer(t, nil, withClock(clock), withConfig("queued.max.request.bytes=40000"))
 	client, stalled := pipeTo(t, b)
-	writePieces(t, client, frameHeader(0, 9, 1<<20), make([]byte, 20_000))
+	writeChunks(t, client, frameHeader(0, 9, 1<<20), make([]byte, 20_000))
 	advance(t, clock, 2*congestedStall)
 	if b.server.sweep(); stalled.ctx.Err() != nil {
 		t.Fatal("closed although no request waits")
@@ -65,7 +65,7 @@ func TestStalledFrameIsClosedEarlyWhenOthersWait(t *testing.T) {
 
 func TestUnreadResponseHoldsItsAdmission(t *testing.T) {
 	clock := env.NewFakeClock(sessionTime)
-	b := startServer(t, []api{{key: 3, name: "empty", maxVersion: 13, handle: func(_ *Server, r *request) { answerHeld(r) }}}, withClock(clock))
+	b := startServer(t, []api{{key: 3, name: "empty", maxVersion: 13, handle: func(_ *Server, r *request) { completeHeld(r) }}}, withClock(clock))
 	pool := &b.server.memory.pools[adminHandlers]
 	pool.Limit = freeCost
 	req := metadataRequest()
@@ -73,13 +73,13 @@ func TestUnreadResponseHoldsItsAdmission(t *testing.T) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("t")})
 	}
 	client, stalled := pipeTo(t, b)
-	writePieces(t, client, frameOf(req, 1))
-	testwait.Until(t, "the response is being sent", func() bool { return stalled.sending.Load() != 0 })
+	writeChunks(t, client, frameOf(req, 1))
+	testwait.Until(t, "the response is being sent", func() bool { return stalled.sendingSince.Load() != 0 })
 	next := b.dial()
 	sent := next.send(req)
 	testwait.Until(t, "the next large request waits", func() bool { return pool.Waiters() == 1 })
-	ask[*kmsg.MetadataResponse](b.dial(), metadataRequest())
-	stalled.sending.Add(-int64(2 * congestedStall))
+	roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
+	stalled.sendingSince.Add(-int64(2 * congestedStall))
 	b.server.sweep()
 	next.receive(sent, req)
 	testwait.Until(t, "the memory is released", func() bool { return pool.Used() == 0 })
@@ -95,7 +95,7 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 	req := fetchRequest("t", 0, 0)
 	req.SessionEpoch = initialEpoch
 	req.MaxWaitMillis = 0
-	if req.SessionID = ask[*kmsg.FetchResponse](c, req).SessionID; req.SessionID == noSession {
+	if req.SessionID = roundTrip[*kmsg.FetchResponse](c, req).SessionID; req.SessionID == noSession {
 		t.Fatal("a small session was rejected")
 	}
 	for i := range int32(200) {
@@ -104,7 +104,7 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 	req.MinBytes = 1
 	req.MaxWaitMillis = int32(time.Hour.Milliseconds())
 	for _, req.SessionEpoch = range []int32{1, initialEpoch} {
-		if ask[*kmsg.FetchResponse](c, req); b.server.Stats().FetchSessions != 0 {
+		if roundTrip[*kmsg.FetchResponse](c, req); b.server.Stats().FetchSessions != 0 {
 			t.Errorf("epoch %d: the session was kept", req.SessionEpoch)
 		}
 	}
@@ -126,7 +126,7 @@ func TestPrincipalYieldsHalfOfTheSessionSlots(t *testing.T) {
 		for range 20 {
 			s := newFetchSession(true, false)
 			s.charge = quota.Charge(h)
-			s.put(sessionKey{})
+			s.put(partitionKey{})
 			cache.add(s, sessionTime)
 		}
 		if cache.size() != 10 {
@@ -139,16 +139,16 @@ func TestPrincipalYieldsHalfOfTheSessionSlots(t *testing.T) {
 }
 
 func TestQuotaMeasurementsAreBounded(t *testing.T) {
-	q := newQuotaUse(2, time.Second)
+	q := newQuotaUsage(2, time.Second)
 	for i := range maxMeasured + 10 {
-		key := sharedQuota{who: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(i))}}
-		q.rate(q.bound(key, "alice", sessionTime), sessionTime)
+		key := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(i))}}
+		q.rate(q.boundedKey(key, "alice", sessionTime), sessionTime)
 	}
 	if len(q.rates) != maxMeasured+1 {
 		t.Errorf("%d measurements", len(q.rates))
 	}
-	long := sharedQuota{who: security.QuotaEntity{ClientID: security.Named(strings.Repeat("x", 30_000))}}
-	if id := q.bound(long, "alice", sessionTime.Add(time.Minute)).who.ClientID.Name; len(q.rates) != 0 || id == "" || len(id) > longName {
+	long := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(strings.Repeat("x", 30_000))}}
+	if id := q.boundedKey(long, "alice", sessionTime.Add(time.Minute)).entity.ClientID.Name; len(q.rates) != 0 || id == "" || len(id) > maxNameBytes {
 		t.Errorf("%d idle measurements, and a key of %d bytes", len(q.rates), len(id))
 	}
 }
@@ -186,8 +186,8 @@ func TestPartitionsOfTransactionsAreLimited(t *testing.T) {
 		Version: 3, TransactionalID: "large", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}},
 	}
 	c := b.dial()
-	ask[*kmsg.AddPartitionsToTxnResponse](c, req) // its estimate triggers the measurement
-	wantCode(t, "above the limit", ask[*kmsg.AddPartitionsToTxnResponse](c, req).Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrPolicyViolation)
+	roundTrip[*kmsg.AddPartitionsToTxnResponse](c, req) // its estimate triggers the measurement
+	wantCode(t, "above the limit", roundTrip[*kmsg.AddPartitionsToTxnResponse](c, req).Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrPolicyViolation)
 }
 
 // gatheringConn keeps what is written once pending is set.
@@ -211,11 +211,11 @@ func TestTLSOverheadDoesNotHideAStalledFrame(t *testing.T) {
 		client := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
 		must(t, client.Handshake())
 		raw.pending = []byte{}
-		writePieces(t, client, frameHeader(0, 9, 10_000), make([]byte, readBufferBytes))
+		writeChunks(t, client, frameHeader(0, 9, 10_000), make([]byte, readBufferBytes))
 		for range 1000 {
-			writePieces(t, client, []byte{0})
+			writeChunks(t, client, []byte{0})
 		}
-		writePieces(t, raw.Conn, raw.pending)
+		writeChunks(t, raw.Conn, raw.pending)
 	}
 	testwait.Until(t, "the frames count as stalled", b.server.memory.pools[requestFrames].Congested)
 }

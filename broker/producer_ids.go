@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// producerIDMillis bounds the wait for a block.
+	// producerIDMillis is the timeout for allocating a block of producer ids.
 	producerIDMillis = 5000
-	// minReservedProducerIDs is how many new producers a broker of a cluster can always start without a controller.
+	// minReservedProducerIDs is the number of ids that a broker keeps in reserve, so that producers can start while no
+	// controller is reachable.
 	minReservedProducerIDs = 500
 )
 
-// producerIDs has the blocks of ids that the controller has given to this broker.
+// producerIDs holds the blocks of producer ids that the controller has allocated to this broker.
 type producerIDs struct {
 	mu      sync.Mutex
 	blocks  []producerIDBlock
@@ -31,8 +32,8 @@ type blockRequest struct {
 	err  error // set before done is closed
 }
 
-// next returns an id that no other producer ever gets. If the controller gives no block, the error is COORDINATOR_LOAD_IN_PROGRESS, after
-// which clients try again.
+// next returns a producer id that is unique in the cluster. If no block can be allocated, it returns
+// COORDINATOR_LOAD_IN_PROGRESS, which clients retry.
 func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerID, error) {
 	for {
 		id, request := p.take(s)
@@ -54,7 +55,7 @@ func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerI
 	}
 }
 
-// take returns an id, or else the request to wait for.
+// take returns an id or, if none is left, the block request to wait for.
 func (p *producerIDs) take(s *Server) (kafkaproto.ProducerID, *blockRequest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,8 +71,8 @@ func (p *producerIDs) take(s *Server) (kafkaproto.ProducerID, *blockRequest) {
 	return kafkaproto.ProducerID(id), nil
 }
 
-// reserve requests a block before it is needed, unless the broker is a cluster by itself and so cannot lose its controller.
-// It does not block.
+// reserve requests a block in advance when few ids are left. It does nothing on a single-node cluster, which cannot
+// lose its controller. It does not block.
 func (p *producerIDs) reserve(s *Server) {
 	if s.liveness == nil {
 		return
@@ -91,7 +92,8 @@ func (p *producerIDs) reserve(s *Server) {
 	}
 }
 
-// remaining counts the usable ids. After a link has raised the ids, older blocks may hold ids of the other cluster. p.mu is held.
+// remaining drops outdated blocks, and counts the usable ids. After a cluster link has advanced the next producer id,
+// older blocks may overlap with ids of the other cluster. The caller holds p.mu.
 func (p *producerIDs) remaining(image *controller.Image) (n int64) {
 	p.blocks = slices.DeleteFunc(p.blocks, func(b producerIDBlock) bool { return image.NextProducerID()-b.next >= controller.ProducerIDStride })
 	for _, b := range p.blocks {

@@ -2,14 +2,17 @@ package broker
 
 // Client quotas and throttling (KIP-13, KIP-124, KIP-219, KIP-599).
 //
-// A client over its quota gets an immediate response with throttle_time_ms. Its connection is then muted for that time, which also
-// throttles clients that ignore the field. Quotas apply per broker, as in Kafka.
+// A client over its quota gets an immediate response with throttle_time_ms. Its connection is then muted for that time,
+// which also throttles clients that ignore the field. Quotas apply per broker, as in Kafka.
 //
 //   - producer_byte_rate counts the bytes of Produce requests.
-//   - consumer_byte_rate counts the bytes of Fetch responses. Above the quota the response is empty, and the session stays as it is.
-//   - request_percentage counts the time that handlers take. A response is throttled for the time used before it.
-//   - controller_mutation_rate counts partitions that are created or deleted. It is a token bucket: one change of any size passes as long
-//     as the bucket isn't empty. Newer clients are refused then (THROTTLING_QUOTA_EXCEEDED), older ones have to wait.
+//   - consumer_byte_rate counts the bytes of Fetch responses. Above the quota the response is empty, and the fetch
+//     session is unchanged.
+//   - request_percentage counts the time spent in handlers. A response is throttled for the time that earlier requests
+//     used.
+//   - controller_mutation_rate counts created and deleted partitions. It is a token bucket, which admits a change of
+//     any size as long as it is not empty. When it is empty, newer clients get THROTTLING_QUOTA_EXCEEDED, and older
+//     ones are throttled.
 
 import (
 	"crypto/sha256"
@@ -24,8 +27,8 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// quotaUse measures what clients use. Only those with a quota are measured.
-type quotaUse struct {
+// quotaUsage measures the usage of those clients that have a quota.
+type quotaUsage struct {
 	windows int           // quota.window.num
 	size    time.Duration // quota.window.size.seconds
 
@@ -35,10 +38,11 @@ type quotaUse struct {
 	swept   time.Time
 }
 
-// sharedQuota is a quota, with the user and client id that share it.
+// sharedQuota identifies one measurement: a quota type, and the entity (user, client id or both) whose connections
+// share it.
 type sharedQuota struct {
-	kind security.QuotaKind
-	who  security.QuotaEntity
+	kind   security.QuotaKind
+	entity security.QuotaEntity
 }
 
 type usedRate struct {
@@ -51,31 +55,33 @@ type usedBucket struct {
 	last time.Time
 }
 
-// forgetUse is after which time a client that used nothing is forgotten, as in Kafka.
-const forgetUse = time.Hour
+// usageExpiry is the idle time after which a client's measurements are removed, as in Kafka.
+const usageExpiry = time.Hour
 
-func newQuotaUse(windows int, size time.Duration) *quotaUse {
-	return &quotaUse{windows: windows, size: size, rates: map[sharedQuota]*usedRate{}, buckets: map[sharedQuota]*usedBucket{}}
+func newQuotaUsage(windows int, size time.Duration) *quotaUsage {
+	return &quotaUsage{windows: windows, size: size, rates: map[sharedQuota]*usedRate{}, buckets: map[sharedQuota]*usedBucket{}}
 }
 
-// maxMeasured limits the measurements. Under a default quota for client ids, every request can begin one.
+// maxMeasured limits the number of measurements. With a default quota for client ids, every request could create a new
+// one.
 const maxMeasured = 32768
 
-// bound returns the key under which a client is measured. Beyond maxMeasured, a user's new client ids share one. mu is held.
-func (q *quotaUse) bound(key sharedQuota, user string, now time.Time) sharedQuota {
+// boundedKey returns the key under which a client is measured. Long client ids are hashed. Beyond maxMeasured, all new
+// client ids of a user share one key. The caller holds mu.
+func (q *quotaUsage) boundedKey(key sharedQuota, user string, now time.Time) sharedQuota {
 	q.sweep(now)
-	if id := &key.who.ClientID.Name; len(*id) > longName {
-		sum := sha256.Sum256([]byte(*id))
-		*id = string(sum[:])
+	if id := &key.entity.ClientID.Name; len(*id) > maxNameBytes {
+		digest := sha256.Sum256([]byte(*id))
+		*id = string(digest[:])
 	}
 	if len(q.rates)+len(q.buckets) >= maxMeasured && q.rates[key] == nil && q.buckets[key] == nil {
-		key.who = security.QuotaEntity{User: security.Named(user)}
+		key.entity = security.QuotaEntity{User: security.Named(user)}
 	}
 	return key
 }
 
-// rate finds or makes what measures a quota. mu is held.
-func (q *quotaUse) rate(key sharedQuota, now time.Time) *usedRate {
+// rate returns the measurement for a key, and creates it if necessary. The caller holds mu.
+func (q *quotaUsage) rate(key sharedQuota, now time.Time) *usedRate {
 	r := q.rates[key]
 	if r == nil {
 		r = &usedRate{Rate: security.NewRate(q.windows, q.size)}
@@ -85,9 +91,10 @@ func (q *quotaUse) rate(key sharedQuota, now time.Time) *usedRate {
 	return r
 }
 
-// sweep forgets who has used nothing for long, now and then. mu is held.
-func (q *quotaUse) sweep(now time.Time) {
-	maxIdle := forgetUse
+// sweep periodically removes idle measurements, and does so sooner once there are maxMeasured of them. The caller holds
+// mu.
+func (q *quotaUsage) sweep(now time.Time) {
+	maxIdle := usageExpiry
 	if len(q.rates)+len(q.buckets) >= maxMeasured {
 		maxIdle = 2 * time.Duration(q.windows) * q.size
 	}
@@ -107,38 +114,41 @@ func (q *quotaUse) sweep(now time.Time) {
 	}
 }
 
-// limit returns the request's quota of a kind, and who shares it; 0 if there is none. Nodes of the cluster have none.
-func (r *request) limit(kind security.QuotaKind) (limit float64, shared sharedQuota) {
+// quotaLimit returns the client's quota of one type, and the key under which it is measured. The limit is 0 if there is
+// no quota. Cluster nodes never have one.
+func (r *request) quotaLimit(kind security.QuotaKind) (limit float64, shared sharedQuota) {
 	all := r.conn.s.quorum.Image().Quotas()
 	if !all.Any(kind) || r.principal.Type == nodes.PrincipalType {
 		return 0, shared
 	}
-	limit, who := all.For(kind, r.principal.Name, textOf(r.header.ClientID))
-	return limit, sharedQuota{kind, who}
+	limit, entity := all.For(kind, r.principal.Name, textOf(r.header.ClientID))
+	return limit, sharedQuota{kind, entity}
 }
 
-// measure calls count with the rate that a quota is measured by, and returns the wait that it finds; 0 if the client has no such quota.
+// measure calls count, under the lock, with the client's measured rate, and returns the resulting throttle time. It
+// returns 0 if the client has no such quota.
 func (r *request) measure(kind security.QuotaKind, count func(rate *usedRate, now time.Time, limit float64) time.Duration) time.Duration {
-	limit, shared := r.limit(kind)
+	limit, shared := r.quotaLimit(kind)
 	if limit == 0 {
 		return 0
 	}
 	q, now := r.conn.s.quotas, r.conn.s.env.Clock.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return count(q.rate(q.bound(shared, r.principal.Name, now), now), now, limit)
+	return count(q.rate(q.boundedKey(shared, r.principal.Name, now), now), now, limit)
 }
 
-// use counts what a request has used of a quota, and returns how long the client has to wait.
-func (r *request) use(kind security.QuotaKind, amount float64) time.Duration {
+// recordUsage adds amount to the client's usage, and returns the throttle time.
+func (r *request) recordUsage(kind security.QuotaKind, amount float64) time.Duration {
 	return r.measure(kind, func(rate *usedRate, now time.Time, limit float64) time.Duration {
 		rate.Add(now, amount)
 		return rate.Delay(now, limit)
 	})
 }
 
-// useUnlessAbove is use, but what would bring a client above its quota is not counted: the client does not get it.
-func (r *request) useUnlessAbove(kind security.QuotaKind, amount float64) time.Duration {
+// recordUnlessExceeded is like recordUsage, but takes the amount back if it exceeds the quota, because the client will
+// not receive the data.
+func (r *request) recordUnlessExceeded(kind security.QuotaKind, amount float64) time.Duration {
 	return r.measure(kind, func(rate *usedRate, now time.Time, limit float64) time.Duration {
 		rate.Add(now, amount)
 		delay := rate.Delay(now, limit)
@@ -149,18 +159,20 @@ func (r *request) useUnlessAbove(kind security.QuotaKind, amount float64) time.D
 	})
 }
 
-// useTime counts the time that a handler took.
-func (r *request) useTime(took time.Duration) { r.use(security.RequestPercentage, took.Seconds()*100) }
+// recordTime adds a handler's run time to the request_percentage usage.
+func (r *request) recordTime(took time.Duration) {
+	r.recordUsage(security.RequestPercentage, took.Seconds()*100)
+}
 
-// timeDelay returns how long the client has to wait for the time that its requests have taken: a window at most.
+// timeDelay returns the throttle time for request_percentage, which is at most one quota window.
 func (r *request) timeDelay() time.Duration {
 	return r.measure(security.RequestPercentage, func(rate *usedRate, now time.Time, limit float64) time.Duration {
 		return min(rate.Delay(now, limit), r.conn.s.quotas.size)
 	})
 }
 
-// throttle returns the milliseconds for an answer, and has nothing read from the connection for that time. delay is what other quotas ask
-// for.
+// throttle mutes the connection for the longer of delay and the request_percentage throttle time. It returns the value
+// for throttle_time_ms.
 func (r *request) throttle(delay time.Duration) int32 {
 	if delay = max(delay, r.timeDelay()); delay <= 0 {
 		return 0
@@ -169,41 +181,42 @@ func (r *request) throttle(delay time.Duration) int32 {
 	return int32(delay.Milliseconds())
 }
 
-// limitsFetches tells whether an answer to Fetch may have to be left empty.
+// limitsFetches reports whether any quota exists that can throttle a fetch.
 func (s *Server) limitsFetches() bool {
 	all := s.quorum.Image().Quotas()
 	return all.Any(security.ConsumerByteRate) || all.Any(security.RequestPercentage)
 }
 
-// fetchLimit returns how many bytes the client can ever be given in one answer: what its quota allows over all windows.
-func (r *request) fetchLimit(most int) int {
-	if limit, _ := r.limit(security.ConsumerByteRate); limit > 0 {
+// fetchLimit lowers maxBytes to the amount that the client's quota allows over all windows. A larger response would
+// always be throttled.
+func (r *request) fetchLimit(maxBytes int) int {
+	if limit, _ := r.quotaLimit(security.ConsumerByteRate); limit > 0 {
 		q := r.conn.s.quotas
-		most = int(min(float64(most), limit*float64(q.windows-1)*q.size.Seconds()))
+		maxBytes = int(min(float64(maxBytes), limit*float64(q.windows-1)*q.size.Seconds()))
 	}
-	return most
+	return maxBytes
 }
 
-// setThrottle is throttle for an answer that kmsg encodes.
+// setThrottle calls throttle, and stores the result in a kmsg response.
 func (r *request) setThrottle(resp kmsg.Response) {
 	if t, ok := resp.(kmsg.SetThrottleResponse); ok {
-		if millis := r.throttle(r.delay); millis > 0 {
+		if millis := r.throttle(r.throttleTime); millis > 0 {
 			t.SetThrottle(millis)
 		}
 	}
 }
 
-// change takes partitions that are to be created or deleted out of the client's bucket. From version strictSince on an empty bucket refuses
-// them; else the answer makes the client wait.
-func (r *request) change(partitions int, strictSince int16) error {
-	limit, shared := r.limit(security.ControllerMutationRate)
+// recordMutations charges partitions that are about to be created or deleted to the client's controller_mutation_rate.
+// If the bucket is empty, requests of version strictSince or later are rejected, and older ones are throttled.
+func (r *request) recordMutations(partitions int, strictSince int16) error {
+	limit, shared := r.quotaLimit(security.ControllerMutationRate)
 	if limit == 0 || partitions <= 0 {
 		return nil
 	}
 	q, now, strict := r.conn.s.quotas, r.conn.s.env.Clock.Now(), r.header.Version >= strictSince
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	shared = q.bound(shared, r.principal.Name, now)
+	shared = q.boundedKey(shared, r.principal.Name, now)
 	b := q.buckets[shared]
 	if b == nil {
 		b = &usedBucket{}
@@ -211,23 +224,24 @@ func (r *request) change(partitions int, strictSince int16) error {
 	}
 	b.last = now
 	delay := b.Take(now, float64(partitions), limit, time.Duration(q.windows)*q.size, strict)
-	if r.delay = max(r.delay, delay); strict && delay > 0 {
+	if r.throttleTime = max(r.throttleTime, delay); strict && delay > 0 {
 		return kafkaproto.ErrThrottlingQuotaExceeded
 	}
 	return nil
 }
 
-// mute stops reading from the connection for a time.
+// mute stops reading from the connection for at least d.
 func (c *conn) mute(d time.Duration) {
 	until := c.s.env.Clock.Now().Add(d).UnixNano()
 	for was := c.mutedUntil.Load(); was < until && !c.mutedUntil.CompareAndSwap(was, until); was = c.mutedUntil.Load() {
 	}
 }
 
-// awaitUnmuted blocks the reader while the connection is muted. It writes the answers that are ready before.
+// awaitUnmuted writes the responses that are ready, and then blocks the reader while the connection is muted.
 //
-// For a while after that, the client's requests are taken one by one, as Kafka always does. Each then has its own wait; of several that are under way
-// only the longest one would count.
+// For one quota window after that, requests are not pipelined but handled one at a time, as Kafka always does. Each
+// request then serves its own throttle time. With several in flight, the times would overlap and only the longest would
+// take effect.
 func (c *conn) awaitUnmuted() {
 	until := c.mutedUntil.Load()
 	if until == 0 {
@@ -244,5 +258,5 @@ func (c *conn) awaitUnmuted() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	env.WaitAtMost(c.s.env.Clock, &c.changed, left, func() bool { return c.closed || c.draining })
-	c.active.Store(c.s.env.Clock.Now().UnixNano()) // it was not idle
+	c.lastActive.Store(c.s.env.Clock.Now().UnixNano()) // throttled time is not idle time
 }

@@ -26,7 +26,7 @@ func (b *testBroker) setQuota(kind security.QuotaKind, limit float64) {
 	}
 }
 
-func TestAProducerAboveItsQuotaIsAnsweredAndThenHeldBack(t *testing.T) {
+func TestProducerOverQuotaGetsResponseThenIsMuted(t *testing.T) {
 	clock := env.NewFakeClock(time.Now())
 	b := startBroker(t, withClock(clock))
 	b.createTopic("t", 1)
@@ -34,7 +34,7 @@ func TestAProducerAboveItsQuotaIsAnsweredAndThenHeldBack(t *testing.T) {
 	c := b.dial()
 	c.produce(produceRequest("t", 0, batchOf("small")))
 	large := produceRequest("t", 0, batchOf(strings.Repeat("x", 15_000)))
-	first := ask[*kmsg.ProduceResponse](c, large) // the clock stands still, so the response precedes the throttle time
+	first := roundTrip[*kmsg.ProduceResponse](c, large) // the clock stands still, so the response precedes the throttle time
 	if first.ThrottleMillis < 200 {
 		t.Fatalf("throttled for %d ms", first.ThrottleMillis)
 	}
@@ -66,7 +66,7 @@ func TestEachRequestOfAProducerAboveItsQuotaHasItsOwnWait(t *testing.T) {
 	b.createTopic("t", 1)
 	b.setQuota(security.ProducerByteRate, 10_000) // 100,000 at once
 	c := b.dial()
-	first := ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 100_500))))
+	first := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 100_500))))
 	if first.ThrottleMillis == 0 {
 		t.Fatalf("%+v", first)
 	}
@@ -98,7 +98,7 @@ func TestAConsumerAboveItsQuotaGetsNothingForAWhile(t *testing.T) {
 	for range 2 {
 		req := fetchRequest("t", 0, 0)
 		req.Version = 12
-		resp := ask[*kmsg.FetchResponse](c, req)
+		resp := roundTrip[*kmsg.FetchResponse](c, req)
 		n := 0
 		for _, topic := range resp.Topics {
 			n += len(topic.Partitions[0].RecordBatches)
@@ -119,7 +119,7 @@ func TestChangesOfTopicsWaitForTheirQuota(t *testing.T) {
 	b.setQuota(security.ControllerMutationRate, 1)
 	c := b.dial()
 	create := func(version int16, name string) *kmsg.CreateTopicsResponse {
-		return ask[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 30, 1)))
+		return roundTrip[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 30, 1)))
 	}
 	if resp := create(7, "a"); resp.Topics[0].ErrorCode != 0 {
 		t.Fatalf("the first change is refused: %+v", resp.Topics[0])
@@ -130,7 +130,7 @@ func TestChangesOfTopicsWaitForTheirQuota(t *testing.T) {
 		t.Error("the answer does not say how long to wait")
 	}
 	other := b.dial()
-	if resp := ask[*kmsg.CreateTopicsResponse](other, createRequest(5, newTopicRequest("c", 1, 1))); resp.Topics[0].ErrorCode != 0 || resp.ThrottleMillis == 0 {
+	if resp := roundTrip[*kmsg.CreateTopicsResponse](other, createRequest(5, newTopicRequest("c", 1, 1))); resp.Topics[0].ErrorCode != 0 || resp.ThrottleMillis == 0 {
 		t.Errorf("an older client: %+v", resp)
 	}
 }
@@ -146,7 +146,7 @@ func TestNodesHaveNoQuota(t *testing.T) {
 	c := b.dial()
 	c.shake(1, nodes.MechanismName)
 	must(t, nodes.LogIn(secret, 2, func(message []byte) ([]byte, error) { return c.authenticate(string(message)).SASLAuthBytes, nil }))
-	if resp := ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("x"))); resp.ThrottleMillis != 0 {
+	if resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("x"))); resp.ThrottleMillis != 0 {
 		t.Errorf("another broker has to wait for %d ms", resp.ThrottleMillis)
 	}
 }

@@ -11,23 +11,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// frameReader reads frames from a connection through a small buffer. So one system call reads several small requests. The rest of a large
-// request is read into the frame's own memory, without another copy.
+// frameReader reads size-prefixed requests through a small per-connection buffer, so that one system call can read
+// several small requests. The remainder of a large request is read directly into its frame, without another copy.
 type frameReader struct {
 	c    *conn
 	buf  []byte
 	r, w int
-	// largest is the size of the largest frame that has arrived whole; see reserve.
+	// largest is the size of the largest frame received so far; see reserve.
 	largest int
-	// bytesLimit is the largest frame that is read.
+	// bytesLimit is the maximum frame size. It is lower before SASL authentication.
 	bytesLimit int32
 }
 
 const (
 	readBufferBytes = 8 << 10
-	// frameStep is the first piece of a frame (see frameStall), and the largest frame that may use priorityFrames.
+	// frameStep is the size of the first step in which a frame must arrive (see frameStall). It is also the largest
+	// frame that may use priorityFrames.
 	frameStep = 128 << 10
-	// progressBytes must arrive within congestedStall.
+	// progressBytes must arrive within congestedStall, or the connection counts as stalled.
 	progressBytes = 64 << 10
 )
 
@@ -73,7 +74,7 @@ func (fr *frameReader) fill(n int) error {
 	return nil
 }
 
-// hasFrame says whether the buffer has the whole next frame.
+// hasFrame reports whether the buffer holds the complete next frame.
 func (fr *frameReader) hasFrame() bool {
 	have := fr.w - fr.r
 	if have < 4 {
@@ -83,17 +84,17 @@ func (fr *frameReader) hasFrame() bool {
 	return size >= 0 && int64(have) >= 4+int64(size)
 }
 
-// noteProgress notes that the next piece of a frame is being read from now on; see conn.overdue.
-func (fr *frameReader) noteProgress() { fr.c.reading.Store(fr.c.s.env.Clock.Now().UnixNano()) }
+// noteProgress restarts the frameStall timeout; see conn.overdue.
+func (fr *frameReader) noteProgress() { fr.c.readingSince.Store(fr.c.s.env.Clock.Now().UnixNano()) }
 
-// next reads one frame. It waits for the first byte without a limit. If the frame stops arriving after that, the sweeper closes the
-// connection.
+// next reads one frame, and returns it with one reference. It waits for the first byte without a deadline. If the frame
+// stalls after that, the sweeper closes the connection.
 func (fr *frameReader) next() (*frame, error) {
 	if err := fr.fill(4); err != nil {
 		return nil, err
 	}
 	c := fr.c
-	if !c.requested {
+	if !c.receivedFrame {
 		if what := foreignProtocol(fr.buf[fr.r:fr.w]); what != "" {
 			return nil, unauthenticatedError{otherProtocol(what)}
 		}
@@ -103,7 +104,7 @@ func (fr *frameReader) next() (*frame, error) {
 		return nil, err
 	}
 	f, err := fr.body(size)
-	c.reading.Store(0)
+	c.readingSince.Store(0)
 	if err != nil {
 		if errors.Is(err, io.EOF) && size > 0 {
 			err = io.ErrUnexpectedEOF
@@ -115,18 +116,18 @@ func (fr *frameReader) next() (*frame, error) {
 	return f, nil
 }
 
-// pool returns the pool of the connection's frames.
+// pool returns the memory pool that the connection's frames are charged to.
 func (fr *frameReader) pool() poolID {
 	switch {
-	case fr.c.loginUntil.Load() != 0:
-		return loginFrames
+	case fr.c.authDeadline.Load() != 0:
+		return unauthenticatedFrames
 	case fr.c.options.Gateway != nil:
 		return gatewayFrames
 	}
 	return requestFrames
 }
 
-// body reads a frame of size bytes.
+// body reads a frame of size bytes. It doubles the frame's buffer each time that it has been filled; see reserve.
 func (fr *frameReader) body(size int) (*frame, error) {
 	f := &frame{}
 	f.refs.Store(1)
@@ -148,9 +149,14 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	return nil, err
 }
 
-// reserve gives a frame its first buffer. A client can claim any size, so the frame gets nothing until it has filled the connection's own
-// buffer, and then twice what has arrived. The exception saves busy producers a copy: while the pool has room to spare, a connection
-// gets up to twice the size of a frame that it has sent before.
+// reserve allocates a frame's first buffer, and charges it to a memory pool.
+//
+// The size prefix cannot be trusted: if it were allocated up front, a few clients could exhaust the pool by sending
+// four bytes each. So a frame gets no memory until it has arrived completely or has filled the connection's read
+// buffer, and then it gets twice the bytes that have arrived.
+//
+// Growing costs a copy, which busy producers should not pay. So while the pool has spare capacity, a frame gets its
+// full size at once if that is at most twice the size of an earlier frame on this connection.
 func (fr *frameReader) reserve(f *frame, size int) error {
 	c, m, pool := fr.c, &fr.c.s.memory, fr.pool()
 	arrived := fr.w - fr.r
@@ -169,7 +175,7 @@ func (fr *frameReader) reserve(f *frame, size int) error {
 			arrived += unreadInSocket(c.raw)
 		}
 	}
-	if pool == loginFrames && size <= len(fr.buf) { // a short login never waits for others
+	if pool == unauthenticatedFrames && size <= len(fr.buf) { // a small authentication request never waits for memory
 		f.resize(size)
 		return nil
 	}
@@ -185,10 +191,12 @@ func (fr *frameReader) reserve(f *frame, size int) error {
 
 // hasPriority reports whether the frame at the start of the buffer may use priorityFrames.
 func (fr *frameReader) hasPriority(size int) bool {
-	return size >= shortestHeader && size <= frameStep && kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
+	return size >= minHeaderBytes && size <= frameStep && kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
 }
 
-// grow enlarges a frame's buffer to step bytes. If the pool is short of memory, it waits for the full size instead.
+// grow enlarges a frame's buffer to step bytes. If the pool cannot grant that at once, grow waits for the full size
+// instead. A frame thus waits at most once, which keeps partially received frames from deadlocking (see
+// fairshare.Pool).
 func (fr *frameReader) grow(f *frame, step, size int) error {
 	if step = min(step, size); !f.lease.TryGrow(int64(step)) {
 		step = size
@@ -203,7 +211,7 @@ func (fr *frameReader) grow(f *frame, step, size int) error {
 // await blocks the reader until a lease has size bytes. It returns false if the connection was closed.
 func (fr *frameReader) await(lease *fairshare.Lease, size int64) bool {
 	c := fr.c
-	c.reading.Store(0) // the client is not the cause of this wait
+	c.readingSince.Store(0) // this wait must not count as a client stall
 	c.mu.Lock()
 	c.startWriterLocked()
 	c.mu.Unlock()
@@ -229,12 +237,12 @@ func (fr *frameReader) receive(buf []byte, read int) error {
 	}
 	c := fr.c
 	defer c.memory.received.Store(0)
-	for pieceEnd := 0; read < len(buf); {
+	for stepEnd := 0; read < len(buf); {
 		now := c.s.env.Clock.Now().UnixNano()
 		c.memory.received.Store(now)
-		if read >= pieceEnd {
-			c.reading.Store(now)
-			pieceEnd = max(2*read, frameStep)
+		if read >= stepEnd {
+			c.readingSince.Store(now)
+			stepEnd = max(2*read, frameStep)
 		}
 		n, err := io.ReadAtLeast(c.nc, buf[read:], min(len(buf)-read, progressBytes))
 		if err != nil {
@@ -245,7 +253,8 @@ func (fr *frameReader) receive(buf []byte, read int) error {
 	return nil
 }
 
-// foreignProtocol names the protocol to which a connection's first bytes belong, "" if they may be a Kafka request.
+// foreignProtocol identifies a non-Kafka protocol from a connection's first bytes. It returns "" if they may be a Kafka
+// request.
 func foreignProtocol(b []byte) string {
 	if len(b) >= 3 && b[0] == 0x16 && b[1] == 0x03 {
 		return "a TLS handshake, but this listener is not encrypted (security.protocol)"

@@ -6,11 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxRepeats is how often a response describes the same resource. Kafka has no limit, so a few bytes per repetition buy another copy of a
-// large group. Clients match these responses by name.
+// maxRepeats limits how often one response describes the same resource. Kafka has no such limit, so a few request bytes
+// per repetition can produce another copy of a large group. Dropping entries is safe, because clients match these
+// responses by name.
 const maxRepeats = 3
 
-// dropRepeats removes further repetitions from the requests whose results can be much larger than their names.
+// dropRepeats removes the entries beyond maxRepeats from those requests whose results can be much larger than the names
+// that select them.
 func dropRepeats(req kmsg.Request) {
 	switch req := req.(type) {
 	case *kmsg.DescribeGroupsRequest:
@@ -32,18 +34,18 @@ func dropRepeats(req kmsg.Request) {
 	case *kmsg.DescribeProducersRequest:
 		seen := partitionCounts{}
 		for i, t := range req.Topics {
-			seen.limit(sessionKey{name: t.Topic}, &req.Topics[i].Partitions)
+			seen.limit(partitionKey{name: t.Topic}, &req.Topics[i].Partitions)
 		}
 	case *kmsg.OffsetFetchRequest:
 		seen := partitionCounts{}
 		for i, t := range req.Topics {
-			seen.limit(sessionKey{name: t.Topic}, &req.Topics[i].Partitions)
+			seen.limit(partitionKey{name: t.Topic}, &req.Topics[i].Partitions)
 		}
 		limitRepeats(&req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group })
 		for _, g := range req.Groups {
 			seen := partitionCounts{}
 			for i, t := range g.Topics {
-				seen.limit(sessionKey{id: t.TopicID, name: t.Topic}, &g.Topics[i].Partitions)
+				seen.limit(partitionKey{id: t.TopicID, name: t.Topic}, &g.Topics[i].Partitions)
 			}
 		}
 	}
@@ -76,9 +78,9 @@ func limitRepeats[E any, K comparable](list *[]E, keyOf func(E) K) {
 }
 
 // partitionCounts counts partitions across the entries of a request, which may name a topic once for each of its partitions.
-type partitionCounts map[sessionKey]int
+type partitionCounts map[partitionKey]int
 
-func (counts partitionCounts) limit(key sessionKey, partitions *[]int32) {
+func (counts partitionCounts) limit(key partitionKey, partitions *[]int32) {
 	*partitions = slices.DeleteFunc(*partitions, func(p int32) bool {
 		key.partition = p
 		counts[key]++

@@ -11,133 +11,140 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// request is one request from its frame to its answer, and the place that its answer has in the connection's order.
-// req points into frame: what a handler keeps beyond its own return must be copied or held by frame.retain.
+// request tracks one request from its arrival until its response has been written. It is also an element of the
+// connection's queue.
+//
+// The byte slices in req point into frame. A handler that needs them after releaseFrame, or after the request has
+// completed, must copy them or call frame.retain.
 type request struct {
-	header    kafkaproto.RequestHeader
-	api       *api
-	req       kmsg.Request
-	conn      *conn
-	principal *security.Principal
-	subject   *subject        // see authorizer; nil without one
-	ctx       context.Context // ends when the connection does
-	received  time.Time
-	frame     atomic.Pointer[frame]     // nil once releaseFrame was called
-	admission atomic.Pointer[admission] // nil for cheap requests
-	bytesIn   int
-	trace     *Trace        // nil unless the request is traced
-	delay     time.Duration // for which a quota makes the client wait, see quota.go
-	audit     requestAudit
+	header       kafkaproto.RequestHeader
+	api          *api
+	req          kmsg.Request
+	conn         *conn
+	principal    *security.Principal
+	subject      *subject        // the client's ACL state; nil without an authorizer
+	ctx          context.Context // cancelled when the connection closes
+	received     time.Time
+	frame        atomic.Pointer[frame]     // nil once releaseFrame was called
+	admission    atomic.Pointer[admission] // nil for requests that are too cheap to need admission
+	bytesIn      int
+	trace        *Trace        // nil unless the request is traced
+	throttleTime time.Duration // quota delay to report in the response; see quota.go
+	audit        requestAudit
 
-	// All below belongs to conn.mu until done is set, and to the writer after that.
-	next       *request
-	answered   time.Time
-	returned   time.Time // when the handler returned, if the answer was not ready; else zero
-	resp       appender
-	respLimit  int // maxEncodedSize of resp
-	chunks     []kafkaproto.Chunk
-	size       int    // bytes of chunks
-	onReleased func() // called when the answer was written or dropped; may be nil
-	err        error  // the connection is closed in place of an answer
-	wake       func() // set while the request waits; called if it must be answered now, because the connection ends
-	sent       int
-	charged    int // to the response pool
-	done       bool
-	bulk       bool  // chunks have at least bulkBytes of records; set before files are lent
-	headerFor  int16 // version in which the response header is written
+	// The remaining fields are guarded by conn.mu until done is set, and belong to the writer after that.
+	next          *request
+	completedAt   time.Time
+	returnedAt    time.Time // when the handler returned; zero if the request had completed by then
+	resp          responseBody
+	respLimit     int // maxEncodedSize of resp
+	chunks        []kafkaproto.Chunk
+	size          int    // total bytes of chunks
+	onReleased    func() // called once the response has been written or dropped; may be nil
+	err           error  // if set, the connection is closed instead of responding
+	wake          func() // completes a delayed request early; see beginWait
+	bytesOut      int
+	charged       int // bytes charged to the response pool
+	done          bool
+	bulk          bool  // the response has at least bulkBytes of records; set before fetch.lend runs
+	headerVersion int16 // API version that selects the format of the response header
 }
 
-// appender is a response's body, which is encoded when its turn to be written comes.
-type appender interface {
+// responseBody is a response that the writer encodes directly into its buffer, just before it is sent.
+type responseBody interface {
 	AppendTo(dst []byte) []byte
 }
 
-// reply answers with resp, whose version is set to the request's. resp belongs to the connection from here on.
+// reply completes the request with resp. It sets the response's version and throttle time, and records any change in
+// the audit log. The caller must not use resp afterwards.
 func (r *request) reply(resp kmsg.Response) {
 	resp.SetVersion(r.header.Version)
 	r.setThrottle(resp)
 	r.noteChange(resp)
-	r.replyAppended(resp)
+	r.replyBody(resp)
 }
 
-// replyAppended is reply with a body that knows its version.
-func (r *request) replyAppended(resp appender) {
+// replyBody completes the request with a body whose version and throttle time are already set.
+func (r *request) replyBody(resp responseBody) {
 	r.resp = resp
 	r.respLimit = maxEncodedSize(resp)
 	r.conn.complete(r)
 }
 
-// replyAs is reply with a body in another version than the request's.
+// replyAs completes the request with a response in a different version than the request's.
 func (r *request) replyAs(version int16, resp kmsg.Response) {
 	resp.SetVersion(version)
-	r.headerFor = version
-	r.replyAppended(resp)
+	r.headerVersion = version
+	r.replyBody(resp)
 }
 
-// replyChunks answers with a frame that is encoded already, its length first. release is called once when the bytes have
-// been sent or never will be; it may be nil.
+// replyChunks completes the request with a response that is already encoded, including its size prefix. release, which
+// may be nil, is called once when the response has been sent or dropped.
 func (r *request) replyChunks(chunks []kafkaproto.Chunk, size int, release func()) {
 	r.chunks, r.size, r.onReleased = chunks, size, release
 	r.conn.complete(r)
 }
 
-// replyChunksInline is replyChunks for a goroutine that may block: it writes the answer itself.
+// replyChunksInline is like replyChunks, but writes the response on the calling goroutine if it is next in order. The
+// caller must be allowed to block.
 func (r *request) replyChunksInline(chunks []kafkaproto.Chunk, size int, release func()) {
 	r.chunks, r.size, r.onReleased = chunks, size, release
-	if r.conn.completed(r) {
+	if r.conn.markComplete(r) {
 		r.conn.write()
 	}
 }
 
-// handlerReturned notes the time if the request waits for something.
+// handlerReturned records when the handler returned, unless the request has already completed.
 func (r *request) handlerReturned() {
 	c := r.conn
 	c.mu.Lock()
 	if !r.done {
-		r.returned = c.s.env.Clock.Now()
+		r.returnedAt = c.s.env.Clock.Now()
 	}
 	c.mu.Unlock()
 }
 
-// local is how long the request took until its handler returned, or until it was answered.
-func (r *request) local() time.Duration {
-	if r.returned.IsZero() {
-		return r.answered.Sub(r.received)
+// localTime returns the time from the request's arrival until its handler returned or it completed, whichever came
+// first.
+func (r *request) localTime() time.Duration {
+	if r.returnedAt.IsZero() {
+		return r.completedAt.Sub(r.received)
 	}
-	return r.returned.Sub(r.received)
+	return r.returnedAt.Sub(r.received)
 }
 
-// fromFollower says whether the request is a follower's fetch.
+// fromFollower reports whether the request is a replica fetch.
 func (r *request) fromFollower() bool {
 	req, ok := r.req.(*kmsg.FetchRequest)
 	return ok && replicaID(req) >= 0
 }
 
-// noReply ends a request that gets no answer (Produce with acks=0).
+// noReply completes a request that gets no response, such as Produce with acks=0.
 func (r *request) noReply() { r.conn.complete(r) }
 
-// fail answers with err in every place where the response can carry an error: at its top if it has one, else in each
-// topic, partition or resource that the request named.
+// fail completes the request with err in every error field of the response: the top-level one, and that of each topic,
+// partition or resource in the request.
 func (r *request) fail(err error) {
 	r.reply(errorResponse(r.req, err))
 }
 
-// hangUp closes the connection when the answers before this request have been written.
-func (r *request) hangUp(err error) {
+// closeInsteadOfReply completes the request by closing the connection, after the earlier responses have been written.
+func (r *request) closeInsteadOfReply(err error) {
 	r.err = err
 	r.conn.complete(r)
 }
 
-// releaseFrame releases the request's frame early, for a handler that waits and does not need the bytes any more.
+// releaseFrame drops the request's reference to its frame. Handlers of delayed requests call it early, so that they do
+// not hold request memory while they wait. Further calls do nothing.
 func (r *request) releaseFrame() {
 	if f := r.frame.Swap(nil); f != nil {
 		f.release()
 	}
 }
 
-// wait registers what to call when the request must be answered now, because the connection drains or was closed. It returns false if
-// that has already happened.
-func (r *request) wait(wake func()) bool {
+// beginWait registers wake, which must complete the request immediately. It is called if the connection is drained or
+// closed while the request is delayed. beginWait returns false, and registers nothing, if that has already happened.
+func (r *request) beginWait(wake func()) bool {
 	c := r.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,34 +18,39 @@ import (
 )
 
 const (
-	// writeBatchBytes is the size from which a batch of answers is written, although more answers are ready.
+	// writeBatchBytes is the size at which a batch of responses is written, even if more responses are ready.
 	writeBatchBytes = 64 << 10
 	// maxBufferBytes is the usual limit of the buffer that collects responses and small spans; see responsePool.bufferAllowance.
 	maxBufferBytes = 256 << 10
 )
 
-// write sends answers from the head of the queue until the next one is not ready. Only one goroutine writes at a time: the one that
-// set c.writing.
+// write sends responses from the head of the queue until it reaches an incomplete request. It may block on the socket.
+// Only the goroutine that set c.writing may call it.
 func (c *conn) write() { c.writeWhile(func() bool { return true }, (*request).fitsBatch) }
 
-// writeReady is write as a task: it writes only what the socket has room for, and starts a goroutine for the rest, because a task must
-// not wait for a client that reads slowly.
-func (c *conn) writeReady() { c.writeWhile(c.writesWithoutWaiting, (*request).fitsInlineBatch) }
+// writeReady is the variant of write that runs as a task. Tasks share a few goroutines, so one slow client must not
+// block them. It therefore writes only responses that are known to fit into the socket's send buffer, and starts a
+// goroutine for the others.
+func (c *conn) writeReady() { c.writeWhile(c.canWriteWithoutBlocking, (*request).fitsInlineBatch) }
 
 const (
-	// inlineBytes is how many bytes always fit into the buffer of a socket whose client has read everything before.
+	// inlineBytes is the number of bytes that always fit into an empty socket send buffer.
 	inlineBytes = 4 << 10
-	// inlineWrites limits the writes that these bytes may come in, because each write uses a kilobyte or two of the buffer besides its bytes.
+	// inlineWrites limits the number of writes for those bytes, because each write takes 1 to 2 KB of the buffer as
+	// overhead.
 	inlineWrites = 4
-	// A send buffer of largeSendBuffer bytes, which is usual, takes largeFactor times as much.
+	// A send buffer of at least largeSendBuffer bytes, which is typical, holds largeFactor times as many bytes and
+	// writes.
 	largeSendBuffer = 80 << 10
 	largeFactor     = 4
 )
 
-// unreadBytes is what was written since the client was last known to have read everything. Only the writer uses it.
+// unreadBytes counts the data written since the socket's send buffer was last known to be empty. It is an upper bound
+// on the buffer's contents, and lets a task decide without a system call that a write will not block. Only the writer
+// uses it.
 type unreadBytes struct {
 	bytes, writes int
-	large         bool // the socket had largeSendBuffer then
+	large         bool // the send buffer had at least largeSendBuffer bytes at that time
 }
 
 func (u *unreadBytes) add(bytes int) {
@@ -53,8 +58,9 @@ func (u *unreadBytes) add(bytes int) {
 	u.writes++
 }
 
-// hasRoomFor says whether so many more bytes fit into the socket's buffer, unless the kernel is short of memory. It makes no system call.
-func (u *unreadBytes) hasRoomFor(bytes int) bool {
+// fits reports whether this many more bytes are certain to fit into the send buffer, provided that the kernel is not
+// short of memory.
+func (u *unreadBytes) fits(bytes int) bool {
 	factor := 1
 	if u.large {
 		factor = largeFactor
@@ -62,8 +68,10 @@ func (u *unreadBytes) hasRoomFor(bytes int) bool {
 	return u.writes < factor*inlineWrites && bytes <= factor*inlineBytes-u.bytes
 }
 
-// writesWithoutWaiting says whether the next answer can be written without waiting for the client. It is also true if no answer is ready.
-func (c *conn) writesWithoutWaiting() bool {
+// canWriteWithoutBlocking reports whether the next response can be written without waiting for the client. It also
+// returns true if no response is ready. When the estimate in unreadBytes is used up, it checks whether the send buffer
+// has emptied, and resets the estimate if so.
+func (c *conn) canWriteWithoutBlocking() bool {
 	c.mu.Lock()
 	r := c.head
 	none := c.closed || r == nil || !r.done
@@ -72,17 +80,17 @@ func (c *conn) writesWithoutWaiting() bool {
 		bytes = r.maxSize()
 	}
 	c.mu.Unlock()
-	if none || c.socket.unread.hasRoomFor(bytes) {
+	if none || c.socket.unread.fits(bytes) {
 		return true
 	}
 	if bytes > largeFactor*inlineBytes || !c.socketDrained() {
 		return false
 	}
 	c.socket.unread = unreadBytes{large: sendBufferSize(c.raw) >= largeSendBuffer}
-	return c.socket.unread.hasRoomFor(bytes)
+	return c.socket.unread.fits(bytes)
 }
 
-// maxSize is an upper limit of the size of a response that may not be encoded yet.
+// maxSize returns an upper bound on the size of the response, which may not be encoded yet.
 func (r *request) maxSize() int {
 	if r.chunks != nil || r.resp == nil {
 		return r.size
@@ -90,23 +98,24 @@ func (r *request) maxSize() int {
 	return r.respLimit
 }
 
-// maxEncodedSize is an upper limit of a response's encoded size. It estimates only the responses that other goroutines complete in great
-// numbers, and returns math.MaxInt32 for the rest.
-func maxEncodedSize(resp appender) int {
+// maxEncodedSize returns an upper bound on a response's encoded size. It estimates only the responses that other
+// goroutines complete in large numbers, and returns math.MaxInt32 for all others.
+func maxEncodedSize(resp responseBody) int {
 	switch p := resp.(type) {
 	case *kafkaproto.ProduceResponse:
 		return maxProduceSize(p)
 	case *kmsg.JoinGroupResponse:
 		if len(p.Members) == 0 {
-			return smallGroupAnswer + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.LeaderID) + len(p.MemberID)
+			return groupResponseOverhead + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.LeaderID) + len(p.MemberID)
 		}
 	case *kmsg.SyncGroupResponse:
-		return smallGroupAnswer + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.MemberAssignment)
+		return groupResponseOverhead + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.MemberAssignment)
 	}
 	return math.MaxInt32
 }
 
-// maxProduceSize is maxEncodedSize for Produce. Errors come with messages and leader addresses of any length.
+// maxProduceSize is maxEncodedSize for Produce. A response with errors has no bound, because messages and leader
+// addresses can have any length.
 func maxProduceSize(resp *kafkaproto.ProduceResponse) int {
 	const headerBytes, topicBytes, partitionBytes = 32, 32, 40
 	size := headerBytes
@@ -121,10 +130,12 @@ func maxProduceSize(resp *kafkaproto.ProduceResponse) int {
 	return size
 }
 
-// smallGroupAnswer is more than the size of an answer to JoinGroup or SyncGroup without its texts, members and assignment.
-const smallGroupAnswer = 64
+// groupResponseOverhead is an upper bound on the size of a JoinGroup or SyncGroup response, excluding its strings,
+// members and assignment.
+const groupResponseOverhead = 64
 
-// batchSize is the size with which a response counts towards a batch. One without an estimate counts as small; inline batches have none.
+// batchSize returns the size that a response contributes to a write batch. A response without an estimate counts as
+// small. That is safe, because fitsInlineBatch never accepts one.
 func (r *request) batchSize() int {
 	const small = 128
 	if size := r.maxSize(); size < math.MaxInt32 {
@@ -133,17 +144,17 @@ func (r *request) batchSize() int {
 	return max(r.size, small)
 }
 
-// fitsBatch says whether an answer is added to a batch that has so many bytes already.
+// fitsBatch reports whether the response may join a batch of the given size.
 func (r *request) fitsBatch(bytes int) bool { return bytes < writeBatchBytes }
 
-// fitsInlineBatch is fitsBatch for tasks, which must not wait for the client.
+// fitsInlineBatch is fitsBatch for tasks: the whole batch must fit into the socket's send buffer.
 func (r *request) fitsInlineBatch(bytes int) bool {
-	return r.err == nil && r.conn.socket.unread.hasRoomFor(bytes+r.maxSize())
+	return r.err == nil && r.conn.socket.unread.fits(bytes+r.maxSize())
 }
 
-// writeWhile sends answers in batches for as long as may returns true, and starts a goroutine for the rest. together says whether an
-// answer belongs to a batch that has so many bytes already.
-func (c *conn) writeWhile(may func() bool, together func(r *request, bytes int) bool) {
+// writeWhile is the writer's loop. It sends batches of responses while mayWrite returns true, and otherwise hands the
+// writer role to a new goroutine. fits decides whether a response joins a batch of the given size.
+func (c *conn) writeWhile(mayWrite func() bool, fits func(r *request, bytes int) bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.logPanic(p, "peer", c.remote)
@@ -154,16 +165,16 @@ func (c *conn) writeWhile(may func() bool, together func(r *request, bytes int) 
 	w := responseWriter{c: c}
 	defer w.free()
 	for {
-		if !may() {
+		if !mayWrite() {
 			go c.write()
 			return
 		}
-		batch := c.takeReady(together)
+		batch := c.takeReady(fits)
 		if batch == nil {
 			return
 		}
 		err := w.send(batch)
-		c.sent(batch)
+		c.batchSent(batch)
 		if err != nil {
 			c.close(err)
 			c.stopWriting()
@@ -172,9 +183,9 @@ func (c *conn) writeWhile(may func() bool, together func(r *request, bytes int) 
 	}
 }
 
-// takeReady removes the next batch of answered requests from the queue. If there is none it returns nil, and the caller no longer owns
-// the write side.
-func (c *conn) takeReady(together func(r *request, bytes int) bool) *request {
+// takeReady removes the next batch of completed requests from the head of the queue, and returns it as a linked list.
+// If there is none, it returns nil and the caller is no longer the writer.
+func (c *conn) takeReady(fits func(r *request, bytes int) bool) *request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.head == nil || !c.head.done {
@@ -183,7 +194,7 @@ func (c *conn) takeReady(together func(r *request, bytes int) bool) *request {
 		return nil
 	}
 	first, last, bytes := c.head, c.head, c.head.batchSize()
-	for n := last.next; n != nil && n.done && last.err == nil && together(n, bytes); n = n.next {
+	for n := last.next; n != nil && n.done && last.err == nil && fits(n, bytes); n = n.next {
 		last = n
 		bytes += n.batchSize()
 	}
@@ -192,36 +203,36 @@ func (c *conn) takeReady(together func(r *request, bytes int) bool) *request {
 		c.tail = nil
 	}
 	last.next = nil
-	// These requests count towards the limits of the queue until sent is called.
+	// These requests still count towards the queue limits until batchSent is called.
 	return first
 }
 
-// sent is called when a batch was written, or failed.
-func (c *conn) sent(batch *request) {
+// batchSent reports metrics and frees queue space after a batch has been written, or its write has failed.
+func (c *conn) batchSent(batch *request) {
 	now := c.s.env.Clock.Now()
-	c.active.Store(now.UnixNano())
+	c.lastActive.Store(now.UnixNano())
 	count, pending, bytes := 0, 0, 0
 	for r := batch; r != nil; r = r.next {
 		count++
 		pending += r.size
-		bytes += r.sent
+		bytes += r.bytesOut
 		if event := c.s.events.Request; event != nil {
 			event(RequestEvent{
 				Received: r.received, ClientID: r.header.ClientID, Remote: c.remote, Trace: r.trace, FromFollower: r.fromFollower(),
-				Listener: c.listener, Key: r.api.key, Version: r.header.Version, BytesIn: r.bytesIn, BytesOut: r.sent,
-				Local: r.local(), Handling: r.answered.Sub(r.received), Total: now.Sub(r.received),
+				Listener: c.listener, Key: r.api.key, Version: r.header.Version, BytesIn: r.bytesIn, BytesOut: r.bytesOut,
+				Local: r.localTime(), Handling: r.completedAt.Sub(r.received), Total: now.Sub(r.received),
 			})
 		}
 	}
 	c.s.counters.bytesOut.Add(int64(bytes))
 	c.mu.Lock()
 	c.queued -= count
-	c.pending -= pending
+	c.pendingBytes -= pending
 	c.changed.Broadcast()
 	c.mu.Unlock()
 }
 
-// stopWriting gives up the write side of a connection that was closed.
+// stopWriting gives up the writer role after the connection has been closed.
 func (c *conn) stopWriting() {
 	c.mu.Lock()
 	c.writing = false
@@ -229,7 +240,7 @@ func (c *conn) stopWriting() {
 	c.mu.Unlock()
 }
 
-// discard releases the memory and the reads of an answer that was sent or will not be.
+// discard releases the log reads and the memory charges of a response that has been sent or dropped.
 func (r *request) discard() {
 	if r.onReleased != nil {
 		r.onReleased()
@@ -243,21 +254,23 @@ func (r *request) discard() {
 	r.chunks, r.resp = nil, nil
 }
 
-// responseWriter writes a batch of answers. It collects small ones in buf, which is taken from a pool when it is needed.
+// responseWriter writes batches of responses. It collects small responses and spans in buf, which it takes from a pool
+// on first use.
 type responseWriter struct {
-	c      *conn
-	buf    []byte
-	unsent []kafkaproto.Chunk // the pieces of the current answer that were not sent; nil once the disk was asked for all of them
-	untold env.File           // the last file of which the system could not tell what the page cache has
+	c                *conn
+	buf              []byte
+	unsent           []kafkaproto.Chunk // remaining chunks of the current response; nil once they have been prefetched
+	residencyUnknown env.File           // the last file for which page cache residency could not be determined
 
-	limit   int           // of buf, for the current response
-	plan    *gather.Plan  // spans that have a place in buf but are not read yet; may be nil
-	filled  int           // length of buf before the first of them
-	pool    *responsePool // that buf is charged to
+	limit   int           // maximum size of buf for the current response
+	plan    *gather.Plan  // spans that have space reserved in buf but have not been read yet; may be nil
+	filled  int           // length of buf before the first planned span
+	pool    *responsePool // the pool that buf is charged to
 	charged int
 }
 
-// chargeBuffer counts the buffer towards the pool of r until it is freed.
+// chargeBuffer charges the write buffer to r's response pool until free is called. The smallest buffer size is not
+// charged.
 func (w *responseWriter) chargeBuffer(r *request, bytes int) {
 	if bytes <= max(w.charged, 1<<minBufferBits) {
 		return
@@ -269,11 +282,12 @@ func (w *responseWriter) chargeBuffer(r *request, bytes int) {
 	w.charged = bytes
 }
 
-// cachedAheadBytes is the distance after a cached piece of a file in which other pieces are taken for cached, too, without asking the
-// system. The kernel evicts the oldest pages first, and pages next to each other are about equally old.
+// cachedAheadBytes is the distance after a cached span within which other spans of the file are assumed to be cached
+// too. The kernel evicts the oldest pages first, and adjacent pages have about the same age.
 const cachedAheadBytes = 8 << 20
 
-// notCached says whether a piece that will be sent next is missing from the page cache. It does not ask the system each time.
+// notCached reports whether the next span to be sent is missing from the page cache. It probes only spans outside the
+// cachedAheadBytes window.
 func (w *responseWriter) notCached(span env.Span) bool {
 	last := &w.c.socket.lastCached
 	distance := span.Pos + int64(span.Len) - last.Pos
@@ -287,8 +301,8 @@ func (w *responseWriter) notCached(span env.Span) bool {
 	return false
 }
 
-// prefetchRest is called when a piece of an answer is not in the page cache. It asks the disk for all pieces that were not sent.
-func (w *responseWriter) prefetchRest() {
+// prefetchUnsent starts read-ahead for the remainder of the response, after one of its spans has missed the page cache.
+func (w *responseWriter) prefetchUnsent() {
 	w.c.prefetch(w.unsent)
 	w.unsent = nil
 }
@@ -303,16 +317,18 @@ func (w *responseWriter) free() {
 	}
 }
 
-// send writes a list of answers. If one has an error, the answers before it are written, and the error is returned.
+// send writes a batch of responses, and discards each of them. If one fails, the responses before it are still written,
+// and its error is returned.
 func (w *responseWriter) send(batch *request) error {
-	w.c.sending.Store(w.c.s.env.Clock.Now().UnixNano())
-	defer w.c.sending.Store(0)
+	w.c.sendingSince.Store(w.c.s.env.Clock.Now().UnixNano())
+	defer w.c.sendingSince.Store(0)
 	var failed error
 	for r := batch; r != nil; r = r.next {
 		if failed == nil {
 			failed = w.add(r)
 		}
-		if failed == nil && r.admission.Load() != nil { // the decoded request stays in memory until its batch is sent
+		// The decoded request stays in memory until its batch has been sent, so flush before its admission is released.
+		if failed == nil && r.admission.Load() != nil {
 			failed = w.flush()
 		}
 		r.discard()
@@ -324,12 +340,13 @@ func (w *responseWriter) send(batch *request) error {
 	return failed
 }
 
+// add buffers or writes one response. A request without a response (acks=0) adds nothing.
 func (w *responseWriter) add(r *request) error {
 	switch {
 	case r.err != nil:
 		return r.err
 	case r.chunks != nil:
-		r.sent = r.size
+		r.bytesOut = r.size
 		w.limit = r.responsePool().bufferAllowance(r.size, len(r.chunks))
 		w.chargeBuffer(r, 1<<(minBufferBits+bufferClass(min(r.size, w.limit))))
 		return w.addChunks(r)
@@ -339,20 +356,21 @@ func (w *responseWriter) add(r *request) error {
 	return nil
 }
 
+// addResponse encodes the size prefix, the header and the body into the buffer.
 func (w *responseWriter) addResponse(r *request) error {
 	if w.buf == nil {
 		w.buf = getBuffer(1 << minBufferBits)[:0]
 	}
 	start := len(w.buf)
 	b := append(w.buf, 0, 0, 0, 0)
-	b = kafkaproto.AppendResponseHeader(b, r.header.Key, r.headerFor, r.header.CorrelationID)
+	b = kafkaproto.AppendResponseHeader(b, r.header.Key, r.headerVersion, r.header.CorrelationID)
 	if b = r.resp.AppendTo(b); b == nil {
 		return fmt.Errorf("cannot encode the %s response: a string is longer than %d bytes", r.api.name, math.MaxInt16)
 	}
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	w.buf = b
 	w.chargeBuffer(r, cap(b))
-	r.sent = len(b) - start
+	r.bytesOut = len(b) - start
 	w.c.memory.noteResponse(r)
 	if len(b) >= writeBatchBytes {
 		return w.flush()
@@ -397,7 +415,7 @@ func (w *responseWriter) addChunk(r *request, chunk kafkaproto.Chunk) (err error
 		}
 	case w.c.sendsFile(chunk.Span, r.bulk):
 		if w.unsent != nil && w.notCached(chunk.Span) {
-			w.prefetchRest()
+			w.prefetchUnsent()
 		}
 		w.c.cork(true)
 		if err = w.flush(); err == nil {
@@ -414,14 +432,15 @@ func (w *responseWriter) addChunk(r *request, chunk kafkaproto.Chunk) (err error
 
 // buffer appends b to the buffer.
 func (w *responseWriter) buffer(b []byte) error {
-	if err := w.makeRoom(len(b)); err != nil {
+	if err := w.ensureSpace(len(b)); err != nil {
 		return err
 	}
 	w.buf = append(w.buf, b...)
 	return nil
 }
 
-// bufferSpan copies a span from memory to the buffer, or reserves a place there that readPlanned fills. A large env.Memory is not copied.
+// bufferSpan adds a span to the buffer. It copies a span that is in memory, and reserves space for a file span, which
+// readPlanned fills later. A large env.Memory is written directly.
 func (w *responseWriter) bufferSpan(span env.Span) error {
 	if m, ok := span.File.(*env.Memory); ok && span.Len >= writeBatchBytes {
 		if err := w.flush(); err != nil {
@@ -431,7 +450,7 @@ func (w *responseWriter) bufferSpan(span env.Span) error {
 	}
 	for span.Len > 0 {
 		n := min(span.Len, w.limit)
-		if err := w.makeRoom(n); err != nil {
+		if err := w.ensureSpace(n); err != nil {
 			return err
 		}
 		if inMemory(span) {
@@ -457,7 +476,7 @@ func inMemory(span env.Span) bool {
 	return ok && v.InMemory()
 }
 
-// readPlanned reads the spans that have a place in the buffer.
+// readPlanned reads the file spans for which space is reserved in the buffer.
 func (w *responseWriter) readPlanned() error {
 	if w.plan == nil {
 		return nil
@@ -472,14 +491,14 @@ func (w *responseWriter) readPlanned() error {
 
 // read fills p from the start of a span.
 func (w *responseWriter) read(p []byte, span env.Span) error {
-	if w.unsent != nil && span.File != w.untold {
+	if w.unsent != nil && span.File != w.residencyUnknown {
 		switch n, known := w.c.readCached(span, p); {
 		case n == len(p):
 			return nil
 		case known:
-			w.prefetchRest()
+			w.prefetchUnsent()
 		default:
-			w.untold = span.File
+			w.residencyUnknown = span.File
 		}
 	}
 	if n, err := span.File.ReadAt(p, span.Pos); n < len(p) {
@@ -488,8 +507,8 @@ func (w *responseWriter) read(p []byte, span env.Span) error {
 	return nil
 }
 
-// makeRoom makes sure that n more bytes fit into the buffer. It writes the buffer, or takes a larger one.
-func (w *responseWriter) makeRoom(n int) error {
+// ensureSpace makes space for n more bytes, by flushing the buffer or by replacing it with a larger one.
+func (w *responseWriter) ensureSpace(n int) error {
 	if len(w.buf)+n > w.limit {
 		if err := w.flush(); err != nil {
 			return err
@@ -520,23 +539,23 @@ func (w *responseWriter) flush() error {
 	return err
 }
 
-// write writes b in pieces and notes the progress after each. So the sweeper does not close the connection of a client that reads a large
-// answer slowly.
+// write writes b in chunks of 1 MiB, and records progress after each. This keeps the sweeper from closing the
+// connection of a client that reads a large response slowly.
 func (w *responseWriter) write(b []byte) error {
 	for len(b) > 0 {
-		piece := b[:min(len(b), 1<<20)]
+		chunk := b[:min(len(b), 1<<20)]
 		var err error
 		if w.c.tls != nil {
-			err = certs.Write(w.c.tls, piece)
+			err = certs.Write(w.c.tls, chunk)
 		} else {
-			_, err = w.c.nc.Write(piece)
+			_, err = w.c.nc.Write(chunk)
 		}
 		if err != nil {
 			return peerError(err)
 		}
-		w.c.socket.unread.add(len(piece))
-		b = b[len(piece):]
-		w.c.progress()
+		w.c.socket.unread.add(len(chunk))
+		b = b[len(chunk):]
+		w.c.noteWriteProgress()
 	}
 	return nil
 }
@@ -544,13 +563,13 @@ func (w *responseWriter) write(b []byte) error {
 func (c *conn) sendPipe(pipe *env.Pipe) error {
 	return peerError(pipe.SendTo(c.raw, func(n int) {
 		c.socket.unread.add(n)
-		c.progress()
+		c.noteWriteProgress()
 	}))
 }
 
-func (c *conn) progress() { c.sending.Store(c.s.env.Clock.Now().UnixNano()) }
+func (c *conn) noteWriteProgress() { c.sendingSince.Store(c.s.env.Clock.Now().UnixNano()) }
 
-// peerError returns errPeerClosed if a write failed because the connection ended. That is not worth a warning in the log.
+// peerError returns errPeerClosed, which is not logged as a warning, if a write failed because the connection ended.
 func peerError(err error) error {
 	for _, ended := range []error{net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET, os.ErrDeadlineExceeded} {
 		if errors.Is(err, ended) {

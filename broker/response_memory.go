@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// Estimates of what a response holds.
+	// Estimates of the memory that a response holds, in bytes.
 	spanCost      = 112  // an env.Span and a kafkaproto.Chunk, with spare capacity
 	partitionCost = 1024 // its request, session and response entries, and its log.Read
 	cursorCost    = 2560 // index entries that a log.Cursor has read ahead
 
-	// freeFraction is the part of a pool's free memory that one response may take.
+	// One response may take 1/freeFraction of a pool's free memory.
 	freeFraction = 16
 
 	// Spans in a response, in addition to one for each partition.

@@ -56,7 +56,7 @@ func TestExhaustedPoolStillServesEveryPartition(t *testing.T) {
 	c := b.dial()
 	for total := 0; total < partitions*batches; {
 		before := total
-		for _, p := range ask[*kmsg.FetchResponse](c, req).Topics[0].Partitions {
+		for _, p := range roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions {
 			offset := &req.Topics[p.Partition].Partitions[0].FetchOffset
 			if len(p.RecordBatches) == 0 && *offset < batches {
 				t.Fatalf("partition %d got nothing at offset %d", p.Partition, *offset)
@@ -91,8 +91,8 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	c.start()
 	_, err := client.Write(frameOf(req, 1))
 	must(t, err)
-	testwait.Until(t, "the response is being sent", func() bool { return c.sending.Load() != 0 })
-	c.sending.Add(-int64(stalledResponseTimeout + time.Second))
+	testwait.Until(t, "the response is being sent", func() bool { return c.sendingSince.Load() != 0 })
+	c.sendingSince.Add(-int64(stalledResponseTimeout + time.Second))
 	b.server.sweep()
 	if c.ctx.Err() != nil {
 		t.Fatal("closed although memory is free")

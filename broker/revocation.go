@@ -9,7 +9,7 @@ import (
 )
 
 // credentials are what a connection has authenticated with. The reader sets them and the sweeper checks them, so requests pay nothing for
-// revocation. The expiry of a SASL session is left to conn.gate, because an idle client may still re-authenticate after it (KIP-368).
+// revocation. The expiry of a SASL session is left to conn.authCheckAfter, because an idle client may still re-authenticate after it (KIP-368).
 type credentials struct {
 	certificate atomic.Pointer[security.Login]
 	sasl        atomic.Pointer[security.Login]

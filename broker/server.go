@@ -1,18 +1,3 @@
-// Package broker is the Kafka protocol server of a node. It accepts connections, reads frames, dispatches requests through the API table, and
-// writes responses in request order. Records belong to package partition, and metadata to the quorum.
-//
-// Package node drives it (NewServer, Serve, Drain, Close). Read the API table in apis.go first, then conn.go for a connection's life cycle.
-// Each API key has a file NN_name.go.
-//
-// Subpackages:
-//   - gateway splits a gateway listener's requests among leaders and coordinators, and merges the responses.
-//   - internal/changes describes a request's changes for the audit log.
-//   - internal/clientmetrics keeps the subscriptions to client metrics (KIP-714).
-//   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
-//   - internal/gather reads neighbouring spans of a fetch response with one system call.
-//   - internal/standby decides whether a standby cluster serves, delays, proxies or rejects a request.
-//   - internal/taskpool runs small tasks inline or on workers.
-//   - internal/vectored sends a fetch response from memory with writev.
 package broker
 
 import (
@@ -40,40 +25,44 @@ import (
 	"github.com/streambus/streambus/txns/courier"
 )
 
-// Quorum is what the broker needs of the metadata quorum; controller/quorum has it.
+// Quorum is the broker's view of the metadata quorum. Package controller/quorum implements it.
 type Quorum interface {
-	// Submit returns when the command's result is applied and every watcher on this node has seen it.
+	// Submit sends a command to the active controller. It returns once this node has applied the result and notified
+	// its metadata watchers.
 	Submit(ctx context.Context, c controller.Command) (any, error)
-	// Image is the newest committed metadata; never changed after it was handed out.
+	// Image returns an immutable snapshot of the latest committed metadata.
 	Image() *controller.Image
-	// Leader is the active controller as far as this node knows.
+	// Leader returns the active controller, as far as this node knows.
 	Leader() (id, epoch int32, ok bool)
-	// Describe tells how the quorum stands; NOT_LEADER_OR_FOLLOWER where this node is not the active controller.
+	// Describe returns the state of the quorum, or NOT_LEADER_OR_FOLLOWER if this node is not the active controller.
 	Describe() (controller.QuorumState, error)
 }
 
-// Coordinators takes inputs to the machines of a coordinators' topic: those of package groups, or of package txns. shard.Host is one.
-// done is called once, from any goroutine, and must neither block nor ask again.
+// Coordinators routes inputs to the group or transaction coordinators. Each partition of the coordinators' internal
+// topic has one state machine, from package groups or txns. shard.Host implements the interface.
+//
+// Each done callback is called once, on any goroutine. It must neither block nor submit another input.
 type Coordinators interface {
-	// Submit asks the machine of one partition of the topic.
+	// Submit passes an input to the coordinator of one partition of the internal topic.
 	Submit(partition int32, input any, done func(value any, err error))
-	// SubmitInTransaction is Submit for records that are to be part of a producer's transaction.
+	// SubmitInTransaction is like Submit, but the resulting records become part of a producer's transaction.
 	SubmitInTransaction(partition int32, txn partition.VerifyRequest, input any, done func(value any, err error))
-	// Each asks the machines of all partitions that this node leads.
+	// Each passes an input to the coordinators of all partitions that this node leads.
 	Each(input any, done func(values []any, err error))
-	// Partitions is how many partitions the topic has; not ok while it does not exist.
+	// Partitions returns the partition count of the internal topic. ok is false until the topic exists.
 	Partitions() (n int32, ok bool)
 }
 
-// Liveness knows of brokers that have died.
+// Liveness reports broker failures, so that Metadata responses do not direct clients to a dead leader.
 type Liveness interface {
-	// AwaitFencing returns when the metadata names no leader that this node can tell to be dead, within a bounded time.
+	// AwaitFencing waits, for a bounded time, until the metadata names no leader that this node knows to be dead.
 	AwaitFencing(ctx context.Context)
-	// JustDied returns whether Metadata names a broker although it is fenced.
+	// JustDied reports whether a fenced broker failed so recently that Metadata responses still list it.
 	JustDied(id int32) bool
 }
 
-// Options is what a Server is made of. All but Events must be set.
+// Options has the dependencies and settings of a Server. Events is optional, as are the fields that document a nil or
+// zero value.
 type Options struct {
 	Env        env.Env
 	Config     *config.Config
@@ -82,52 +71,58 @@ type Options struct {
 	Quorum     Quorum
 	Partitions *partition.Manager
 	Groups     Coordinators
-	// Transactions are the coordinators of transactions, and Courier is what they and partitions ask each other.
+	// Transactions are the transaction coordinators. Courier carries the requests between them and partition leaders:
+	// transaction markers in one direction, and partition verifications in the other.
 	Transactions Coordinators
 	Courier      *courier.Courier
-	// ShareState asks the coordinators of what share groups have done, and Deliveries give them the records of partitions that this node leads.
+	// ShareState is the client of the share coordinators, which store the state of share groups. Deliveries tracks the
+	// records that share group members acquire from the partitions that this node leads.
 	ShareState *persister.Persister
 	Deliveries *leader.Leader
 	Events     Events
 	Logger     *slog.Logger
-	// Links answers requests about links. It may be nil where the metadata has none.
+	// Links serves requests about cluster links. It may be nil if the metadata has no links.
 	Links Links
-	// Health answers health requests. It may be nil.
+	// Health serves health requests. It may be nil.
 	Health healthMonitor
 	// ReplicaCheck serves the replica consistency check. It may be nil.
 	ReplicaCheck replicaCheck
 	// IcebergStatus serves `streambus iceberg status`. It may be nil.
 	IcebergStatus icebergStatus
-	// Liveness is asked before the metadata is told. nil: there are no other brokers.
+	// Liveness is consulted before each Metadata response. It is nil if there are no other brokers.
 	Liveness Liveness
-	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
-	// producer is told that a partition is not led here, and before Metadata says that a topic does not exist. nil: this node alone decides.
+	// CatchUp waits, for a bounded time, until this node has applied all metadata that was committed before the call.
+	// The broker calls it before it reports to a producer that it does not lead a partition, and before Metadata
+	// reports that a topic does not exist. It is nil if this node is the only controller.
 	CatchUp func(ctx context.Context)
-	// ImportBack answers the questions of `streambus import back`. May be nil.
-	ImportBack func(question []byte) ([]byte, error)
+	// ImportBack serves the requests of `streambus import back`. It may be nil.
+	ImportBack func(request []byte) ([]byte, error)
 	// ForkTimeline serves `streambus cluster timeline`. It may be nil.
 	ForkTimeline func(request []byte) ([]byte, error)
-	// Listeners are the options of listeners by their names. Those that are missing are PLAINTEXT.
+	// Listeners maps listener names to their options. A listener without an entry uses PLAINTEXT.
 	Listeners map[string]*ListenerOptions
-	// NodeLogin is how other brokers authenticate, on every listener that is not ClientsOnly. nil: they don't.
+	// NodeLogin is the SASL mechanism with which other brokers authenticate, on every listener that is not ClientsOnly.
+	// If it is nil, brokers do not authenticate.
 	NodeLogin *LoginMechanism
 	// CheckScram returns an error if NodeLogin depends on a SCRAM credential that a client wants to replace, or to remove if next is nil. May be nil.
 	CheckScram func(user controller.ScramUser, next *security.ScramCredential) error
-	// AnyoneMayBeANode: requests that only nodes send are taken from clients, too, although there is a NodeLogin.
+	// AnyoneMayBeANode makes the broker accept inter-broker requests from ordinary clients too, even though NodeLogin
+	// is set.
 	AnyoneMayBeANode bool
-	// Audit is told who logs in, is refused, and changes what. nil: nobody is.
+	// Audit records authentications, denied operations and changes. It may be nil.
 	Audit *audit.Log
-	// CheckListeners returns an error if the listeners of this broker could not work with another configuration. nil: they can with any.
+	// CheckListeners returns an error if this broker's listeners would not work with a proposed configuration. If it is
+	// nil, there is no such check.
 	CheckListeners func(next *config.Config) error
 	// MemoryBytes is the node's memory budget, of which requests, responses and connections get shares. Zero selects 2 GiB.
 	MemoryBytes int64
 	// Schemas validates the schema ids of produced records. Nil if the schema registry is off.
 	Schemas topicconfig.Validator
-	// authorizer is for tests. nil: what the configuration says.
+	// authorizer replaces the configured authorizer in tests.
 	authorizer authorizer
 }
 
-// Server answers Kafka requests on any number of listeners.
+// Server serves the Kafka protocol on any number of listeners.
 type Server struct {
 	env        env.Env
 	config     *config.Config
@@ -140,38 +135,40 @@ type Server struct {
 	events     Events
 	log        *slog.Logger
 	liveness   Liveness
-	authorizer authorizer // nil: everybody may do everything
-	node       nodeCalls
-	links      Links // where a standby sends its clients
+	authorizer authorizer // nil if authorization is disabled
+	node       nodeHooks
+	links      Links // reaches the active cluster while this one is a standby
 
-	listenerOptions        map[string]*ListenerOptions
-	nodeCredential         nodeCredential
-	onlyNodesAct           bool // requests that only nodes send need the nodeCredential
-	audit                  *audit.Log
-	checkListeners         func(next *config.Config) error
-	unauthenticatedClients unauthenticatedClients
+	listenerOptions map[string]*ListenerOptions
+	nodeCredential  nodeCredential
+	requireNodeAuth bool // inter-broker requests require the nodeCredential
+	audit           *audit.Log
+	checkListeners  func(next *config.Config) error
+	logLimiter      logLimiter
 
-	quotas        *quotaUse
+	quotas        *quotaUsage
 	limits        limits
 	table         [maxAPIKey + 1]*api
 	memory        memoryPools
 	sessions      sessionCache
-	sharing       sharing
+	sharing       shareServer
 	producerIDs   producerIDs
 	clientMetrics *clientmetrics.Manager
 	creations     internalCreations
 	tasks         taskpool.Pool
-	crowd         taskpool.Pool // writes the responses that end a rebalance, so that acknowledgements do not queue behind thousands of them
-	requestRate   taskpool.Rate
-	counters      counters
+	// rebalanceTasks writes JoinGroup and SyncGroup responses. A rebalance can complete thousands at once, and produce
+	// responses must not queue behind them in tasks.
+	rebalanceTasks taskpool.Pool
+	requestRate    taskpool.Rate
+	counters       counters
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	connections
 }
 
-// nodeCalls are the functions of Options by which a server asks its node.
-type nodeCalls struct {
+// nodeHooks are the callbacks into the node, taken from Options.
+type nodeHooks struct {
 	clusterID    func() string
 	catchUp      func(context.Context)
 	importBack   func([]byte) ([]byte, error)
@@ -184,72 +181,73 @@ type nodeCalls struct {
 	eviction      *gatewayEviction
 }
 
-// counters are totals since the start.
+// counters are totals since the server started.
 type counters struct{ requests, bytesIn, bytesOut atomic.Int64 }
 
-// connections are the listeners and connections that a server has open.
+// connections tracks a server's open listeners and connections.
 type connections struct {
 	mu          sync.Mutex
-	listeners   map[net.Listener]string // their names
+	listeners   map[net.Listener]string // values are listener names
 	conns       map[*conn]struct{}
 	perIP       map[string]int
 	perListener map[string]int
-	rate        connectionRate // of all listeners for clients
-	emptied     chan struct{}  // closed when draining and the last connection has gone
+	rate        connectionRate // shared by all client listeners
+	emptied     chan struct{}  // closed when the last connection ends during a drain
 	draining    bool
 	closed      bool
 	sweeper     env.Timer
 	running     sync.WaitGroup // accept loops and connections
 }
 
-// limits are the bounds that the configuration sets, read once. Those on connections can change and are read for each.
+// limits are the static limits from the configuration. Connection limits are dynamic, and are read for each new
+// connection (connection_limits.go).
 type limits struct {
-	connections    int           // that fit into the memory budget
-	frameBytes     int32         // socket.request.max.bytes
-	heldBytes      int64         // queued.max.request.bytes, over all connections
-	idle           time.Duration // connections.max.idle.ms
-	fetchBytes     int           // fetch.max.bytes
-	maxParkTime    time.Duration // a small part of replica.lag.time.max.ms; see fetch_parking.go
-	readsByRack    bool          // replica.selector.class
-	fetchSessions  int           // max.incremental.fetch.session.cache.slots
-	telemetryBytes int           // telemetry.max.bytes
-	traced         uint64        // trace.sample.ratio, as chosen needs it
+	connections        int           // the number that fits into the memory budget
+	frameBytes         int32         // socket.request.max.bytes
+	queuedRequestBytes int64         // queued.max.request.bytes, over all connections
+	idle               time.Duration // connections.max.idle.ms
+	fetchBytes         int           // fetch.max.bytes
+	maxParkTime        time.Duration // a fraction of replica.lag.time.max.ms; see fetch_parking.go
+	readsByRack        bool          // replica.selector.class
+	fetchSessions      int           // max.incremental.fetch.session.cache.slots
+	telemetryBytes     int           // telemetry.max.bytes
+	traceThreshold     uint64        // trace.sample.ratio, scaled for isSampled
 }
 
 func readLimits(c *config.Config, budget resources.Memory) limits {
 	l := limits{
-		connections:    budget.Connections(),
-		frameBytes:     int32(c.Int64("socket.request.max.bytes")),
-		heldBytes:      c.Int64("queued.max.request.bytes"),
-		idle:           c.Duration("connections.max.idle.ms"),
-		fetchBytes:     int(c.Int64("fetch.max.bytes")),
-		maxParkTime:    min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
-		readsByRack:    config.ReadsByRack(c),
-		fetchSessions:  int(c.Int64("max.incremental.fetch.session.cache.slots")),
-		telemetryBytes: c.Int("telemetry.max.bytes"),
-		traced:         tracedShare(c.Float("trace.sample.ratio")),
+		connections:        budget.Connections(),
+		frameBytes:         int32(c.Int64("socket.request.max.bytes")),
+		queuedRequestBytes: c.Int64("queued.max.request.bytes"),
+		idle:               c.Duration("connections.max.idle.ms"),
+		fetchBytes:         int(c.Int64("fetch.max.bytes")),
+		maxParkTime:        min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
+		readsByRack:        config.ReadsByRack(c),
+		fetchSessions:      int(c.Int64("max.incremental.fetch.session.cache.slots")),
+		telemetryBytes:     c.Int("telemetry.max.bytes"),
+		traceThreshold:     traceThreshold(c.Float("trace.sample.ratio")),
 	}
-	if l.heldBytes <= 0 {
-		l.heldBytes = budget.Requests()
+	if l.queuedRequestBytes <= 0 {
+		l.queuedRequestBytes = budget.Requests()
 	}
 	return l
 }
 
-// NewServer makes a server that listens nowhere yet.
+// NewServer returns a server without listeners. Call Serve to add one.
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, newGatewayEviction(o.Health)}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, newGatewayEviction(o.Health)}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		links:           o.Links,
 		listenerOptions: o.Listeners,
 		nodeCredential:  nodeCredential{o.NodeLogin, o.CheckScram},
-		onlyNodesAct:    o.NodeLogin != nil && !o.AnyoneMayBeANode,
+		requireNodeAuth: o.NodeLogin != nil && !o.AnyoneMayBeANode,
 		audit:           o.Audit,
 		checkListeners:  o.CheckListeners,
-		quotas:          newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
+		quotas:          newQuotaUsage(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:          readLimits(o.Config, budget),
-		crowd:           taskpool.Pool{Background: true},
+		rebalanceTasks:  taskpool.Pool{Background: true},
 		clientMetrics:   clientmetrics.NewManager(),
 		connections: connections{
 			listeners:   map[net.Listener]string{},
@@ -259,7 +257,7 @@ func NewServer(o Options) *Server {
 			emptied:     make(chan struct{}),
 		},
 	}
-	s.sharing = sharing{Server: s, state: o.ShareState, deliveries: o.Deliveries}
+	s.sharing = shareServer{Server: s, state: o.ShareState, deliveries: o.Deliveries}
 	if s.authorizer == nil {
 		s.authorizer = newAuthorizer(o.Config, o.Quorum)
 	}
@@ -278,8 +276,9 @@ func NewServer(o Options) *Server {
 	return s
 }
 
-// Drain stops accepting, lets every request that has been read get its answer, wakes the fetches that wait, and closes
-// the connections. When ctx ends first, it closes what is left and returns ctx's error.
+// Drain shuts the server down gracefully. It stops accepting connections, completes delayed fetches, sends the response
+// to every request that has been read, and closes the connections. If ctx ends first, it closes the remaining
+// connections and returns ctx's error.
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	if s.draining || s.closed {
@@ -311,11 +310,12 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// Linger serves on until no request has come for the time of quiet, for most at most, or until ctx ends.
-func (s *Server) Linger(ctx context.Context, quiet, most time.Duration) {
+// Linger blocks, while the server keeps serving, until no request has arrived for the idle period, maxWait has passed,
+// or ctx ends.
+func (s *Server) Linger(ctx context.Context, idle, maxWait time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	end := s.env.Clock.AfterFunc(most, cancel)
+	end := s.env.Clock.AfterFunc(maxWait, cancel)
 	defer end.Stop()
 	for last := int64(-1); ; {
 		now := s.counters.requests.Load()
@@ -323,7 +323,7 @@ func (s *Server) Linger(ctx context.Context, quiet, most time.Duration) {
 			return
 		}
 		last = now
-		t := s.env.Clock.NewTimer(quiet)
+		t := s.env.Clock.NewTimer(idle)
 		select {
 		case <-t.C():
 		case <-ctx.Done():
@@ -333,7 +333,7 @@ func (s *Server) Linger(ctx context.Context, quiet, most time.Duration) {
 	}
 }
 
-// Close ends every listener and connection at once and waits for their goroutines.
+// Close closes all listeners and connections immediately, and waits for their goroutines.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -354,12 +354,12 @@ func (s *Server) Close() {
 	}
 	s.running.Wait()
 	s.tasks.Close()
-	s.crowd.Close()
+	s.rebalanceTasks.Close()
 }
 
 var errServerClosed = errors.New("the broker is shutting down")
 
-// Stats is a snapshot of what the server holds, for metrics and tests.
+// Stats is a snapshot of the server's resource usage and counters, for metrics and tests.
 type Stats struct {
 	Connections     int
 	HeldBytes       int64 // request frames being read or handled
@@ -371,7 +371,7 @@ type Stats struct {
 	BytesOut        int64
 }
 
-// Stats counts what is held right now.
+// Stats returns the current values.
 func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	n := len(s.conns)

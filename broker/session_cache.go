@@ -10,34 +10,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Session ids and epochs with a meaning of their own.
+// Reserved session ids and epochs.
 const (
 	noSession    int32 = 0
-	initialEpoch int32 = 0  // a full fetch that asks for a new session
-	finalEpoch   int32 = -1 // a full fetch without a session; ends the session that it names
+	initialEpoch int32 = 0  // a full fetch that requests a new session
+	finalEpoch   int32 = -1 // a sessionless full fetch, which also closes the session that it names
 )
 
-// sessionCache holds the sessions of all clients. If it is full, a new session replaces the one that was unused for the longest time, if
-// that is more than sessionIdle. Otherwise it replaces a less valuable one that is at least sessionIdle old: a client's for a broker's, or
-// a smaller one for a larger one. If there is none, the client gets no session. A principal with more than half of the slots
-// yields them to others at once, and each principal's sessions have a memory quota.
+// sessionCache holds the fetch sessions of all clients. When it is full, a new session evicts the first of these that
+// exists:
+//
+//  1. The least recently used session, if it has been idle for more than sessionIdle.
+//  2. The least recently used session of another principal that holds more than half of the slots.
+//  3. The least valuable session that is at least sessionIdle old, if the new one is more valuable. A follower's
+//     session outranks a consumer's, and otherwise the one with more partitions wins.
+//
+// If there is none, the client gets no session and keeps sending full fetches. Each principal's sessions also have a
+// memory quota.
 type sessionCache struct {
 	max  int
 	rand env.Rand
 
 	evicted  atomic.Uint64
-	mu       sync.RWMutex // fetches of existing sessions share it
+	mu       sync.RWMutex // incremental fetches take only the read lock
 	sessions map[int32]*fetchSession
-	slots    fairshare.Slots // of clients
+	slots    fairshare.Slots // counts unprivileged sessions by principal
 	expired  time.Time       // when idle sessions were last removed
 
-	// A client without a session asks for one in every fetch. So after a scan that evicted nothing, sessions that are no more valuable
-	// are rejected without a scan for rescanInterval.
+	// A client without a session requests one with every fetch. So after a scan that evicted nothing, sessions that are
+	// no more valuable than the rejected one are rejected without a scan, for rescanInterval.
 	rejected      sessionValue
 	rejectedUntil time.Time
 }
 
-// sessionIdle is how long a session can't be replaced (Kafka's min.incremental.fetch.session.eviction.ms).
+// sessionIdle is how long a session is protected from eviction (Kafka's min.incremental.fetch.session.eviction.ms).
 const sessionIdle = 2 * time.Minute
 
 const rescanInterval = time.Second
@@ -54,7 +60,7 @@ func (c *sessionCache) size() int {
 	return len(c.sessions)
 }
 
-// drop ends a session.
+// drop removes a session, if it exists.
 func (c *sessionCache) drop(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,9 +78,9 @@ func (c *sessionCache) remove(s *fetchSession) {
 	s.parking.close()
 }
 
-// beginFetch finds the session that an incremental fetch names, checks and raises its epoch, and makes f its current fetch. The previous
-// fetch of the session may still wait, if the client pipelines or has lost its connection. It is returned, too, and the caller must end it
-// before it uses the session.
+// beginFetch looks up the session of an incremental fetch, validates and increments its epoch, and makes f its current
+// fetch. The previous fetch may still be waiting, if the client pipelines or has reconnected. In that case it is
+// returned too, and the caller must complete it before using the session.
 func (c *sessionCache) beginFetch(id, epoch int32, byTopicID bool, now time.Time, f *fetch) (s *fetchSession, previous *fetch, err error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -95,7 +101,8 @@ func (c *sessionCache) beginFetch(id, epoch int32, byTopicID bool, now time.Time
 	return s, previous, nil
 }
 
-// endFetch is called when a fetch does not use its session any more. It ends a session that has outgrown its quota.
+// endFetch is called when a fetch has finished using its session. It drops a session that has outgrown its memory
+// quota.
 func (c *sessionCache) endFetch(s *fetchSession, f *fetch) {
 	if !c.resize(s, f) {
 		c.drop(s.id)
@@ -114,8 +121,8 @@ func (c *sessionCache) resize(s *fetchSession, f *fetch) (fits bool) {
 	return c.sessions[s.id] != s || s.charge.Resize(s.footprint.bytes())
 }
 
-// add adds a new session if there is room, and sets its id and epoch. If there is none, the id stays 0, which tells the client that it has
-// no session.
+// add caches a new session if possible, and assigns its id and epoch. Otherwise the id stays 0, which indicates to the
+// client that it has no session.
 func (c *sessionCache) add(s *fetchSession, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,7 +131,7 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 		return
 	}
 	if !s.charge.Resize(s.footprint.bytes()) {
-		c.expire(now) // for the client's next attempt
+		c.expire(now) // frees quota for the client's next attempt
 		return
 	}
 	if len(c.sessions) >= c.max && !c.evict(s, now) {
@@ -155,7 +162,7 @@ func (c *sessionCache) expire(now time.Time) {
 	}
 }
 
-// evict removes a session to make room for s. It returns false if none may be removed.
+// evict removes one session to free a slot for s. It returns false if no session may be evicted.
 func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 	dominant := c.slots.Dominant(s.charge.Holder(), c.max)
 	if dominant == nil && now.Before(c.rejectedUntil) && !c.rejected.less(s.value()) {

@@ -12,12 +12,17 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Fetch sessions (KIP-227): the broker remembers which partitions a client fetches and what the last responses said of them. So a request
-// names only the partitions whose position has changed, and a response only those with something new.
+// Fetch sessions (KIP-227). The broker remembers which partitions a client fetches, and which offsets it last sent for
+// them. An incremental request then lists only the partitions whose fetch position has changed, and its response only
+// those with records or other changes.
+//
+// A session is reused across requests, and holds the working state of the current fetch as well. session_cache.go
+// validates session epochs and evicts sessions. fetch_parking.go keeps the cost of a fetch independent of the number of
+// idle partitions.
 
-// sessionKey names a partition as the client does: by topic id (Fetch from version 13 on) or by topic name. byID says which, because a
-// client may also send an id of zeros.
-type sessionKey struct {
+// partitionKey identifies a partition as the client does, by topic id or by topic name. byID specifies which, because a
+// client may also send an all-zero id.
+type partitionKey struct {
 	byID      bool
 	id        kafkaproto.TopicID
 	name      string
@@ -26,38 +31,39 @@ type sessionKey struct {
 
 // sessionPartition is one partition of a session.
 type sessionPartition struct {
-	key        sessionKey
+	key        partitionKey
 	prev, next *sessionPartition
 
-	// What the client's last request for the partition said.
-	offset        kafkaproto.Offset
-	maxBytes      int
-	currentEpoch  kafkaproto.LeaderEpoch
-	lastEpoch     kafkaproto.LeaderEpoch
-	report        kafkaproto.FollowerReport
-	gotCorrupt    bool              // what a follower received at offset had a wrong CRC; cleared when it was reported
-	followerStart kafkaproto.Offset // a follower's log start offset
-	offer         replication.Offer
-	knownHigh     kafkaproto.Offset // a higher high watermark ends a follower's wait (KIP-1166); answers raise it
+	// Values from the last request that listed the partition.
+	offset             kafkaproto.Offset
+	maxBytes           int
+	currentEpoch       kafkaproto.LeaderEpoch
+	lastEpoch          kafkaproto.LeaderEpoch
+	report             kafkaproto.FollowerReport
+	gotCorrupt         bool              // the follower received a CRC mismatch at offset; cleared once the partition is notified
+	followerStart      kafkaproto.Offset // a follower's log start offset
+	offer              replication.Offer
+	knownHighWatermark kafkaproto.Offset // a high watermark above this ends a follower's wait (KIP-1166); responses raise it
 
-	// What the last response said. -1 if there was none or it was an error: the next response then names the partition again.
+	// Values from the last response. They are -1 before the first response and after an error, which forces the
+	// partition into the next response.
 	sentHighWatermark kafkaproto.Offset
 	sentLogStart      kafkaproto.Offset
 	sentTieredEnd     kafkaproto.Offset
 
 	part           *partition.Partition // nil if it must be looked up
-	foundIn        uint32               // fetchSession.images when it was
+	resolvedIn     uint32               // value of fetchSession.imageChanges at that lookup
 	cursor         log.Cursor
 	result         partition.ReadResult // of the current fetch
-	unknownAtFirst bool                 // the partition was unknown when the current fetch came; see isUnknown
-	lastNamed      uint32               // fetchSession.fullFetches when a request named it last
-	waitedIn       uint32               // fetchSession.waits when a fetch waited for it last
-	watch          *watch               // nil: it has no waiter of its own (fetch_parking.go)
-	parked         bool                 // it is not in the list
-	due            bool                 // the follower has waited long enough for what no response has told it
+	unknownAtFirst bool                 // the partition was unknown when the current fetch arrived; see isUnknown
+	lastRequested  uint32               // value of fetchSession.fullFetches when a request last listed it
+	waitedIn       uint32               // value of fetchSession.waits when a fetch last registered its waiter
+	watch          *watch               // may be nil; see fetch_parking.go
+	parked         bool                 // it is not in the session's list
+	updateDue      bool                 // a deferred offset update must now be sent to the follower
 }
 
-// dropResult releases what was read and is not sent.
+// dropResult releases a read result that is not going to be sent.
 func (p *sessionPartition) dropResult() {
 	if p.result.Read != nil {
 		p.result.Read.Release()
@@ -65,36 +71,39 @@ func (p *sessionPartition) dropResult() {
 	p.result = partition.ReadResult{}
 }
 
-// forgetSent makes the next response name the partition again. A follower may ask for another offset of a partition before the response to its
-// last request has come. It then ignores what that answer says of the partition, so the broker must say it again.
+// forgetSent forces the partition into the next response. A follower may request a different offset before the response
+// to its previous request has arrived. It then ignores that response's entry for the partition, so the broker must send
+// the offsets again.
 func (p *sessionPartition) forgetSent() {
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = kafkaproto.NoOffset, kafkaproto.NoOffset, kafkaproto.NoOffset
 }
 
-// fetchSession is a list of partitions in the order in which they are read. Partitions with records in a response move to the end of the
-// list. So every partition gets its turn, even if each response is full after a few of them. Parked partitions are not in the list.
+// fetchSession is a list of partitions, in the order in which they are read. A partition that returns records moves to
+// the end of the list, so that none starves when the first few fill each response. Parked partitions are in the map but
+// not in the list.
 //
-// The partitions belong to the current fetch. There is only one: sessionCache.beginFetch returns the previous one, and the caller ends it.
+// The partitions belong to the session's current fetch, and are guarded by that fetch's mutex. There is only one at a
+// time: sessionCache.beginFetch returns the previous fetch, and the caller completes it first.
 //
-// A fetch without a session uses a fetchSession, too, which is not in the cache; see takeSessionless.
+// A sessionless fetch also uses a fetchSession, which is not in the cache; see takeSessionless.
 type fetchSession struct {
-	id          int32 // 0: not in the cache
-	byTopicID   bool
-	follower    bool
-	privileged  bool                       // a follower with the right to replicate
-	contact     *partition.FollowerSession // nil unless it is privileged
-	partitions  map[sessionKey]*sessionPartition
-	first       *sessionPartition
-	last        *sessionPartition
-	image       *controller.Image // the metadata of the last round of reads
-	images      uint32            // counts its changes
-	fullFetches uint32            // counts the requests that named all partitions
-	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
-	waits       uint32            // counts the fetches that have waited
-	backlogged  int               // partitions whose last read reached its limit of spans
-	sentRecords bool              // the last response had records
-	parking     parking
-	footprint   footprint
+	id              int32 // 0 if the session is not in the cache
+	byTopicID       bool
+	follower        bool
+	privileged      bool                       // a follower that has CLUSTER_ACTION
+	followerSession *partition.FollowerSession // evidence that the follower still follows this leader; nil unless privileged
+	partitions      map[partitionKey]*sessionPartition
+	first           *sessionPartition
+	last            *sessionPartition
+	image           *controller.Image // the metadata used by the last pass of reads
+	imageChanges    uint32            // counts the changes of image
+	fullFetches     uint32            // counts the full fetch requests
+	loan            log.Loan          // files that sockets may still read for responses to a follower; see fetch.lend
+	waits           uint32            // counts the fetches that have waited
+	backlogged      int               // partitions whose last read reached its limit of spans
+	sentRecords     bool              // the last response had records
+	parking         parking
+	footprint       footprint
 
 	// Guarded by sessionCache.mu, or by its read lock together with mu.
 	mu       sync.Mutex
@@ -107,20 +116,20 @@ type fetchSession struct {
 }
 
 func newFetchSession(byTopicID, follower bool) *fetchSession {
-	return &fetchSession{byTopicID: byTopicID, follower: follower, partitions: map[sessionKey]*sessionPartition{}}
+	return &fetchSession{byTopicID: byTopicID, follower: follower, partitions: map[partitionKey]*sessionPartition{}}
 }
 
-func (f *fetchSession) key(id kafkaproto.TopicID, name string, partition int32) sessionKey {
-	return sessionKey{byID: f.byTopicID, id: id, name: name, partition: partition}
+func (f *fetchSession) key(id kafkaproto.TopicID, name string, partition int32) partitionKey {
+	return partitionKey{byID: f.byTopicID, id: id, name: name, partition: partition}
 }
 
-// put returns the partition with this key, which it adds if it is missing.
-func (f *fetchSession) put(key sessionKey) *sessionPartition {
+// put returns the partition with this key. It adds the partition if it is missing, and unparks it otherwise.
+func (f *fetchSession) put(key partitionKey) *sessionPartition {
 	if p := f.partitions[key]; p != nil {
 		f.unpark(p)
 		return p
 	}
-	p := &sessionPartition{key: key, knownHigh: kafkaproto.AnyHighWatermark}
+	p := &sessionPartition{key: key, knownHighWatermark: kafkaproto.AnyHighWatermark}
 	p.forgetSent()
 	f.partitions[key] = p
 	f.footprint.add(key, len(f.partitions))
@@ -128,11 +137,11 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	return p
 }
 
-func (f *fetchSession) remove(key sessionKey) {
+func (f *fetchSession) remove(key partitionKey) {
 	if p := f.partitions[key]; p != nil {
 		delete(f.partitions, key)
 		f.footprint.remove(key)
-		f.contact.Forget(p.part)
+		f.followerSession.Forget(p.part)
 		p.endWatch()
 		f.unpark(p)
 		f.unlink(p)
@@ -166,8 +175,8 @@ func (f *fetchSession) unlink(p *sessionPartition) {
 // maxSessionlessPartitions limits the partitions that a connection keeps between fetches without a session.
 const maxSessionlessPartitions = 1000
 
-// takeSessionless returns the fetchSession of the connection's last fetch without a session, nil if there is none. Most such fetches name
-// the same partitions as the one before and go on where it ended, so what is known of the partitions saves looking them up again.
+// takeSessionless returns the state of the connection's last sessionless fetch, or nil. Most such fetches list the same
+// partitions as the previous one and continue where it ended, so reusing the state saves the lookups.
 func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 	s := c.sessionless.Swap(nil)
 	if s == nil || s.byTopicID != byTopicID || s.follower != follower {
@@ -177,7 +186,8 @@ func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 	return s
 }
 
-// storeSessionless stores the fetchSession of a fetch without a session for the next one. The caller must not use it any more.
+// storeSessionless saves the state of a sessionless fetch for the connection's next one. The caller must not use s
+// afterwards.
 func (c *conn) storeSessionless(s *fetchSession) {
 	if len(s.partitions) > maxSessionlessPartitions || !s.charge.Resize(s.footprint.bytes()) {
 		s.release()
@@ -189,7 +199,7 @@ func (c *conn) storeSessionless(s *fetchSession) {
 	}
 }
 
-// release ends the charge of a session that is no longer kept. f may be nil.
+// release returns the memory charge of a discarded session. f may be nil.
 func (f *fetchSession) release() {
 	if f != nil {
 		f.charge.Release()
@@ -199,17 +209,17 @@ func (f *fetchSession) release() {
 // footprint estimates the memory of a fetch or share session.
 type footprint struct {
 	entries int64 // bytes of the current partitions
-	peak    int   // the most partitions that it has had: a map does not shrink
+	peak    int   // highest partition count so far, because a map never shrinks
 }
 
 const sessionEntryCost, sessionSlotCost = 512, 96
 
-func (f *footprint) add(key sessionKey, partitions int) {
+func (f *footprint) add(key partitionKey, partitions int) {
 	f.entries += sessionEntryCost + int64(len(key.name))
 	f.peak = max(f.peak, partitions)
 }
 
-func (f *footprint) remove(key sessionKey) { f.entries -= sessionEntryCost + int64(len(key.name)) }
+func (f *footprint) remove(key partitionKey) { f.entries -= sessionEntryCost + int64(len(key.name)) }
 
 func (f *footprint) bytes() int64 { return f.entries + int64(f.peak)*sessionSlotCost }
 

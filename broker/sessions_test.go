@@ -17,7 +17,7 @@ func cacheOf(max int) (*sessionCache, func(at time.Time, follower bool, size int
 		s := newFetchSession(true, follower)
 		s.privileged = follower
 		for i := range size {
-			s.put(sessionKey{name: "t", partition: int32(i)})
+			s.put(partitionKey{name: "t", partition: int32(i)})
 		}
 		c.add(s, at)
 		return s
@@ -78,7 +78,7 @@ func TestAFetchLearnsOfTheOneBeforeItInTheSession(t *testing.T) {
 	}
 }
 
-func TestAFullCacheRefusesUntilSomethingMayGo(t *testing.T) {
+func TestFullSessionCacheRejectsUntilEvictable(t *testing.T) {
 	c, add := cacheOf(2)
 	first, second := add(sessionTime, false, 5), add(sessionTime.Add(time.Second), false, 3)
 	if s := add(sessionTime.Add(time.Minute), false, 100); s.id != noSession {
@@ -105,7 +105,7 @@ func TestAFullCacheRefusesUntilSomethingMayGo(t *testing.T) {
 	}
 }
 
-func TestABrokersSessionTakesTheClientsPlace(t *testing.T) {
+func TestFollowerSessionEvictsConsumerSession(t *testing.T) {
 	c, add := cacheOf(1)
 	client := add(sessionTime, false, 100)
 	now := sessionTime.Add(sessionIdle)
@@ -132,7 +132,7 @@ func TestNoSessionsAreKeptWhereTheCacheIsOff(t *testing.T) {
 
 func TestPartitionsThatGaveDataGoToTheEnd(t *testing.T) {
 	s := newFetchSession(false, false)
-	key := func(n int32) sessionKey { return sessionKey{name: "t", partition: n} }
+	key := func(n int32) partitionKey { return partitionKey{name: "t", partition: n} }
 	for n := range int32(4) {
 		s.put(key(n))
 	}

@@ -17,38 +17,39 @@ import (
 	"github.com/streambus/streambus/shares/leader"
 )
 
-// shareFetch is one ShareFetch request that is being handled.
+// shareFetch is one ShareFetch request in progress.
 //
-// It takes records on the connection's goroutine. If there are none, it waits for its partitions and for their deliveries, without a goroutine. Whenever one of
-// them has something, a task tries again. It is answered when that is over, and all acknowledgements that came with it are stored.
+// It first tries to acquire records on the connection's reader goroutine. If there are none, it registers a waiter with
+// its partitions and with their share state, and waits without a goroutine. Each time the waiter fires, a task tries
+// again. The response is sent when the fetch has finished and all acknowledgements in the request have been persisted.
 type shareFetch struct {
-	s          *sharing
+	s          *shareServer
 	r          *request
 	image      *controller.Image
 	session    *shareSession
-	first      bool // the session begins; the answer then names every partition
-	last       bool // the session ends with the answer
-	partitions []sessionKey
-	records    int
-	size       int
+	first      bool // the request opens the session, so the response lists every partition
+	last       bool // the session closes after the response
+	partitions []partitionKey
+	maxRecords int
+	batchSize  int
 	exact      bool
 	maxBytes   int
 	minBytes   int
-	wait       time.Duration
+	maxWait    time.Duration
 	acks       []shareAck
-	parts      atomic.Int32 // that are not done: of the request's acknowledgements, and the fetch; see partDone
+	parts      atomic.Int32 // unfinished acknowledgements, plus one for the fetch; see partDone
 
-	mu      sync.Mutex // held while records are taken; guards all below until the fetch is over
-	over    bool
-	got     []shareGot
-	waiter  *partition.Waiter
-	waiting []waitingShare
-	timer   env.Timer
+	mu       sync.Mutex // held while records are acquired; guards the fields below until the fetch has finished
+	finished bool
+	results  []shareResult
+	waiter   *partition.Waiter
+	waiting  []waitingShare
+	timer    env.Timer
 }
 
-// shareGot is what a fetch has of a partition.
-type shareGot struct {
-	at sessionKey
+// shareResult holds the records acquired from one partition, or its error.
+type shareResult struct {
+	tp partitionKey
 	leader.Got
 	err error
 }
@@ -58,88 +59,90 @@ type waitingShare struct {
 	part *partition.Partition
 }
 
-// partDone is called for each part of the request that is done. parts counts down from 0, to which begin adds their number.
+// partDone is called when an acknowledgement or the fetch has finished, and responds after the last of them. parts
+// starts at 0 and may go negative, because parts can finish before begin adds their total.
 func (f *shareFetch) partDone() {
 	if f.parts.Add(-1) == 0 {
-		f.answer()
+		f.respond()
 	}
 }
 
-// begin fetches, or waits for records.
+// begin acquires records, or starts waiting for them.
 func (f *shareFetch) begin() {
 	f.mu.Lock()
-	if len(f.partitions) == 0 || f.take(false) || f.wait <= 0 {
+	if len(f.partitions) == 0 || f.acquire(false) || f.maxWait <= 0 {
 		f.finish()
-	} else if !f.r.wait(f.giveUp) {
+	} else if !f.r.beginWait(f.abandon) {
 		f.finish()
 	} else {
-		f.waiter = partition.NewWaiter(func() { f.s.tasks.Run(f.takeAgain) })
+		f.waiter = partition.NewWaiter(func() { f.s.tasks.Run(f.acquireAgain) })
 		f.register()
-		f.timer = f.s.env.Clock.AfterFunc(f.wait, f.timeIsUp)
-		if f.take(false) { // what came before the waiter was there
+		f.timer = f.s.env.Clock.AfterFunc(f.maxWait, f.expire)
+		if f.acquire(false) { // records that arrived before the waiter was registered
 			f.finish()
 		}
 	}
 	f.mu.Unlock()
 	if f.parts.Add(int32(len(f.acks))+1) == 0 {
-		f.answer()
+		f.respond()
 	}
 }
 
-// register waits for the partitions themselves. Their deliveries are given the waiter by take.
+// register adds the waiter to the partitions. acquire adds it to their share state.
 func (f *shareFetch) register() {
-	for _, at := range f.partitions {
-		if part, err := f.s.findPartition(f.image, at); err == nil {
+	for _, tp := range f.partitions {
+		if part, err := f.s.findPartition(f.image, tp); err == nil {
 			part.Wait(f.waiter)
-			f.waiting = append(f.waiting, waitingShare{f.keyOf(at), part})
+			f.waiting = append(f.waiting, waitingShare{f.keyOf(tp), part})
 		}
 	}
 }
 
-func (f *shareFetch) keyOf(at sessionKey) shares.Key {
-	return shares.Key{Group: f.session.group, Topic: at.id, Partition: at.partition}
+func (f *shareFetch) keyOf(tp partitionKey) shares.Key {
+	return shares.Key{Group: f.session.group, Topic: tp.id, Partition: tp.partition}
 }
 
-// takeAgain is a task, see package taskpool.
-func (f *shareFetch) takeAgain() {
+// acquireAgain retries after the waiter has fired. It runs as a task, and must not block.
+func (f *shareFetch) acquireAgain() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.over {
+	if f.finished {
 		return
 	}
 	f.waiter.Arm()
-	if f.take(false) {
+	if f.acquire(false) {
 		f.finish()
 	}
 }
 
-// timeIsUp is called when max.wait.ms have passed.
-func (f *shareFetch) timeIsUp() {
+// expire finishes the fetch when max.wait.ms has passed.
+func (f *shareFetch) expire() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.over {
-		f.take(true)
+	if !f.finished {
+		f.acquire(true)
 		f.finish()
 	}
 }
 
-// giveUp is called when the connection drains or was closed. The records are for others.
-// It is also called when a gateway ends the wait, whose member still wants them.
-func (f *shareFetch) giveUp() {
+// abandon finishes the fetch when the connection is drained or closed, and leaves the records to other members. It is
+// also called when a gateway cancels the wait. That member still wants records, so the fetch then acquires what is
+// available.
+func (f *shareFetch) abandon() {
 	if f.r.conn.forwarded && f.r.ctx.Err() == nil {
-		f.timeIsUp()
+		f.expire()
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.over {
+	if !f.finished {
 		f.finish()
 	}
 }
 
-// finish ends the fetch. mu is held.
+// finish ends the wait. The caller holds mu.
 func (f *shareFetch) finish() {
-	f.over = true
+	f.finished = true
 	for _, w := range f.waiting {
 		w.part.Unwait(f.waiter)
 		f.s.deliveries.Unwait(w.key, f.waiter)
@@ -150,38 +153,38 @@ func (f *shareFetch) finish() {
 	f.partDone()
 }
 
-// take takes records from the partitions in turn. It returns whether there is something to answer. With anyway, min.bytes does not matter.
+// acquire acquires records from the partitions in session order, and reports whether the fetch should finish.
 //
-// Partitions that don't exist, or that the client may not read, end the wait only if there are no others, as in Kafka.
-func (f *shareFetch) take(anyway bool) bool {
+// As in Kafka, unknown and unauthorized partitions end the wait only if the request has no others.
+func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 	f.image = f.s.quorum.Image()
-	f.got = f.got[:0]
-	bytes, records, urgent, anyKnown := 0, f.records, false, false
+	f.results = f.results[:0]
+	bytes, records, urgent, anyKnown := 0, f.maxRecords, false, false
 	parts := make([]*partition.Partition, len(f.partitions))
-	for i, at := range f.partitions {
-		err := f.r.authorizeTopic(readTopic, f.image, at)
+	for i, tp := range f.partitions {
+		err := f.r.authorizeTopic(readTopic, f.image, tp)
 		if err == nil {
-			parts[i], err = f.s.findPartition(f.image, at)
+			parts[i], err = f.s.findPartition(f.image, tp)
 		}
-		if anyKnown = anyKnown || err == nil || wantsLeader(err); err != nil {
-			f.got = append(f.got, shareGot{at: at, err: err})
-			urgent = urgent || wantsLeader(err)
+		if anyKnown = anyKnown || err == nil || needsLeaderHint(err); err != nil {
+			f.results = append(f.results, shareResult{tp: tp, err: err})
+			urgent = urgent || needsLeaderHint(err)
 		}
 	}
 	o := f.s.deliveries.Options(f.session.group)
-	if !anyway && f.minBytes > 1 && !f.enough(parts, &o) {
+	if !ignoreMinBytes && f.minBytes > 1 && !f.enough(parts, &o) {
 		return urgent || !anyKnown
 	}
-	for i, at := range f.partitions {
+	for i, tp := range f.partitions {
 		if parts[i] == nil || records <= 0 || bytes >= f.maxBytes {
 			continue
 		}
-		got, err := f.s.deliveries.Take(f.keyOf(at), parts[i], &o, &leader.Wanted{
-			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.size, Waiter: f.waiter,
+		got, err := f.s.deliveries.Take(f.keyOf(tp), parts[i], &o, &leader.Wanted{
+			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
 		})
 		parts[i].CountFetch(got.Bytes, false, err != nil)
 		if err != nil || len(got.Taken) > 0 {
-			f.got = append(f.got, shareGot{at: at, Got: got, err: err})
+			f.results = append(f.results, shareResult{tp: tp, Got: got, err: err})
 			urgent = true
 		}
 		bytes += got.Bytes
@@ -189,57 +192,58 @@ func (f *shareFetch) take(anyway bool) bool {
 			records -= int(t.Last-t.First) + 1
 		}
 	}
-	if bytes > 0 && f.s.isOver(f.session) { // its records were freed before it had these
-		for _, at := range f.partitions {
-			f.s.deliveries.Release(f.keyOf(at), f.session.member)
+	if bytes > 0 && f.s.hasEnded(f.session) { // the session's records were released before these were acquired
+		for _, tp := range f.partitions {
+			f.s.deliveries.Release(f.keyOf(tp), f.session.member)
 		}
 	}
 	return urgent || !anyKnown
 }
 
-// enough tells whether min.bytes are there, without taking them. What is not known yet counts as enough.
+// enough reports whether min.bytes are available, without acquiring them. A partition whose state is not known yet
+// counts as enough.
 func (f *shareFetch) enough(parts []*partition.Partition, o *leader.Options) bool {
 	bytes := 0
-	for i, at := range f.partitions {
+	for i, tp := range f.partitions {
 		if parts[i] != nil && bytes < f.minBytes {
-			bytes += f.s.deliveries.Available(f.keyOf(at), parts[i], o)
+			bytes += f.s.deliveries.Available(f.keyOf(tp), parts[i], o)
 		}
 	}
 	return bytes >= f.minBytes
 }
 
-// answer builds the response when all parts of the request are done.
-func (f *shareFetch) answer() {
+// respond builds and sends the response, once all parts of the request have finished.
+func (f *shareFetch) respond() {
 	resp := kmsg.NewPtrShareFetchResponse()
 	resp.AcquisitionLockTimeoutMillis = int32(f.s.deliveries.LockTime(f.session.group).Milliseconds())
-	var records [][][]env.Span // by their place in the response
+	var records [][][]env.Span // indexed by topic and partition position in the response
 	topicIndex := map[kafkaproto.TopicID]int{}
-	partitionIndex := map[sessionKey]int{}
-	place := func(at sessionKey) (*kmsg.ShareFetchResponseTopicPartition, *[]env.Span) {
-		i, ok := topicIndex[at.id]
+	partitionIndex := map[partitionKey]int{}
+	entryFor := func(tp partitionKey) (*kmsg.ShareFetchResponseTopicPartition, *[]env.Span) {
+		i, ok := topicIndex[tp.id]
 		if !ok {
 			i = len(resp.Topics)
-			topicIndex[at.id] = i
-			resp.Topics, records = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: at.id}), append(records, nil)
+			topicIndex[tp.id] = i
+			resp.Topics, records = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: tp.id}), append(records, nil)
 		}
 		t := &resp.Topics[i]
-		j, ok := partitionIndex[at]
+		j, ok := partitionIndex[tp]
 		if !ok {
 			j = len(t.Partitions)
-			partitionIndex[at] = j
-			t.Partitions, records[i] = append(t.Partitions, kmsg.ShareFetchResponseTopicPartition{Partition: at.partition}), append(records[i], nil)
+			partitionIndex[tp] = j
+			t.Partitions, records[i] = append(t.Partitions, kmsg.ShareFetchResponseTopicPartition{Partition: tp.partition}), append(records[i], nil)
 		}
 		return &t.Partitions[j], &records[i][j]
 	}
 	if f.first {
-		for _, at := range f.partitions {
-			place(at)
+		for _, tp := range f.partitions {
+			entryFor(tp)
 		}
 	}
 	bytes := 0
-	for i := range f.got {
-		g := &f.got[i]
-		out, spans := place(g.at)
+	for i := range f.results {
+		g := &f.results[i]
+		out, spans := entryFor(g.tp)
 		if g.err != nil {
 			f.addError(resp, out, g)
 			continue
@@ -249,17 +253,17 @@ func (f *shareFetch) answer() {
 		}
 		*spans = g.Spans
 		bytes += g.Bytes
-		f.s.moveToEnd(f.session, g.at)
+		f.s.moveToEnd(f.session, g.tp)
 		f.lend(g)
 	}
 	for i := range f.acks {
-		out, _ := place(f.acks[i].at)
+		out, _ := entryFor(f.acks[i].tp)
 		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = kafkaproto.Code(f.acks[i].err), kafkaproto.Message(f.acks[i].err)
 	}
 	if event := f.s.events.Fetched; event != nil {
 		event(bytes)
 	}
-	resp.ThrottleMillis = f.r.throttle(f.r.use(security.ConsumerByteRate, float64(bytes)))
+	resp.ThrottleMillis = f.r.throttle(f.r.recordUsage(security.ConsumerByteRate, float64(bytes)))
 	chunks, size := kafkaproto.EncodeShareFetch(f.r.header.Version, f.r.header.CorrelationID, resp, func(topic, partition int) []env.Span { return records[topic][partition] })
 	f.r.replyChunks(chunks, size, f.release)
 	if f.last {
@@ -267,9 +271,9 @@ func (f *shareFetch) answer() {
 	}
 }
 
-func (f *shareFetch) addError(resp *kmsg.ShareFetchResponse, out *kmsg.ShareFetchResponseTopicPartition, g *shareGot) {
+func (f *shareFetch) addError(resp *kmsg.ShareFetchResponse, out *kmsg.ShareFetchResponseTopicPartition, g *shareResult) {
 	out.ErrorCode, out.ErrorMessage = kafkaproto.Code(g.err), kafkaproto.Message(g.err)
-	out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = f.s.leaderFor(f.r, g.at, g.err,
+	out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = f.s.leaderFor(f.r, g.tp, g.err,
 		func(id int32) bool {
 			return slices.ContainsFunc(resp.NodeEndpoints, func(n kmsg.ShareFetchResponseNodeEndpoint) bool { return n.NodeID == id })
 		},
@@ -278,28 +282,28 @@ func (f *shareFetch) addError(resp *kmsg.ShareFetchResponse, out *kmsg.ShareFetc
 		})
 }
 
-// lend is for files that the socket may read after the answer was sent, see fetch.lend.
-func (f *shareFetch) lend(g *shareGot) {
+// lend protects files that the socket may read after the response has been sent; see fetch.lend.
+func (f *shareFetch) lend(g *shareResult) {
 	if slices.ContainsFunc(g.Spans, func(s env.Span) bool { return f.r.conn.sendsFile(s, f.r.bulk) }) {
 		g.Read.Lend()
 	}
 }
 
-// release is called when the answer was sent or dropped.
+// release frees the log reads once the response has been sent or dropped.
 func (f *shareFetch) release() {
-	for i := range f.got {
-		if f.got[i].Read != nil {
-			f.got[i].Read.Release()
+	for i := range f.results {
+		if f.results[i].Read != nil {
+			f.results[i].Read.Release()
 		}
 	}
 }
 
-// refuse tells a member after its wait that there are too many sessions.
-func (f *shareFetch) refuse() {
-	p, waits := park(f.r, func() kmsg.Response { return tooManySessions() })
+// rejectSessionLimit responds with SHARE_SESSION_LIMIT_REACHED after max.wait.ms.
+func (f *shareFetch) rejectSessionLimit() {
+	p, waits := newWaitingRequest(f.r, func() kmsg.Response { return tooManySessions() })
 	if waits {
 		resp := tooManySessions()
-		f.s.env.Clock.AfterFunc(f.wait, func() { p.reply(resp) })
+		f.s.env.Clock.AfterFunc(f.maxWait, func() { p.reply(resp) })
 	}
 }
 

@@ -14,25 +14,25 @@ import (
 // Share sessions (KIP-932): the broker remembers which partitions a member of a share group fetches from this node. A session belongs to a
 // connection. When it ends, the member's records are released.
 
-// shareSessionKey is a member of a share group. It has one session on each node.
+// shareSessionKey identifies a share group member, which has at most one session on each node.
 type shareSessionKey struct{ group, member string }
 
-// shareSession is what the broker remembers of a member.
+// shareSession is one member's session on this node.
 type shareSession struct {
 	shareSessionKey
 	conn *conn
 
-	// Guarded by sharing.mu.
+	// Guarded by shareServer.mu.
 	epoch      int32
-	partitions []sessionKey // those that were fetched from last are at the end
-	has        map[sessionKey]struct{}
-	over       bool
+	partitions []partitionKey // in read order; those that last returned records are at the end
+	has        map[partitionKey]struct{}
+	ended      bool
 	footprint  footprint
 	charge     fairshare.Charge
 }
 
-// sharing is the part of a server that serves share groups.
-type sharing struct {
+// shareServer is the part of a Server that serves share groups.
+type shareServer struct {
 	*Server
 	state      *persister.Persister
 	deliveries *leader.Leader
@@ -42,14 +42,15 @@ type sharing struct {
 	slots    fairshare.Slots
 }
 
-// The epochs that begin and end a session, as in requests.
+// The request epochs that open and close a share session.
 const (
 	firstShareEpoch int32 = 0
 	lastShareEpoch  int32 = -1
 )
 
-// begin starts a session, in the place of an older one of the member. false: there are too many.
-func (s *sharing) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
+// begin opens a session, replacing any earlier one of the member. It returns false if group.share.max.share.sessions
+// has been reached and no session can be evicted.
+func (s *shareServer) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
 	charge := s.memory.charge(c, clientSessions)
 	limit := s.config.Int("group.share.max.share.sessions")
 	var evicted *shareSession
@@ -67,13 +68,13 @@ func (s *sharing) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
 		}
 		evicted.removeFrom(s)
 	}
-	next := &shareSession{shareSessionKey: key, conn: c, epoch: 1, has: map[sessionKey]struct{}{}, charge: charge}
+	next := &shareSession{shareSessionKey: key, conn: c, epoch: 1, has: map[partitionKey]struct{}{}, charge: charge}
 	next.footprint.entries = int64(len(key.group))
 	if s.sessions == nil {
 		s.sessions = map[shareSessionKey]*shareSession{}
 		s.slots = fairshare.Slots{}
 	}
-	c.sharing.Store(true)
+	c.hasShareSession.Store(true)
 	if old == nil {
 		s.deliveries.Join(key.group)
 	} else {
@@ -97,16 +98,17 @@ func lastSessionOf(sessions map[shareSessionKey]*shareSession, principal *fairsh
 	return last
 }
 
-// removeFrom ends a current session. The caller holds sharing.mu.
-func (s *shareSession) removeFrom(all *sharing) {
+// removeFrom removes a registered session. The caller holds shareServer.mu.
+func (s *shareSession) removeFrom(all *shareServer) {
 	delete(all.sessions, s.shareSessionKey)
 	all.slots.Add(s.charge.Holder(), -1)
 	s.charge.Release()
-	s.over = true
+	s.ended = true
 }
 
-// next finds the session of a request, and checks its epoch. A node gets only some of the requests that a client sends to a gateway.
-func (s *sharing) next(c *conn, key shareSessionKey, epoch int32) (*shareSession, error) {
+// next looks up a request's session, and validates and increments its epoch. Forwarded connections skip the epoch
+// check, because each node sees only some of the requests that a client sends to a gateway.
+func (s *shareServer) next(c *conn, key shareSessionKey, epoch int32) (*shareSession, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	session := s.sessions[key]
@@ -124,9 +126,9 @@ func (s *sharing) next(c *conn, key shareSessionKey, epoch int32) (*shareSession
 	return session, nil
 }
 
-// update adds partitions to a session, and removes others. It returns all, in the order in which they are to be read, and
-// whether the session is within its quota.
-func (s *sharing) update(session *shareSession, added, removed []sessionKey) (all []sessionKey, fits bool) {
+// update adds and removes partitions of a session. It returns all of them in read order, and reports whether the
+// session is within its memory quota.
+func (s *shareServer) update(session *shareSession, added, removed []partitionKey) (all []partitionKey, fits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range added {
@@ -143,18 +145,18 @@ func (s *sharing) update(session *shareSession, added, removed []sessionKey) (al
 		}
 	}
 	if len(removed) > 0 {
-		session.partitions = slices.DeleteFunc(session.partitions, func(p sessionKey) bool { return !session.contains(p) })
+		session.partitions = slices.DeleteFunc(session.partitions, func(p partitionKey) bool { return !session.contains(p) })
 	}
-	return slices.Clone(session.partitions), session.over || session.charge.Resize(session.footprint.bytes())
+	return slices.Clone(session.partitions), session.ended || session.charge.Resize(session.footprint.bytes())
 }
 
-func (s *shareSession) contains(p sessionKey) bool {
+func (s *shareSession) contains(p partitionKey) bool {
 	_, has := s.has[p]
 	return has
 }
 
-// moveToEnd lets other partitions have their turn before one that had records.
-func (s *sharing) moveToEnd(session *shareSession, p sessionKey) {
+// moveToEnd moves a partition that returned records to the end of the read order, so that the others do not starve.
+func (s *shareServer) moveToEnd(session *shareSession, p partitionKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := slices.Index(session.partitions, p); i >= 0 {
@@ -162,15 +164,15 @@ func (s *sharing) moveToEnd(session *shareSession, p sessionKey) {
 	}
 }
 
-// isOver tells whether a session has ended.
-func (s *sharing) isOver(session *shareSession) bool {
+// hasEnded reports whether a session has been closed or replaced.
+func (s *shareServer) hasEnded(session *shareSession) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return session.over
+	return session.ended
 }
 
-// end ends a session, and frees what the member has.
-func (s *sharing) end(session *shareSession) {
+// end closes a session, and releases the records that the member has acquired.
+func (s *shareServer) end(session *shareSession) {
 	s.mu.Lock()
 	ends := s.sessions[session.shareSessionKey] == session
 	if ends {
@@ -183,8 +185,8 @@ func (s *sharing) end(session *shareSession) {
 }
 
 // disconnected ends the sessions of a connection that was closed.
-func (s *sharing) disconnected(c *conn) {
-	if !c.sharing.Load() {
+func (s *shareServer) disconnected(c *conn) {
+	if !c.hasShareSession.Load() {
 		return
 	}
 	var gone []*shareSession

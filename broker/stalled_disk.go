@@ -6,8 +6,9 @@ import "errors"
 type stallAwareQuorum interface {
 	// Unapplied reports whether Image is ahead of the node's partitions, which may then wrongly consider themselves leaders.
 	Unapplied() bool
-	// TakeHandover reports whether the broker has handed over partitions since the last call. All connections must then be closed:
-	// nothing else ends a request that waits for the disk, or the requests behind it.
+	// TakeHandover reports whether the broker has handed over its partitions since the last call. All connections must
+	// then be closed, because nothing else can end a request that is blocked on the disk, or the requests queued behind
+	// it.
 	TakeHandover() bool
 }
 

@@ -1,13 +1,16 @@
 package broker
 
-// A standby is a cluster that copies all of another one, and sends its clients there (controller.Image.Standby).
+// A standby is a cluster that mirrors all of another, active cluster, and redirects its own clients there
+// (controller.Image.Standby).
 //
-//   - Metadata and FindCoordinator are answered by the other cluster, with its own broker ids. To a client, the brokers have new addresses.
-//   - Other requests are rejected, and their connection is closed unless the client leaves it. Clients keep a connection for each broker id, and
-//     those of Java and Python look at the address only when they connect.
-//   - No client may learn a leader epoch of the standby. They are higher than those of the other cluster, whose metadata the client would
-//     ignore from then on.
-//   - While the writes move from one cluster to the other, requests wait. Afterwards some are relayed: see standby_relay.go.
+//   - Metadata and FindCoordinator return the active cluster's responses, with its broker ids. To a client, the brokers
+//     appear to have new addresses.
+//   - Other requests are rejected, and the connection is closed unless the client abandons it by itself. Clients keep
+//     one connection per broker id, and the Java and Python clients check the address only when they connect.
+//   - Clients must never learn a leader epoch of the standby. Its epochs are higher than those of the active cluster,
+//     so the client would ignore that cluster's metadata from then on.
+//   - During a switchover, when the clusters exchange roles, requests wait. Afterwards some are proxied; see
+//     standby_relay.go.
 
 import (
 	"errors"
@@ -25,46 +28,49 @@ import (
 
 // isStandbyLocal reports whether a standby serves the request's client itself.
 func isStandbyLocal(r *request) bool {
-	return standby.IsLocal(textOf(r.header.ClientID), r.conn.known || r.principal.Type == nodes.PrincipalType)
+	return standby.IsLocal(textOf(r.header.ClientID), r.conn.preauthenticated || r.principal.Type == nodes.PrincipalType)
 }
 
 func standbyClient(r *request) standby.Client {
 	return standby.Classify(r.conn.software, r.conn.softwareVersion, r.req)
 }
 
-// sentOn returns the link by which a request's client is sent to another cluster, or nil.
-func sentOn(r *request, image *controller.Image) *controller.Link {
+// redirectLink returns the link to the active cluster if the request's client must be redirected there, and nil
+// otherwise.
+func redirectLink(r *request, image *controller.Image) *controller.Link {
 	if l := image.Standby(); l != nil && !isStandbyLocal(r) {
 		return l
 	}
 	return nil
 }
 
-// isLinkedWith reports whether clients go between this cluster and that one. They may learn an address of one while they still know the id of the
-// other, and must not be told to bootstrap again for that (KIP-1242).
+// isLinkedWith reports whether clients can be redirected between this cluster and the given one. Such a client may have
+// an address of one cluster and the id of the other, and must not get REBOOTSTRAP_REQUIRED for that (KIP-1242).
 func isLinkedWith(image *controller.Image, cluster string) bool {
 	return slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Standby && l.Peer == cluster })
 }
 
-// standbyPause is how often a request that waits looks whether the writes have moved.
+// standbyPause is the interval at which a waiting request checks whether a switchover has finished.
 const standbyPause = 5 * time.Millisecond
 
-// awaitSwitch blocks a connection's reader while the writes move. It returns the link of a standby, or nil if this cluster takes the writes.
+// awaitSwitch blocks the connection's reader during a switchover. It returns the standby link, or nil if this cluster
+// is now active.
 func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 	c, s := r.conn, r.conn.s
 	c.mu.Lock()
 	c.startWriterLocked()
 	c.mu.Unlock()
 	if s.node.catchUp != nil {
-		s.node.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
+		s.node.catchUp(r.ctx) // the other cluster may learn before this node that this cluster has become active
 	}
-	for l = s.quorum.Image().Standby(); standby.Switching(l) && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
+	for l = s.quorum.Image().Standby(); standby.Switching(l) && r.beginWait(nil); l, waited = s.quorum.Image().Standby(), true {
 		<-s.env.Clock.NewTimer(standbyPause).C()
 	}
 	return l, waited
 }
 
-// handledByStandby returns true if it has answered a request that is not in the order of answers yet.
+// handledByStandby applies the standby rules to a request that has not been enqueued yet. It returns true if it has
+// enqueued and completed the request, and false if the normal handler must run.
 func handledByStandby(r *request) bool {
 	c, s := r.conn, r.conn.s
 	if standby.AlwaysServed(r.req) || isStandbyLocal(r) {
@@ -80,7 +86,7 @@ func handledByStandby(r *request) bool {
 		resp, all = relay(r, l)
 	case standby.Reject, standby.Wait: // Wait: the connection is closing
 	}
-	if resp == nil && s.quorum.Image().Standby() == nil { // the writes have come back meanwhile
+	if resp == nil && s.quorum.Image().Standby() == nil { // this cluster has become active in the meantime
 		return false
 	}
 	if c.enqueue(r); all {
@@ -103,7 +109,7 @@ func handledByStandby(r *request) bool {
 	return true
 }
 
-// recordRejection closes the connection of a client that does not leave it.
+// recordRejection notes a rejected request, and closes the connection if the client would not abandon it by itself.
 func recordRejection(r *request, l *controller.Link) {
 	c := r.conn
 	clock := c.s.env.Clock
@@ -115,7 +121,8 @@ func recordRejection(r *request, l *controller.Link) {
 	}
 }
 
-// standbyErrorResponse is the response after which a client looks for the right broker; nil where there is none, and the closed connection must do.
+// standbyErrorResponse returns an error response that makes the client look up the correct broker. It returns nil if
+// the API has no such error, in which case the caller closes the connection.
 func standbyErrorResponse(req kmsg.Request) kmsg.Response {
 	switch kmsg.Key(req.Key()) {
 	case kmsg.Produce, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers:
@@ -146,20 +153,20 @@ func standbyErrorResponse(req kmsg.Request) kmsg.Response {
 
 const firstProduceWithLeaders = 10
 
-// addLeadersOfSource names the other cluster's leaders in a rejection (KIP-951). Without them franz-go waits until it may ask for metadata again, which
-// it does once in five seconds.
+// addLeadersOfSource adds the active cluster's leaders to a rejection (KIP-951). Without them, franz-go waits for its
+// next metadata refresh, which it allows only once in five seconds.
 func addLeadersOfSource(r *request, resp *kmsg.ProduceResponse) {
 	image := r.conn.s.quorum.Image()
-	ask, topics := kmsg.NewPtrMetadataRequest(), map[string]*kmsg.ProduceResponseTopic{}
+	sourceReq, topics := kmsg.NewPtrMetadataRequest(), map[string]*kmsg.ProduceResponseTopic{}
 	for i, t := range resp.Topics {
-		if mirror, err := findTopic(image, sessionKey{byID: t.Topic == "", id: t.TopicID, name: t.Topic}); err == nil && topics[mirror.Name] == nil {
-			ask.Topics, topics[mirror.Name] = append(ask.Topics, kmsg.MetadataRequestTopic{Topic: &mirror.Name}), &resp.Topics[i]
+		if mirror, err := findTopic(image, partitionKey{byID: t.Topic == "", id: t.TopicID, name: t.Topic}); err == nil && topics[mirror.Name] == nil {
+			sourceReq.Topics, topics[mirror.Name] = append(sourceReq.Topics, kmsg.MetadataRequestTopic{Topic: &mirror.Name}), &resp.Topics[i]
 		}
 	}
 	if len(topics) == 0 || image.Standby() == nil {
 		return
 	}
-	source := metadataOfSource(r, ask, image)
+	source := metadataOfSource(r, sourceReq, image)
 	if source == nil {
 		return
 	}
@@ -171,16 +178,17 @@ func addLeadersOfSource(r *request, resp *kmsg.ProduceResponse) {
 		for _, p := range t.Partitions {
 			leaders[p.Partition] = kmsg.ProduceResponseTopicPartitionCurrentLeader{LeaderID: p.Leader, LeaderEpoch: p.LeaderEpoch}
 		}
-		refused := topics[textOf(t.Topic)]
-		for i := 0; refused != nil && i < len(refused.Partitions); i++ {
-			if leader, ok := leaders[refused.Partitions[i].Partition]; ok && leader.LeaderID >= 0 && refused.Partitions[i].ErrorCode != 0 {
-				refused.Partitions[i].CurrentLeader = leader
+		rejected := topics[textOf(t.Topic)]
+		for i := 0; rejected != nil && i < len(rejected.Partitions); i++ {
+			if leader, ok := leaders[rejected.Partitions[i].Partition]; ok && leader.LeaderID >= 0 && rejected.Partitions[i].ErrorCode != 0 {
+				rejected.Partitions[i].CurrentLeader = leader
 			}
 		}
 	}
 }
 
-// explainMirror replaces the error of a write to a mirror, unless the client will find the leader by trying again.
+// explainMirror replaces the error for a write to a mirror topic with an explanatory one, unless a retry will lead the
+// client to the active cluster.
 func explainMirror(r *request, err error) error {
 	if !errors.Is(err, partition.ErrMirror) {
 		return err
@@ -192,15 +200,16 @@ func explainMirror(r *request, err error) error {
 	return partition.ErrMirrorExplained
 }
 
-// metadataOfSource answers Metadata with what the other cluster says, less what the client may not see here. It creates no topic there. It
-// returns nil if the writes have moved to this cluster meanwhile.
+// metadataOfSource returns the active cluster's Metadata response, without the topics that this cluster's ACLs hide
+// from the client. It never auto-creates topics there. It returns nil if this cluster has become active in the
+// meantime.
 func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
-	ask := kmsg.NewPtrMetadataRequest()
-	if !asksForAll(req) {
-		ask.Topics = req.Topics
+	sourceReq := kmsg.NewPtrMetadataRequest()
+	if !requestsAllTopics(req) {
+		sourceReq.Topics = req.Topics
 	}
-	answer, err := r.conn.s.links.AskSource(r.ctx, image.Standby().Name, ask)
-	resp, ok := answer.(*kmsg.MetadataResponse)
+	result, err := r.conn.s.links.AskSource(r.ctx, image.Standby().Name, sourceReq)
+	resp, ok := result.(*kmsg.MetadataResponse)
 	if err != nil && r.conn.s.quorum.Image().Standby() == nil {
 		return nil
 	}
@@ -213,24 +222,25 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 		switch {
 		case t.Topic == nil || r.may(describeTopic, *t.Topic):
 			out.Topics = append(out.Topics, t)
-		case slices.ContainsFunc(req.Topics, func(asked kmsg.MetadataRequestTopic) bool { return textOf(asked.Topic) == *t.Topic }):
-			out.Topics = append(out.Topics, describer{}.missing(kafkaproto.TopicID{}, t.Topic, kafkaproto.ErrTopicAuthorizationFailed))
-		case !asksForAll(req):
-			out.Topics = append(out.Topics, describer{}.missing(t.TopicID, nil, kafkaproto.ErrTopicAuthorizationFailed))
+		case slices.ContainsFunc(req.Topics, func(requested kmsg.MetadataRequestTopic) bool { return textOf(requested.Topic) == *t.Topic }):
+			out.Topics = append(out.Topics, metadataBuilder{}.missing(kafkaproto.TopicID{}, t.Topic, kafkaproto.ErrTopicAuthorizationFailed))
+		case !requestsAllTopics(req):
+			out.Topics = append(out.Topics, metadataBuilder{}.missing(t.TopicID, nil, kafkaproto.ErrTopicAuthorizationFailed))
 		}
 	}
 	return out
 }
 
-// metadataWithoutLeaders has clients ask this cluster again, until the other one responses or this one is promoted.
+// metadataWithoutLeaders returns LEADER_NOT_AVAILABLE for every topic. Clients then keep retrying this cluster, until
+// the active one responds or this one is promoted.
 func metadataWithoutLeaders(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
-	m := describer{topology: r.conn.topology(image)}
+	m := metadataBuilder{topology: r.conn.topology(image)}
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Brokers, resp.ClusterID = m.brokers(nil), kmsg.StringPtr(image.ClusterID())
 	for _, t := range req.Topics {
 		resp.Topics = append(resp.Topics, m.missing(t.TopicID, t.Topic, kafkaproto.ErrLeaderNotAvailable))
 	}
-	if asksForAll(req) {
+	if requestsAllTopics(req) {
 		for t := range image.Topics() {
 			if r.may(describeTopic, t.Name) {
 				resp.Topics = append(resp.Topics, m.missing(t.ID, &t.Name, kafkaproto.ErrLeaderNotAvailable))

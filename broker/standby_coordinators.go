@@ -14,7 +14,8 @@ import (
 
 var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, and runs no coordinators: connect to the active cluster")
 
-// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the response.
+// coordinatorOfStandby resolves one FindCoordinator key on a standby. ok is false if the caller should return this
+// cluster's own coordinator.
 func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
 	s := r.conn.s
 	l := s.quorum.Image().Standby()
@@ -26,11 +27,11 @@ func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok 
 		c.err, c.withMessage = errNoCoordinators, true
 		return c, l.Paired
 	}
-	ask := kmsg.NewPtrFindCoordinatorRequest()
-	ask.CoordinatorType, ask.CoordinatorKeys = kind, []string{key}
+	sourceReq := kmsg.NewPtrFindCoordinatorRequest()
+	sourceReq.CoordinatorType, sourceReq.CoordinatorKeys = kind, []string{key}
 	for range switchTries {
-		answer, err := s.links.AskSource(r.ctx, l.Name, ask)
-		resp, ok := answer.(*kmsg.FindCoordinatorResponse)
+		result, err := s.links.AskSource(r.ctx, l.Name, sourceReq)
+		resp, ok := result.(*kmsg.FindCoordinatorResponse)
 		switch {
 		case s.quorum.Image().Standby() == nil:
 			return c, false
@@ -41,10 +42,10 @@ func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok 
 		if found.ErrorCode == 0 {
 			c = coordinator{id: standbyClient(r).CoordinatorID(found.NodeID), at: controller.Listener{Host: found.Host, Port: found.Port}}
 		}
-		if found.ErrorCode != kafkaproto.ErrPolicyViolation.Num || !r.wait(nil) {
+		if found.ErrorCode != kafkaproto.ErrPolicyViolation.Num || !r.beginWait(nil) {
 			break
 		}
-		<-s.env.Clock.NewTimer(standbyPause).C() // in a switch both clusters are standbys for a moment
+		<-s.env.Clock.NewTimer(standbyPause).C() // during a switchover, both clusters are briefly standbys
 	}
 	return c, true
 }
@@ -56,13 +57,15 @@ func keepsOldCoordinator(r *request, group string) bool {
 	return len(links) == 1 && links[0].Paired && r.conn.standby.FailLookup(s.env.Clock.Now(), standbyClient(r), group)
 }
 
-// switchTries is how often a request for a coordinator is tried at the end of a switch, with standbyPause between. After an error kafka-go forgets
-// its member id, and its group waits until the session of that id has ended.
+// switchTries is the number of attempts for a coordinator request at the end of a switchover, standbyPause apart. The
+// broker retries because kafka-go discards its member id after an error, and the group then waits for that member's
+// session to time out.
 const switchTries = 200
 
-// joinAfterSwitch is askGroup for a JoinGroup. In a cluster of a pair it waits for a coordinator of this node that is just starting.
+// joinAfterSwitch is submitToGroup for JoinGroup. In a cluster that is paired with a standby, it retries while the
+// local coordinator is still starting.
 func (s *Server) joinAfterSwitch(group string, input any, tries int, done func(any, error)) {
-	s.askGroup(group, input, func(value any, err error) {
+	s.submitToGroup(group, input, func(value any, err error) {
 		starts := errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) || errors.Is(err, kafkaproto.ErrNotCoordinator)
 		if !starts || tries == 0 || !s.coordinatesInPair(group) {
 			done(value, err)

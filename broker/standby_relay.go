@@ -1,7 +1,8 @@
 package broker
 
-// For some minutes after a switch, the cluster that handed over proxies requests that clients cannot safely retry (standby.Decide).
-// The client is authorized here, and the link's user in the active cluster. If either lacks a permission, the request is rejected like any other.
+// For some minutes after a switchover, the formerly active cluster proxies requests that clients cannot safely retry
+// (standby.Decide). This cluster authorizes the client, and the active cluster authorizes the link's user. If either
+// check fails, the request is rejected like any other request to a standby.
 
 import (
 	"bytes"
@@ -24,7 +25,7 @@ func relay(r *request, l *controller.Link) (resp kmsg.Response, all bool) {
 	switch req := r.req.(type) {
 	case *kmsg.ProduceRequest:
 		if resp, all = relayProduce(r, l, req); resp != nil {
-			r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
+			r.throttleTime = r.recordUsage(security.ProducerByteRate, float64(r.bytesIn))
 		}
 		return resp, all
 	case *kmsg.OffsetCommitRequest:
@@ -37,8 +38,8 @@ func relay(r *request, l *controller.Link) (resp kmsg.Response, all bool) {
 	return resp, resp != nil
 }
 
-// relayedTopic returns nil if a topic is not there, or the client lacks the right.
-func relayedTopic(r *request, need right, key sessionKey) *controller.Topic {
+// relayedTopic returns the topic, or nil if it does not exist or the client lacks the permission.
+func relayedTopic(r *request, need permission, key partitionKey) *controller.Topic {
 	image := r.conn.s.quorum.Image()
 	if topic, err := findTopic(image, key); r.authorizeTopic(need, image, key) == nil && err == nil {
 		return topic
@@ -46,7 +47,8 @@ func relayedTopic(r *request, need right, key sessionKey) *controller.Topic {
 	return nil
 }
 
-// linkUnauthorized reports whether an error of the other cluster is about the link's user, and so nothing that the client should hear.
+// linkUnauthorized reports whether an error from the active cluster concerns the link user's ACLs, and so must not be
+// passed on to the client.
 func linkUnauthorized(code int16) bool {
 	return code == kafkaproto.ErrTopicAuthorizationFailed.Num || code == kafkaproto.ErrGroupAuthorizationFailed.Num
 }
@@ -55,9 +57,9 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 	if req.Version < 3 || req.Acks != 1 && req.Acks != -1 || req.TransactionID != nil || transactionalProducers(req) > 0 {
 		return nil, false
 	}
-	ask := kmsg.NewPtrProduceRequest()
+	relayReq := kmsg.NewPtrProduceRequest()
 	for _, t := range req.Topics {
-		topic := relayedTopic(r, writeTopic, sessionKey{byID: req.Version >= 13, id: t.TopicID, name: t.Topic})
+		topic := relayedTopic(r, writeTopic, partitionKey{byID: req.Version >= 13, id: t.TopicID, name: t.Topic})
 		if topic == nil || topic.Internal {
 			return nil, false
 		}
@@ -66,17 +68,18 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 			if !hasPartition(topic, p.Partition) {
 				return nil, false
 			}
-			// The request's frame is used again after the response, which may come while this is still being sent.
+			// Copy the records. The frame is reused after the response, which may be sent while the relayed request is
+			// still being written.
 			to.Partitions = append(to.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: bytes.Clone(p.Records)})
 		}
-		ask.Topics = append(ask.Topics, to)
+		relayReq.Topics = append(relayReq.Topics, to)
 	}
-	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
+	result, err := r.conn.s.links.Relay(r.ctx, l.Name, relayReq)
 	if err != nil {
 		return nil, false
 	}
 	resp, all := standbyErrorResponse(req).(*kmsg.ProduceResponse), true
-	for i, t := range answer.(*kmsg.ProduceResponse).Topics {
+	for i, t := range result.(*kmsg.ProduceResponse).Topics {
 		for j, p := range t.Partitions {
 			if p.ErrorCode == kafkaproto.ErrNotLeaderOrFollower.Num || linkUnauthorized(p.ErrorCode) {
 				all = false
@@ -88,43 +91,45 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 	return resp, all
 }
 
-// caughtBatch is one that was past handledByStandby when a hold began, and has been rejected by its partition.
-type caughtBatch struct {
-	row     *producePartition
+// rejectedBatch is a batch that had already passed handledByStandby when a switchover began, and that its partition
+// then rejected.
+type rejectedBatch struct {
+	part    *producePartition
 	records []byte
 }
 
-// saveCaught treats such batches as those that came a moment later: after the switch they are relayed, or appended if the writes are here again.
-func saveCaught(p *produce, frame *frame) {
-	r, caught := p.r, p.caught
+// retryAfterSwitch treats such batches as if they had arrived a moment later. It waits for the switchover to finish,
+// and then relays them, or appends them if this cluster is active again.
+func retryAfterSwitch(p *produce, frame *frame) {
+	r, batches := p.r, p.mirrorRejected
 	if links := p.image.Links(); len(links) != 1 || !links[0].Paired || isStandbyLocal(r) {
 		return
 	}
 	l, _ := awaitSwitch(r)
-	var answer kmsg.Response
+	var result kmsg.Response
 	all := false
 	if standby.Relaying(p.s.env.Clock.Now(), l) {
-		ask := &kmsg.ProduceRequest{Version: p.req.Version, Acks: p.req.Acks}
-		for _, b := range caught {
-			ask.Topics = append(ask.Topics, kmsg.ProduceRequestTopic{
-				Topic: b.row.key.name, TopicID: b.row.key.id, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.row.key.partition, Records: b.records}},
+		relayReq := &kmsg.ProduceRequest{Version: p.req.Version, Acks: p.req.Acks}
+		for _, b := range batches {
+			relayReq.Topics = append(relayReq.Topics, kmsg.ProduceRequestTopic{
+				Topic: b.part.key.name, TopicID: b.part.key.id, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.part.key.partition, Records: b.records}},
 			})
 		}
-		answer, all = relayProduce(r, l, ask)
+		result, all = relayProduce(r, l, relayReq)
 	}
 	p.image = p.s.quorum.Image()
-	for i, b := range caught {
-		out := b.row.out
-		b.row.err = nil // or the response would name the leader of the mirror, with its epoch
+	for i, b := range batches {
+		out := b.part.out
+		b.part.err = nil // otherwise addLeaders would reveal the mirror's leader and epoch
 		switch {
-		case answer != nil:
-			told := &answer.(*kmsg.ProduceResponse).Topics[i].Partitions[0]
-			out.ErrorCode, out.ErrorMessage = told.ErrorCode, told.ErrorMessage
-			out.BaseOffset, out.LogAppendTime, out.LogStart = kafkaproto.Offset(told.BaseOffset), kafkaproto.Timestamp(told.LogAppendTime), kafkaproto.Offset(told.LogStartOffset)
+		case result != nil:
+			relayed := &result.(*kmsg.ProduceResponse).Topics[i].Partitions[0]
+			out.ErrorCode, out.ErrorMessage = relayed.ErrorCode, relayed.ErrorMessage
+			out.BaseOffset, out.LogAppendTime, out.LogStart = kafkaproto.Offset(relayed.BaseOffset), kafkaproto.Timestamp(relayed.LogAppendTime), kafkaproto.Offset(relayed.LogStartOffset)
 		case p.image.Standby() == nil:
 			*out = kafkaproto.NewProduceResponsePartition(out.Partition)
-			p.unanswered.Add(1)
-			p.append(b.row, b.records, frame, false)
+			p.pending.Add(1)
+			p.append(b.part, b.records, frame, false)
 		}
 	}
 	if l = p.image.Standby(); l != nil && !all {
@@ -133,27 +138,27 @@ func saveCaught(p *produce, frame *frame) {
 }
 
 func relayCommit(r *request, l *controller.Link, req *kmsg.OffsetCommitRequest) kmsg.Response {
-	ownTimes := req.Version < 2 || req.Version < 5 && req.RetentionTimeMillis != -1 // which later versions have no place for
+	ownTimes := req.Version < 2 || req.Version < 5 && req.RetentionTimeMillis != -1 // later versions have no field for these times
 	if ownTimes || req.MemberID == "" || r.authorize(readGroup, req.Group) != nil {
 		return nil
 	}
-	ask := kmsg.NewPtrOffsetCommitRequest()
-	ask.Group, ask.Generation, ask.MemberID, ask.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
+	relayReq := kmsg.NewPtrOffsetCommitRequest()
+	relayReq.Group, relayReq.Generation, relayReq.MemberID, relayReq.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
 	for _, t := range req.Topics {
-		topic := relayedTopic(r, readTopic, sessionKey{byID: req.Version >= 10, id: t.TopicID, name: t.Topic})
+		topic := relayedTopic(r, readTopic, partitionKey{byID: req.Version >= 10, id: t.TopicID, name: t.Topic})
 		if topic == nil {
 			return nil
 		}
-		ask.Topics = append(ask.Topics, kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: t.Partitions})
+		relayReq.Topics = append(relayReq.Topics, kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: t.Partitions})
 	}
-	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
-	resp, ok := answer.(*kmsg.OffsetCommitResponse)
-	if err != nil || !ok || len(resp.Topics) != len(ask.Topics) {
+	result, err := r.conn.s.links.Relay(r.ctx, l.Name, relayReq)
+	resp, ok := result.(*kmsg.OffsetCommitResponse)
+	if err != nil || !ok || len(resp.Topics) != len(relayReq.Topics) {
 		return nil
 	}
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
-		t.Topic, t.TopicID = ask.Topics[i].Topic, ask.Topics[i].TopicID
+		t.Topic, t.TopicID = relayReq.Topics[i].Topic, relayReq.Topics[i].TopicID
 		for _, p := range t.Partitions {
 			if linkUnauthorized(p.ErrorCode) {
 				return nil
@@ -167,10 +172,10 @@ func relayHeartbeat(r *request, l *controller.Link, req *kmsg.HeartbeatRequest) 
 	if r.authorize(readGroup, req.Group) != nil {
 		return nil
 	}
-	ask := kmsg.NewPtrHeartbeatRequest()
-	ask.Group, ask.Generation, ask.MemberID, ask.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
-	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
-	if resp, ok := answer.(*kmsg.HeartbeatResponse); err == nil && ok && !linkUnauthorized(resp.ErrorCode) {
+	relayReq := kmsg.NewPtrHeartbeatRequest()
+	relayReq.Group, relayReq.Generation, relayReq.MemberID, relayReq.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
+	result, err := r.conn.s.links.Relay(r.ctx, l.Name, relayReq)
+	if resp, ok := result.(*kmsg.HeartbeatResponse); err == nil && ok && !linkUnauthorized(resp.ErrorCode) {
 		return resp
 	}
 	return nil
@@ -180,12 +185,12 @@ func relayLeave(r *request, l *controller.Link, req *kmsg.LeaveGroupRequest) kms
 	if r.authorize(readGroup, req.Group) != nil {
 		return nil
 	}
-	ask := kmsg.NewPtrLeaveGroupRequest()
-	if ask.Group, ask.Members = req.Group, req.Members; req.Version < 3 {
-		ask.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	relayReq := kmsg.NewPtrLeaveGroupRequest()
+	if relayReq.Group, relayReq.Members = req.Group, req.Members; req.Version < 3 {
+		relayReq.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
 	}
-	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
-	resp, ok := answer.(*kmsg.LeaveGroupResponse)
+	result, err := r.conn.s.links.Relay(r.ctx, l.Name, relayReq)
+	resp, ok := result.(*kmsg.LeaveGroupResponse)
 	if err != nil || !ok || linkUnauthorized(resp.ErrorCode) {
 		return nil
 	}

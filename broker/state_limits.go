@@ -13,9 +13,9 @@ import (
 
 // stateLimit limits the memory of a principal's groups or transactional ids on this broker.
 type stateLimit struct {
-	kind   string
-	right  right // that a request needs on the name
-	ledger fairshare.Ledger
+	kind     string
+	required permission // required on the group or transactional id
+	ledger   fairshare.Ledger
 }
 
 const (
@@ -75,7 +75,7 @@ func (s *Server) measureState(coordinators Coordinators, input any) (map[string]
 
 // admit authorizes a request that can add state to a group or transactional id, and checks the limit. It may block.
 func (l *stateLimit) admit(r *request, name string, newMember bool) error {
-	if err := r.authorize(l.right, name); err != nil || r.principal.Type == nodes.PrincipalType {
+	if err := r.authorize(l.required, name); err != nil || r.principal.Type == nodes.PrincipalType {
 		return err
 	}
 	growth := fairshare.Growth{Principal: *r.principal, Name: name, Bytes: copies * int64(r.bytesIn), NewMember: newMember}
@@ -85,7 +85,7 @@ func (l *stateLimit) admit(r *request, name string, newMember bool) error {
 	if l.ledger.Admit(r.received, growth) {
 		return nil
 	}
-	if s := r.conn.s; s.unauthenticatedClients.mayLog(l.kind+r.principal.Name, r.received) {
+	if s := r.conn.s; s.logLimiter.mayLog(l.kind+r.principal.Name, r.received) {
 		s.log.Warn("coordinator memory limit reached", "kind", l.kind, "principal", r.principal.String(), "limit_bytes", l.ledger.Limit,
 			"fix", "raise node.memory.bytes, or delete unused groups")
 	}
@@ -95,7 +95,7 @@ func (l *stateLimit) admit(r *request, name string, newMember bool) error {
 // admitHeartbeat is admit for the heartbeats of consumer, share and streams groups. A member can always leave.
 func (l *stateLimit) admitHeartbeat(r *request, group string, epoch int32) error {
 	if epoch < 0 || epoch > 0 && r.bytesIn <= plainHeartbeatBytes {
-		return r.authorize(l.right, group)
+		return r.authorize(l.required, group)
 	}
 	return l.admit(r, group, epoch == 0)
 }
@@ -122,7 +122,7 @@ func (m *memoryPools) producerAdmission(r *request, records []byte) func() error
 		if m.producers.Admit(*r.principal, newProducerCost) {
 			return nil
 		}
-		if s := r.conn.s; s.unauthenticatedClients.mayLog("producer ids"+r.principal.Name, r.received) {
+		if s := r.conn.s; s.logLimiter.mayLog("producer ids"+r.principal.Name, r.received) {
 			s.log.Warn("producer id memory limit reached", "principal", r.principal.String(), "limit_bytes", m.producers.Limit,
 				"fix", "reuse producers, lower producer.id.expiration.ms, or raise node.memory.bytes")
 		}

@@ -15,30 +15,31 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// maxFailures is how many topics that could not be created are remembered.
+// maxFailures limits the number of failed topic creations that are remembered.
 const maxFailures = 1000
 
-// internalCreations are the internal topics of Kafka Streams applications that this broker creates.
+// internalCreations tracks this broker's creation of internal topics for Kafka Streams applications.
 type internalCreations struct {
 	mu      sync.Mutex
 	running map[string]bool
 	failed  map[string]creationFailure
 }
 
-// creationFailure says why a topic could not be created. Until then nobody tries again.
+// creationFailure records why a topic could not be created, and the time before which it is not retried.
 type creationFailure struct {
 	text  string
 	until time.Time
 }
 
-// createInternal begins to create topics that a streams group needs, unless that is under way, or failed a moment ago. It does not wait. It returns what is
-// wrong, as the end of a status. Kafka: AutoTopicCreationManager.createStreamsInternalTopics.
-func (r *request) createInternal(topics []streams.InternalTopic, pause time.Duration) string {
+// createInternal starts creating the topics that a streams group needs, except those in progress or in backoff. It does
+// not wait. It returns a description of any problems, to be appended to the status detail. Kafka's counterpart is
+// AutoTopicCreationManager.createStreamsInternalTopics.
+func (r *request) createInternal(topics []streams.InternalTopic, backoff time.Duration) string {
 	s := r.conn.s
 	if len(topics) == 0 {
 		return ""
 	}
-	if !r.may(createOnCluster, theCluster) {
+	if !r.may(createOnCluster, clusterResource) {
 		var denied []string
 		for _, t := range topics {
 			if r.authorize(createTopic, t.Name) != nil {
@@ -51,12 +52,12 @@ func (r *request) createInternal(topics []streams.InternalTopic, pause time.Dura
 	}
 	missing, failures := s.creations.begin(topics, s.env.Clock.Now())
 	if len(missing) > 0 {
-		go s.createInternalTopics(missing, pause, r.event(audit.Changed))
+		go s.createInternalTopics(missing, backoff, r.event(audit.Changed))
 	}
 	return failures
 }
 
-// begin returns the topics that are to be created now, and tells why others are not.
+// begin marks and returns the topics to create now, and describes the recent failures of the others.
 func (c *internalCreations) begin(topics []streams.InternalTopic, now time.Time) (missing []controller.CreateTopic, failures string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,10 +74,10 @@ func (c *internalCreations) begin(topics []streams.InternalTopic, now time.Time)
 			missing = append(missing, newInternalTopic(&t))
 		}
 	}
-	const most = 3
+	const maxListed = 3
 	switch {
-	case len(texts) > most:
-		failures = fmt.Sprintf("; Creation failed: %s and %d more.", strings.Join(texts[:most], ", "), len(texts)-most)
+	case len(texts) > maxListed:
+		failures = fmt.Sprintf("; Creation failed: %s and %d more.", strings.Join(texts[:maxListed], ", "), len(texts)-maxListed)
 	case len(texts) > 0:
 		failures = "; Creation failed: " + strings.Join(texts, ", ") + "."
 	}
@@ -94,34 +95,34 @@ func newInternalTopic(t *streams.InternalTopic) controller.CreateTopic {
 	return out
 }
 
-// createInternalTopics notes which topics could not be created. Nobody tries again before the pause is over.
-func (s *Server) createInternalTopics(topics []controller.CreateTopic, pause time.Duration, cause audit.Event) {
-	refused := map[string]error{}
+// createInternalTopics creates the topics, and records failures so that they are not retried during the backoff.
+func (s *Server) createInternalTopics(topics []controller.CreateTopic, backoff time.Duration, cause audit.Event) {
+	failures := map[string]error{}
 	command := controller.CreateTopics{}
 	for _, t := range topics {
 		if topicconfig.Reserved(t.Name, s.config) {
-			refused[t.Name] = kafkaproto.ErrInvalidTopicException.With("The name is reserved for the schema registry.")
-		} else if err := s.checkTogether(t.Configs); err != nil {
-			refused[t.Name] = err
+			failures[t.Name] = kafkaproto.ErrInvalidTopicException.With("The name is reserved for the schema registry.")
+		} else if err := s.checkConfigCombination(t.Configs); err != nil {
+			failures[t.Name] = err
 		} else {
 			command.Topics = append(command.Topics, t)
 		}
 	}
 	if len(command.Topics) > 0 {
-		answers, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
-		s.noteAutoCreated(cause, answers)
+		results, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
+		s.noteAutoCreated(cause, results)
 		for _, t := range command.Topics {
-			refused[t.Name] = err
+			failures[t.Name] = err
 		}
-		for _, a := range answers {
-			if refused[a.Name] = a.Err; errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists) { // another broker has created it
-				refused[a.Name] = nil
+		for _, a := range results {
+			if failures[a.Name] = a.Err; errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists) { // another broker has created it
+				failures[a.Name] = nil
 			}
 		}
 	}
-	s.creations.end(topics, refused, s.env.Clock.Now().Add(pause))
+	s.creations.end(topics, failures, s.env.Clock.Now().Add(backoff))
 	for _, t := range topics {
-		if err := refused[t.Name]; err != nil {
+		if err := failures[t.Name]; err != nil {
 			s.log.Warn("cannot create an internal topic of a streams group", "topic", t.Name, "error", err)
 		} else {
 			s.log.Info("internal topic of a streams group created", "topic", t.Name, "partitions", t.NumPartitions)
@@ -129,12 +130,12 @@ func (s *Server) createInternalTopics(topics []controller.CreateTopic, pause tim
 	}
 }
 
-func (c *internalCreations) end(topics []controller.CreateTopic, refused map[string]error, until time.Time) {
+func (c *internalCreations) end(topics []controller.CreateTopic, failures map[string]error, until time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range topics {
 		delete(c.running, t.Name)
-		if err := refused[t.Name]; err != nil && len(c.failed) < maxFailures {
+		if err := failures[t.Name]; err != nil && len(c.failed) < maxFailures {
 			text := err.Error()
 			if message := kafkaproto.Message(err); message != nil {
 				text = *message

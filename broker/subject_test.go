@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// What a connection keeps of decisions must never say anything but the rules do.
-func TestKeptDecisionsAreThoseOfTheRules(t *testing.T) {
+// Cached decisions must always match the ACLs.
+func TestCachedDecisionsMatchACLs(t *testing.T) {
 	rules := &security.Rules{}
 	for i := range 200 {
 		permission := []kmsg.ACLPermissionType{kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny}[i%2]
@@ -28,7 +28,7 @@ func TestKeptDecisionsAreThoseOfTheRules(t *testing.T) {
 		all.Go(func() {
 			for round := range 3 {
 				for i := range 250 {
-					for _, need := range []right{{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}, {kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic}, {kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup}} {
+					for _, need := range []permission{{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}, {kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic}, {kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup}} {
 						name := fmt.Sprintf("t%d", i)
 						if got, want := s.allows(need, name), s.Allows(s.address, need.operation, need.resource, name); got != want {
 							t.Errorf("round %d, %v on %s: %v instead of %v", round, need, name, got, want)
@@ -40,7 +40,7 @@ func TestKeptDecisionsAreThoseOfTheRules(t *testing.T) {
 	}
 	all.Wait()
 	name := "t7"
-	if n := testing.AllocsPerRun(100, func() { s.allows(right{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}, name) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { s.allows(permission{kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic}, name) }); n > 0 {
 		t.Errorf("a decision allocates %v times", n)
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// submit sends a command to the active controller and returns its answer, once this node has applied what the controller decided. If
-// timeoutMillis is not positive, request.timeout.ms applies. If the client closes its connection, the command is still carried out.
+// submit sends a command to the active controller, and returns its reply once this node has applied the resulting
+// metadata. If timeoutMillis is not positive, request.timeout.ms applies. The command is carried out even if the client
+// disconnects.
 func submit[A any](s *Server, c controller.Command, timeoutMillis int32) (A, error) {
 	var none A
 	timeout := time.Duration(timeoutMillis) * time.Millisecond
@@ -19,9 +20,9 @@ func submit[A any](s *Server, c controller.Command, timeoutMillis int32) (A, err
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	answer, err := s.quorum.Submit(ctx, c)
+	result, err := s.quorum.Submit(ctx, c)
 	switch {
-	case err == nil && answer == nil: // the command succeeded and has no answer
+	case err == nil && result == nil: // the command succeeded and has no reply
 		return none, nil
 	case err == nil:
 	case errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil:
@@ -29,7 +30,7 @@ func submit[A any](s *Server, c controller.Command, timeoutMillis int32) (A, err
 	default:
 		return none, err
 	}
-	typed, ok := answer.(A)
+	typed, ok := result.(A)
 	if !ok {
 		return none, kafkaproto.ErrUnknownServerError
 	}

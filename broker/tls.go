@@ -1,11 +1,13 @@
 package broker
 
-// Connections with TLS.
+// TLS connections.
 //
-// The reader goroutine does the handshake before it reads the first request. Until then a connection holds no more than a goroutine and a
-// small buffer. A connection that is not ready for requests after loginTime is closed by the sweeper.
+// The reader goroutine performs the handshake before it reads the first request. Until then, a connection holds only a
+// goroutine and a small buffer. The sweeper closes a connection that has not finished the handshake and authentication
+// within authTimeout.
 //
-// Responses are encrypted from their write buffers. File spans are read into those buffers, because sendfile cannot encrypt.
+// Responses are encrypted from their write buffers. File spans are read into those buffers, because sendfile cannot
+// encrypt.
 
 import (
 	"crypto/tls"
@@ -19,14 +21,14 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// loginTime is how long a client may take for its TLS handshake and its login together.
-const loginTime = 10 * time.Second
+// authTimeout is the time allowed for the TLS handshake and SASL authentication together.
+const authTimeout = 10 * time.Second
 
-var errLoginTime = fmt.Errorf("TLS handshake and authentication timed out after %v", loginTime)
+var errAuthTimeout = fmt.Errorf("TLS handshake and authentication timed out after %v", authTimeout)
 
-// secure applies the listener's options to a new connection, whose reader does not run yet.
+// secure applies the listener's TLS and SASL options to a new connection, before its reader starts.
 func (c *conn) secure() {
-	c.gate = openGate
+	c.authCheckAfter = noAuthCheck
 	if c.options = c.s.listenerOptions[c.listener]; c.options == nil {
 		c.options = &plaintextOptions
 		return
@@ -36,14 +38,15 @@ func (c *conn) secure() {
 		c.nc = c.tls
 	}
 	if len(c.options.Login) > 0 {
-		c.needLogin()
+		c.requireSASL()
 	}
-	if c.tls != nil || c.login.needed {
-		c.loginUntil.Store(c.s.env.Clock.Now().Add(loginTime).UnixNano())
+	if c.tls != nil || c.sasl.required {
+		c.authDeadline.Store(c.s.env.Clock.Now().Add(authTimeout).UnixNano())
 	}
 }
 
-// handshake returns false if the connection is closed.
+// handshake performs the TLS handshake, if any. On a listener without SASL, it takes the principal from the client
+// certificate. It returns false if it has closed the connection.
 func (c *conn) handshake() bool {
 	if c.tls == nil {
 		return true
@@ -53,17 +56,17 @@ func (c *conn) handshake() bool {
 		c.readEnded(handshakeError(err))
 		return false
 	}
-	shown := c.tls.ConnectionState().PeerCertificates
-	if len(shown) > 0 {
-		c.credentials.certificate.Store(&security.Login{Credential: c.options.TLS.Credential(shown)})
+	presented := c.tls.ConnectionState().PeerCertificates
+	if len(presented) > 0 {
+		c.credentials.certificate.Store(&security.Login{Credential: c.options.TLS.Credential(presented)})
 	}
-	if c.login.needed {
+	if c.sasl.required {
 		return true
 	}
-	if len(shown) > 0 {
-		name, err := c.options.nameOf(shown[0])
+	if len(presented) > 0 {
+		name, err := c.options.nameOf(presented[0])
 		if err != nil {
-			c.noteAuthentication(certificateMechanism, security.WithUser(err, shown[0].Subject.String()))
+			c.noteAuthentication(certificateMechanism, security.WithUser(err, presented[0].Subject.String()))
 			c.close(unauthenticatedError{err})
 			return false
 		}
@@ -71,12 +74,12 @@ func (c *conn) handshake() bool {
 		c.principal = &user
 		c.noteAuthentication(certificateMechanism, nil)
 	}
-	c.loginUntil.Store(0)
+	c.authDeadline.Store(0)
 	return true
 }
 
-// unauthenticatedError says that a client does not speak what the listener does, or that both sides don't trust each other. Such clients try again
-// and again, so the log has it once in a while for each address.
+// unauthenticatedError marks a protocol mismatch, a failed TLS handshake or a failed authentication. Such clients retry
+// constantly, so these errors are logged at a limited rate per address.
 type unauthenticatedError struct{ error }
 
 func (e unauthenticatedError) Unwrap() error { return e.error }
@@ -87,7 +90,7 @@ func handshakeError(err error) error {
 	var alert *tls.AlertError
 	switch {
 	case errors.Is(err, io.EOF):
-		return err // somebody only looked whether the port is open
+		return err // probably a port check
 	case errors.As(err, &header):
 		what := foreignProtocol(header.RecordHeader[:])
 		if header.RecordHeader[0] == 0 {
@@ -103,7 +106,7 @@ func handshakeError(err error) error {
 	return unauthenticatedError{fmt.Errorf("TLS handshake failed: %w", err)}
 }
 
-// closeWrite ends the stream for the client, who may still send.
+// closeWrite half-closes the connection: the client sees EOF, but can still send.
 func (c *conn) closeWrite() error {
 	half, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok {

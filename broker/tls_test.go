@@ -60,7 +60,7 @@ func (b *testBroker) raw() *client {
 	return plain.dial()
 }
 
-func TestWhatIsNotTLSIsClosedWithoutAWordAndExplainedOnce(t *testing.T) {
+func TestNonTLSClientIsClosedSilentlyAndLoggedOnce(t *testing.T) {
 	for _, row := range []struct{ bytes, want string }{
 		{string(frameOf(apiVersionsRequest(3), 1)), "a request without TLS"},
 		{"GET / HTTP/1.1\r\n\r\n", "an HTTP request"},
@@ -76,7 +76,7 @@ func TestWhatIsNotTLSIsClosedWithoutAWordAndExplainedOnce(t *testing.T) {
 		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], row.want) {
 			t.Errorf("logged %q", lines)
 		}
-		clock.Advance(unauthenticatedInterval)
+		clock.Advance(logInterval)
 		c := b.raw()
 		c.sendRaw([]byte(row.bytes))
 		c.mustBeClosed()
@@ -101,7 +101,7 @@ func TestTLSOnAPlainListenerIsExplainedOnce(t *testing.T) {
 	}
 }
 
-func TestFailedHandshakesSayWhoRefusesWhom(t *testing.T) {
+func TestFailedHandshakeLogsRejectingSide(t *testing.T) {
 	b := startServer(t, nil, withTLS("ssl.client.auth=required"))
 	handshake := func(change func(*tls.Config)) {
 		nc, err := net.Dial("tcp", b.addr)
@@ -124,7 +124,7 @@ func TestFailedHandshakesSayWhoRefusesWhom(t *testing.T) {
 		{func(c *tls.Config) { c.Certificates = nil }, "client didn't provide a certificate"},
 		{func(c *tls.Config) { c.InsecureSkipVerify, c.RootCAs = false, nil }, "perhaps because it does not trust the listener's certificate"},
 	} {
-		b.forgetUnauthenticated()
+		b.resetLogLimiter()
 		handshake(row.change)
 		testwait.Until(t, row.want, func() bool { return strings.Contains(strings.Join(b.logged.lines(), "\n"), row.want) })
 		testwait.Until(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
@@ -146,26 +146,26 @@ func TestAConnectionHasTheCertificateOfItsClient(t *testing.T) {
 	if got := r.principal.String(); got != "User:CN=server,O=Example" {
 		t.Error(got)
 	}
-	answerHeld(r)
+	completeHeld(r)
 }
 
-func TestAHandshakeThatTakesTooLongIsGivenUp(t *testing.T) {
+func TestTLSHandshakeTimesOut(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	b := startServer(t, nil, withTLS(), withClock(clock))
 	ready, slow := b.dial(), b.raw()
-	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	slow.sendRaw([]byte{0x16})
 	testwait.Until(t, "both are accepted", func() bool { return b.server.Stats().Connections == 2 })
-	advance(t, clock, loginTime-time.Second)
+	advance(t, clock, authTimeout-time.Second)
 	if b.server.Stats().Connections != 2 {
 		t.Error("a connection was given up too early")
 	}
 	advance(t, clock, 3*sweepInterval)
 	slow.mustBeClosed()
-	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 }
 
-// A client that does not read must not hold up whoever closes its connection, though TLS has last words to say.
+// A client that does not read must not block close, even though TLS sends a closing alert.
 func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	row, held := heldRow(true)
 	b := startServer(t, []api{row}, withTLS())
@@ -173,7 +173,7 @@ func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	c.send(metadataRequest())
 	r := <-held
 	r.replyChunks([]kafkaproto.Chunk{{Bytes: make([]byte, 64<<20)}}, 64<<20, nil)
-	testwait.Until(t, "the socket is full", func() bool { return r.conn.sending.Load() != 0 })
+	testwait.Until(t, "the socket is full", func() bool { return r.conn.sendingSince.Load() != 0 })
 	time.Sleep(50 * time.Millisecond)
 	r.conn.close(errIdle) // returns before the client reads
 	if n, _ := io.Copy(io.Discard, c.in); n >= 64<<20 {
@@ -181,9 +181,9 @@ func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	}
 }
 
-// forgetUnauthenticated lets the log have a line about the tests' address again.
-func (b *testBroker) forgetUnauthenticated() {
-	b.server.unauthenticatedClients.mu.Lock()
-	defer b.server.unauthenticatedClients.mu.Unlock()
-	b.server.unauthenticatedClients.logged = nil
+// resetLogLimiter allows another log line about the tests' address.
+func (b *testBroker) resetLogLimiter() {
+	b.server.logLimiter.mu.Lock()
+	defer b.server.logLimiter.mu.Unlock()
+	b.server.logLimiter.logged = nil
 }

@@ -8,29 +8,31 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// topology is the metadata as clients of one listener see it. They can only reach brokers that have this listener, too.
+// topology is the cluster metadata as seen by the clients of one listener. They can reach only brokers that have the
+// same listener.
 type topology struct {
 	image    *controller.Image
 	listener string
-	byID     bool     // the client came by ServeKnown
-	gateway  *Gateway // of the listener: the client reaches all brokers as one
-	// alive has the brokers of which isAlive says so, in order, for who describes many partitions. nil: it looks into the image.
+	byID     bool     // the connection is from ServeKnown; see addressOfNode
+	gateway  *Gateway // set on a gateway listener, whose clients see a single broker
+	// alive caches the sorted ids for which isAlive is true; see withAliveCache. If it is nil, isAlive consults the
+	// image.
 	alive []int32
 }
 
 func (c *conn) topology(image *controller.Image) topology {
-	return topology{image: image, listener: c.listener, byID: c.known, gateway: c.options.Gateway}
+	return topology{image: image, listener: c.listener, byID: c.preauthenticated, gateway: c.options.Gateway}
 }
 
-// named iterates over the brokers that the client may be told of.
-func (t topology) named() iter.Seq[*controller.Broker] {
+// advertised iterates over the brokers that responses may list.
+func (t topology) advertised() iter.Seq[*controller.Broker] {
 	if t.gateway != nil {
 		return slices.Values([]*controller.Broker{{ID: kafkaproto.GatewayID}})
 	}
 	return t.image.Brokers()
 }
 
-// target returns the id to which the client sends what is for a broker.
+// target returns the broker id that the client must use to reach a broker.
 func (t topology) target(id int32) int32 {
 	if t.gateway != nil {
 		return kafkaproto.GatewayID
@@ -53,7 +55,7 @@ func (t topology) address(b *controller.Broker) (controller.Listener, bool) {
 	return b.Listeners[i], true
 }
 
-// reachable says whether a broker has the client's listener.
+// reachable reports whether a broker has the client's listener.
 func (t topology) reachable(b *controller.Broker) bool {
 	return t.byID || t.gateway != nil || t.indexOfListener(b) >= 0
 }
@@ -62,8 +64,8 @@ func (t topology) indexOfListener(b *controller.Broker) int {
 	return slices.IndexFunc(b.Listeners, func(l controller.Listener) bool { return l.Name == t.listener })
 }
 
-// forMany is the same topology for who describes many partitions.
-func (t topology) forMany() topology {
+// withAliveCache returns a copy that is faster for describing many partitions.
+func (t topology) withAliveCache() topology {
 	alive := []int32{}
 	for b := range t.image.Brokers() {
 		if t.isAlive(b.ID) {
@@ -75,7 +77,7 @@ func (t topology) forMany() topology {
 	return t
 }
 
-// isAlive says whether a broker is unfenced and has the client's listener.
+// isAlive reports whether a broker is unfenced and has the client's listener.
 func (t topology) isAlive(id int32) bool {
 	if t.alive != nil {
 		_, found := slices.BinarySearch(t.alive, id)
@@ -107,8 +109,8 @@ func (t topology) online(replicas []int32) []int32 {
 	return out
 }
 
-// leader returns a partition's leader, -1 if the client can't reach it. noListener says that the leader is registered but lacks the
-// client's listener. Clients get another error then, because that is a mistake in the configuration.
+// leader returns a partition's leader, or -1 if the client cannot reach it. noListener reports that the leader is
+// registered but lacks the client's listener. That is a configuration mistake, for which clients get a distinct error.
 func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
 	if t.alive != nil && t.isAlive(p.Leader) {
 		return t.target(p.Leader), false
@@ -129,23 +131,23 @@ func (s *Server) controllerID(t topology) int32 {
 	if t.gateway != nil {
 		return kafkaproto.GatewayID
 	}
-	if id, _, ok := s.quorum.Leader(); ok && t.stays(id) {
+	if id, _, ok := s.quorum.Leader(); ok && t.isServing(id) {
 		return id
 	}
-	if t.stays(s.nodeID) {
+	if t.isServing(s.nodeID) {
 		return s.nodeID
 	}
 	found := int32(-1)
 	for b := range t.image.Brokers() {
-		if t.stays(b.ID) || found < 0 && t.isAlive(b.ID) {
+		if t.isServing(b.ID) || found < 0 && t.isAlive(b.ID) {
 			found = b.ID
 		}
 	}
 	return found
 }
 
-// stays says whether the client can reach a broker that is not shutting down.
-func (t topology) stays(id int32) bool {
+// isServing reports whether a broker is alive, reachable and not shutting down.
+func (t topology) isServing(id int32) bool {
 	b, ok := t.image.Broker(id)
 	return ok && !b.ShuttingDown && t.isAlive(id)
 }

@@ -10,36 +10,38 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Trace is what is noted of a request that was chosen to be traced (trace.sample.ratio). Only Produce has the times of an append.
+// Trace holds the details of a request that was sampled for tracing (trace.sample.ratio). Only Produce requests have
+// append times.
 type Trace struct {
 	partition.AppendTimes
-	Topic  string // the last one of the request
+	Topic  string // the last topic in the request
 	Parent string // the traceparent of the first record that has one
 }
 
-// tracedShare is a ratio of all requests as a share of the numbers that chosen looks at.
-func tracedShare(ratio float64) uint64 {
+// traceThreshold scales a sampling ratio to the range of uint64, for isSampled.
+func traceThreshold(ratio float64) uint64 {
 	if ratio >= 1 {
 		return math.MaxUint64
 	}
 	return uint64(ratio * (1 << 63) * 2)
 }
 
-// chosen decides by a request's number whether it is traced. The multiplication scatters the numbers evenly, so that no pattern of clients
-// meets one of ours. share is 0 where nothing is traced.
-func chosen(share uint64, number int64) bool {
-	return share > 0 && uint64(number)*0x9E3779B97F4A7C15 <= share
+// isSampled reports whether the request with this sequence number is traced. The multiplicative hash spreads the
+// samples evenly, so that they do not align with a periodic pattern of requests. A threshold of 0 disables tracing.
+func isSampled(threshold uint64, number int64) bool {
+	return threshold > 0 && uint64(number)*0x9E3779B97F4A7C15 <= threshold
 }
 
-// tracedRecords is how many records are looked at for a traceparent. Clients put one into all or none.
+// tracedRecords is the number of records searched for a traceparent header. Clients add it to all records or to none.
 const tracedRecords = 8
 
-// tracedBytes limits the decompression for that, which precedes authorization.
+// tracedBytes limits the decompression for that search, which happens before authorization.
 const tracedBytes = 1 << 20
 
 var errSeen = errors.New("seen")
 
-// noteRecords notes which trace the first records of a Produce request belong to. It must be called before the log gets them.
+// noteRecords takes the parent trace from the first records of a Produce request. It must be called before the records
+// are passed to the log.
 func (t *Trace) noteRecords(req *kmsg.ProduceRequest) {
 	if len(req.Topics) == 0 || len(req.Topics[0].Partitions) == 0 {
 		return
@@ -53,7 +55,7 @@ func (t *Trace) noteRecords(req *kmsg.ProduceRequest) {
 		return
 	}
 	left := tracedRecords
-	_ = kafkaproto.RecordsWithin(b, tracedBytes, func(r kafkaproto.Record) error { // a batch that can't be read is refused when it is appended
+	_ = kafkaproto.RecordsWithin(b, tracedBytes, func(r kafkaproto.Record) error { // the append rejects an invalid batch
 		for _, h := range r.Headers {
 			if string(h.Key) == "traceparent" {
 				t.Parent = string(h.Value)

@@ -2,11 +2,11 @@ package broker
 
 import "testing"
 
-// BenchmarkTracingThatIsOff is what each request pays for it.
+// BenchmarkTracingThatIsOff measures the cost per request of disabled tracing.
 func BenchmarkTracingThatIsOff(b *testing.B) {
-	share := tracedShare(0)
+	share := traceThreshold(0)
 	for number := int64(0); b.Loop(); number++ {
-		if chosen(share, number) {
+		if isSampled(share, number) {
 			b.Fatal("a request is traced")
 		}
 	}

@@ -10,24 +10,24 @@ import (
 
 // Shared code of the transaction handlers: submitting inputs to a coordinator, and mapping errors for old clients.
 
-// askTransaction sends an input of package txns to a transactional id's coordinator. done is called once, on any goroutine, perhaps before
-// askTransaction returns. It must not block.
-func (s *Server) askTransaction(transactionalID string, input any, done func(value any, err error)) {
+// submitToTransaction passes an input of package txns to a transactional id's coordinator. done is called once, on any
+// goroutine, possibly before submitToTransaction returns. It must not block.
+func (s *Server) submitToTransaction(transactionalID string, input any, done func(value any, err error)) {
 	if s.txns == nil {
 		done(nil, kafkaproto.ErrCoordinatorNotAvailable)
 		return
 	}
 	n, ok := s.txns.Partitions()
 	if !ok {
-		// The topic of the coordinators does not exist yet. The client then sends FindCoordinator, which creates it.
+		// __transaction_state does not exist yet. This error makes the client send FindCoordinator, which creates it.
 		done(nil, kafkaproto.ErrNotCoordinator)
 		return
 	}
 	s.txns.Submit(kafkaproto.CoordinatorPartition(transactionalID, n), input, done)
 }
 
-// fencedCode returns the code of a coordinator's error. Clients before the version in which an API got PRODUCER_FENCED know
-// INVALID_PRODUCER_EPOCH instead.
+// fencedCode returns the code for a coordinator's error. since is the API version that introduced PRODUCER_FENCED;
+// older versions get INVALID_PRODUCER_EPOCH instead.
 func fencedCode(err error, version, since int16) int16 {
 	if version < since && errors.Is(err, kafkaproto.ErrProducerFenced) {
 		return kafkaproto.ErrInvalidProducerEpoch.Num
@@ -35,19 +35,20 @@ func fencedCode(err error, version, since int16) int16 {
 	return kafkaproto.Code(err)
 }
 
-// transactionProtocol is what a client knows of transactions, by the version of its Produce or TxnOffsetCommit request.
+// transactionProtocol is the level of transaction support that a client's Produce or TxnOffsetCommit version implies.
 type transactionProtocol int
 
 const (
-	// addsPartitionsItself: the client tells the coordinator of partitions before it writes to them.
+	// addsPartitionsItself means that the client sends AddPartitionsToTxn before it writes to a partition.
 	addsPartitionsItself transactionProtocol = iota
-	// knowsAbortable: the same, and the client knows TRANSACTION_ABORTABLE.
+	// knowsAbortable is like addsPartitionsItself, but the client also understands TRANSACTION_ABORTABLE.
 	knowsAbortable
-	// brokerAddsPartitions: the partition's leader tells the coordinator (KIP-890).
+	// brokerAddsPartitions means that the partition leader adds the partition to the transaction (KIP-890).
 	brokerAddsPartitions
 )
 
-// verificationError turns a coordinator's error about a partition into the one for who writes to it.
+// verificationError maps the coordinator's error from a partition verification to an error that the producer
+// understands.
 func verificationError(err error, client transactionProtocol) error {
 	switch code := kafkaproto.ErrorForCode(kafkaproto.Code(err)); code {
 	case kafkaproto.ErrProducerFenced:
@@ -66,13 +67,14 @@ func verificationError(err error, client transactionProtocol) error {
 	return err
 }
 
-// unverified is an error after which clients repeat a request, without looking for another leader first.
+// unverified returns NOT_ENOUGH_REPLICAS, which clients retry without first looking for another leader.
 func unverified(why *kafkaproto.Error) error {
 	return kafkaproto.ErrNotEnoughReplicas.With("Unable to verify the partition has been added to the transaction. Underlying error: %s", why.Name)
 }
 
-// placesOf returns the partitions of a topic with the name that the metadata has, or UNKNOWN_TOPIC_OR_PARTITION for each that does not exist.
-func placesOf(image *controller.Image, topic string, partitions []int32) (places []machine.Place, errs []error) {
+// resolvePartitions returns those of a topic's partitions that exist, using the topic name from the metadata. errs has
+// one element per requested partition, which is UNKNOWN_TOPIC_OR_PARTITION for those that do not exist.
+func resolvePartitions(image *controller.Image, topic string, partitions []int32) (found []machine.Place, errs []error) {
 	t, ok := image.Topic(topic)
 	errs = make([]error, len(partitions))
 	for i, p := range partitions {
@@ -80,7 +82,7 @@ func placesOf(image *controller.Image, topic string, partitions []int32) (places
 			errs[i] = kafkaproto.ErrUnknownTopicOrPartition
 			continue
 		}
-		places = append(places, machine.Place{Topic: t.Name, Partition: p})
+		found = append(found, machine.Place{Topic: t.Name, Partition: p})
 	}
-	return places, errs
+	return found, errs
 }

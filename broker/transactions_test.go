@@ -25,10 +25,10 @@ func (b *testBroker) initProducer(id string) *txnProducer {
 	c := b.dial()
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version, find.CoordinatorType, find.CoordinatorKeys = 6, transactionCoordinator, []string{id}
-	mustBeCode(b.t, "find", ask[*kmsg.FindCoordinatorResponse](c, find).Coordinators[0].ErrorCode, nil)
+	mustBeCode(b.t, "find", roundTrip[*kmsg.FindCoordinatorResponse](c, find).Coordinators[0].ErrorCode, nil)
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &id, 60_000
-	resp := ask[*kmsg.InitProducerIDResponse](c, req)
+	resp := roundTrip[*kmsg.InitProducerIDResponse](c, req)
 	mustBeCode(b.t, "init", resp.ErrorCode, nil)
 	return &txnProducer{client: c, id: id, producer: resp.ProducerID, epoch: resp.ProducerEpoch}
 }
@@ -51,7 +51,7 @@ func (p *txnProducer) send(value string) int16 {
 func (p *txnProducer) end(commit bool) int16 {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 5, p.id, p.producer, p.epoch, commit
-	resp := ask[*kmsg.EndTxnResponse](p.client, req)
+	resp := roundTrip[*kmsg.EndTxnResponse](p.client, req)
 	if resp.ErrorCode == 0 {
 		p.producer, p.epoch, p.sequence = resp.ProducerID, resp.ProducerEpoch, 0
 	}

@@ -6,52 +6,54 @@ import (
 	"time"
 )
 
-// otherProtocol is what a client speaks instead of Kafka's protocol.
+// otherProtocol is the error for a client that does not speak the Kafka protocol. Its value describes what the client
+// sent.
 type otherProtocol string
 
 func (p otherProtocol) Error() string { return "not the Kafka protocol: this looks like " + string(p) }
 
-// mistakeOf is what strangers remembers: the address, and the protocol if it is another one. Whoever tries passwords can't have a line for each.
-func mistakeOf(ip string, reason error) string {
+// logKey returns the logLimiter key for a failed connection: the client's address, plus the protocol if it is not
+// Kafka's. Other details are left out, so that password guessing cannot produce a log line per attempt.
+func logKey(ip string, reason error) string {
 	if p, ok := errors.AsType[otherProtocol](reason); ok {
 		return ip + " " + string(p)
 	}
 	return ip
 }
 
-// unauthenticatedClients remembers the addresses of clients whose mistakes were logged.
-type unauthenticatedClients struct {
+// logLimiter rate-limits warnings that clients can trigger at will. Its keys are usually client addresses.
+type logLimiter struct {
 	mu     sync.Mutex
 	logged map[string]time.Time
 }
 
 const (
-	// unauthenticatedInterval is the time between two lines of the log about clients of one address.
-	unauthenticatedInterval = 10 * time.Second
-	// maxUnauthenticated bounds the addresses that are remembered. Beyond it nothing is logged until some are forgotten.
-	maxUnauthenticated = 1000
+	// logInterval is the minimum time between two log lines with the same key.
+	logInterval = 10 * time.Second
+	// maxLogKeys limits the tracked keys. Beyond it, new keys are not logged until old ones expire.
+	maxLogKeys = 1000
 )
 
-// mayLog tells whether the log may have a line about an address now.
-func (s *unauthenticatedClients) mayLog(ip string, now time.Time) bool {
+// mayLog reports whether a line with this key may be logged now, and if so records it.
+func (s *logLimiter) mayLog(key string, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last, ok := s.logged[ip]; ok && now.Sub(last) < unauthenticatedInterval {
+	if last, ok := s.logged[key]; ok && now.Sub(last) < logInterval {
 		return false
 	}
-	if len(s.logged) >= maxUnauthenticated {
+	if len(s.logged) >= maxLogKeys {
 		for other, last := range s.logged {
-			if now.Sub(last) >= unauthenticatedInterval {
+			if now.Sub(last) >= logInterval {
 				delete(s.logged, other)
 			}
 		}
-		if len(s.logged) >= maxUnauthenticated {
+		if len(s.logged) >= maxLogKeys {
 			return false
 		}
 	}
 	if s.logged == nil {
 		s.logged = map[string]time.Time{}
 	}
-	s.logged[ip] = now
+	s.logged[key] = now
 	return true
 }

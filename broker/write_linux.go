@@ -16,16 +16,17 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// sendfileBytes is the length from which a piece of a file is sent with sendfile. For a shorter one, reading it into the buffer costs less
-// CPU, because it is written together with the bytes around it: a fetch of 4 KiB took 8.3 us that way and 12.5 us with sendfile, one of 64
-// KiB 33 us against 27 us (two cores, loopback). It must stay below the size of sorted frames, which are just under 64 KiB.
+// sendfileBytes is the minimum size of a file span that is sent with sendfile. A shorter span costs less CPU if it is
+// read into the buffer, because it then shares a write with the bytes around it. Measured on two cores over loopback, a
+// 4 KiB fetch took 8.3 us buffered and 12.5 us with sendfile, and a 64 KiB fetch took 33 us and 27 us. The value must
+// stay below the size of the log's sorted frames, which are just under 64 KiB.
 const sendfileBytes = 32 << 10
 
 // bulkSendfileBytes replaces sendfileBytes in a bulk response, where many spans share the cost of corking and of the headers. Spans of
 // 16 KB, the Java producer's batch size, then take 25 to 30% less CPU time with sendfile; those of 4 KB take the same.
 const bulkSendfileBytes = 12 << 10
 
-// sendsFile says whether a span of a response is sent with sendfile.
+// sendsFile reports whether a span of a response is sent with sendfile.
 func (c *conn) sendsFile(span env.Span, bulk bool) bool {
 	minBytes := sendfileBytes
 	if bulk {
@@ -63,7 +64,7 @@ func (w *responseWriter) writeVectored(r *request, chunks []kafkaproto.Chunk) ([
 	}
 	rest, err := vectored.Write(c.raw, chunks, func(s env.Span) bool { return prefersView(s, len(r.chunks)) }, func(n int) {
 		c.socket.unread.add(n)
-		c.progress()
+		c.noteWriteProgress()
 	})
 	return rest, peerError(err)
 }
@@ -85,7 +86,8 @@ func hasView(span env.Span) bool {
 	return ok
 }
 
-// socketDrained says whether the client has received all that was written.
+// socketDrained reports whether the socket's send queue is empty, which means that the client has received everything
+// written so far.
 func (c *conn) socketDrained() bool {
 	if c.raw == nil {
 		return false
@@ -99,31 +101,32 @@ func (c *conn) socketDrained() bool {
 	return left == 0
 }
 
-// cork(true) makes the socket keep bytes that don't fill a packet, until cork(false). So the few bytes before and after a piece of a file
-// go into the same packets as the piece, and the client is woken less often. It must not last for a whole large answer: the client would get
-// nothing while the pieces are put together, at half the rate.
+// cork sets TCP_CORK, which makes the kernel hold back partial packets. The few bytes before and after a file span then
+// share packets with it, and the client is woken less often. The writer corks the socket at the first such span, and
+// uncorks it at the end of the batch. Full packets must still go out meanwhile: holding back a whole large response
+// while its spans are assembled halves the throughput.
 func (c *conn) cork(on bool) {
 	if c.socket.corked == on {
 		return
 	}
 	c.socket.corked = on
-	if c.socket.corkBy == nil { // made once for all calls, because it would cost an allocation each time
+	if c.socket.corkBy == nil { // created once, to avoid an allocation per call
 		c.socket.corkBy = func(socket uintptr) {
 			value := 0
 			if c.socket.corked {
 				value = 1
 			}
-			_ = unix.SetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_CORK, value) // if it fails there are only more packets
+			_ = unix.SetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_CORK, value) // failure only means more packets
 		}
 	}
 	_ = c.raw.Control(c.socket.corkBy)
 }
 
-// prefetchBytes limits how much of an answer the disk is asked for in advance.
+// prefetchBytes limits the read-ahead for one response.
 const prefetchBytes = 32 << 20
 
-// prefetch asks the disk for all pieces of an answer at once. It can read them in parallel, which is faster than reading each piece when it
-// is sent. It is worth its system calls only when a piece was found missing from the page cache.
+// prefetch starts read-ahead for all file spans of a response. The disk can then read them in parallel, which is faster
+// than reading each span as it is sent. The system calls pay off only after a span has missed the page cache.
 func (c *conn) prefetch(chunks []kafkaproto.Chunk) {
 	left := prefetchBytes
 	for i := range chunks {
@@ -132,13 +135,14 @@ func (c *conn) prefetch(chunks []kafkaproto.Chunk) {
 			continue
 		}
 		if fd, ok := span.File.Fd(); ok && left > 0 {
-			_ = unix.Fadvise(int(fd), span.Pos, int64(span.Len), unix.FADV_WILLNEED) // if it fails the piece is read later
+			_ = unix.Fadvise(int(fd), span.Pos, int64(span.Len), unix.FADV_WILLNEED) // on failure the span is read when it is sent
 			left -= span.Len
 		}
 	}
 }
 
-// readCached reads as much of a span's beginning as the page cache has, at most len(p) bytes. known is false if the system can't tell.
+// readCached reads up to len(p) bytes from the start of a span, as far as they are in the page cache. known is false if
+// the file or the kernel does not support such reads.
 func (c *conn) readCached(span env.Span, p []byte) (n int, known bool) {
 	fd, ok := span.File.Fd()
 	if !ok {
@@ -149,7 +153,7 @@ func (c *conn) readCached(span env.Span, p []byte) (n int, known bool) {
 	return max(n, 0), err == nil || errors.Is(err, unix.EAGAIN)
 }
 
-// cached says whether the page cache has a span's last byte. It returns true if the system can't tell.
+// cached reports whether a span's last byte is in the page cache. It returns true if that cannot be determined.
 func (c *conn) cached(span env.Span) bool {
 	last := env.Span{File: span.File, Pos: span.Pos + int64(span.Len) - 1, Len: 1}
 	n, known := c.readCached(last, c.socket.probe[:])
@@ -169,7 +173,7 @@ func (c *conn) sendfile(span env.Span) error {
 			case n > 0:
 				left -= n
 				c.socket.unread.add(n)
-				c.progress()
+				c.noteWriteProgress()
 			case errors.Is(err, unix.EINTR):
 			case errors.Is(err, unix.EAGAIN):
 				return false

@@ -15,31 +15,32 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The few bytes before and after a piece that is sent with sendfile go into the same packets, and are sent without a delay.
-func TestWhatIsAroundAPieceOfAFileTravelsWithIt(t *testing.T) {
+// The few bytes before and after a sendfile span share packets with it, and are sent without delay.
+func TestHeadersSharePacketsWithSendfileSpan(t *testing.T) {
 	fs := env.System().FS
 	name := t.TempDir() + "/file"
-	const piece, answers = 2 * sendfileBytes, 20
-	must(t, fs.WriteFileAtomic(name, make([]byte, piece)))
+	const chunk, results = 2 * sendfileBytes, 20
+	must(t, fs.WriteFileAtomic(name, make([]byte, chunk)))
 	file, err := fs.Open(name)
 	must(t, err)
 	defer file.Close()
 	head, tail := make([]byte, 100), make([]byte, 40)
-	binary.BigEndian.PutUint32(head, uint32(len(head)+piece+len(tail)-4))
+	binary.BigEndian.PutUint32(head, uint32(len(head)+chunk+len(tail)-4))
 	var served atomic.Pointer[conn]
 	row := api{key: 3, name: "file", maxVersion: 13, handle: func(_ *Server, r *request) {
 		served.Store(r.conn)
-		r.replyChunks([]kafkaproto.Chunk{{Bytes: head}, {Span: env.Span{File: file, Len: piece}}, {Bytes: tail}}, len(head)+piece+len(tail), nil)
+		r.replyChunks([]kafkaproto.Chunk{{Bytes: head}, {Span: env.Span{File: file, Len: chunk}}, {Bytes: tail}}, len(head)+chunk+len(tail), nil)
 	}}
 	c := startServer(t, []api{row}).dial()
 	fewest := uint32(1000)
-	for range answers {
+	for range results {
 		before := packetsIn(t, c.nc)
 		c.send(metadataRequest())
 		c.frame()
 		fewest = min(fewest, packetsIn(t, c.nc)-before)
 	}
-	// A packet has up to 64 KiB here, headers and all: two and a bit for the piece, none for what is around it.
+	// A loopback packet holds up to 64 KiB including headers. The span needs just over two, and the bytes around it
+	// none.
 	if fewest > 3 {
 		t.Errorf("an answer took %d packets at best", fewest)
 	}
@@ -79,7 +80,7 @@ func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
 	}
 	req := waitingFetch("t", 0)
 	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = maxBytes, maxBytes
-	for rest := fetched(t, ask[*kmsg.FetchResponse](c, req)).RecordBatches; len(rest) > 0; {
+	for rest := fetched(t, roundTrip[*kmsg.FetchResponse](c, req)).RecordBatches; len(rest) > 0; {
 		batch, tail, err := kafkaproto.NextBatch(rest)
 		must(t, err)
 		must(t, batch.CheckCRC())

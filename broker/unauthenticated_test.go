@@ -15,8 +15,8 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Whoever has not logged in can do something wrong as often as he likes.
-func TestMistakesBeforeTheLoginDoNotFillTheLog(t *testing.T) {
+// An unauthenticated client can cause errors at any rate.
+func TestUnauthenticatedErrorsAreRateLimitedInLog(t *testing.T) {
 	b := startServer(t, nil, withLogin(plainLogin(0)))
 	for range 5 {
 		c := b.dial()
@@ -28,26 +28,26 @@ func TestMistakesBeforeTheLoginDoNotFillTheLog(t *testing.T) {
 	}
 }
 
-// Long requests that never come to their end must not keep others from logging in, nor those from working who have.
-func TestRequestsThatStrangersBeginHoldNobodyUp(t *testing.T) {
+// Large requests that never finish arriving must block neither new authentications nor authenticated clients.
+func TestPartialUnauthenticatedRequestsDoNotBlockOthers(t *testing.T) {
 	b := startServer(t, nil, withLogin(plainLogin(0)), withConfig("queued.max.request.bytes=100000"))
 	ready := b.dial()
-	ready.logIn("alice")
+	ready.authenticatePlain("alice")
 	const size = 500_000
 	for range 5 + unauthenticatedBytes/size {
 		c := b.dial()
 		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
 	}
-	testwait.Until(t, "their memory is used up", func() bool { return b.server.memory.pools[loginFrames].Waiters() > 0 })
-	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
-	b.dial().logIn("bob")
+	testwait.Until(t, "their memory is used up", func() bool { return b.server.memory.pools[unauthenticatedFrames].Waiters() > 0 })
+	roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
+	b.dial().authenticatePlain("bob")
 	if held := b.server.Stats().HeldBytes; held != 0 {
 		t.Errorf("strangers hold %d bytes of all requests'", held)
 	}
 }
 
-// FuzzBeforeLogin sends arbitrary bytes to a listener at which clients must log in. Nobody gets in without the password, no handler panics, and the
-// next client can log in.
+// FuzzBeforeLogin sends arbitrary bytes to a SASL listener. Authentication must not succeed without the password, no
+// handler may panic, and the next client must be able to authenticate.
 func FuzzBeforeLogin(f *testing.F) {
 	const password = "that nobody guesses"
 	row, who := whoami()
@@ -59,7 +59,7 @@ func FuzzBeforeLogin(f *testing.F) {
 		hello.Version, hello.Mechanism = min(version, 1), "PLAIN"
 		login.Version, login.SASLAuthBytes = version, []byte("\x00alice\x00wrong")
 		stream := append(frameOf(apiVersionsRequest(version), 1), frameOf(hello, 2)...)
-		if version == 0 { // its messages have no request around them
+		if version == 0 { // its tokens are raw frames
 			stream = append(binary.BigEndian.AppendUint32(stream, uint32(len(login.SASLAuthBytes))), login.SASLAuthBytes...)
 		} else {
 			stream = append(stream, frameOf(login, 3)...)

@@ -15,22 +15,22 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// plainLogin lets users log in whose password is their name.
+// plainLogin returns a PLAIN mechanism that accepts users whose password is their name.
 func plainLogin(maxSession time.Duration) LoginMechanism {
 	return LoginMechanism{Name: "PLAIN", MaxSession: maxSession, Begin: func() security.Mechanism {
 		return &security.Plain{Password: func(user string) (config.Secret, bool) { return config.NewSecret(user), user != "nobody" }}
 	}}
 }
 
-// twoSteps is a mechanism that asks a question, and whose credential ends.
+// twoSteps is a mechanism with one challenge, and a credential that expires.
 type twoSteps struct {
-	expires time.Time
-	asked   bool
+	expires    time.Time
+	challenged bool
 }
 
 func (m *twoSteps) Step(_ time.Time, message []byte) ([]byte, *security.Login, error) {
-	if !m.asked {
-		m.asked = true
+	if !m.challenged {
+		m.challenged = true
 		return []byte("who?"), nil, nil
 	}
 	return []byte("hello"), &security.Login{Principal: security.User(string(message)), Expires: m.expires, ByToken: true}, nil
@@ -47,18 +47,18 @@ func (c *client) shake(version int16, mechanism string) *kmsg.SASLHandshakeRespo
 	c.t.Helper()
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Version, req.Mechanism = version, mechanism
-	return ask[*kmsg.SASLHandshakeResponse](c, req)
+	return roundTrip[*kmsg.SASLHandshakeResponse](c, req)
 }
 
 func (c *client) authenticate(message string) *kmsg.SASLAuthenticateResponse {
 	c.t.Helper()
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.Version, req.SASLAuthBytes = 2, []byte(message)
-	return ask[*kmsg.SASLAuthenticateResponse](c, req)
+	return roundTrip[*kmsg.SASLAuthenticateResponse](c, req)
 }
 
-// logIn logs in by PLAIN, and returns the lifetime of the login in milliseconds.
-func (c *client) logIn(user string) int64 {
+// authenticatePlain authenticates with PLAIN, and returns the session lifetime in milliseconds.
+func (c *client) authenticatePlain(user string) int64 {
 	c.t.Helper()
 	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
 		c.t.Fatalf("%+v", resp)
@@ -70,29 +70,29 @@ func (c *client) logIn(user string) int64 {
 	return resp.SessionLifetimeMillis
 }
 
-// whoami is a row of key 3 that tells who asks.
+// whoami returns a table entry for key 3 that reports each request's principal.
 func whoami() (api, chan string) {
 	who := make(chan string, 10)
 	return api{key: 3, name: "Metadata", maxVersion: 13, handle: func(_ *Server, r *request) {
 		who <- r.principal.String()
-		answerHeld(r)
+		completeHeld(r)
 	}}, who
 }
 
-func TestClientsLogInBeforeTheySendAnythingElse(t *testing.T) {
+func TestSASLIsRequiredBeforeOtherRequests(t *testing.T) {
 	row, who := whoami()
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
 		b := startServer(t, []api{row}, append(options, withLogin(plainLogin(0)))...)
 		c := b.dial()
 		for range 2 {
-			if resp := ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)); resp.ErrorCode != 0 {
+			if resp := roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)); resp.ErrorCode != 0 {
 				t.Errorf("%+v", resp)
 			}
 		}
-		if lifetime := c.logIn("alice"); lifetime != 0 {
+		if lifetime := c.authenticatePlain("alice"); lifetime != 0 {
 			t.Errorf("the login ends after %d ms", lifetime)
 		}
-		ask[*kmsg.MetadataResponse](c, metadataRequest())
+		roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
 		if got := <-who; got != "User:alice" {
 			t.Error(got)
 		}
@@ -113,7 +113,7 @@ func TestClientsLogInBeforeTheySendAnythingElse(t *testing.T) {
 	})
 }
 
-func TestMessagesOfALoginMayHaveNoRequestAroundThem(t *testing.T) {
+func TestSASLWithRawFrames(t *testing.T) {
 	row, who := whoami()
 	b := startServer(t, []api{row}, withLogin(plainLogin(0), LoginMechanism{Name: "TWO", Begin: func() security.Mechanism { return &twoSteps{} }}))
 	send := func(c *client, message string) {
@@ -125,7 +125,7 @@ func TestMessagesOfALoginMayHaveNoRequestAroundThem(t *testing.T) {
 	if got := c.bytes(4); string(got) != "\x00\x00\x00\x00" {
 		t.Errorf("success is told by %q", got)
 	}
-	ask[*kmsg.MetadataResponse](c, metadataRequest())
+	roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
 	if got := <-who; got != "User:alice" {
 		t.Error(got)
 	}
@@ -139,14 +139,14 @@ func TestMessagesOfALoginMayHaveNoRequestAroundThem(t *testing.T) {
 	if got := c.bytes(9); string(got) != "\x00\x00\x00\x05hello" {
 		t.Errorf("%q", got)
 	}
-	ask[*kmsg.MetadataResponse](c, metadataRequest())
+	roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
 	c = b.dial()
 	c.shake(0, "PLAIN")
 	send(c, "\x00alice\x00wrong")
 	c.mustBeClosed()
 }
 
-func TestFailedLoginsAreToldInKafkasWordsAndClosed(t *testing.T) {
+func TestFailedAuthenticationUsesKafkasMessageAndCloses(t *testing.T) {
 	b := startServer(t, nil, withLogin(plainLogin(0)))
 	c := b.dial()
 	resp := c.shake(1, "SCRAM-SHA-256")
@@ -165,7 +165,7 @@ func TestFailedLoginsAreToldInKafkasWordsAndClosed(t *testing.T) {
 	}
 }
 
-func TestAFailedLoginIsAnsweredAfterAMoment(t *testing.T) {
+func TestFailedAuthenticationResponseIsDelayed(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	b := startServer(t, nil, withClock(clock), withLogin(plainLogin(0)), withConfig("connection.failed.authentication.delay.ms=500"))
 	c := b.dial()
@@ -179,42 +179,42 @@ func TestAFailedLoginIsAnsweredAfterAMoment(t *testing.T) {
 	c.mustBeClosed()
 }
 
-func TestFramesBeforeTheLoginAreSmall(t *testing.T) {
+func TestFrameSizeIsLimitedBeforeAuthentication(t *testing.T) {
 	b := startServer(t, nil, withLogin(plainLogin(0)), withConfig("sasl.server.max.receive.size=1000"))
 	c := b.dial()
 	c.sendRaw(binary.BigEndian.AppendUint32(nil, 1001))
 	c.mustBeClosed() // no further byte is needed
 	c = b.dial()
-	c.logIn("alice")
+	c.authenticatePlain("alice")
 	req := metadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(strings.Repeat("x", 2000))}}
 	c.send(req)
 	c.frame()
 }
 
-func TestALoginThatEndsCanBeRenewed(t *testing.T) {
+func TestExpiringSessionCanReauthenticate(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	row, who := whoami()
 	b := startServer(t, []api{row}, withClock(clock), withLogin(plainLogin(time.Minute),
 		LoginMechanism{Name: "TWO", MaxSession: time.Minute, Begin: func() security.Mechanism { return &twoSteps{expires: clock.Now().Add(5 * time.Second)} }}))
 	c := b.dial()
-	if lifetime := c.logIn("alice"); lifetime != 60_000 {
+	if lifetime := c.authenticatePlain("alice"); lifetime != 60_000 {
 		t.Errorf("the login ends after %d ms", lifetime)
 	}
 	clock.Advance(59 * time.Second)
 	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
 		t.Errorf("%+v", resp)
 	}
-	ask[*kmsg.MetadataResponse](c, metadataRequest()) // as the old login
+	roundTrip[*kmsg.MetadataResponse](c, metadataRequest()) // under the old session
 	if got := <-who; got != "User:alice" {
 		t.Error(got)
 	}
-	clock.Advance(2 * time.Second) // the old login has ended meanwhile
+	clock.Advance(2 * time.Second) // the old session has expired by now
 	if resp := c.authenticate("\x00alice\x00alice"); resp.ErrorCode != 0 || resp.SessionLifetimeMillis != 60_000 {
 		t.Errorf("%+v", resp)
 	}
 	clock.Advance(500 * time.Millisecond)
-	ask[*kmsg.MetadataResponse](c, metadataRequest())
+	roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
 	<-who
 	clock.Advance(time.Minute)
 	c.send(metadataRequest())
@@ -229,24 +229,24 @@ func TestALoginThatEndsCanBeRenewed(t *testing.T) {
 	b.server.mu.Lock()
 	defer b.server.mu.Unlock()
 	for c := range b.server.conns {
-		if m := c.login.mechanism; m != nil && m.Name == "TWO" && !c.credentials.byToken() { // the first connection may be here still
+		if m := c.sasl.mechanism; m != nil && m.Name == "TWO" && !c.credentials.byToken() { // the first connection may still be registered
 			t.Error("the connection does not know that it logged in with a token")
 		}
 	}
 }
 
-func TestALoginIsRenewedByTheSameMechanismAndUser(t *testing.T) {
+func TestReauthenticationKeepsMechanismAndUser(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	b := startServer(t, nil, withClock(clock), withLogin(plainLogin(time.Minute), LoginMechanism{Name: "TWO", Begin: func() security.Mechanism { return &twoSteps{} }}))
 	c := b.dial()
-	c.logIn("alice")
+	c.authenticatePlain("alice")
 	c.shake(1, "TWO")
 	if resp := c.authenticate("?"); resp.ErrorCode != 58 || *resp.ErrorMessage != "SASL mechanism 'TWO' requested by client is not supported for re-authentication of mechanism 'PLAIN'" {
 		t.Errorf("%+v", resp)
 	}
 	c.mustBeClosed()
 	c = b.dial()
-	c.logIn("alice")
+	c.authenticatePlain("alice")
 	c.shake(1, "PLAIN")
 	if resp := c.authenticate("\x00bob\x00bob"); resp.ErrorCode != 58 || *resp.ErrorMessage != "Cannot change principals during re-authentication from User.alice: User.bob" {
 		t.Errorf("%+v", resp)
@@ -254,7 +254,7 @@ func TestALoginIsRenewedByTheSameMechanismAndUser(t *testing.T) {
 	c.mustBeClosed()
 }
 
-func TestALoginInTheMiddleOfAnotherOneIsRefused(t *testing.T) {
+func TestHandshakeDuringExchangeIsRejected(t *testing.T) {
 	b := startServer(t, nil, withClock(env.NewFakeClock(time.Unix(1_700_000_000, 0))), withLogin(plainLogin(time.Minute)))
 	c := b.dial()
 	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
@@ -270,25 +270,25 @@ func TestALoginInTheMiddleOfAnotherOneIsRefused(t *testing.T) {
 	c.send(req) // without a SaslHandshake before
 	c.mustBeClosed()
 	c = b.dial()
-	c.logIn("alice")
+	c.authenticatePlain("alice")
 	c.shake(1, "PLAIN")
 	c.authenticate("\x00alice\x00alice")
 	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 34 {
 		t.Errorf("twice in a second: %+v", resp)
 	}
-	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 }
 
 func TestSessionWithDistantExpiry(t *testing.T) {
 	b := startServer(t, nil, withLogin(LoginMechanism{Name: "TOKEN", Begin: func() security.Mechanism {
-		return &twoSteps{asked: true, expires: time.Unix(9999999999, 0)}
+		return &twoSteps{challenged: true, expires: time.Unix(9999999999, 0)}
 	}}))
 	c := b.dial()
 	c.shake(1, "TOKEN")
 	if resp := c.authenticate("alice"); resp.SessionLifetimeMillis != maxSessionLifetime.Milliseconds() {
 		t.Errorf("%+v", resp)
 	}
-	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 }
 
 func TestBrokersAuthenticateWithAnyListenerProtocol(t *testing.T) {
@@ -302,22 +302,22 @@ func TestBrokersAuthenticateWithAnyListenerProtocol(t *testing.T) {
 		}
 		c.authenticate("?")
 		c.authenticate("7")
-		ask[*kmsg.MetadataResponse](c, metadataRequest())
+		roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
 		if got := <-who; got != "User:7" {
 			t.Error(got)
 		}
 	}
 }
 
-func TestALoginThatTakesTooLongIsGivenUp(t *testing.T) {
+func TestAuthenticationTimesOut(t *testing.T) {
 	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
 	b := startServer(t, nil, withClock(clock), withLogin(plainLogin(0)))
 	slow, ready := b.dial(), b.dial()
 	slow.shake(1, "PLAIN")
-	ready.logIn("alice")
-	clock.Advance(loginTime + 2*sweepInterval)
+	ready.authenticatePlain("alice")
+	clock.Advance(authTimeout + 2*sweepInterval)
 	slow.mustBeClosed()
-	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
+	roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 }
 
 func TestTheNameInACertificateIsMapped(t *testing.T) {
@@ -325,7 +325,7 @@ func TestTheNameInACertificateIsMapped(t *testing.T) {
 	must(t, err)
 	row, who := whoami()
 	b := startServer(t, []api{row}, withTLS("ssl.client.auth=required"), func(s *brokerSetup) { s.names = names })
-	ask[*kmsg.MetadataResponse](b.dial(), metadataRequest())
+	roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
 	if got := <-who; got != "User:SERVER" {
 		t.Error(got)
 	}
@@ -338,7 +338,7 @@ func TestTheNameInACertificateIsMapped(t *testing.T) {
 	}
 }
 
-// bytes reads so many bytes as they come.
+// bytes reads n raw bytes.
 func (c *client) bytes(n int) []byte {
 	c.t.Helper()
 	_ = c.nc.SetReadDeadline(time.Now().Add(readTimeout))
