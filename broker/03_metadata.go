@@ -114,7 +114,7 @@ func checkMetadataTopics(req *kmsg.MetadataRequest) error {
 	}
 	for i := range req.Topics {
 		if req.Topics[i].Topic == nil {
-			return kafkaproto.ErrInvalidRequest.With("a topic's name can't be null in version %d", req.Version)
+			return kafkaproto.ErrInvalidRequest.With("a topic name must not be null in version %d", req.Version)
 		}
 		if req.Topics[i].TopicID != [16]byte{} {
 			return kafkaproto.ErrInvalidRequest.With("topic ids are not supported in version %d", req.Version)

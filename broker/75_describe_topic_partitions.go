@@ -54,7 +54,7 @@ func pageOfTopics(image *controller.Image, req *kmsg.DescribeTopicPartitionsRequ
 	if req.Cursor != nil {
 		first = req.Cursor.Topic
 		if req.Cursor.Partition < 0 {
-			return nil, kafkaproto.ErrInvalidRequest.With("a cursor's partition can't be negative")
+			return nil, kafkaproto.ErrInvalidRequest.With("the cursor's partition must not be negative")
 		}
 	}
 	var names []string

@@ -106,7 +106,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
 			if err != nil && s.logLimiter.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
-				s.log.Warn("the gateway can't reach a node", "listener", c.listener, "node", node, "error", err)
+				s.log.Warn("gateway cannot connect to node", "listener", c.listener, "node", node, "error", err)
 			}
 			return nc, err
 		},

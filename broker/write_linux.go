@@ -178,7 +178,7 @@ func (c *conn) sendfile(span env.Span) error {
 			case errors.Is(err, unix.EAGAIN):
 				return false
 			case err == nil:
-				failed = fmt.Errorf("%s is shorter than its index says at %d: %w", span.File.Name(), pos, io.ErrUnexpectedEOF)
+				failed = fmt.Errorf("%s ends at position %d, before the end recorded in its index: %w", span.File.Name(), pos, io.ErrUnexpectedEOF)
 				return true
 			default:
 				failed = os.NewSyscallError("sendfile", err)
