@@ -38,7 +38,7 @@ var (
 		"cli/kafkatools.call":      128,
 		"cli/kafkatools.given":     139,
 		"cmd/streambus.app":        180,
-		"controller/quorum.Quorum": 126,
+		"controller/quorum.Quorum": 127,
 		"link.Service":             160,
 		"link.source":              120,
 		"log.Log":                  142,
