@@ -12,7 +12,7 @@ import (
 
 var testLog = kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1, 2, 3}, Partition: 7}
 
-// testBatch has one record of so many bytes, at those offsets.
+// testBatch returns a batch at offset first, with one record of the given size.
 func testBatch(t testing.TB, first kafkaproto.Offset, time kafkaproto.Timestamp, size int) kafkaproto.Batch {
 	t.Helper()
 	bb := kafkaproto.NewBuilder()
@@ -25,7 +25,7 @@ func testBatch(t testing.TB, first kafkaproto.Offset, time kafkaproto.Timestamp,
 	return b
 }
 
-// testObject returns a whole object with n batches, and its entry.
+// testObject returns a complete object with n batches, and its manifest entry.
 func testObject(t testing.TB, n, size int) ([]byte, Object) {
 	t.Helper()
 	b := NewBuilder(Header{Log: testLog, First: 100, Next: 100 + kafkaproto.Offset(n), Incarnation: Incarnation{9}, Epoch: 3})
@@ -45,7 +45,7 @@ func testObject(t testing.TB, n, size int) ([]byte, Object) {
 	return append(append(header, batches...), footer...), o
 }
 
-func TestAnObjectSaysWhereItsRecordsAre(t *testing.T) {
+func TestFooterLocatesRecords(t *testing.T) {
 	object, o := testObject(t, 300, 10_000)
 	if int(o.Size) != len(object) || o.Next != 400 || o.Latest != 1299 {
 		t.Errorf("%+v of an object with %d bytes", o, len(object))
@@ -101,7 +101,7 @@ func TestAnObjectSaysWhereItsRecordsAre(t *testing.T) {
 	}
 }
 
-func TestABuilderRefusesWhatDoesNotBelongThere(t *testing.T) {
+func TestBuilderRejectsBatchesOutsideItsRange(t *testing.T) {
 	b := NewBuilder(Header{First: 10, Next: 20})
 	for _, step := range []struct {
 		offset kafkaproto.Offset
@@ -133,7 +133,7 @@ func testManifest() *Manifest {
 	}
 }
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
+func TestFormatsRoundTrip(t *testing.T) {
 	m := testManifest()
 	if got, err := DecodeManifest(m.Encode()); err != nil || !reflect.DeepEqual(got, m) {
 		t.Errorf("%+v, %v; want %+v", got, err, m)
@@ -157,8 +157,8 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 	}
 }
 
-// Each format is refused when any byte differs, when it is cut at any point, and when its version is higher.
-func TestDamageAndNewerVersionsAreRefused(t *testing.T) {
+// Each format is rejected if any byte differs, if it is truncated at any point, or if its version is higher.
+func TestCorruptionAndNewerVersionsAreRejected(t *testing.T) {
 	object, o := testObject(t, 3, 10)
 	m := testManifest()
 	for name, c := range map[string]struct {
@@ -193,10 +193,10 @@ func TestDamageAndNewerVersionsAreRefused(t *testing.T) {
 	}
 }
 
-// sealed gives fuzzed bytes a CRC that matches, so that what lies behind that check is reached.
-func sealed(b []byte) []byte { w := writer{bytes.Clone(b)}; w.sum(); return w.b }
+// sealed appends a valid checksum to fuzzed bytes, so that the fuzzer reaches the code after the checksum test.
+func sealed(b []byte) []byte { w := writer{bytes.Clone(b)}; w.checksum(); return w.b }
 
-// FuzzFooter holds that a footer that is taken can be used without a panic, and is written as it was read.
+// FuzzFooter checks that an accepted footer can be used without a panic, and encodes to the same bytes.
 func FuzzFooter(f *testing.F) {
 	object, o := testObject(f, 20, 20_000)
 	footer := object[len(object)-int(o.Footer):]
@@ -225,7 +225,7 @@ func FuzzFooter(f *testing.F) {
 	})
 }
 
-// FuzzManifest holds the same for manifests.
+// FuzzManifest checks the same for manifests.
 func FuzzManifest(f *testing.F) {
 	m := testManifest().Encode()
 	f.Add(m[:len(m)-4])
@@ -245,13 +245,13 @@ func FuzzManifest(f *testing.F) {
 		got.FindTime(0, got.Start)
 		got.Agrees(Local{End: got.Next(), Epochs: got.Epochs})
 		got.expired(1000, Retention{Time: 0, Bytes: 0}, 0)
-		got.cut(got.Start, 0)
+		got.truncate(got.Start, 0)
 		got.trim(0)
 	})
 }
 
-// The manifest has the sizes of an object, so one that replaces it must have them too, whatever has become of the producers.
-func TestAReplacementHasTheSizesOfTheLostObject(t *testing.T) {
+// The manifest records an object's sizes, so a replacement must have the same ones, however the producers have changed.
+func TestReplacementHasSizesOfLostObject(t *testing.T) {
 	object, lost := testObject(t, 30, 1000)
 	batches := object[HeaderSize : lost.Size-lost.Footer]
 	again := func(batches []byte, producers int) ([]byte, error) {

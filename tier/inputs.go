@@ -6,60 +6,64 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Input is what a Machine is told. An answer to an Action comes once, and only when the action has succeeded: whoever drives the machine tries again
-// until then, or drops the machine because it no longer leads.
+// Input is an event for a Machine, or the result of one of its actions. The driver delivers the result of an Action
+// once, and only after the action has succeeded. Until then it retries, or it discards the machine because the node is
+// no longer the leader.
 type Input interface{ input() }
 
 type (
-	// ManifestRead answers ReadManifest.
+	// ManifestRead is the result of ReadManifest.
 	ManifestRead struct {
-		Data    []byte // nil: there is none
-		Version string // of the object, as objstore has it
-		Local   Local  // as it is after the manifest was read
+		Data    []byte // nil if the manifest does not exist
+		Version string // the manifest's objstore.Version
+		Local   Local  // the log's state after the manifest was read
 	}
-	// PageRead answers ReadPage.
+	// PageRead is the result of ReadPage.
 	PageRead struct {
 		Name Name
-		Data []byte // nil: there is none
+		Data []byte // nil if the page does not exist
 	}
-	// TakenBack answers TakeBack.
+	// TakenBack is the result of TakeBack: the log has adopted the tiered records.
 	TakenBack struct{}
-	// Offer is the range that may be uploaded next: whole batches from Machine.Next on, sealed and below the last stable offset, of
-	// Config.ObjectBytes if there are as many.
+	// Offer proposes the next range to upload. The range consists of whole batches that start at Machine.Next, are
+	// sealed, and are below the last stable offset. It has Config.ObjectBytes if that many are available.
 	Offer struct {
 		First, Next kafkaproto.Offset
 		Bytes       int64
-		Since       kafkaproto.Timestamp // when its first record was written
-		Wanted      bool                 // local retention would drop some of it if it were uploaded
+		Since       kafkaproto.Timestamp // when the range's first record was written
+		Wanted      bool                 // local retention is waiting for the range to be uploaded
 	}
-	// ObjectPut answers PutObject. A put that met an object of that name was one whose answer got lost.
+	// ObjectPut is the result of PutObject. If the object already existed, an earlier attempt succeeded and its
+	// response was lost.
 	ObjectPut struct {
-		Object Object       // as Builder.Finish returned it, with the Name of PutObject
-		Epochs []EpochStart // of the log, up to the object's end at least
+		Object Object       // from Builder.Finish, with the Name of the PutObject
+		Epochs []EpochStart // the log's leader epochs, at least up to the object's end
 	}
-	// PagePut answers PutPage.
+	// PagePut is the result of PutPage.
 	PagePut struct{ Name Name }
-	// ManifestWritten answers WriteManifest.
+	// ManifestWritten is the result of a successful WriteManifest.
 	ManifestWritten struct{ Version string }
-	// ManifestRefused answers WriteManifest too: the manifest has another version, or it is not known whether the write was carried out.
+	// ManifestRefused is the result of a WriteManifest that was rejected because the stored manifest has another
+	// version, or whose outcome is unknown.
 	ManifestRefused struct{}
-	// StartMoved says that the log start offset is there now, by retention or by DeleteRecords.
+	// StartMoved reports a new log start offset, which retention or DeleteRecords has set.
 	StartMoved struct{ Start kafkaproto.Offset }
-	// Retain asks what the topic's retention drops. Untiered is the size of what only the disks have.
+	// Retain requests a retention check. Untiered is the size in bytes of the records that have not been uploaded yet.
 	Retain struct {
 		Retention Retention
 		Untiered  int64
 	}
-	// Deleted answers Delete.
+	// Deleted is the result of Delete.
 	Deleted struct{ Names []Name }
-	// Listed answers List with the names below the log's prefix that are at least a day old by the store's clock, then a manifest that Machine.View
-	// returned after they were listed, and all its pages.
+	// Listed is the result of List. Names are the objects and pages below the log's prefix that are at least a day old
+	// by the store's clock. View is a manifest that Machine.View returned after the listing, and Pages are all its
+	// pages.
 	Listed struct {
 		Names []Name
 		View  *Manifest
 		Pages []*Page
 	}
-	// Tick has no news but the time. It is due at Machine.Wake.
+	// Tick only advances the time. It is due at Machine.Wake.
 	Tick struct{}
 )
 
@@ -77,50 +81,53 @@ func (Deleted) input()         {}
 func (Listed) input()          {}
 func (Tick) input()            {}
 
-// Action is what a Machine wants done.
+// Action is an operation that a Machine requests from its driver.
 type Action interface{ action() }
 
 type (
-	// ReadManifest is answered by ManifestRead.
+	// ReadManifest reads the log's manifest. Its result is ManifestRead.
 	ReadManifest struct{}
-	// ReadPage is answered by PageRead.
+	// ReadPage reads a page of the manifest. Its result is PageRead.
 	ReadPage struct {
 		Name Name
 		Size uint32
 	}
-	// TakeBack wants the records from First up to but not including Next copied from the store into the log, before the leader appends its first
-	// record. They were committed, and this replica did not have them. If First lies behind the log's end, the log begins anew there. It is answered by
-	// TakenBack.
+	// TakeBack makes the log adopt the tiered records in [First, Next), before the leader appends its first record.
+	// They were committed, but this replica lacks them. If First is beyond the log end offset, the log restarts there.
+	// Its result is TakenBack.
 	TakeBack struct {
 		First, Next kafkaproto.Offset
-		From        *Manifest // has the objects with them
+		From        *Manifest // lists the objects that hold the records
 	}
-	// PutObject wants that range uploaded, if no object has its name. It is answered by ObjectPut.
+	// PutObject uploads the range [Name.First, Next), unless an object with that name exists. Its result is ObjectPut.
 	PutObject struct {
 		Name Name
 		Next kafkaproto.Offset
 	}
-	// PutPage is answered by PagePut.
+	// PutPage uploads a page of the manifest. Its result is PagePut.
 	PutPage struct {
 		Name Name
 		Data []byte
 	}
-	// WriteManifest wants the manifest put if it has the version Replaces (empty: if there is none). It is answered by ManifestWritten or ManifestRefused.
+	// WriteManifest is a conditional write of the manifest. It succeeds only if the stored manifest has the version
+	// Replaces or, if Replaces is empty, does not exist. Its result is ManifestWritten or ManifestRefused.
 	WriteManifest struct {
 		Data     []byte
 		Replaces string
 	}
-	// Tiered says that the store has the log up to End. That is noted in the write-ahead log and told to the followers; then each replica may drop
-	// what is below it.
+	// Tiered reports the tiered end offset: the stored manifest covers the log up to End. The driver records it in the
+	// write-ahead log, and it is sent to the followers. Only then may a replica delete its local records below End.
+	// Tiered has no result.
 	Tiered struct{ End kafkaproto.Offset }
-	// MoveStart wants the log start offset moved, as retention asks for it, or a former leader has done. Behind the log's end, the log begins anew there.
-	// It is answered by StartMoved.
+	// MoveStart advances the log start offset, because retention requires it or a former leader has already done so. If
+	// To is beyond the log end offset, the log restarts there. Its result is StartMoved.
 	MoveStart struct{ To kafkaproto.Offset }
-	// Delete wants objects deleted that no manifest will name again. It is answered by Deleted.
+	// Delete deletes objects that no manifest will reference again. Its result is Deleted.
 	Delete struct{ Names []Name }
-	// List wants the log's prefix listed. It is answered by Listed.
+	// List lists the log's prefix. Its result is Listed.
 	List struct{}
-	// Stop ends the machine: no input changes anything any more. Err is ErrFenced, ErrForeign, ErrNewer or ErrDamaged; the text says more.
+	// Stop reports that the machine has stopped, and ignores all further inputs. Err wraps ErrFenced, ErrForeign,
+	// ErrNewer or ErrDamaged.
 	Stop struct{ Err error }
 )
 
@@ -136,31 +143,33 @@ func (Delete) action()        {}
 func (List) action()          {}
 func (Stop) action()          {}
 
-// Config is what a Machine goes by.
+// Config is the configuration of a Machine.
 type Config struct {
 	Log         kafkaproto.TopicPartition
 	Incarnation Incarnation
-	Epoch       kafkaproto.LeaderEpoch // of the leader that drives it
-	Random      uint64                 // makes the names of its objects; another one for each machine
-	ObjectBytes int64                  // 64 MiB: what an object should have
-	LeastBytes  int64                  // 1 MiB: what it has at least where local retention wants it gone
-	Uploads     int                    // how many objects may be on their way at once
-	// Objects is how many a manifest lists itself, 1,000. If there are more, the oldest half of that goes to a page. So a write costs some 50 KB at
-	// most, however large the log is.
+	Epoch       kafkaproto.LeaderEpoch // the leader's epoch
+	Random      uint64                 // seeds object names; must differ for each machine
+	ObjectBytes int64                  // target size of an object, 64 MiB
+	LeastBytes  int64                  // min size of an object that local retention waits for
+	Uploads     int                    // max number of concurrent uploads
+	// Objects is the max number of entries in Manifest.Objects, normally 1,000. Beyond it, the oldest Objects/2 entries
+	// move to a page. This keeps a manifest write at about 50 KB, however large the log is.
 	Objects int
-	// DeleteDelay is remote.log.delete.delay.ms: how long a dropped object stays. It is longer than a leader goes on without having heard that there is
-	// another one, so none deletes what the next one still shows to readers.
+	// DeleteDelay is remote.log.delete.delay.ms: how long a dropped object stays in the store. It must exceed the time
+	// for which a replaced leader can keep running, so that no leader deletes an object that its successor still serves
+	// to readers.
 	DeleteDelay time.Duration
-	MaxAge      time.Duration // segment.ms: when a smaller range is uploaded too
+	MaxAge      time.Duration // segment.ms: the age at which a smaller range is uploaded
 	// DeleteFrom is the earliest time at which a dropped object is deleted.
 	DeleteFrom kafkaproto.Timestamp
 }
 
 const (
-	// minWriteInterval is the least time between two writes of a manifest. GCS allows one a second for each object.
+	// minWriteInterval is the min time between two writes of a manifest. GCS allows one write per second and object.
 	minWriteInterval = time.Second
-	// sweepAfter is how long a leader leads before it looks for what former ones have left. By then they have found out that they don't.
+	// sweepAfter is how long a leader waits before it searches for orphaned objects of former leaders. By then those
+	// leaders have learned that they were replaced.
 	sweepAfter = 24 * time.Hour
-	// maxDeleteBatch bounds a Delete.
+	// maxDeleteBatch is the max number of names in a Delete.
 	maxDeleteBatch = 1000
 )

@@ -12,63 +12,75 @@ const (
 	manifestMagic = "SBUSMAN1"
 	pageMagic     = "SBUSPAG1"
 
-	// maxEpochs bounds the leader epochs that a manifest has. The oldest are forgotten: where a log parts from another one is looked for from the end.
+	// maxEpochs is the max number of leader epochs in a manifest. The oldest are discarded, because the search for a
+	// divergence starts at the end.
 	maxEpochs = 10000
-	// LongestManifest bounds what is read as a manifest or a page.
+	// LongestManifest is the max size in bytes of a manifest or a page that is accepted for decoding.
 	LongestManifest = 64 << 20
 )
 
-// Object is a manifest's entry: a range of the log and the object that has it. The object may have more behind Next, which a truncation has cut off
-// and nobody may read.
+// Object is a manifest entry: the offset range [First, Next) and the object that holds it. After a truncation the
+// object may contain records at or after Next. They are not part of the log, and must not be served.
 type Object struct {
 	Name
 	Next   kafkaproto.Offset
-	Size   uint32               // of the whole object
-	Footer uint32               // its last bytes
-	Latest kafkaproto.Timestamp // the largest of its records; -1: they have none
+	Size   uint32               // size of the whole object
+	Footer uint32               // size of the footer at the object's end
+	Latest kafkaproto.Timestamp // max timestamp of its records, or -1
 }
 
-// Page is a part of the manifest that is written once and then stays as it is.
+// Page is an immutable part of a manifest. It lists older objects and is stored separately, so that the manifest stays
+// small.
 type Page struct {
 	Log     kafkaproto.TopicPartition
 	Objects []Object
 }
 
-// PageRef is a manifest's entry for a page.
+// PageRef is the manifest entry of a page. Its summary fields let retention and timestamp lookups skip the page without
+// reading it.
 type PageRef struct {
 	Name
 	Next    kafkaproto.Offset
-	Size    uint32 // of the page itself
+	Size    uint32 // size of the page itself
 	Objects uint32
-	Bytes   uint64               // of its objects
-	Latest  kafkaproto.Timestamp // the largest of its objects
-	Oldest  kafkaproto.Timestamp // that of its first object
+	Bytes   uint64               // total size of its objects
+	Latest  kafkaproto.Timestamp // max timestamp of its objects
+	Oldest  kafkaproto.Timestamp // max timestamp of its first object
 	Head    uint32               // size of its first object
 }
 
-// Dropped is an object, or a page, that is no longer part of the log. It is deleted some time later.
+// Dropped is an object or page that has not been part of the log since the time At. It is deleted after
+// Config.DeleteDelay.
 type Dropped struct {
 	Object
 	At kafkaproto.Timestamp
 }
 
-// Manifest says which objects are a log. In the order of their offsets these are Old, then those of Pages, then Objects. Their ranges do not overlap;
-// there are gaps only where records were deleted before they were uploaded.
+// Manifest lists the objects that make up the tiered part of a log. In offset order they are Old, then the objects in
+// Pages, then Objects. Their ranges do not overlap, and have gaps only where records were deleted before they were
+// uploaded.
+//
+// New objects are appended to Objects, and move to a page when that list grows too long. When retention reaches the
+// first page, its objects are expanded into Old, from where they are dropped one by one. Machine explains how writes of
+// the manifest are fenced.
 type Manifest struct {
 	Log         kafkaproto.TopicPartition
 	Incarnation Incarnation
-	Epoch       kafkaproto.LeaderEpoch // of the leader that wrote it
-	// Counter rises with each write, so no manifest ever has the bytes of an earlier one: on S3 it would be the same version again.
+	Epoch       kafkaproto.LeaderEpoch // epoch of the leader that wrote it
+	// Counter increases with each write, so that no manifest has the same bytes as an earlier one. S3 derives an
+	// object's version from its content, so repeated bytes would let a stale conditional write succeed (the ABA
+	// problem).
 	Counter uint64
 	Start   kafkaproto.Offset // the log start offset
 	Old     []Object
 	Pages   []PageRef
 	Objects []Object
-	Epochs  []EpochStart // the leader epochs of the log, up to its Next
-	Dropped []Dropped    // in the order of At
+	Epochs  []EpochStart // the log's leader epochs, up to Next
+	Dropped []Dropped    // sorted by At
 }
 
-// Next is the first offset behind all objects: the tiered end. It is 0 if there are none.
+// Next returns the tiered end offset, which is the first offset after the last object. It returns 0 if there are no
+// objects.
 func (m *Manifest) Next() kafkaproto.Offset {
 	if n := len(m.Objects); n > 0 {
 		return m.Objects[n-1].Next
@@ -82,21 +94,21 @@ func (m *Manifest) Next() kafkaproto.Offset {
 	return 0
 }
 
-// Bytes is the size of all objects.
+// Bytes returns the total size of the objects.
 func (m *Manifest) Bytes() uint64 {
-	sum := uint64(0)
+	total := uint64(0)
 	for _, list := range [][]Object{m.Old, m.Objects} {
 		for i := range list {
-			sum += uint64(list[i].Size)
+			total += uint64(list[i].Size)
 		}
 	}
 	for i := range m.Pages {
-		sum += m.Pages[i].Bytes
+		total += m.Pages[i].Bytes
 	}
-	return sum
+	return total
 }
 
-// Count returns how many objects there are.
+// Count returns the number of objects.
 func (m *Manifest) Count() uint64 {
 	n := uint64(len(m.Old) + len(m.Objects))
 	for i := range m.Pages {
@@ -105,8 +117,9 @@ func (m *Manifest) Count() uint64 {
 	return n
 }
 
-// Find returns the object that has the offset, or the first one behind it. If only a page can tell, it returns that page's entry: read it and ask
-// FindObject. Both are nil if there is nothing.
+// Find returns the object that contains the offset, or else the first object after it. If that object is in a page,
+// Find returns the page's entry instead, and the caller reads the page and calls FindObject. Both results are nil if
+// there is no such object.
 func (m *Manifest) Find(o kafkaproto.Offset) (*Object, *PageRef) {
 	if found := FindObject(m.Old, o); found != nil {
 		return found, nil
@@ -117,7 +130,7 @@ func (m *Manifest) Find(o kafkaproto.Offset) (*Object, *PageRef) {
 	return FindObject(m.Objects, o), nil
 }
 
-// FindObject returns the object that has the offset, or the first one behind it, or nil.
+// FindObject returns the object that contains the offset, or else the first object after it, or nil.
 func FindObject(objects []Object, o kafkaproto.Offset) *Object {
 	if i := sort.Search(len(objects), func(i int) bool { return objects[i].Next > o }); i < len(objects) {
 		return &objects[i]
@@ -125,7 +138,8 @@ func FindObject(objects []Object, o kafkaproto.Offset) *Object {
 	return nil
 }
 
-// FindTime returns the first object that ends behind an offset and has a record with that time or a later one, as Find does.
+// FindTime returns the first object that ends after from and has a timestamp of at least t. Like Find, it may return a
+// page's entry instead.
 func (m *Manifest) FindTime(t kafkaproto.Timestamp, from kafkaproto.Offset) (*Object, *PageRef) {
 	if found := FindObjectByTime(m.Old, t, from); found != nil {
 		return found, nil
@@ -138,7 +152,7 @@ func (m *Manifest) FindTime(t kafkaproto.Timestamp, from kafkaproto.Offset) (*Ob
 	return FindObjectByTime(m.Objects, t, from), nil
 }
 
-// FindObjectByTime returns the first object that ends behind an offset and has that time or a later one, or nil.
+// FindObjectByTime returns the first object that ends after from and has a timestamp of at least t, or nil.
 func FindObjectByTime(objects []Object, t kafkaproto.Timestamp, from kafkaproto.Offset) *Object {
 	for i := range objects {
 		if objects[i].Latest >= t && objects[i].Next > from {
@@ -148,7 +162,7 @@ func FindObjectByTime(objects []Object, t kafkaproto.Timestamp, from kafkaproto.
 	return nil
 }
 
-// clone returns a copy that shares nothing that changes.
+// clone returns a deep copy.
 func (m *Manifest) clone() *Manifest {
 	c := *m
 	c.Old, c.Pages, c.Objects = slices.Clone(m.Old), slices.Clone(m.Pages), slices.Clone(m.Objects)
@@ -156,7 +170,7 @@ func (m *Manifest) clone() *Manifest {
 	return &c
 }
 
-// Sizes of the entries of a manifest's tables.
+// Encoded sizes of the entries in a manifest's tables.
 const (
 	objectSize  = 44
 	pageSize    = 61
@@ -194,7 +208,7 @@ func readObjects(r *reader) []Object {
 	return out
 }
 
-// Encode returns the manifest's bytes.
+// Encode returns the encoded manifest.
 func (m *Manifest) Encode() []byte {
 	w := begin(manifestMagic, 100+(len(m.Old)+len(m.Objects))*objectSize+len(m.Pages)*pageSize+len(m.Epochs)*epochSize+len(m.Dropped)*droppedSize)
 	w.u32(uint32(m.Log.Partition))
@@ -232,11 +246,11 @@ func (m *Manifest) Encode() []byte {
 		w.u8(page)
 		putInt(w, d.At)
 	}
-	w.sum()
+	w.checksum()
 	return w.b
 }
 
-// DecodeManifest reads what Encode returned. It takes time and memory in proportion to the bytes.
+// DecodeManifest decodes and validates a manifest. Its time and memory are proportional to len(b).
 func DecodeManifest(b []byte) (*Manifest, error) {
 	r, err := openManifest(b, manifestMagic, "manifest")
 	if err != nil {
@@ -264,7 +278,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err := r.end("manifest"); err != nil {
 		return nil, err
 	}
-	return m, m.check()
+	return m, m.validate()
 }
 
 func openManifest(b []byte, magic, what string) (*reader, error) {
@@ -274,18 +288,18 @@ func openManifest(b []byte, magic, what string) (*reader, error) {
 	return open(b, magic, what)
 }
 
-// check finds what no Machine writes.
-func (m *Manifest) check() error {
+// validate rejects a manifest that no Machine would write, such as one with overlapping ranges.
+func (m *Manifest) validate() error {
 	end, ok := kafkaproto.Offset(0), m.Start >= 0 && risingEpochs(m.Epochs)
 	for i := range m.Old {
-		ok, end = ok && m.Old[i].follows(end), m.Old[i].Next
+		ok, end = ok && m.Old[i].validAfter(end), m.Old[i].Next
 	}
 	for i := range m.Pages {
 		p := &m.Pages[i]
 		ok, end = ok && p.First >= end && p.Next > p.First && p.Objects > 0, p.Next
 	}
 	for i := range m.Objects {
-		ok, end = ok && m.Objects[i].follows(end), m.Objects[i].Next
+		ok, end = ok && m.Objects[i].validAfter(end), m.Objects[i].Next
 	}
 	if !ok {
 		return fmt.Errorf("%w: the manifest is inconsistent", ErrDamaged)
@@ -293,22 +307,22 @@ func (m *Manifest) check() error {
 	return nil
 }
 
-// follows tells whether an entry is possible behind one that ends at end.
-func (o *Object) follows(end kafkaproto.Offset) bool {
+// validAfter reports whether the entry is well-formed and can follow one that ends at end.
+func (o *Object) validAfter(end kafkaproto.Offset) bool {
 	return o.First >= end && o.Next > o.First && o.Footer < o.Size
 }
 
-// Encode returns the page's bytes.
+// Encode returns the encoded page.
 func (p *Page) Encode() []byte {
 	w := begin(pageMagic, 50+len(p.Objects)*objectSize)
 	w.u32(uint32(p.Log.Partition))
 	w.id(p.Log.Topic)
 	writeObjects(w, p.Objects)
-	w.sum()
+	w.checksum()
 	return w.b
 }
 
-// DecodePage reads the page that a manifest names.
+// DecodePage decodes a page, and checks that it matches its manifest entry.
 func DecodePage(b []byte, ref *PageRef) (*Page, error) {
 	r, err := openManifest(b, pageMagic, "page of a manifest")
 	if err != nil {
@@ -321,7 +335,7 @@ func DecodePage(b []byte, ref *PageRef) (*Page, error) {
 	}
 	end, ok := ref.First, uint32(len(p.Objects)) == ref.Objects
 	for i := range p.Objects {
-		ok, end = ok && p.Objects[i].follows(end), p.Objects[i].Next
+		ok, end = ok && p.Objects[i].validAfter(end), p.Objects[i].Next
 	}
 	if !ok || end != ref.Next {
 		return nil, fmt.Errorf("%w: the page is not the one that the manifest names", ErrDamaged)
@@ -329,8 +343,9 @@ func DecodePage(b []byte, ref *PageRef) (*Page, error) {
 	return p, nil
 }
 
-// fold makes a page of the oldest n of Objects. Its entry has no Size yet.
-func (m *Manifest) fold(name Name, n int) (*Page, PageRef) {
+// buildPage returns a page with the oldest n entries of Objects, and its manifest entry. The caller sets the entry's
+// Size.
+func (m *Manifest) buildPage(name Name, n int) (*Page, PageRef) {
 	p := &Page{Log: m.Log, Objects: slices.Clone(m.Objects[:n])}
 	first := &p.Objects[0]
 	name.First, name.Page = first.First, true
@@ -341,14 +356,14 @@ func (m *Manifest) fold(name Name, n int) (*Page, PageRef) {
 	return p, ref
 }
 
-// folded puts a page's entry in the place of its objects.
-func (m *Manifest) folded(ref PageRef) {
+// replaceWithPage replaces the oldest entries of Objects with the entry of the page that now lists them.
+func (m *Manifest) replaceWithPage(ref PageRef) {
 	m.Pages = append(m.Pages, ref)
 	m.Objects = slices.Clone(m.Objects[ref.Objects:])
 }
 
-// unfold puts the objects of the first or the last page in its place. The page itself is dropped.
-func (m *Manifest) unfold(p *Page, name Name, now kafkaproto.Timestamp) {
+// expandPage replaces the entry of the first or last page with the page's objects, and drops the page itself.
+func (m *Manifest) expandPage(p *Page, name Name, now kafkaproto.Timestamp) {
 	i := slices.IndexFunc(m.Pages, func(r PageRef) bool { return r.Name == name })
 	ref := m.Pages[i]
 	if i == 0 {

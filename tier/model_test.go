@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// modelled is a partition with three replicas, elections clean and unclean, and a store that loses answers and carries out writes late. Former
-// leaders go on for a while as if they still led. What is promised is checked after each step.
+// modelled is a partition with three replicas, clean and unclean elections, and a store that loses responses and
+// applies writes late. Former leaders keep running for a while. The invariants are checked after each step.
 type modelled struct {
 	r        *rand.Rand
 	now      kafkaproto.Timestamp
@@ -30,7 +30,7 @@ type modelLeader struct {
 	epoch   kafkaproto.LeaderEpoch
 	replica int
 	m       *Machine
-	log     []kafkaproto.LeaderEpoch // of a former one: as it was when the next one was elected
+	log     []kafkaproto.LeaderEpoch // a former leader's log at the next election
 	start   kafkaproto.Offset
 	high    int
 	waiting []Action
@@ -38,7 +38,7 @@ type modelLeader struct {
 	tiered  kafkaproto.Offset
 }
 
-// listing is an answer to List that is on its way.
+// listing is a result of List that has not been delivered yet.
 type listing struct{ Listed }
 
 func (listing) action() {}
@@ -106,12 +106,12 @@ func (w *modelled) run(unclean *int) error {
 				w.moveStart(l, to)
 			}
 		case n == 22:
-			// By the time that something is deleted, former leaders know that they are.
+			// By the time that an object is deleted, former leaders know that they were replaced.
 			w.now += kafkaproto.Timestamp(time.Hour.Milliseconds())
 			w.leaders = w.leaders[len(w.leaders)-1:]
 			w.step(w.leaders[0], Tick{})
 		default:
-			if err := w.answer(l, true); err != nil {
+			if err := w.execute(l, true); err != nil {
 				return err
 			}
 		}
@@ -122,7 +122,7 @@ func (w *modelled) run(unclean *int) error {
 	return w.finish()
 }
 
-// elect makes a replica the leader that has all that was committed.
+// elect performs a clean election: the replica has all committed records.
 func (w *modelled) elect(replica int) {
 	if len(w.replicas[replica]) < w.high || !w.depose() {
 		return
@@ -142,8 +142,8 @@ func (w *modelled) elect(replica int) {
 	w.take(l, first)
 }
 
-// depose keeps the log of the leader as it is, for what it goes on to do. One that still compares its log with the tier stays: nobody has committed
-// anything under it.
+// depose freezes the leader's log, so that it can keep running as a former leader. A leader that is still comparing its
+// log with the manifest is not deposed, because nothing was committed in its epoch.
 func (w *modelled) depose() bool {
 	if len(w.leaders) == 0 {
 		return true
@@ -155,7 +155,7 @@ func (w *modelled) depose() bool {
 	return l.m.Ready()
 }
 
-// lose takes records from all replicas but a beginning, and has one of them lead: an unclean election.
+// lose performs an unclean election: it truncates all replicas to a prefix, and elects one of them.
 func (w *modelled) lose() {
 	if !w.depose() {
 		return
@@ -171,7 +171,7 @@ func (w *modelled) lose() {
 	w.elect(replica)
 }
 
-// replicate appends to the leader's log, and has the followers copy it.
+// replicate appends to the leader's log, and copies it to the followers.
 func (w *modelled) replicate() {
 	l := w.leaders[len(w.leaders)-1]
 	if !l.m.Ready() {
@@ -179,7 +179,7 @@ func (w *modelled) replicate() {
 	}
 	log := &w.replicas[l.replica]
 	*log = append(*log, slices.Repeat([]kafkaproto.LeaderEpoch{l.epoch}, w.r.IntN(12))...)
-	least := len(*log)
+	minEnd := len(*log)
 	for i := range w.replicas {
 		if i != l.replica {
 			same := 0
@@ -188,15 +188,15 @@ func (w *modelled) replicate() {
 			}
 			w.replicas[i] = slices.Clone((*log)[:same+w.r.IntN(len(*log)-same+1)])
 			w.starts[i] = min(l.start, kafkaproto.Offset(len(w.replicas[i])))
-			least = min(least, len(w.replicas[i]))
+			minEnd = min(minEnd, len(w.replicas[i]))
 		}
 	}
-	w.high = max(w.high, least)
+	w.high = max(w.high, minEnd)
 }
 
 func (w *modelled) current(l *modelLeader) bool { return l == w.leaders[len(w.leaders)-1] }
 
-// logOf returns what a leader believes to be its log.
+// logOf returns the log as a leader sees it.
 func (w *modelled) logOf(l *modelLeader) ([]kafkaproto.LeaderEpoch, int) {
 	if w.current(l) {
 		return w.replicas[l.replica], w.high
@@ -247,8 +247,8 @@ func (w *modelled) take(l *modelLeader, actions []Action) {
 	}
 }
 
-// answer carries out one of the actions that wait, with or without faults.
-func (w *modelled) answer(l *modelLeader, faults bool) error {
+// execute executes one of the pending actions, with or without faults.
+func (w *modelled) execute(l *modelLeader, faults bool) error {
 	if len(l.waiting) == 0 {
 		w.step(l, Tick{})
 		return nil
@@ -298,7 +298,7 @@ func (w *modelled) answer(l *modelLeader, faults bool) error {
 			}
 			in.Pages = append(in.Pages, p)
 		}
-		l.waiting = append(l.waiting, listing{in}) // the machine goes on meanwhile
+		l.waiting = append(l.waiting, listing{in}) // the machine keeps running meanwhile
 	case listing:
 		w.step(l, a.Listed)
 	}
@@ -339,7 +339,7 @@ func mustDecodeModel(b *bucket) *Manifest {
 	return m
 }
 
-// check holds that all that the store's manifest names is there, and that what the leader shows to readers is its own log.
+// check verifies that every object in the stored manifest exists, and that the leader's view matches its own log.
 func (w *modelled) check() error {
 	if _, err := w.bucket.read(mustDecodeModel(w.bucket)); err != nil {
 		return fmt.Errorf("the manifest in the store: %w", err)
@@ -368,11 +368,12 @@ func (w *modelled) check() error {
 	return nil
 }
 
-// finish ends all faults. The leader names all that was committed, and a day and an hour later there is nothing in the store that no manifest names.
+// finish ends all faults. The manifest must then cover all committed records, and a day and an hour later the store
+// must hold no orphans.
 func (w *modelled) finish() error {
 	w.note("no more faults")
 	w.late = nil
-	w.elect(w.leaders[len(w.leaders)-1].replica) // so that all objects are those of former leaders
+	w.elect(w.leaders[len(w.leaders)-1].replica) // so that all objects belong to former leaders
 	w.leaders = w.leaders[len(w.leaders)-1:]
 	l := w.leaders[0]
 	for i := range 600 {
@@ -384,7 +385,7 @@ func (w *modelled) finish() error {
 			w.replicate() // the log grows while the store is listed
 		}
 		w.offer(l)
-		if err := w.answer(l, false); err != nil {
+		if err := w.execute(l, false); err != nil {
 			return err
 		}
 		if err := w.check(); err != nil {

@@ -8,28 +8,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ManifestName is that of a log's manifest, below LogPrefix.
+// ManifestName is the name of a log's manifest, relative to LogPrefix.
 const ManifestName = "manifest"
 
-// LogFolder is below the cluster's prefix, and has all logs.
+// LogFolder is the folder that holds all logs, relative to the cluster's prefix.
 const LogFolder = "log/"
 
-// LogPrefix is where a log's objects lie, below the cluster's prefix.
+// LogPrefix returns the prefix of a log's objects, relative to the cluster's prefix.
 func LogPrefix(log kafkaproto.TopicPartition) string {
 	return fmt.Sprintf(LogFolder+"%s/%d/", hex.EncodeToString(log.Topic[:]), log.Partition)
 }
 
-// Name is that of an object or a page, below LogPrefix. None is ever used for other records: Random differs for each.
+// Name is the name of an object or page, relative to LogPrefix. Random differs for each, so a name is never reused for
+// other records.
 type Name struct {
-	First  kafkaproto.Offset      // of its range
-	Epoch  kafkaproto.LeaderEpoch // of the leader that wrote it
+	First  kafkaproto.Offset      // first offset of its range
+	Epoch  kafkaproto.LeaderEpoch // epoch of the leader that wrote it
 	Random uint64
 	Page   bool
 }
 
 const pageSuffix = ".page"
 
-// String has the offset in 20 digits, so a listing is in the log's order.
+// String formats the name. The offset is padded to 20 digits, so that listings are in offset order.
 func (n Name) String() string {
 	s := fmt.Sprintf("%020d-%d-%016x", n.First, n.Epoch, n.Random)
 	if n.Page {
@@ -38,7 +39,7 @@ func (n Name) String() string {
 	return s
 }
 
-// ParseName reads what String returns, and nothing else.
+// ParseName is the inverse of Name.String. It rejects any other spelling.
 func ParseName(s string) (Name, bool) {
 	var n Name
 	text, page := strings.CutSuffix(s, pageSuffix)

@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Incarnation tells clusters apart that might write below the same prefix. It is made of the cluster's id.
+// Incarnation distinguishes clusters that might write below the same prefix. It is derived from the cluster ID.
 type Incarnation [16]byte
 
 func (i Incarnation) String() string { return hex.EncodeToString(i[:]) }
@@ -23,30 +23,33 @@ const (
 	objectMagic = "SBUSOBJ1"
 	footerMagic = "SBUSFTR1"
 
-	// HeaderSize is where the batches of an object begin.
+	// HeaderSize is the size of an object's header, and so the position of its first batch.
 	HeaderSize = 72
-	// ChunkSize is the part of an object that has a CRC of its own, counted from the object's first byte. Who reads whole chunks can check them.
+	// ChunkSize is the unit of an object's checksums, counted from its first byte. A reader can verify any range that
+	// consists of whole chunks.
 	ChunkSize = 1 << 20
-	// indexStep is how far the entries of a footer's index are apart at least.
+	// indexStep is the min distance in bytes between two entries of a footer's index.
 	indexStep = 64 << 10
-	// LongestObject bounds an object: a batch may be larger than what an object is meant to have.
+	// LongestObject is the max size of an object without its footer. It is far above the target size, which a single
+	// batch may exceed.
 	LongestObject = 1 << 30
-	// LongestFooter bounds a footer: 64 MiB of records have one of some 25 KB, and each producer adds 46 bytes.
+	// LongestFooter is the max size of a footer. The footer for 64 MiB of records has about 25 KB, plus 46 bytes for
+	// each producer.
 	LongestFooter = 64 << 20
 )
 
-// ErrTooLarge refuses what would exceed a limit of the formats.
+// ErrTooLarge reports that a size limit of the formats is exceeded.
 var ErrTooLarge = errors.New("too large")
 
-// Header is at the beginning of an object and says what it is, for whoever has lost the manifest.
+// Header is the start of an object. It identifies the object even if the manifest is lost.
 type Header struct {
 	Log         kafkaproto.TopicPartition
-	First, Next kafkaproto.Offset // its range: First up to but not including Next
+	First, Next kafkaproto.Offset // the offset range [First, Next)
 	Incarnation Incarnation
-	Epoch       kafkaproto.LeaderEpoch // of the leader that wrote it
+	Epoch       kafkaproto.LeaderEpoch // epoch of the leader that wrote it
 }
 
-// Encode returns HeaderSize bytes.
+// Encode returns the encoded header, which has HeaderSize bytes.
 func (h *Header) Encode() []byte {
 	w := begin(objectMagic, HeaderSize)
 	w.u32(uint32(h.Log.Partition))
@@ -55,11 +58,11 @@ func (h *Header) Encode() []byte {
 	putInt(w, h.Next)
 	w.id(h.Incarnation)
 	w.u32(uint32(h.Epoch))
-	w.sum()
+	w.checksum()
 	return w.b
 }
 
-// DecodeHeader reads the first HeaderSize bytes of an object.
+// DecodeHeader decodes the first HeaderSize bytes of an object.
 func DecodeHeader(b []byte) (Header, error) {
 	if len(b) > HeaderSize {
 		b = b[:HeaderSize]
@@ -79,44 +82,46 @@ type EpochStart struct {
 	Start kafkaproto.Offset
 }
 
-// IndexEntry is a place of an object where a batch begins.
+// IndexEntry is an entry of an object's sparse offset and time index. It points to the start of a batch.
 type IndexEntry struct {
-	Offset   kafkaproto.Offset    // the batch's first
-	Position uint32               // in the object
-	Latest   kafkaproto.Timestamp // the largest of the batches from here up to the next entry; -1: they have none
+	Offset   kafkaproto.Offset    // the batch's base offset
+	Position uint32               // byte position in the object
+	Latest   kafkaproto.Timestamp // max timestamp up to the next entry, or -1
 }
 
-// Aborted is an aborted transaction that has records in an object's range, wherever its marker lies. The fields are those of log.AbortedTxn.
+// Aborted is an aborted transaction that has records in an object's range. Its marker may be outside that range. The
+// fields are those of log.AbortedTxn.
 type Aborted struct {
 	Producer                kafkaproto.ProducerID
 	First, Last, LastStable kafkaproto.Offset
 }
 
-// Producer is the state of a producer at the end of an object, as in Kafka's snapshots of producers.
+// Producer is the state of a producer at the end of an object, as in Kafka's producer snapshots.
 type Producer struct {
 	ID               kafkaproto.ProducerID
 	Epoch            kafkaproto.ProducerEpoch
 	CoordinatorEpoch int32
-	LastSequence     int32 // -1: none
+	LastSequence     int32 // -1 if there is none
 	LastOffset       kafkaproto.Offset
-	OffsetDelta      int32 // of its last batch: last offset minus first
+	OffsetDelta      int32 // last offset delta of its last batch
 	LastTimestamp    kafkaproto.Timestamp
-	TxnStart         kafkaproto.Offset // first offset of its open transaction, -1: none
+	TxnStart         kafkaproto.Offset // first offset of its open transaction, or -1
 }
 
-// Footer is at the end of an object: all that a reader or a new replica needs beside the batches.
+// Footer is the end of an object. It holds what Kafka stores in separate files beside a remote segment: the offset,
+// time and transaction indexes, the leader epochs and the producer snapshot.
 type Footer struct {
 	First, Next kafkaproto.Offset // as in the header
-	End         uint32            // where the batches end and the footer begins
-	Index       []IndexEntry      // its first entry is the first batch
-	Sums        []uint32          // CRC32C of each chunk up to End; the last one may be shorter
-	Epochs      []EpochStart      // all that the log has below Next
-	Aborted     []Aborted         // in the order of First
+	End         uint32            // position at which the batches end and the footer starts
+	Index       []IndexEntry      // the first entry points to the first batch
+	Sums        []uint32          // CRC32C of each chunk up to End; the last chunk may be shorter
+	Epochs      []EpochStart      // all leader epochs of the log below Next
+	Aborted     []Aborted         // sorted by First
 	Producers   []Producer
-	Padding     int // bytes behind the tables; see Builder.FinishAs
+	Padding     int // number of zero bytes after the tables; see Builder.FinishAs
 }
 
-// Sizes of the entries of a footer's tables.
+// Encoded sizes of a footer's fixed part and of the entries in its tables.
 const (
 	footerFixed  = len(footerMagic) + 4 + 20 + 5*4 + 8
 	indexSize    = 20
@@ -129,7 +134,7 @@ func (f *Footer) size() int {
 	return footerFixed + len(f.Index)*indexSize + len(f.Sums)*4 + len(f.Epochs)*epochSize + len(f.Aborted)*abortedSize + len(f.Producers)*producerSize + f.Padding
 }
 
-// Encode returns the footer. Its last 8 bytes are its length and the CRC.
+// Encode returns the encoded footer. Its last 8 bytes are its length and its checksum.
 func (f *Footer) Encode() ([]byte, error) {
 	size := f.size()
 	if size > LongestFooter {
@@ -169,14 +174,15 @@ func (f *Footer) Encode() ([]byte, error) {
 	}
 	w.b = append(w.b, make([]byte, f.Padding)...)
 	w.u32(uint32(size))
-	w.sum()
+	w.checksum()
 	return w.b, nil
 }
 
-// FooterEnd is how many of an object's last bytes FooterSize needs.
+// FooterEnd is the number of bytes that FooterSize needs from the end of an object.
 const FooterEnd = 8
 
-// FooterSize reads a footer's length from the last 8 bytes of an object, for whoever has no manifest.
+// FooterSize returns the size of an object's footer, given at least its last FooterEnd bytes. It serves callers that
+// have no manifest entry.
 func FooterSize(last []byte) (int, error) {
 	if len(last) < FooterEnd {
 		return 0, fmt.Errorf("%w: invalid object size of %d bytes", ErrDamaged, len(last))
@@ -188,7 +194,7 @@ func FooterSize(last []byte) (int, error) {
 	return n, nil
 }
 
-// DecodeFooter reads a whole footer. It takes time and memory in proportion to its length.
+// DecodeFooter decodes and validates a complete footer. Its time and memory are proportional to len(b).
 func DecodeFooter(b []byte) (*Footer, error) {
 	if n, err := FooterSize(b); err != nil || n != len(b) {
 		return nil, fmt.Errorf("%w: footer length mismatch", ErrDamaged)
@@ -227,11 +233,11 @@ func DecodeFooter(b []byte) (*Footer, error) {
 			LastTimestamp: getInt[kafkaproto.Timestamp](r), TxnStart: getInt[kafkaproto.Offset](r),
 		}
 	}
-	return f, f.check()
+	return f, f.validate()
 }
 
-// check finds what no Builder writes, so that readers need not.
-func (f *Footer) check() error {
+// validate rejects a footer that no Builder would write, so that readers can use its tables without further checks.
+func (f *Footer) validate() error {
 	ok := f.First >= 0 && f.First < f.Next && f.End > HeaderSize && len(f.Index) > 0 && len(f.Sums) == chunks(int64(f.End)) && risingEpochs(f.Epochs)
 	for i, e := range f.Index {
 		if i == 0 {
@@ -273,14 +279,15 @@ func risingEpochs(epochs []EpochStart) bool {
 	return true
 }
 
-// Position returns where in the object to read for an offset of its range: the batch that has it begins there or up to 64 KiB behind.
+// Position returns the position from which to scan the object for an offset in its range. The batch with that offset
+// starts there, or up to 64 KiB later.
 func (f *Footer) Position(o kafkaproto.Offset) uint32 {
 	i := sort.Search(len(f.Index), func(i int) bool { return f.Index[i].Offset > o })
 	return f.Index[max(i-1, 0)].Position
 }
 
-// PartsOfTime returns the parts of the object that have a record with that time or a later one, where they begin and end. Those that lie wholly outside of
-// the offsets are left out.
+// PartsOfTime yields the start and end positions of each index interval that has a timestamp of at least t. It skips
+// intervals that are entirely outside the offsets [from, below).
 func (f *Footer) PartsOfTime(t kafkaproto.Timestamp, from, below kafkaproto.Offset) iter.Seq2[uint32, uint32] {
 	return func(yield func(uint32, uint32) bool) {
 		for i, e := range f.Index {
@@ -295,7 +302,8 @@ func (f *Footer) PartsOfTime(t kafkaproto.Timestamp, from, below kafkaproto.Offs
 	}
 }
 
-// Check compares a part of the object with the footer's CRCs. from is a multiple of ChunkSize, and the part ends at one or at End.
+// Check verifies a part of the object against the footer's checksums. The part starts at position from, which must be a
+// multiple of ChunkSize, and must end at such a multiple or at End.
 func (f *Footer) Check(from uint32, part []byte) error {
 	if end := int64(from) + int64(len(part)); from%ChunkSize != 0 || end > int64(f.End) || end%ChunkSize != 0 && end != int64(f.End) {
 		return fmt.Errorf("bytes %d to %d of an object are not aligned to chunks", from, end)
@@ -310,25 +318,25 @@ func (f *Footer) Check(from uint32, part []byte) error {
 	return nil
 }
 
-// Builder makes an object's header and footer while its batches are read once, before they are sent: a Put has the header, the same batches as
-// spans of files, and the footer.
+// Builder computes an object's header and footer in one pass over its batches, before the upload. It does not buffer
+// the batches: the upload sends the header, then the same batches directly from the log's files, then the footer.
 type Builder struct {
 	header Header
 	f      Footer
 	size   int64
-	sum    uint32
-	next   kafkaproto.Offset // behind the last batch
+	crc    uint32
+	next   kafkaproto.Offset // offset after the last batch
 	latest kafkaproto.Timestamp
 }
 
-// NewBuilder begins an object.
+// NewBuilder returns a Builder for the object with that header.
 func NewBuilder(h Header) *Builder {
 	b := &Builder{header: h, f: Footer{First: h.First, Next: h.Next}, latest: kafkaproto.NoTimestamp}
-	b.bytes(h.Encode())
+	b.addBytes(h.Encode())
 	return b
 }
 
-// Add takes the next batch, whole. It keeps none of its bytes.
+// Add adds the next complete batch. It does not retain the batch's bytes.
 func (b *Builder) Add(batch kafkaproto.Batch) error {
 	if b.size+int64(len(batch)) > LongestObject {
 		return fmt.Errorf("%w: the object exceeds %d bytes", ErrTooLarge, LongestObject)
@@ -344,49 +352,53 @@ func (b *Builder) Add(batch kafkaproto.Batch) error {
 	}
 	b.f.Index[n-1].Latest = max(b.f.Index[n-1].Latest, batch.MaxTimestamp())
 	b.latest, b.next = max(b.latest, batch.MaxTimestamp()), next
-	b.bytes(batch)
+	b.addBytes(batch)
 	return nil
 }
 
-func (b *Builder) bytes(p []byte) {
+func (b *Builder) addBytes(p []byte) {
 	for len(p) > 0 {
 		n := min(len(p), ChunkSize-int(b.size%ChunkSize))
-		b.sum = crc32.Update(b.sum, castagnoli, p[:n])
+		b.crc = crc32.Update(b.crc, castagnoli, p[:n])
 		if b.size, p = b.size+int64(n), p[n:]; b.size%ChunkSize == 0 {
-			b.f.Sums, b.sum = append(b.f.Sums, b.sum), 0
+			b.f.Sums, b.crc = append(b.f.Sums, b.crc), 0
 		}
 	}
 }
 
-// Finish returns what stands before and behind the batches, and the entry of the manifest but for its Name.
+// Finish returns the object's header and footer, and its manifest entry. The caller sets the entry's Name.
 func (b *Builder) Finish(epochs []EpochStart, aborted []Aborted, producers []Producer) (header, footer []byte, o Object, err error) {
 	b.fill(epochs, aborted, producers)
 	return b.encode()
 }
 
-// FinishAs is Finish for an object that takes the place of a lost one. It gets the same sizes, so the manifest stays as it is. Producers that have written
-// since then are not in the footer any more, and zeros take their room. Where a follower knows more producers than the leader did, the last are left out.
+// FinishAs is Finish for an object that replaces a lost or corrupt one. The replacement gets the same object and footer
+// sizes, so that the manifest does not change.
+//
+// Only the producer table can differ. Producers that have written since the original upload are missing from it, and
+// zero padding fills their space. If a follower knows more producers than the leader did, the excess entries are
+// omitted.
 func (b *Builder) FinishAs(lost *Object, epochs []EpochStart, aborted []Aborted, producers []Producer) (header, footer []byte, err error) {
 	b.fill(epochs, aborted, nil)
-	room := int(lost.Footer) - b.f.size()
-	if b.f.End != lost.Size-lost.Footer || room < 0 {
+	remainingBytes := int(lost.Footer) - b.f.size()
+	if b.f.End != lost.Size-lost.Footer || remainingBytes < 0 {
 		return nil, nil, fmt.Errorf("the rebuilt object would have %d bytes, but the lost one had %d", int(b.f.End)+b.f.size(), lost.Size)
 	}
-	b.f.Producers = producers[:min(len(producers), room/producerSize)]
-	b.f.Padding = room - len(b.f.Producers)*producerSize
+	b.f.Producers = producers[:min(len(producers), remainingBytes/producerSize)]
+	b.f.Padding = remainingBytes - len(b.f.Producers)*producerSize
 	header, footer, _, err = b.encode()
 	return header, footer, err
 }
 
 func (b *Builder) fill(epochs []EpochStart, aborted []Aborted, producers []Producer) {
 	if b.size%ChunkSize != 0 {
-		b.f.Sums, b.sum = append(b.f.Sums, b.sum), 0
+		b.f.Sums, b.crc = append(b.f.Sums, b.crc), 0
 	}
 	b.f.End, b.f.Epochs, b.f.Aborted, b.f.Producers = uint32(b.size), epochs, aborted, producers
 }
 
 func (b *Builder) encode() (header, footer []byte, o Object, err error) {
-	if err := b.f.check(); err != nil {
+	if err := b.f.validate(); err != nil {
 		return nil, nil, Object{}, fmt.Errorf("object of %d to %d: inconsistent batches or leader epochs: %w", b.f.First, b.f.Next-1, err)
 	}
 	if footer, err = b.f.Encode(); err != nil {

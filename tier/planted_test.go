@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/planted"
 )
 
-// Whoever says that the model finds nothing has to show that it finds bugs.
+// The model must detect known bugs; otherwise a passing TestModel proves nothing.
 func TestPlantedBugsAreFound(t *testing.T) {
 	planted.Choose(planted.NoCounter)
 	defer planted.Choose(planted.None)

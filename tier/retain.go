@@ -6,18 +6,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Retention is a topic's: retention.ms and retention.bytes, -1 for none.
+// Retention is a topic's retention policy. Time is retention.ms and Bytes is retention.bytes; a negative value means no
+// limit.
 type Retention struct {
 	Time  time.Duration
 	Bytes int64
-	// MinAge protects objects with a younger record from both limits.
+	// MinAge exempts an object from both limits while it has a record younger than this.
 	MinAge time.Duration
-	// Both limits spare the newest HoldBytes of the records from HeldFrom on.
+	// HeldFrom and HoldBytes keep records for a reader that retention waits for. Records from offset HeldFrom on are
+	// exempt from both limits while they are among the newest HoldBytes of the log.
 	HeldFrom  kafkaproto.Offset
 	HoldBytes int64
 }
 
-// trim drops the objects that lie below the log start offset. It returns the page that has to be unfolded before it can go on, or nil.
+// trim drops the objects below the log start offset. It returns the page that must be expanded before it can continue,
+// or nil.
 func (m *Manifest) trim(now kafkaproto.Timestamp) *PageRef {
 	for len(m.Epochs) > 1 && m.Epochs[1].Start <= m.Start {
 		m.Epochs = m.Epochs[1:]
@@ -45,9 +48,9 @@ func (m *Manifest) trimList(list []Object, now kafkaproto.Timestamp) []Object {
 	return append([]Object(nil), list[n:]...)
 }
 
-// expired returns where the log should start by its retention, and the page that has to be unfolded to know more, or nil. As in Kafka, the oldest
-// objects go as long as the log has retention.bytes without them, or while their latest record is older than retention.ms. untiered is the size of
-// what is on the disk alone.
+// expired returns the log start offset that retention requires. If the first page must be expanded to continue, it
+// returns that page too. As in Kafka, the oldest object expires if the log still has retention.bytes without it, or if
+// its newest record is older than retention.ms. untiered is the size of the records that have not been uploaded yet.
 func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64) (kafkaproto.Offset, *PageRef) {
 	logBytes := int64(m.Bytes()) + untiered
 	expires := func(next kafkaproto.Offset, size uint32, latest kafkaproto.Timestamp) bool {
@@ -59,7 +62,7 @@ func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64
 		return r.Bytes >= 0 && remaining >= r.Bytes || r.Time >= 0 && latest >= 0 && latest <= after(now, -r.Time)
 	}
 	start := m.Start
-	all := func(list []Object) bool {
+	expireAll := func(list []Object) bool {
 		for i := range list {
 			o := &list[i]
 			if o.Next > m.Start && !expires(o.Next, o.Size, o.Latest) {
@@ -70,7 +73,7 @@ func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64
 		}
 		return true
 	}
-	if !all(m.Old) {
+	if !expireAll(m.Old) {
 		return start, nil
 	}
 	if len(m.Pages) > 0 {
@@ -79,6 +82,6 @@ func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64
 		}
 		return start, nil
 	}
-	all(m.Objects)
+	expireAll(m.Objects)
 	return start, nil
 }

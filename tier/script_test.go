@@ -13,18 +13,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// script tells the story of a log's leaders and of the store. Each command but show and lead has epoch=N, if it is not about the newest leader, and
-// at=SECONDS, if time has gone on. A log is a list of runs epoch:records. Every record has 10 bytes.
+// script drives a log's leaders and the store. Every command except show and lead accepts epoch=N, which selects an older leader,
+// and at=SECONDS, which advances the time. A log is a list of runs epoch:records. Every record has 10 bytes.
 //
 //	lead epoch=N log=1:10,2:5 [start=n] [incarnation=n]
 //	read                        the manifest is read
 //	page                        a page is read
-//	taken                       the log has got what it lacked
-//	offer to=n [bytes=n] [since=seconds] [wanted]   bytes is 10 for each record else
+//	taken                       the log has adopted the tiered records
+//	offer to=n [bytes=n] [since=seconds] [wanted]   bytes defaults to 10 for each record
 //	put                         the oldest upload has succeeded
 //	put-page
-//	write [lost] [late]         the manifest is written; the answer is lost; it will be written later
-//	land                        the late write is carried out, if its condition holds
+//	write [lost] [late]         the manifest is written; the response is lost; it will be written later
+//	land                        the late write is applied, if its condition holds
 //	append epoch=N records=n    the leader's log gets longer
 //	start to=n
 //	retain [seconds=n] [bytes=n] [untiered=n]
@@ -62,7 +62,7 @@ func number(t *testing.T, d *datadriven.TestData, key string, otherwise int64) i
 	return otherwise
 }
 
-// next takes the oldest action of a kind that waits for its answer.
+// next removes and returns the oldest pending action of a type.
 func next[A Action](l *scripted) A {
 	for i, a := range l.waiting {
 		if a, ok := a.(A); ok {
@@ -73,7 +73,7 @@ func next[A Action](l *scripted) A {
 	panic(unwanted("nothing waits for that\n"))
 }
 
-// unwanted is the output of a command that answers what the machine has not asked for.
+// unwanted is the output of a command that completes an action that the machine has not requested.
 type unwanted string
 
 func (s *script) run(t *testing.T, d *datadriven.TestData) (out string) {
@@ -207,7 +207,7 @@ func (s *script) input(t *testing.T, d *datadriven.TestData, l *scripted) Input 
 	return nil
 }
 
-// act prints what a machine wants, and keeps it until a command answers.
+// act prints a machine's actions, and keeps them pending until a command completes them.
 func (s *script) act(l *scripted, actions []Action) string {
 	var out strings.Builder
 	for _, a := range actions {
@@ -246,13 +246,13 @@ func (s *script) act(l *scripted, actions []Action) string {
 			fmt.Fprintln(&out, "list")
 		}
 	}
-	if wake := l.m.Wake(); wake != 0 && wake < l.m.began+kafkaproto.Timestamp(sweepAfter.Milliseconds()) {
+	if wake := l.m.Wake(); wake != 0 && wake < l.m.startedAt+kafkaproto.Timestamp(sweepAfter.Milliseconds()) {
 		fmt.Fprintf(&out, "wake at %d\n", int64(math.Ceil(float64(wake)/1000)))
 	}
 	return out.String()
 }
 
-// short is an object's first offset and its leader's epoch.
+// short formats an object's first offset and leader epoch.
 func short(n Name) string {
 	if n.Page {
 		return fmt.Sprintf("page:%d/%d", n.First, n.Epoch)

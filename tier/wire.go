@@ -7,15 +7,15 @@ import (
 	"hash/crc32"
 )
 
-// Errors of what was read from a store, for errors.Is.
+// Errors for data that was read from a store. Test for them with errors.Is.
 var (
-	// ErrDamaged: the bytes are not what was written.
+	// ErrDamaged reports corruption: the bytes differ from those that were written.
 	ErrDamaged = errors.New("damaged")
-	// ErrNewer: a later release wrote it. It is not touched.
+	// ErrNewer reports a format version of a later release. Such data is never overwritten.
 	ErrNewer = errors.New("written by a newer version")
 )
 
-// version is that of all formats of this package; a higher one is refused.
+// version is the version of all formats in this package. Decoders reject a higher one.
 const version = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -37,17 +37,18 @@ func (w *writer) u32(v uint32)        { w.b = binary.BigEndian.AppendUint32(w.b,
 func (w *writer) u64(v uint64)        { w.b = binary.BigEndian.AppendUint64(w.b, v) }
 func (w *writer) id(v [16]byte)       { w.b = append(w.b, v[:]...) }
 func (w *writer) count(n int)         { w.u32(uint32(n)) }
-func (w *writer) sum()                { w.u32(crc32.Checksum(w.b, castagnoli)) }
+func (w *writer) checksum()           { w.u32(crc32.Checksum(w.b, castagnoli)) }
 func putInt[T ~int64](w *writer, v T) { w.u64(uint64(v)) }
 
-// reader takes integers off. After the bytes have run out it returns zeros, and end an error.
+// reader decodes big-endian integers. When its input is exhausted it returns zeros, and its end method returns an
+// error.
 type reader struct {
 	b     []byte
 	short bool
 }
 
-// open checks magic, version and CRC, which is the last 4 bytes, and returns a reader of what lies between. The version is read before the CRC is
-// checked, as a later one may have it elsewhere.
+// open checks the magic, the version and the checksum in the last 4 bytes, and returns a reader for the body. It checks
+// the version before the checksum, because a later version may store the checksum elsewhere.
 func open(b []byte, magic, what string) (*reader, error) {
 	if len(b) < len(magic)+8 || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: not a valid %s", ErrDamaged, what)
@@ -78,7 +79,8 @@ func (r *reader) u64() uint64      { return binary.BigEndian.Uint64(r.take(8)) }
 func (r *reader) id() [16]byte     { return [16]byte(r.take(16)) }
 func getInt[T ~int64](r *reader) T { return T(r.u64()) }
 
-// count reads how many entries of that size follow. More than there are bytes for are none, so nobody allocates for a number that was made up.
+// count reads the length of a table whose entries have that size. If the remaining input cannot hold so many entries,
+// it fails the reader and returns 0, so that a corrupt length never causes a large allocation.
 func (r *reader) count(size int) int {
 	n := int64(r.u32())
 	if n*int64(size) > int64(len(r.b)) {

@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// bucket is a store as S3 is: the version of a manifest is made of its bytes. An object is the leader epoch of each of its records, which tells the
-// records of one history from those of another.
+// bucket models S3, which derives a manifest's version from its bytes. An object is stored as the leader epoch of each
+// of its records, which distinguishes the records of different histories.
 type bucket struct {
 	manifest []byte
 	objects  map[Name]stored
@@ -60,7 +60,7 @@ func (b *bucket) names() []Name {
 	return names
 }
 
-// all returns the entries of a manifest with those of its pages.
+// all returns the entries of a manifest, including those in its pages.
 func (b *bucket) all(m *Manifest) ([]Object, error) {
 	out := slices.Clone(m.Old)
 	for i := range m.Pages {
@@ -77,7 +77,7 @@ func (b *bucket) all(m *Manifest) ([]Object, error) {
 	return append(out, m.Objects...), nil
 }
 
-// read returns the records from the log start offset on that a manifest names, and fails where one is missing.
+// read returns the records that a manifest references from the log start offset on, and fails if one is missing.
 func (b *bucket) read(m *Manifest) (stored, error) {
 	objects, err := b.all(m)
 	out := stored{first: m.Start}
@@ -98,7 +98,7 @@ func (b *bucket) read(m *Manifest) (stored, error) {
 	return out, err
 }
 
-// localOf is what a log with these records tells a machine.
+// localOf returns the Local for a log with these records.
 func localOf(start kafkaproto.Offset, log []kafkaproto.LeaderEpoch) Local {
 	return Local{Start: start, End: max(start, kafkaproto.Offset(len(log))), Epochs: epochsOf(start, log)}
 }

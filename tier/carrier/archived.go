@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// archivedObjects counts the objects of clusters that a lifecycle rule has made unreadable. A rule affects many, so they are one problem.
+// archivedObjects counts the StreamBus objects that a lifecycle rule has made unreadable. One rule affects many
+// objects, so they are reported as one problem.
 type archivedObjects struct {
 	count int
 	first string

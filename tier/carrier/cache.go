@@ -14,73 +14,78 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// cache keeps what was read from the store. A chunk that comes for the first time stays in memory for a while, as most old records are read once. One that
-// comes again, or while the memory is full of chunks that wait for their readers, is written to the disk: each object has a file of its length there, in
-// which only those chunks are written. Readers get parts of these files, as they get parts of the log's own. What is written never changes; a file
-// that nobody has used for long is removed as a whole.
+// cache holds the chunks that were downloaded from the store, in memory and on disk.
+//
+// Most old records are read only once, so a chunk's first download stays in memory only. A chunk goes to disk if it is
+// downloaded again, or if memory is full of chunks that have not been read yet. Each object has one sparse file there,
+// with each chunk at its position in the object. Readers get spans of these files, just as they do for local segments.
+// A written chunk never changes, and eviction removes whole files, least recently used first.
 type cache struct {
 	fs      env.FS
 	dir     string
 	maxSize int64
 
 	mu     sync.Mutex
-	files  map[string]*kept
-	bytes  int64       // of all chunks on the disk
-	recent []*inMemory // the oldest first
+	files  map[string]*cachedObject
+	bytes  int64          // total size of the chunks on disk
+	recent []*memoryChunk // oldest first
 	tick   uint64
-	puts   uint64 // chunks that have come
+	puts   uint64 // number of chunks downloaded
 
 	reads   uint64
-	reading map[*kept]uint64 // objects in the middle of which somebody reads, with the number of the last read
+	reading map[*cachedObject]uint64 // objects being read, with the value of reads at their last read
 }
 
-// inMemory is a chunk that is in memory. cache.mu guards refs, passed and forgotten.
-type inMemory struct {
-	k         *kept
-	i         int
-	buf       *[1 << 20]byte
-	size      int
-	put       uint64 // cache.puts when it came
-	refs      int    // views that have it
-	passed    bool   // a reader has got all of it
-	forgotten bool   // by the cache
+// memoryChunk is a chunk that is cached in memory. cache.mu guards refs, consumed and evicted.
+type memoryChunk struct {
+	object   *cachedObject
+	index    int
+	buf      *[1 << 20]byte
+	size     int
+	put      uint64 // cache.puts when it was downloaded
+	refs     int    // number of views that use it
+	consumed bool   // a reader has received all of it
+	evicted  bool   // removed from the cache
 }
 
-func (m *inMemory) data() []byte { return m.buf[:m.size] }
+func (m *memoryChunk) data() []byte { return m.buf[:m.size] }
 
-// free gives the memory back when nobody has it any more. cache.mu is held.
-func (m *inMemory) free() {
-	if m.forgotten && m.refs == 0 {
+// free returns the buffer to the pool if the chunk is evicted and no view uses it. The caller holds cache.mu.
+func (m *memoryChunk) free() {
+	if m.evicted && m.refs == 0 {
 		chunkBuffers.Put(m.buf)
 	}
 }
 
-// maxFiles is for how many objects there are files. Each is open.
+// maxFiles is the max number of cached objects. Each has an open file.
 const maxFiles = 1000
 
 const (
-	// maxInMemory is how many chunks are in memory, but for those that a reader has or has not got yet.
+	// maxInMemory is the number of chunks in memory at which eviction starts. Only chunks that are in use or have not
+	// been read yet can exceed it.
 	maxInMemory = 4 * chunksAhead
-	// maxWaiting is how many there may be with those that nobody has got yet. To drop one of them would mean to fetch it twice.
-	maxWaiting = 2 * maxInMemory
-	// givenUpAfter is after how many other chunks, or reads, a reader is taken to be gone.
-	givenUpAfter = 1024
+	// maxWithUnread is the max number of chunks in memory, including the unread ones. Evicting an unread chunk would
+	// mean downloading it twice, so further chunks go to disk.
+	maxWithUnread = 2 * maxInMemory
+	// abandonedAfter is the number of other downloads, or other reads, after which the cache assumes that a reader has
+	// gone away.
+	abandonedAfter = 1024
 )
 
-// kept is the file of one object.
-type kept struct {
+// cachedObject is the cache entry of one object.
+type cachedObject struct {
 	c    *cache
-	name string // its path
+	name string // path of the file
 	file env.File
 	// Guarded by cache.mu.
-	have    []bool            // chunks on the disk
-	memory  map[int]*inMemory // chunks in memory
-	seen    []bool            // chunks that were in memory once
-	wanted  [2]int            // from which chunk to which somebody reads
-	coming  []bool            // chunks that are on their way
-	refs    int
-	used    uint64
-	removed bool
+	onDisk      []bool               // chunks on disk
+	memory      map[int]*memoryChunk // chunks in memory
+	seen        []bool               // chunks that have been in memory before
+	wanted      [2]int               // range of chunks that readers need next
+	downloading []bool               // chunks being downloaded
+	refs        int
+	used        uint64
+	removed     bool
 }
 
 func newCache(files env.FS, dir string, maxSize int64) (*cache, error) {
@@ -90,172 +95,176 @@ func newCache(files env.FS, dir string, maxSize int64) (*cache, error) {
 	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("create the tiered storage cache: %w", err)
 	}
-	return &cache{fs: files, dir: dir, maxSize: maxSize, files: map[string]*kept{}, reading: map[*kept]uint64{}}, nil
+	return &cache{fs: files, dir: dir, maxSize: maxSize, files: map[string]*cachedObject{}, reading: map[*cachedObject]uint64{}}, nil
 }
 
-// open returns the file of an object with that many chunks. The caller releases it.
-func (c *cache) open(object string, chunks int) (*kept, error) {
+// open returns the entry of an object with that many chunks, and creates it if necessary. The caller releases it.
+func (c *cache) open(object string, chunks int) (*cachedObject, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k := c.files[object]
-	if k == nil {
+	obj := c.files[object]
+	if obj == nil {
 		name := filepath.Join(c.dir, strings.ReplaceAll(object, "/", "_"))
-		if err := c.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // a reader may still have it
+		if err := c.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // a reader may still have the old file open
 			return nil, err
 		}
 		f, err := c.fs.Create(name)
 		if err != nil {
 			return nil, err
 		}
-		k = &kept{c: c, name: name, file: f, have: make([]bool, chunks), seen: make([]bool, chunks), coming: make([]bool, chunks), memory: map[int]*inMemory{}}
-		c.files[object] = k
-		for len(c.files) > maxFiles && c.removeOldest(k) {
+		obj = &cachedObject{c: c, name: name, file: f, onDisk: make([]bool, chunks), seen: make([]bool, chunks), downloading: make([]bool, chunks), memory: map[int]*memoryChunk{}}
+		c.files[object] = obj
+		for len(c.files) > maxFiles && c.removeOldest(obj) {
 		}
 	}
-	k.refs++
+	obj.refs++
 	c.tick++
-	k.used = c.tick
-	return k, nil
+	obj.used = c.tick
+	return obj, nil
 }
 
-func (k *kept) release() {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	if k.refs--; k.refs == 0 && k.removed {
-		_ = k.file.Close()
+func (obj *cachedObject) release() {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	if obj.refs--; obj.refs == 0 && obj.removed {
+		_ = obj.file.Close()
 	}
 }
 
-// until returns the first chunk from i on that is not there.
-func (k *kept) until(i int) int {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	for i < len(k.have) && k.has(i) {
+// firstMissing returns the first chunk from i on that is not cached.
+func (obj *cachedObject) firstMissing(i int) int {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	for i < len(obj.onDisk) && obj.has(i) {
 		i++
 	}
 	return i
 }
 
-// has tells whether a chunk is there. cache.mu is held.
-func (k *kept) has(i int) bool { return k.have[i] || k.memory[i] != nil }
+// has reports whether a chunk is cached. The caller holds cache.mu.
+func (obj *cachedObject) has(i int) bool { return obj.onDisk[i] || obj.memory[i] != nil }
 
-// want says that chunks are wanted. Those that were wanted before and lie elsewhere are not any more.
-func (k *kept) want(from, to int) {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	if from >= k.wanted[0] && from <= k.wanted[1] {
-		to = max(to, k.wanted[1])
+// want sets the range of chunks to download. If it starts within the previous range, it keeps the remainder of that
+// range; otherwise it replaces it.
+func (obj *cachedObject) want(from, to int) {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	if from >= obj.wanted[0] && from <= obj.wanted[1] {
+		to = max(to, obj.wanted[1])
 	}
-	k.wanted = [2]int{from, min(to, len(k.have))}
+	obj.wanted = [2]int{from, min(to, len(obj.onDisk))}
 }
 
-// claim returns the first chunks that are wanted, not there and not on their way, so many at most. from is to if there is none. The caller fetches them, and
-// then calls came.
-func (k *kept) claim(maxSize int) (from, to int) {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	here := func(i int) bool { return k.has(i) || k.coming[i] }
-	for from = k.wanted[0]; from < k.wanted[1] && here(from); {
+// claim reserves the first run of at most maxSize wanted chunks that are neither cached nor being downloaded. If there
+// is none, from equals to. The caller downloads the chunks and then calls unclaim.
+func (obj *cachedObject) claim(maxSize int) (from, to int) {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	present := func(i int) bool { return obj.has(i) || obj.downloading[i] }
+	for from = obj.wanted[0]; from < obj.wanted[1] && present(from); {
 		from++
 	}
-	for to = from; to < k.wanted[1] && !here(to) && to < from+maxSize; to++ {
-		k.coming[to] = true
+	for to = from; to < obj.wanted[1] && !present(to) && to < from+maxSize; to++ {
+		obj.downloading[to] = true
 	}
 	return from, to
 }
 
-// came says that chunks are there, or could not be fetched.
-func (k *kept) came(from, to int) {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	clear(k.coming[from:to])
+// unclaim ends the reservation of chunks, whether or not their download succeeded.
+func (obj *cachedObject) unclaim(from, to int) {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	clear(obj.downloading[from:to])
 }
 
-// put takes in a chunk, which was checked, and makes room for it. The buffer is the cache's after that.
-func (k *kept) put(i int, buf *[1 << 20]byte, size int) error {
-	if k.remember(i, buf, size) {
+// put stores a verified chunk in memory or on disk. It takes ownership of buf.
+func (obj *cachedObject) put(i int, buf *[1 << 20]byte, size int) error {
+	if obj.putInMemory(i, buf, size) {
 		return nil
 	}
 	defer chunkBuffers.Put(buf)
-	return k.write(i, buf[:size])
+	return obj.write(i, buf[:size])
 }
 
-// remember keeps a chunk in memory, if it comes for the first time and there is room.
-func (k *kept) remember(i int, buf *[1 << 20]byte, size int) bool {
-	c := k.c
+// putInMemory stores a chunk in memory if this is its first download and there is space. It reports whether it did.
+func (obj *cachedObject) putInMemory(i int, buf *[1 << 20]byte, size int) bool {
+	c := obj.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.puts++; k.removed || k.seen[i] || !c.makeRoomInMemory() {
+	if c.puts++; obj.removed || obj.seen[i] || !c.evictFromMemory() {
 		return false
 	}
-	m := &inMemory{k: k, i: i, buf: buf, size: size, put: c.puts}
-	k.seen[i], k.memory[i], c.recent = true, m, append(c.recent, m)
+	m := &memoryChunk{object: obj, index: i, buf: buf, size: size, put: c.puts}
+	obj.seen[i], obj.memory[i], c.recent = true, m, append(c.recent, m)
 	return true
 }
 
-// makeRoomInMemory drops the oldest chunks that nobody waits for, and tells whether another one fits. c.mu is held.
-func (c *cache) makeRoomInMemory() bool {
+// evictFromMemory evicts the oldest chunks that were read or abandoned, down to maxInMemory. It reports whether another
+// chunk fits. The caller holds c.mu.
+func (c *cache) evictFromMemory() bool {
 	tooMany := len(c.recent) + 1 - maxInMemory
-	c.recent = slices.DeleteFunc(c.recent, func(m *inMemory) bool {
-		if tooMany <= 0 || !m.passed && c.puts-m.put < givenUpAfter {
+	c.recent = slices.DeleteFunc(c.recent, func(m *memoryChunk) bool {
+		if tooMany <= 0 || !m.consumed && c.puts-m.put < abandonedAfter {
 			return false
 		}
 		tooMany--
-		delete(m.k.memory, m.i)
-		m.forgotten = true
+		delete(m.object.memory, m.index)
+		m.evicted = true
 		m.free()
 		return true
 	})
-	return len(c.recent) < maxWaiting
+	return len(c.recent) < maxWithUnread
 }
 
-// noteRead is told that a reader has got the chunks from first on, up to but not including next. It returns how many chunks to fetch ahead for
-// him: fewer if there are many readers, so that memory has room for the chunks of all.
-func (k *kept) noteRead(first, next int) (ahead int) {
-	c := k.c
+// recordRead records that a reader has consumed the chunks [first, next). It returns the number of chunks to prefetch
+// for that reader. The number shrinks as readers are added, so that the prefetched chunks of all readers fit in memory.
+func (obj *cachedObject) recordRead(first, next int) (ahead int) {
+	c := obj.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := first; i < next; i++ {
-		if m := k.memory[i]; m != nil {
-			m.passed = true
+		if m := obj.memory[i]; m != nil {
+			m.consumed = true
 		}
 	}
-	if first <= k.wanted[0] && k.wanted[0] < next { // else a fetch that is late would bring them again, once memory has dropped them
-		k.wanted[0] = min(next, k.wanted[1])
+	// Stop wanting the consumed chunks. Otherwise a late download would fetch them again after their eviction.
+	if first <= obj.wanted[0] && obj.wanted[0] < next {
+		obj.wanted[0] = min(next, obj.wanted[1])
 	}
-	if c.reads++; c.reads%(givenUpAfter/16) == 0 {
-		maps.DeleteFunc(c.reading, func(_ *kept, last uint64) bool { return c.reads-last > givenUpAfter })
+	if c.reads++; c.reads%(abandonedAfter/16) == 0 {
+		maps.DeleteFunc(c.reading, func(_ *cachedObject, last uint64) bool { return c.reads-last > abandonedAfter })
 	}
-	c.reading[k] = c.reads
+	c.reading[obj] = c.reads
 	readers := len(c.reading)
-	if next == len(k.have) {
-		delete(c.reading, k)
+	if next == len(obj.onDisk) {
+		delete(c.reading, obj)
 	}
-	return min(max(maxWaiting/readers, minAhead), chunksAhead)
+	return min(max(maxWithUnread/readers, minAhead), chunksAhead)
 }
 
-// write writes a chunk to the disk.
-func (k *kept) write(i int, data []byte) error {
-	if _, err := k.file.WriteVAt([][]byte{data}, int64(i)*tier.ChunkSize); err != nil {
+// write stores a chunk on disk, and evicts other objects if the cache exceeds its max size.
+func (obj *cachedObject) write(i int, data []byte) error {
+	if _, err := obj.file.WriteVAt([][]byte{data}, int64(i)*tier.ChunkSize); err != nil {
 		return err
 	}
-	c := k.c
+	c := obj.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if k.removed || k.have[i] {
+	if obj.removed || obj.onDisk[i] {
 		return nil
 	}
-	k.have[i] = true
-	for c.bytes += tier.ChunkSize; c.bytes > c.maxSize && c.removeOldest(k); {
+	obj.onDisk[i] = true
+	for c.bytes += tier.ChunkSize; c.bytes > c.maxSize && c.removeOldest(obj); {
 	}
 	return nil
 }
 
-// removeOldest removes the file that was used least recently, but not one in use. c.mu is held.
-func (c *cache) removeOldest(but *kept) bool {
+// removeOldest removes the least recently used object that is not in use, and reports whether there was one. The caller
+// holds c.mu.
+func (c *cache) removeOldest(except *cachedObject) bool {
 	oldest := ""
-	for object, k := range c.files {
-		if k != but && k.refs == 0 && (oldest == "" || k.used < c.files[oldest].used) {
+	for object, obj := range c.files {
+		if obj != except && obj.refs == 0 && (oldest == "" || obj.used < c.files[oldest].used) {
 			oldest = object
 		}
 	}
@@ -266,20 +275,20 @@ func (c *cache) removeOldest(but *kept) bool {
 	return true
 }
 
-// remove removes an object's file. Its readers can go on. c.mu is held.
+// remove removes an object and its file. The file stays open until its last reader releases it. The caller holds c.mu.
 func (c *cache) remove(object string) {
-	k := c.files[object]
+	obj := c.files[object]
 	delete(c.files, object)
-	k.removed = true
-	for _, have := range k.have {
+	obj.removed = true
+	for _, have := range obj.onDisk {
 		if have {
 			c.bytes -= tier.ChunkSize
 		}
 	}
 	c.bytes = max(c.bytes, 0)
-	_ = c.fs.Remove(k.name)
-	if k.refs == 0 {
-		_ = k.file.Close()
+	_ = c.fs.Remove(obj.name)
+	if obj.refs == 0 {
+		_ = obj.file.Close()
 	}
 }
 

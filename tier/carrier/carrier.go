@@ -17,12 +17,13 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// Options of a Carrier. Env, Store, ClusterID and Dir are required.
+// Options configure a Carrier. Env, Store, ClusterID and Dir are required.
 type Options struct {
 	Env       env.Env
 	Store     *objstore.Store
 	ClusterID string
-	// Timeline is where the carrier writes; empty means the initial timeline. It also reads the objects of Ancestors, parent first.
+	// Timeline is the timeline that the Carrier writes to; empty means the initial one. It also reads the objects of
+	// Ancestors, parent first.
 	Timeline  string
 	Ancestors []string
 	// CheckStore, if set, returns an error unless Store is the one that the cluster has been using.
@@ -33,79 +34,81 @@ type Options struct {
 	InheritsManifests bool
 	// DelayForget makes Forget keep objects for DeleteDelay, because this cluster may be a clone of one that needs them.
 	DelayForget bool
-	// DataDir is the data directory in which a restore has left manifests. It may be empty.
+	// DataDir is the data directory in which a restore has left manifests (see timeline.SeedPath). It is optional.
 	DataDir string
 	// BackedUp makes Forget keep objects for DeleteDelay, because restore points refer to them.
 	BackedUp bool
-	// Dir is the folder for what was read, and CacheBytes how much it holds. It is emptied at the start.
+	// Dir is the directory of the read cache, and CacheBytes is its max size. New empties the directory.
 	Dir        string
 	CacheBytes int64
 	Limits
 	// IndexCacheBytes is the memory for cached object footers; manifest pages get another quarter of it. Zero selects 64 MiB.
 	IndexCacheBytes int64
-	// EvenRate is how many bytes a second are read for uploads at any moment, 0: no limit. Each byte is read twice. Many segments are complete at the same
-	// time, and a node that sent them as fast as it can would have no processor left for its clients for a while.
+	// EvenRate smooths uploads: it limits the bytes per second that are read for them, with almost no burst. 0 means no
+	// limit. Each byte is counted twice, once when the footer is built and once when it is sent. Many segments complete
+	// at the same time, and uploading them at full speed would leave no CPU for clients.
 	EvenRate int64
-	// RetryPause is the pause after the first failure of an upload; it doubles up to LongestPause.
+	// RetryPause is the backoff after the first failure of a request. It doubles up to the max backoff LongestPause.
 	RetryPause, LongestPause time.Duration
-	// DeleteDelay is how long an object stays that the log has no more.
+	// DeleteDelay is how long a dropped object stays in the store (see tier.Config.DeleteDelay).
 	DeleteDelay time.Duration
 	// DeleteFrom, if set, is the earliest time at which a leader deletes a dropped object.
 	DeleteFrom time.Time
-	// RetentionInterval is how often retention looks at what the store has.
+	// RetentionInterval is the interval between retention checks of a log's tiered records.
 	RetentionInterval time.Duration
-	// ReadBack: before a leader's disk gives records up, all of their objects is read and checked, not only the footers.
+	// ReadBack makes a leader download and verify whole objects, not only their footers, before it deletes their local
+	// records.
 	ReadBack bool
 	Events   Events
 }
 
-// Events are called when something happens that an operator may want to know. Each may be nil; none may block.
+// Events are callbacks for logs and metrics. Each may be nil, and none may block.
 type Events struct {
-	// Failed: a request for this log has failed, and is tried again.
+	// Failed is called when an operation for a log has failed and will be retried.
 	Failed func(id kafkaproto.TopicPartition, what string, err error)
-	// Stopped: nothing more of this log is uploaded until another leader epoch begins.
+	// Stopped is called when a log's uploads have stopped until the next leader epoch.
 	Stopped func(id kafkaproto.TopicPartition, err error)
-	// Uploaded: an object with that many bytes is in the store.
+	// Uploaded is called when an object of that size has been uploaded.
 	Uploaded func(id kafkaproto.TopicPartition, bytes int64)
-	// Replaced: an object was lost or damaged, as why says, and has been uploaded again.
+	// Replaced is called when a lost or corrupt object has been uploaded again. why describes the fault.
 	Replaced func(id kafkaproto.TopicPartition, why error)
 }
 
-// reconcileInterval is how often a Lead looks whether there is something to upload.
+// reconcileInterval is how often each Lead checks for segments to upload.
 const reconcileInterval = time.Second
 
-// Carrier is the connection of a node to its object store.
+// Carrier is a node's remote log manager. It owns the worker pools, rate limits and caches that all tiered logs share.
 type Carrier struct {
 	o                                 Options
 	incarnation                       tier.Incarnation
 	copiers, readers, metadataWorkers pool
-	copyPace, readPace                pace
-	evenPace, checksumPace            pace
+	copyThrottle, readThrottle        throttle
+	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore
 	lineage                           timeline.Lineage
-	inherited                         memory[int] // index in lineage of recently read objects of ancestors
+	inherited                         lruCache[int] // index in lineage of recently read objects of ancestors
 	cache                             *cache
-	footers                           memory[*tier.Footer]
-	pages                             memory[*tier.Page]
+	footers                           lruCache[*tier.Footer]
+	pages                             lruCache[*tier.Page]
 	ctx                               context.Context
-	end                               context.CancelFunc
+	cancel                            context.CancelFunc
 
 	mu          sync.Mutex
 	leads       map[*Lead]bool                        // nil after Close
-	forgets     map[kafkaproto.TopicPartition][]*Lead // logs that are being deleted, with who waits for that
+	forgets     map[kafkaproto.TopicPartition][]*Lead // logs being deleted, with the Leads that wait for them
 	timer       env.Timer
 	reconciling sync.Mutex // held by reconcile
 }
 
-// New returns a Carrier without logs. It makes no request.
+// New returns a Carrier without logs. It sends no request to the store.
 func New(o Options) (*Carrier, error) {
 	c := &Carrier{o: o, incarnation: incarnationOf(o.ClusterID), leads: map[*Lead]bool{}, forgets: map[kafkaproto.TopicPartition][]*Lead{}}
-	c.copyPace.clock, c.readPace.clock = o.Env.Clock, o.Env.Clock
-	c.copyPace.burst, c.readPace.burst = time.Second, time.Second
+	c.copyThrottle.clock, c.readThrottle.clock = o.Env.Clock, o.Env.Clock
+	c.copyThrottle.burst, c.readThrottle.burst = time.Second, time.Second
 	c.SetLimits(o.Limits)
-	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
-	c.checksumPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
-	c.footers.maxSize = cmp.Or(o.IndexCacheBytes, memoryBytes)
+	c.smoothThrottle = throttle{clock: o.Env.Clock, burst: smoothBurst, rate: o.EvenRate}
+	c.checksumThrottle = throttle{clock: o.Env.Clock, burst: smoothBurst, rate: o.EvenRate}
+	c.footers.maxSize = cmp.Or(o.IndexCacheBytes, defaultIndexCacheBytes)
 	c.pages.maxSize = c.footers.maxSize / 4
 	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)
 	c.inherited.maxSize = maxFiles
@@ -113,14 +116,15 @@ func New(o Options) (*Carrier, error) {
 	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
 		return nil, err
 	}
-	c.ctx, c.end = context.WithCancel(context.Background())
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timer = o.Env.Clock.AfterFunc(reconcileInterval, c.reconcile)
 	return c, nil
 }
 
-// incarnationOf makes 16 bytes of a cluster's id, which is mostly 16 bytes in base64url.
+// incarnationOf derives 16 bytes from a cluster ID. It decodes the usual form, which is 16 bytes in base64url, and
+// hashes any other.
 func incarnationOf(clusterID string) (i tier.Incarnation) {
 	if b, err := base64.RawURLEncoding.DecodeString(clusterID); err == nil && len(b) == len(i) {
 		copy(i[:], b)
@@ -132,9 +136,9 @@ func incarnationOf(clusterID string) (i tier.Incarnation) {
 	return i
 }
 
-// Close ends all requests. What was not uploaded is uploaded by the next leader.
+// Close cancels all requests and waits for the workers. The next leader of each log uploads the remaining segments.
 func (c *Carrier) Close() {
-	c.end()
+	c.cancel()
 	c.mu.Lock()
 	c.timer.Stop()
 	leads := c.leads
@@ -143,7 +147,7 @@ func (c *Carrier) Close() {
 	for l := range leads {
 		l.stop()
 	}
-	c.reconciling.Lock() // no reconcile after this
+	c.reconciling.Lock() // waits for a running reconcile
 	defer c.reconciling.Unlock()
 	for _, p := range []*pool{&c.copiers, &c.readers, &c.metadataWorkers} {
 		p.close()
@@ -155,7 +159,7 @@ func (c *Carrier) now() kafkaproto.Timestamp {
 	return kafkaproto.Timestamp(c.o.Env.Clock.Now().UnixMilli())
 }
 
-// reconcile is called by the timer.
+// reconcile reconciles every Lead, and resets the timer that calls it.
 func (c *Carrier) reconcile() {
 	c.reconciling.Lock()
 	defer c.reconciling.Unlock()
@@ -165,7 +169,8 @@ func (c *Carrier) reconcile() {
 		leads = append(leads, l)
 	}
 	c.mu.Unlock()
-	slices.SortFunc(leads, func(a, b *Lead) int { return a.id.Compare(b.id) }) // so that a seed of the simulator is one run
+	// A fixed order keeps simulations deterministic.
+	slices.SortFunc(leads, func(a, b *Lead) int { return a.id.Compare(b.id) })
 	for _, l := range leads {
 		l.reconcile()
 	}
@@ -176,7 +181,7 @@ func (c *Carrier) reconcile() {
 	}
 }
 
-// path returns the name of an object in the carrier's own timeline. All writes and deletions use it.
+// path returns the key of an object in the Carrier's own timeline. All writes and deletions use it.
 func (c *Carrier) path(id kafkaproto.TopicPartition, name string) string {
 	return c.lineage[0] + "/" + tier.LogPrefix(id) + name
 }
@@ -192,7 +197,7 @@ func (c *Carrier) read(ctx context.Context, id kafkaproto.TopicPartition, name t
 	return o, err
 }
 
-// pool runs functions, so many at once. It has no goroutine while there is nothing to do.
+// pool runs queued functions on at most maxSize goroutines. An idle pool has no goroutines.
 type pool struct {
 	mu      sync.Mutex
 	maxSize int
@@ -230,7 +235,7 @@ func (p *pool) work() {
 	}
 }
 
-// close waits for what runs, and drops what waits.
+// close discards the queued functions, and waits for the running ones.
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed, p.queue = true, nil

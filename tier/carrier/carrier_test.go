@@ -24,7 +24,7 @@ func (w *world) tieredEnd() kafkaproto.Offset {
 	return t.End
 }
 
-func TestALogIsReadAsItWasWrittenThoughOnlyTheStoreHasIt(t *testing.T) {
+func TestTieredLogReadsBackUnchanged(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -44,8 +44,9 @@ func TestALogIsReadAsItWasWrittenThoughOnlyTheStoreHasIt(t *testing.T) {
 	}
 }
 
-// Requests fail, get lost, are carried out late, and break; leaders change. What the store has in the end is the log, and nobody has seen anything else.
-func TestAFailingStoreAndNewLeadersLoseNothing(t *testing.T) {
+// Requests fail, are lost, are applied late or break off, and leaders change. In the end the store holds exactly the
+// log, and no reader has seen anything else.
+func TestStoreFaultsAndLeaderChangesLoseNothing(t *testing.T) {
 	seeds := uint64(8)
 	if testing.Short() {
 		seeds = 2
@@ -97,8 +98,8 @@ func TestAFailingStoreAndNewLeadersLoseNothing(t *testing.T) {
 	}
 }
 
-// What retention and DeleteRecords take from the log goes from the store, after the time that readers may still need.
-func TestWhatTheLogLosesTheStoreLoses(t *testing.T) {
+// Records that retention and DeleteRecords remove from the log are deleted from the store after the delete delay.
+func TestDeletedRecordsAreDeletedFromStore(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -114,8 +115,8 @@ func TestWhatTheLogLosesTheStoreLoses(t *testing.T) {
 	}
 }
 
-// After an unclean election the leader may lack what was committed and uploaded.
-func TestALeaderThatLacksRecordsGoesOnBehindThem(t *testing.T) {
+// After an unclean election the leader may lack records that were committed and uploaded.
+func TestLeaderAdoptsMissingTieredRecords(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -133,7 +134,7 @@ func TestALeaderThatLacksRecordsGoesOnBehindThem(t *testing.T) {
 	}
 }
 
-func TestTheLeaderOfAnEmptyLogMayAppendAtOnce(t *testing.T) {
+func TestLeaderOfEmptyLogMayAppendImmediately(t *testing.T) {
 	w := newWorld(t)
 	testwait.Until(t, "the leader is ready while the clock stands still", func() bool { return w.lead.Ready() })
 }
@@ -157,12 +158,13 @@ func TestRecordsAreFoundByTimeInTheStore(t *testing.T) {
 	}
 }
 
-// The log may begin in the middle of an object, and after an unclean election an object may have records that are not the log's.
+// The log may start in the middle of an object, and after an unclean election an object may contain records that are
+// not part of the log.
 func TestOnlyRecordsOfTheLogAreFoundByTimeInTheStore(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
-	w.lead.Close() // nobody changes the view any more
+	w.lead.Close() // freezes the view
 	cut := *w.lead.view.Load()
 	cut.Objects = slices.Clone(cut.Objects)
 	second := cut.Objects[1].First
@@ -181,8 +183,8 @@ func TestOnlyRecordsOfTheLogAreFoundByTimeInTheStore(t *testing.T) {
 	}
 }
 
-// Somebody ends the tiering of a topic, and begins it again at once.
-func TestWhatIsForgottenDoesNotTakeWhatIsNewWithIt(t *testing.T) {
+// Tiering is disabled for a topic, and immediately enabled again.
+func TestForgetKeepsLaterUploads(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -202,8 +204,9 @@ func TestWhatIsForgottenDoesNotTakeWhatIsNewWithIt(t *testing.T) {
 	}
 }
 
-// The answer to a put is lost, and before it is sent again a producer has gone on, so that the footer would be another one.
-func TestAnUploadWithoutAnAnswerIsTakenAsItLies(t *testing.T) {
+// The response to an upload is lost, and a producer writes before the retry, so the retry would have a different
+// footer.
+func TestUploadWithLostResponseUsesStoredObject(t *testing.T) {
 	w := newWorld(t)
 	var lost atomic.Int32
 	w.bucket.SetFaults(func(call, name string) objstore.Fault {
@@ -238,7 +241,7 @@ func TestAnUploadWithoutAnAnswerIsTakenAsItLies(t *testing.T) {
 	}
 }
 
-func TestVerifyNamesWhatIsMissingOrDamaged(t *testing.T) {
+func TestVerifyReportsMissingAndCorruptObjects(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -268,10 +271,10 @@ func TestVerifyNamesWhatIsMissingOrDamaged(t *testing.T) {
 	verify(false, "damaged: size is", "are lost: there is no such object")
 }
 
-func TestUploadsKeepToTheirRate(t *testing.T) {
+func TestUploadsRespectRateLimit(t *testing.T) {
 	w := newWorld(t)
 	throttle := env.NewFakeClock(w.clock.Now()) // has one timer for each throttled upload
-	w.c.copyPace.clock = throttle
+	w.c.copyThrottle.clock = throttle
 	w.c.SetLimits(Limits{Copiers: 2, Readers: 2, Clerks: 2, CopyRate: 1 << 20})
 	w.fill(20 << 20)
 	began := w.clock.Now()
@@ -284,7 +287,7 @@ func TestUploadsKeepToTheirRate(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("uploaded only up to offset %d", w.tieredEnd())
 		}
-		// Time passes only while all workers wait, so the speed of the machine does not count.
+		// Time passes only while all workers wait, so the test does not depend on the machine's speed.
 		if workers(&w.c.copiers)+workers(&w.c.metadataWorkers) == throttle.Pending() {
 			throttle.Advance(50 * time.Millisecond)
 			w.clock.Advance(50 * time.Millisecond)
@@ -295,7 +298,7 @@ func TestUploadsKeepToTheirRate(t *testing.T) {
 	}
 }
 
-func TestTopicsThatAreGoneAreSweptAfterAWeek(t *testing.T) {
+func TestDeletedTopicsAreSweptAfterAWeek(t *testing.T) {
 	w := newWorld(t)
 	w.fill(8 << 20)
 	w.eventually("objects are in the store", func() bool { return w.tieredEnd() > 0 })
@@ -319,7 +322,7 @@ func TestTopicsThatAreGoneAreSweptAfterAWeek(t *testing.T) {
 	}
 }
 
-func TestTopicsThatAreGoneStayAsLongAsARestoreMayNeedThem(t *testing.T) {
+func TestDeletedTopicsAreKeptForRestores(t *testing.T) {
 	w := newWorld(t)
 	w.c.o.DeleteDelay = 20 * 24 * time.Hour
 	w.lead.Close()
@@ -334,7 +337,7 @@ func TestTopicsThatAreGoneStayAsLongAsARestoreMayNeedThem(t *testing.T) {
 	}
 }
 
-func TestReadersHearOfAStoreThatDoesNotAnswer(t *testing.T) {
+func TestReadsReportUnreachableStore(t *testing.T) {
 	w := newWorld(t)
 	w.fill(8 << 20)
 	w.eventually("both complete segments are in the store", func() bool { return w.tieredEnd() > 600 })
@@ -352,7 +355,7 @@ func TestReadersHearOfAStoreThatDoesNotAnswer(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsForTheStoreIsCounted(t *testing.T) {
+func TestWaitingSegmentsAreCounted(t *testing.T) {
 	w := newWorld(t)
 	w.bucket.SetFaults(func(call, name string) objstore.Fault {
 		if call == "put" && !strings.HasSuffix(name, tier.ManifestName) {
@@ -383,7 +386,7 @@ func TestWhatWaitsForTheStoreIsCounted(t *testing.T) {
 	}
 }
 
-func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
+func TestLaggingLogCatchesUpWithoutPauses(t *testing.T) {
 	w := newWorld(t)
 	w.fill(40 << 20)
 	segments, _, err := log.Carry(w.log).Complete(0, &log.Bookmark{})
@@ -395,8 +398,9 @@ func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
 	testwait.Until(t, "all segments are uploaded while the clock stands still", func() bool { return len(w.bucket.Names("")) >= segments })
 }
 
-// Two replicas may disagree about the epochs of the same records. The store must keep what the new leader's disk has given up.
-func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
+// Two replicas may disagree about the epochs of the same records. The store must keep the records that the new leader
+// has deleted locally.
+func TestRemoteOnlyRecordsAreNeverTruncated(t *testing.T) {
 	w := newWorld(t)
 	w.fill(20 << 20)
 	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
@@ -412,11 +416,13 @@ func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
 	}
 }
 
-// A consumer of many partitions is as many readers. What was fetched ahead for one must not push out what the others have not got yet.
+// A consumer of many partitions acts as many readers. The prefetch for one must not evict the unread chunks of the
+// others.
 func TestManyReadersFetchNothingTwice(t *testing.T) {
-	const readers = 20 // each reads an object, and has the one behind it fetched
+	const readers = 20 // each reads one object, and prefetches the next
 	w := newWorld(t)
-	w.c.cache.maxSize = 4 * readers * segmentBytes // where the store is faster than the readers, what memory has no room for waits on the disk
+	// If the store is faster than the readers, the chunks that do not fit in memory wait on disk.
+	w.c.cache.maxSize = 4 * readers * segmentBytes
 	w.fill((2*readers + 1) * segmentBytes)
 	var objects []tier.Object
 	w.eventually("all is uploaded", func() bool {

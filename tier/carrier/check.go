@@ -1,8 +1,9 @@
 package carrier
 
-// An object can be deleted or corrupted in the store unnoticed, because reads use the local copy while it exists. Each replica therefore verifies
-// an object just before local retention deletes its records, and uploads it again if necessary. The replacement has the same name, batches and
-// sizes, so the manifest does not change and a follower needs no coordination with the leader.
+// An object can be deleted or corrupted in the store unnoticed, because reads use the local copy while it exists. Each
+// replica therefore verifies an object just before local retention deletes its records, and uploads it again if
+// necessary. The replacement has the same name, batches and sizes, so the manifest does not change, and a follower
+// needs no coordination with the leader.
 
 import (
 	"bytes"
@@ -16,14 +17,19 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// Check checks the objects that have offsets from up to but not including to, in the background. leads says that this node leads the log. done gets the offset
-// below which the disk may give its records up: that of the first object that has not passed. But a store that does not answer for the very first one is believed:
-// the disk needs its room most then.
+// Check verifies, in the background, the objects that hold the offsets [from, to), before their local records are
+// deleted. It checks each object's size and footer. If leads is set, which means that this node is the leader,
+// Options.ReadBack makes it verify the whole object.
+//
+// done receives the offset below which local records may be deleted. That is to, or the start of the first object that
+// has not passed. There is one exception: if the store is unreachable before any object has passed, done receives to.
+// During an outage no segment is uploaded and the disk fills up, so it must be able to free the records that are
+// already tiered. A missing or corrupt object is never treated as an outage.
 func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.CheckAs(lg, lg.ID(), from, to, leads, done)
 }
 
-// CheckAs is Check for a log that is tiered under another id (see Settings.Generation).
+// CheckAs is Check for a log that is tiered under another ID (see Settings.Generation).
 func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.copiers.run(func() {
 		if stale, _ := c.stale(c.ctx); stale { // check reports an unreachable store
@@ -43,7 +49,8 @@ func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to ka
 	})
 }
 
-// check returns how far it got, also with an error.
+// check verifies objects and replaces the faulty ones. It returns the offset up to which they have passed, even with an
+// error.
 func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, whole bool) (kafkaproto.Offset, error) {
 	data, _, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
@@ -79,17 +86,18 @@ func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafk
 	return to, nil
 }
 
-// checkObject returns tier.ErrDamaged if the object is not there or not intact, and then the version to replace.
+// checkObject verifies an object's size and footer, and all its chunks if whole is set. If the object is missing or
+// corrupt, it returns tier.ErrDamaged and the version that a replacement must overwrite.
 func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whole bool) (objstore.Version, error) {
 	name := tier.LogPrefix(id) + o.Name.String()
 	var data bytes.Buffer
 	found, root, err := c.lineage.Get(c.ctx, c.o.Store, name, int64(o.Size-o.Footer), int64(o.Footer), &data)
 	path := c.lineage[root] + "/" + name
-	if errors.Is(err, objstore.ErrRange) { // it is too short, and the answer does not tell its version
+	if errors.Is(err, objstore.ErrRange) { // the object is too short, and this error carries no version
 		found, err = c.o.Store.Get(c.ctx, path, 0, -1, io.Discard)
 	}
 	if root > 0 {
-		found.Version = objstore.Absent // a replacement goes to the own timeline
+		found.Version = objstore.Absent // a replacement is created in this cluster's timeline
 	}
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
@@ -100,11 +108,11 @@ func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whol
 		return found.Version, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrDamaged, found.Size, o.Size)
 	}
 	f, err := tier.DecodeFooter(data.Bytes())
-	for at := uint32(0); whole && err == nil && at < f.End; at += chunksAtOnce * tier.ChunkSize {
-		size := int64(min(f.End-at, chunksAtOnce*tier.ChunkSize))
+	for at := uint32(0); whole && err == nil && at < f.End; at += chunksPerRequest * tier.ChunkSize {
+		size := int64(min(f.End-at, chunksPerRequest*tier.ChunkSize))
 		data.Reset()
 		data.Grow(int(size) + bytes.MinRead)
-		if err = c.evenPace.take(c.ctx, size); err == nil {
+		if err = c.smoothThrottle.take(c.ctx, size); err == nil {
 			_, err = c.o.Store.Get(c.ctx, path, int64(at), size, &data)
 		}
 		if err == nil {
@@ -114,17 +122,20 @@ func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whol
 	return found.Version, err
 }
 
-// replace uploads an object again. If that fails, the error has damage, which says what is wrong with the old one.
-func (c *Carrier) replace(lg *log.Log, m *tier.Manifest, o *tier.Object, version objstore.Version, damage error) error {
+// replace uploads an object again. fault describes what is wrong with the stored object, and is included in the error
+// if the upload fails.
+func (c *Carrier) replace(lg *log.Log, m *tier.Manifest, o *tier.Object, version objstore.Version, fault error) error {
 	if err := c.uploadAgain(lg, m, o, version); err != nil {
-		return fmt.Errorf("%w; the disk keeps its records, because they could not be uploaded again: %w", damage, err)
+		return fmt.Errorf("%w; the disk keeps its records, because they could not be uploaded again: %w", fault, err)
 	}
 	if f := c.o.Events.Replaced; f != nil {
-		f(lg.ID(), damage)
+		f(lg.ID(), fault)
 	}
 	return nil
 }
 
+// uploadAgain rebuilds an object from the local log. The log must match the manifest up to the object's end. Otherwise
+// a replica with a diverged log would store different records under the same name.
 func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, version objstore.Version) error {
 	if m.Incarnation != c.incarnation {
 		return tier.ErrForeign
@@ -132,7 +143,7 @@ func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, ver
 	if m.Agrees(localOf(lg)) < o.Next {
 		return errors.New("this replica lacks part of the range")
 	}
-	d, err := c.draft(c.ctx, lg, m.Log, o.Name, o.Next)
+	d, err := c.prepareObject(c.ctx, lg, m.Log, o.Name, o.Next)
 	defer d.release()
 	if err != nil {
 		return err
@@ -141,5 +152,5 @@ func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, ver
 	if err != nil {
 		return err
 	}
-	return d.put(header, footer, version) // if another replica was first, the next check passes
+	return d.put(header, footer, version) // if another replica wins the race, the next check passes
 }

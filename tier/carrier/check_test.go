@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-// checker is the partition's part of a check.
+// checker plays the partition's role in a check.
 type checker struct {
 	w     *world
 	leads bool
@@ -21,7 +21,7 @@ func (c checker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(p
 	c.w.c.Check(l, from, to, c.leads, done)
 }
 
-// uploadedWorld has six objects, whose records the disk still has.
+// uploadedWorld returns a world with six objects, whose records are still on disk.
 func uploadedWorld(t *testing.T) (w *world, objects []string) {
 	w = newWorld(t)
 	w.log.SetConfig(log.LogConfig{SegmentBytes: segmentBytes, Tiered: true})
@@ -41,7 +41,7 @@ func (w *world) hasNoted(text string) bool {
 	return slices.ContainsFunc(w.errors, func(e string) bool { return strings.Contains(e, text) })
 }
 
-func TestLostAndDamagedObjectsAreUploadedAgain(t *testing.T) {
+func TestLostAndCorruptObjectsAreUploadedAgain(t *testing.T) {
 	flip := func(at func(size int) int) func([]byte) []byte {
 		return func(b []byte) []byte {
 			b[at(len(b))] ^= 4
@@ -75,7 +75,7 @@ func TestLostAndDamagedObjectsAreUploadedAgain(t *testing.T) {
 	}
 }
 
-func TestADiskKeepsWhatCannotBeUploadedAgain(t *testing.T) {
+func TestFailedReplacementKeepsLocalRecords(t *testing.T) {
 	w, objects := uploadedWorld(t)
 	w.bucket.Poke(objects[2], nil)
 	w.bucket.SetFaults(func(call, _ string) (f objstore.Fault) {
@@ -101,7 +101,7 @@ func TestADiskKeepsWhatCannotBeUploadedAgain(t *testing.T) {
 	}
 }
 
-func TestAStoreThatDoesNotAnswerDoesNotFillTheDiskWithWhatItHas(t *testing.T) {
+func TestUnreachableStoreDoesNotBlockLocalDeletion(t *testing.T) {
 	w, _ := uploadedWorld(t)
 	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Status: 503} })
 	w.retainWithChecks(true)

@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// FindTime returns the first record below an offset that has this time or a later one, and false if the store has none. It waits for the store.
+// FindTime returns the first tiered record that has a timestamp of at least t and an offset less than below. ok is
+// false if there is none. FindTime blocks on the store.
 func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
 	if err := l.Err(); err != nil {
 		return found, false, kafkaproto.ErrKafkaStorageError.With("%w", err)
@@ -41,7 +42,7 @@ func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafka
 	}
 }
 
-// findTimeIn looks for the record in an object, between two offsets.
+// findTimeIn searches the offsets [from, below) of one object for a timestamp of at least t.
 func (l *Lead) findTimeIn(ctx context.Context, o *tier.Object, t kafkaproto.Timestamp, from, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
 	f, err := l.c.footer(ctx, l.id, o)
 	if err != nil {
@@ -59,7 +60,8 @@ func (l *Lead) findTimeIn(ctx context.Context, o *tier.Object, t kafkaproto.Time
 	return found, false, nil
 }
 
-// firstSince looks for the record in whole batches.
+// firstSince returns the first record in the offsets [from, below) with a timestamp of at least t. data consists of
+// whole batches.
 func firstSince(data []byte, t kafkaproto.Timestamp, from, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
 	for len(data) > 0 {
 		b, rest, err := kafkaproto.NextBatch(data)
@@ -93,7 +95,9 @@ func firstSince(data []byte, t kafkaproto.Timestamp, from, below kafkaproto.Offs
 	return found, false, nil
 }
 
-// About returns about the time of the record at an offset, without asking the store; -1 if that is not known. It is earlier by an object's length at most.
+// About estimates the timestamp of the record at an offset from the manifest alone, or returns -1 if it is unknown. The
+// estimate is normally the max timestamp of the preceding object, so it is early by at most one object's time span. For
+// an offset in a page, it is that of the page's first object.
 func (l *Lead) About(at kafkaproto.Offset) kafkaproto.Timestamp {
 	view := l.view.Load()
 	if view == nil {

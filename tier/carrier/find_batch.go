@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// ErrLoading reports that a search needs data that is being downloaded. Source.Arrived is called when it is worth repeating.
+// ErrLoading reports that a search needs data that is being downloaded. Source.Arrived is called when the search should
+// be retried.
 var ErrLoading = errors.New("loading from tiered storage")
 
 // FindBatch returns the first tiered batch that q selects, without waiting for the store. It advances q.From past the batches that it has
@@ -40,7 +41,7 @@ func (l *Lead) skipOlderObjects(q *log.BatchSearch) error {
 	}
 	view := l.view.Load()
 	if view == nil {
-		if why := l.unread.Load(); why != nil {
+		if why := l.loadErr.Load(); why != nil {
 			return *why
 		}
 		return ErrLoading
@@ -48,7 +49,7 @@ func (l *Lead) skipOlderObjects(q *log.BatchSearch) error {
 	for q.From < q.UpTo {
 		o, ref := view.FindTime(q.Since, q.From)
 		if ref != nil {
-			page, err := later(l, &l.c.pages, ref.Name, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
+			page, err := cachedOrLoad(l, &l.c.pages, ref.Name, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
 			if err != nil {
 				return err
 			}
@@ -70,16 +71,16 @@ func (l *Lead) skipOlderObjects(q *log.BatchSearch) error {
 }
 
 func (l *Lead) findBatchIn(o *tier.Object, f *tier.Footer, q *log.BatchSearch) (found log.TimestampOffset, ok bool, err error) {
-	k, err := l.c.cache.open(l.path(o.Name.String()), len(f.Sums))
+	cached, err := l.c.cache.open(l.path(o.Name.String()), len(f.Sums))
 	if err != nil {
 		return found, false, err
 	}
-	defer k.release()
+	defer cached.release()
 	buf := headerBuffers.Get().(*[8 << 10]byte)
 	defer headerBuffers.Put(buf)
 	for at, end := range f.PartsOfTime(q.Since, q.From, min(q.UpTo, o.Next)) {
-		v := k.view(int(at / tier.ChunkSize))
-		r := batches{file: v, at: int64(at), end: min(v.end(), int64(end)), buf: buf[:]}
+		v := cached.view(int(at / tier.ChunkSize))
+		r := batchReader{file: v, pos: int64(at), end: min(v.end(), int64(end)), buf: buf[:]}
 		found, err = firstSelected(&r, q, o)
 		v.release()
 		switch {
@@ -96,8 +97,8 @@ func (l *Lead) findBatchIn(o *tier.Object, f *tier.Footer, q *log.BatchSearch) (
 	return found, false, nil
 }
 
-// firstSelected returns the reader's error if it ends before a selected batch.
-func firstSelected(r *batches, q *log.BatchSearch, o *tier.Object) (log.TimestampOffset, error) {
+// firstSelected returns the first batch that q selects, or the reader's error if the reader ends before one.
+func firstSelected(r *batchReader, q *log.BatchSearch, o *tier.Object) (log.TimestampOffset, error) {
 	for {
 		b, err := r.next()
 		if err != nil {

@@ -1,8 +1,13 @@
 package carrier
 
-// A clone of the cluster that owns the timeline truncates, extends and empties its manifests. This cluster must not follow such a manifest:
-// it would delete local records, or adopt the clone's. It derives its own from the objects that the foreign one lists, including the
-// dropped ones, which stay for Options.DeleteDelay.
+// A clone of this cluster can become the owner of the timeline, and then truncates, extends and empties its manifests.
+// This cluster must not follow such a foreign manifest, because it would delete local records or adopt the clone's.
+// Instead it derives a manifest of its own records from the objects that the foreign one lists. That includes the
+// dropped objects, which stay in the store for Options.DeleteDelay.
+//
+// For example, both clusters share offsets 0-199, and the clone has since uploaded its own 200-299 and dropped 0-99.
+// The derived manifest lists 0-99 and 100-199. It serves reads during the conflict, and becomes the log's first
+// manifest if this cluster forks a timeline of its own.
 
 import (
 	"bytes"
@@ -27,8 +32,8 @@ func (c *Carrier) stale(ctx context.Context) (bool, error) {
 	return c.o.Stale(ctx)
 }
 
-// serveReadOnly gives readers a manifest without involving the machine. It always returns an error, so that the read of the manifest is
-// repeated until the conflict ends.
+// serveReadOnly publishes a derived manifest to readers, bypassing the machine, and lets the leader append. It always
+// returns an error, so that the manifest read is retried until the conflict ends.
 func (l *Lead) serveReadOnly() error {
 	l.mu.Lock()
 	l.readOnly.Store(true)
@@ -46,8 +51,8 @@ func (l *Lead) serveReadOnly() error {
 	return errReadOnly
 }
 
-// inheritManifest creates the log's first manifest in a forked timeline. It returns nil if the log has objects there: then it has had a
-// manifest, and the parent's cannot replace that.
+// inheritManifest creates the log's first manifest in a forked timeline. It returns nil if the log already has objects
+// there. In that case its manifest was lost, and the parent's cannot replace it.
 func (l *Lead) inheritManifest() ([]byte, objstore.Version, error) {
 	for _, err := range l.c.o.Store.List(l.ctx, l.path("")) {
 		return nil, objstore.Absent, err
@@ -61,8 +66,9 @@ func (l *Lead) inheritManifest() ([]byte, objstore.Version, error) {
 	return data, version, err
 }
 
-// deriveManifest returns a manifest of the log's own records, from its start up to at most the end that it has recorded as uploaded. It
-// fails unless that covers all records that have left the disk.
+// deriveManifest builds a manifest that holds only this log's records. It covers a contiguous range from the log start
+// offset up to at most the tiered end offset that the log has recorded. It fails if the objects end before the records
+// that exist only in the store do; records that are still on disk can be uploaded again.
 func (l *Lead) deriveManifest() (*tier.Manifest, error) {
 	local := localOf(l.src.Log())
 	uploaded, _ := log.Carry(l.src.Log()).Tiered()
@@ -100,7 +106,8 @@ func (l *Lead) deriveManifest() (*tier.Manifest, error) {
 	return m, nil
 }
 
-// ownObjects returns the objects of the foreign manifest in offset order, each shortened to the records that it shares with the log below end.
+// ownObjects returns the objects of the foreign manifest in offset order, each shortened to the records below end that
+// it shares with the local log.
 func (l *Lead) ownObjects(local tier.Local, end kafkaproto.Offset) (own []tier.Object, err error) {
 	roots := l.c.lineage.Own()
 	if l.c.o.InheritsManifests {
@@ -125,7 +132,9 @@ func (l *Lead) ownObjects(local tier.Local, end kafkaproto.Offset) (own []tier.O
 		if o.Page || o.First >= end {
 			continue
 		}
-		if i >= listed || o.Next >= agreed { // it may be deleted, truncated or of the other history
+		// The object is dropped, or reaches the point of divergence. It may have been deleted, its entry may have been
+		// truncated, or it may belong to the other history. Its own footer has its original range and leader epochs.
+		if i >= listed || o.Next >= agreed {
 			f, err := l.c.footer(l.ctx, l.id, &o)
 			if errors.Is(err, objstore.ErrNotFound) {
 				continue

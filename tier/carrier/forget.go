@@ -11,8 +11,9 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// Forget deletes what the store has of a log that does not exist any more, or is not tiered any more since a leader epoch. It goes on in the background
-// until that is done. What later leaders have uploaded stays.
+// Forget deletes the tiered data of a log that was deleted, or whose tiering was disabled in the leader epoch since. It
+// runs in the background and retries until it succeeds. Objects from later leader epochs are kept. A new Lead for the
+// same log waits until Forget has finished.
 func (c *Carrier) Forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) {
 	c.mu.Lock()
 	_, busy := c.forgets[id]
@@ -43,15 +44,23 @@ func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 		delete(c.forgets, id)
 		c.mu.Unlock()
 		for _, l := range waiting {
-			l.begin()
+			l.startMachine()
 		}
 	})
 }
 
-// topicDeleted is the epoch with which Forget is called for a log that no longer exists.
+// topicDeleted is the epoch that callers pass to Forget for a log that no longer exists.
 const topicDeleted kafkaproto.LeaderEpoch = math.MaxInt32
 
-// deleteLog deletes a log's objects, or schedules that.
+// deleteLog deletes a log's objects, or schedules their deletion. The first matching case applies:
+//
+//   - A later leader has written the manifest, so tiering was enabled again. Nothing is deleted.
+//   - The cluster has backups, whose restore points reference the objects. They are only dropped. If the manifest is
+//     missing or unreadable, only the manifest is deleted.
+//   - No delay is required, or there is no readable manifest. Everything is deleted now.
+//   - The topic was deleted. Everything is deleted after Options.DeleteDelay, unless the manifest has changed by then.
+//   - Tiering was disabled. The objects are dropped now, so that a later leader starts with an empty manifest, and are
+//     deleted after the delay.
 func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
 	if err := c.checkStore(c.ctx); err != nil {
 		return err
@@ -76,7 +85,7 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 	case since == topicDeleted:
 		c.afterDeleteDelay(id, func() error {
 			if _, now, err := c.get(c.ctx, id, tier.ManifestName); err != nil || now != version {
-				return err // a new mirror may use the same id
+				return err // a new mirror may use the same ID
 			}
 			return c.purge(id, since)
 		})
@@ -100,7 +109,8 @@ func (c *Carrier) afterDeleteDelay(id kafkaproto.TopicPartition, remove func() e
 	})
 }
 
-// purge deletes the manifest first, so that it never lists a missing object.
+// purge deletes a log's manifest, and its objects up to the leader epoch since. The manifest goes first, so that it
+// never references a missing object.
 func (c *Carrier) purge(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
 	if err := c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName)); err != nil {
 		return err
@@ -120,7 +130,8 @@ func (c *Carrier) purge(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpo
 	return nil
 }
 
-// dropAll empties a manifest and schedules its objects for deletion: by the next leader if the log is tiered again, else by Sweep.
+// dropAll drops all objects and pages of a manifest. The next leader deletes them if the log is tiered again; otherwise
+// Sweep does.
 func (c *Carrier) dropAll(m *tier.Manifest, version objstore.Version, epoch kafkaproto.LeaderEpoch) error {
 	objects, err := m.LoadObjects(c.lineage.Reader(c.ctx, c.o.Store))
 	if err != nil {

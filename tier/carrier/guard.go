@@ -18,8 +18,9 @@ func (c *Carrier) checkStore(ctx context.Context) error {
 	return err
 }
 
-// put writes an object to the cluster's store. Replacing a version fails in any other store, but creating an object succeeds anywhere. So the
-// store is checked before that, and again afterwards, because it may have been unmounted in between.
+// put writes an object, and ensures that it goes to the cluster's store rather than, for example, an empty mount point.
+// Replacing a version fails in any other store, but creating an object succeeds anywhere. So put checks the store
+// before it creates an object, and again afterwards, because the store may have been unmounted in between.
 func (c *Carrier) put(ctx context.Context, name string, content objstore.Content, replaces objstore.Version) (objstore.Version, error) {
 	if replaces != objstore.Absent {
 		return c.o.Store.Put(ctx, name, content, replaces)
@@ -37,7 +38,7 @@ func (c *Carrier) put(ctx context.Context, name string, content objstore.Content
 	return version, err
 }
 
-// confirmAbsent returns nil if the cluster's store has no manifest of the log.
+// confirmAbsent returns nil if the store is the cluster's own and has no manifest for the log.
 func (l *Lead) confirmAbsent() error {
 	if l.c.o.CheckStore == nil {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// world is a node with one log, on a disk in memory, and a store in memory.
+// world is a node with one log, an in-memory disk and an in-memory store.
 type world struct {
 	t       testing.TB
 	clock   *env.FakeClock
@@ -25,7 +25,7 @@ type world struct {
 	c       *Carrier
 	lead    *Lead
 	epoch   kafkaproto.LeaderEpoch
-	all     []byte // of all batches, as they are in the log
+	all     []byte // all batches, as stored in the log
 	events  chan struct{}
 
 	mu     sync.Mutex
@@ -74,7 +74,7 @@ func (w *world) env() env.Env {
 	return env.Env{Clock: w.clock, Rand: env.System().Rand, FS: w.mem}
 }
 
-// begin starts the node's carrier, in place of the one before.
+// begin starts the node's Carrier, replacing any previous one.
 func (w *world) begin() {
 	w.t.Helper()
 	if w.c != nil {
@@ -102,7 +102,7 @@ func (w *world) note(text string) {
 	w.errors = append(w.errors, text)
 }
 
-// source is the log as a partition would give it.
+// source implements Source for the world's log.
 type source struct{ w *world }
 
 func (s source) Log() *log.Log                        { return s.w.log }
@@ -122,7 +122,7 @@ func (s source) Arrived() {
 	}
 }
 
-// fill appends batches of some 50 KB until the log is so long.
+// fill appends batches of about 50 KB until the log has that size.
 func (w *world) fill(bytes int) {
 	w.t.Helper()
 	for len(w.all) < bytes {
@@ -157,7 +157,7 @@ func (w *world) eventually(what string, ok func() bool) {
 	}
 }
 
-// read reads from an offset to the end of what is in the store.
+// read reads from an offset to the tiered end offset.
 func (w *world) read(from kafkaproto.Offset, maxSize int) (all []byte, next kafkaproto.Offset) {
 	w.t.Helper()
 	end := w.lead.view.Load().Next()

@@ -15,84 +15,91 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// Source is a log that this node leads. Its methods may wait for the disk.
+// Source is a partition that this node leads, as its Lead sees it. Its methods may block on the disk.
 type Source interface {
-	// Log is the log as it lies on this node. A move to another directory replaces it.
+	// Log returns the local log. A move to another log directory replaces it.
 	Log() *log.Log
-	// Stable is up to where the log may be uploaded: everything below is committed, and no transaction has records on both sides.
+	// Stable returns the last stable offset, up to which the log may be uploaded. All records below it are committed,
+	// and belong to no open transaction.
 	Stable() kafkaproto.Offset
-	// MoveStart moves the log start offset up, and Tiered notes up to where the store has the log.
+	// MoveStart advances the log start offset, and Tiered records the tiered end offset.
 	MoveStart(to kafkaproto.Offset) error
 	Tiered(end kafkaproto.Offset) error
-	// Adopt makes the log go on behind committed records that the store has and this replica lacks (log.Log.Adopt). ErrMoved says that it does not end at State.Behind any more.
+	// Adopt makes the log continue after committed records that the store has and this replica lacks (see
+	// log.Carried.Adopt). It returns ErrMoved if the log end offset is no longer State.Behind.
 	Adopt(State) error
-	// Arrived is called when something has come that Lead.Read or Lead.Ready could not give before. It must not block.
+	// Arrived is called when Lead.Read or Lead.Ready may return a new result, so that delayed requests can be retried.
+	// It must not block.
 	Arrived()
 	// Traffic returns the counters of the log's topic.
 	Traffic() *Traffic
 }
 
-// HeldSource is a Source with a reader for which retention waits.
+// HeldSource is a Source with a reader that retention waits for.
 type HeldSource interface {
 	// HeldFrom returns HeldFrom and HoldBytes of tier.Retention.
 	HeldFrom() (from kafkaproto.Offset, maxBytes int64)
 }
 
-// Settings are those of the log's topic.
+// Settings are the tiered storage configs of the log's topic.
 type Settings struct {
-	Copy           bool           // false: nothing more is uploaded (remote.log.copy.disable)
-	Retention      tier.Retention // of the whole log; without limits if cleanup.policy has no delete
-	LocalRetention time.Duration  // below 0: no limit
-	// CopyLag and CopyLagBytes: a segment is uploaded once its newest record is so old, or so many bytes follow it. 0 in either: at once.
+	Copy           bool           // false stops uploads (remote.log.copy.disable)
+	Retention      tier.Retention // for the whole log; unlimited unless cleanup.policy includes delete
+	LocalRetention time.Duration  // local.retention.ms; negative means no limit
+	// CopyLag and CopyLagBytes delay the upload of a complete segment until its newest record is CopyLag old, or
+	// CopyLagBytes follow it. If either is 0, there is no delay.
 	CopyLag      time.Duration
 	CopyLagBytes int64
-	// Generation is controller.Image.Generation. It selects the id under which the log is stored, and cannot be reconfigured.
+	// Generation is controller.Image.Generation. It selects the ID under which the log is stored, and cannot be
+	// reconfigured.
 	Generation uint64
 }
 
-// Lead uploads one log while this node leads it.
+// Lead is the remote log task of one log in one leader epoch. It uploads segments, applies retention to the tiered
+// records, and serves reads of them.
 type Lead struct {
 	c      *Carrier
 	src    Source
-	id     kafkaproto.TopicPartition // in the store
+	id     kafkaproto.TopicPartition // the log's ID in the store
 	epoch  kafkaproto.LeaderEpoch
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	settings    atomic.Pointer[Settings]
-	view        atomic.Pointer[tier.Manifest] // nil until the manifest was read
+	view        atomic.Pointer[tier.Manifest] // nil until the manifest has been read
 	ready       atomic.Bool
 	readOnly    atomic.Bool           // view and ready do not come from the machine; see serveReadOnly
-	unread      atomic.Pointer[error] // why the manifest could not be read so far
-	end         atomic.Int64          // of the log, when the manifest was read
+	loadErr     atomic.Pointer[error] // last error while view is nil
+	logEnd      atomic.Int64          // log end offset when the manifest was read
 	loads       loads
-	restarted   atomic.Bool           // a new machine has not been offered anything yet
+	restarted   atomic.Bool           // a new machine has not received an offer yet
 	unavailable atomic.Pointer[error] // see Err
-	retrying    atomic.Int32          // actions whose last attempt failed
-	waiting     atomic.Pointer[Stock] // nil: nothing
+	retrying    atomic.Int32          // number of actions whose last attempt failed
+	waiting     atomic.Pointer[Stock] // segments waiting for upload; nil if none
 
-	mu     sync.Mutex // guards the next ones
-	m      *tier.Machine
-	timer  env.Timer
-	tiered kafkaproto.Offset // what Source.Tiered is to be told
-	noting bool              // somebody tells it
+	mu        sync.Mutex // guards the fields of this group
+	machine   *tier.Machine
+	timer     env.Timer
+	tiered    kafkaproto.Offset // latest offset for Source.Tiered
+	recording bool              // a worker is calling Source.Tiered
 
-	reconciling sync.Mutex           // held by reconcile, which uses the next ones
-	by          *Settings            // the settings that the next two follow from
-	stable      kafkaproto.Offset    // up to there nothing is due
-	until       kafkaproto.Timestamp // before that time; 0: whatever the time
-	start       kafkaproto.Offset    // log start offset that the machine knows
-	retained    time.Time
-	dueFrom     log.Bookmark // of due
-	counted     waitingCount
+	reconciling   sync.Mutex           // held by reconcile; guards the fields of this group
+	idleSettings  *Settings            // the settings for which idleStable and idleUntil hold
+	idleStable    kafkaproto.Offset    // no upload is due while Source.Stable returns this
+	idleUntil     kafkaproto.Timestamp // and until this time; 0 means indefinitely
+	start         kafkaproto.Offset    // log start offset last reported to the machine
+	lastRetention time.Time
+	dueFrom       log.Bookmark // where dueRange resumes its search
+	counted       waitingCount
 }
 
-// objectBytes is what an object has at most, unless a single batch is larger. Partitions divide tiered logs into segments of that size.
+// objectBytes is the max size of an object, unless a single batch is larger. Partitions divide tiered logs into
+// segments of this size.
 const objectBytes = 64 << 20
 
-// Lead begins to upload a log, in a leader epoch that has just begun. Close ends that.
+// Lead starts the remote log task of a log, in a leader epoch that has just begun. The caller must close it.
 func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Lead {
-	l := &Lead{c: c, src: src, id: timeline.StorageID(src.Log().ID(), s.Generation), epoch: epoch, tiered: kafkaproto.NoOffset, retained: c.o.Env.Clock.Now()}
+	l := &Lead{c: c, src: src, id: timeline.StorageID(src.Log().ID(), s.Generation), epoch: epoch, tiered: kafkaproto.NoOffset, lastRetention: c.o.Env.Clock.Now()}
 	l.settings.Store(&s)
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
 	c.mu.Lock()
@@ -105,13 +112,14 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 	}
 	c.mu.Unlock()
 	if !waits {
-		l.begin()
+		l.startMachine()
 	}
 	return l
 }
 
-// begin reads the manifest, and goes on from there. It also ends whatever an earlier machine wanted, as that gets no answer any more.
-func (l *Lead) begin() {
+// startMachine starts a new machine, which begins by reading the manifest. It replaces any earlier machine, whose
+// pending results are then ignored.
+func (l *Lead) startMachine() {
 	m, actions := tier.New(l.c.now(), tier.Config{
 		Log: l.id, Incarnation: l.c.incarnation, Epoch: l.epoch, Random: l.c.o.Env.Rand.Uint64(), ObjectBytes: objectBytes, LeastBytes: 1,
 		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, DeleteFrom: kafkaproto.Timestamp(l.c.o.DeleteFrom.UnixMilli()), MaxAge: never,
@@ -121,25 +129,26 @@ func (l *Lead) begin() {
 		l.mu.Unlock()
 		return
 	}
-	l.m = m
+	l.machine = m
 	l.restarted.Store(true)
 	l.mu.Unlock()
 	if l.epoch == 0 && l.src.Log().Ends().Next == 0 && l.settings.Load().Copy {
-		l.noteTiered(m, 0) // after a restart, this tells a new partition from a replaced disk
+		l.recordTiered(m, 0) // after a restart, this distinguishes a new partition from a replaced disk
 	}
-	l.do(m, actions)
+	l.execute(m, actions)
 }
 
-// never disables the age limit of the machine: reconcile decides what is due, and offers only that.
+// never disables the machine's age limit, because reconcile decides which ranges are due and offers only those.
 const never = 100 * 365 * 24 * time.Hour
 
 // Configure changes the topic's settings.
 func (l *Lead) Configure(s Settings) { l.settings.Store(&s) }
 
-// Ready tells whether the leader may append records. Until then the store may have committed ones that this replica lacks.
+// Ready reports whether the leader may append records. Until then the store may hold committed records that this
+// replica lacks, and an append would reuse their offsets. Package partition decides how long writes wait for it.
 func (l *Lead) Ready() bool { return l.ready.Load() }
 
-// Close ends it, because this node does not lead any more. It does not wait.
+// Close stops the task, because this node is no longer the leader. It does not wait for requests in flight.
 func (l *Lead) Close() {
 	l.c.mu.Lock()
 	delete(l.c.leads, l)
@@ -151,38 +160,39 @@ func (l *Lead) stop() {
 	l.cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.m = nil
+	l.machine = nil
 	if l.timer != nil {
 		l.timer.Stop()
 	}
 }
 
-// give tells the machine something, and does what it wants. m is the machine that the answer is for.
-func (l *Lead) give(m *tier.Machine, in tier.Input) {
+// step feeds an input to the machine m, and executes the resulting actions. It ignores the input if m has been replaced
+// or stopped.
+func (l *Lead) step(m *tier.Machine, in tier.Input) {
 	l.mu.Lock()
-	if l.m != m {
+	if l.machine != m {
 		l.mu.Unlock()
 		return
 	}
 	actions := m.Step(l.c.now(), in)
-	news := false
+	notify := false
 	if !l.readOnly.Load() {
 		changed := l.ready.Swap(m.Ready()) != m.Ready()
-		news = l.view.Swap(m.View()) == nil && m.View() != nil || changed
+		notify = l.view.Swap(m.View()) == nil && m.View() != nil || changed
 	}
-	l.wake(m)
+	l.scheduleTick(m)
 	l.mu.Unlock()
-	l.do(m, actions)
-	if news {
+	l.execute(m, actions)
+	if notify {
 		l.src.Arrived()
 	}
 	if _, ok := in.(tier.ObjectPut); ok {
-		l.reconcile() // there is room for another upload
+		l.reconcile() // an upload slot may be free
 	}
 }
 
-// wake sets the timer to when the machine wants a Tick. l.mu is held.
-func (l *Lead) wake(m *tier.Machine) {
+// scheduleTick sets the timer for the machine's next Tick. The caller holds l.mu.
+func (l *Lead) scheduleTick(m *tier.Machine) {
 	at := m.Wake()
 	if at == 0 {
 		return
@@ -191,38 +201,38 @@ func (l *Lead) wake(m *tier.Machine) {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
-	l.timer = l.c.o.Env.Clock.AfterFunc(wait, func() { l.give(m, tier.Tick{}) })
+	l.timer = l.c.o.Env.Clock.AfterFunc(wait, func() { l.step(m, tier.Tick{}) })
 }
 
-func (l *Lead) do(m *tier.Machine, actions []tier.Action) {
+func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case tier.ReadManifest:
-			l.carry(m, &l.c.metadataWorkers, "read the manifest", l.readManifest)
+			l.runAction(m, &l.c.metadataWorkers, "read the manifest", l.readManifest)
 		case tier.ReadPage:
-			l.carry(m, &l.c.metadataWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
+			l.runAction(m, &l.c.metadataWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
 		case tier.TakeBack:
-			l.carry(m, &l.c.metadataWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.takeBack(a) })
+			l.runAction(m, &l.c.metadataWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
 		case tier.PutObject:
-			l.carry(m, &l.c.copiers, "upload", func() (tier.Input, error) {
+			l.runAction(m, &l.c.copiers, "upload", func() (tier.Input, error) {
 				in, err := l.upload(a)
-				return in, try(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
+				return in, countAttempt(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
 			})
 		case tier.PutPage:
-			l.carry(m, &l.c.metadataWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
+			l.runAction(m, &l.c.metadataWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
 		case tier.WriteManifest:
-			l.carry(m, &l.c.metadataWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
+			l.runAction(m, &l.c.metadataWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
 		case tier.Tiered:
-			l.noteTiered(m, a.End)
+			l.recordTiered(m, a.End)
 		case tier.MoveStart:
-			l.carry(m, &l.c.metadataWorkers, "advance the log start offset", func() (tier.Input, error) {
+			l.runAction(m, &l.c.metadataWorkers, "advance the log start offset", func() (tier.Input, error) {
 				err := l.src.MoveStart(a.To)
 				return tier.StartMoved{Start: l.src.Log().Ends().Start}, err
 			})
 		case tier.Delete:
-			l.carry(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
+			l.runAction(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
 		case tier.List:
-			l.carry(m, &l.c.metadataWorkers, "list", l.list)
+			l.runAction(m, &l.c.metadataWorkers, "list", l.list)
 		case tier.Stop:
 			l.unavailable.Store(&a.Err)
 			l.src.Arrived()
@@ -233,13 +243,13 @@ func (l *Lead) do(m *tier.Machine, actions []tier.Action) {
 	}
 }
 
-// ErrMoved says that the log has changed, so that an action makes no sense any more. The machine begins anew.
+// ErrMoved reports that the log has changed, so that an action no longer applies. The Lead then starts a new machine.
 var ErrMoved = errors.New("the log has changed")
 
-// carry calls do until it succeeds, and gives the machine the answer.
-func (l *Lead) carry(m *tier.Machine, p *pool, what string, do func() (tier.Input, error)) {
+// runAction is retry for an action of the machine. It also counts the action in l.retrying while it is failing.
+func (l *Lead) runAction(m *tier.Machine, p *pool, what string, do func() (tier.Input, error)) {
 	failed := false
-	l.try(m, p, what, func() (tier.Input, error) {
+	l.retry(m, p, what, func() (tier.Input, error) {
 		in, err := do()
 		fails := err != nil && !errors.Is(err, ErrMoved)
 		if fails && !failed {
@@ -252,7 +262,8 @@ func (l *Lead) carry(m *tier.Machine, p *pool, what string, do func() (tier.Inpu
 	}, 0)
 }
 
-func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), retries int) {
+// retry calls do on the pool until it succeeds, with exponential backoff, and feeds its result to the machine.
+func (l *Lead) retry(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), retries int) {
 	p.run(func() {
 		if l.ctx.Err() != nil {
 			return
@@ -260,35 +271,36 @@ func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input,
 		in, err := do()
 		switch {
 		case err == nil:
-			l.give(m, in)
+			l.step(m, in)
 		case l.ctx.Err() != nil:
 		case errors.Is(err, ErrMoved):
-			l.begin()
+			l.startMachine()
 		default:
 			if l.view.Load() == nil {
-				l.unread.Store(&err)
+				l.loadErr.Store(&err)
 			}
 			if f := l.c.o.Events.Failed; f != nil {
 				f(l.src.Log().ID(), what, err)
 			}
-			l.c.o.Env.Clock.AfterFunc(backoff.Delay(l.c.o.RetryPause, l.c.o.LongestPause, retries), func() { l.try(m, p, what, do, retries+1) })
+			l.c.o.Env.Clock.AfterFunc(backoff.Delay(l.c.o.RetryPause, l.c.o.LongestPause, retries), func() { l.retry(m, p, what, do, retries+1) })
 		}
 	})
 }
 
-// noteTiered tells the source the latest tiered end, one after the other.
-func (l *Lead) noteTiered(m *tier.Machine, end kafkaproto.Offset) {
+// recordTiered passes the tiered end offset to the source in the background. Only one call of Source.Tiered runs at a
+// time, so an older offset never overwrites a newer one.
+func (l *Lead) recordTiered(m *tier.Machine, end kafkaproto.Offset) {
 	l.mu.Lock()
 	l.tiered = end
-	begin := !l.noting
-	l.noting = true
+	start := !l.recording
+	l.recording = true
 	l.mu.Unlock()
-	if begin {
-		l.try(m, &l.c.metadataWorkers, "record the tiered end offset", l.tellTiered, 0)
+	if start {
+		l.retry(m, &l.c.metadataWorkers, "record the tiered end offset", l.flushTiered, 0)
 	}
 }
 
-func (l *Lead) tellTiered() (tier.Input, error) {
+func (l *Lead) flushTiered() (tier.Input, error) {
 	for {
 		l.mu.Lock()
 		end := l.tiered
@@ -298,7 +310,7 @@ func (l *Lead) tellTiered() (tier.Input, error) {
 		}
 		l.mu.Lock()
 		if l.tiered == end {
-			l.noting = false
+			l.recording = false
 			l.mu.Unlock()
 			return tier.Tick{}, nil
 		}
@@ -306,70 +318,76 @@ func (l *Lead) tellTiered() (tier.Input, error) {
 	}
 }
 
-// reconcile offers the machine the segments that are complete, and tells it of the log's start and of retention.
+// reconcile reports the log start offset to the machine, triggers retention checks, and offers the segments that are
+// due for upload.
 func (l *Lead) reconcile() {
 	if !l.reconciling.TryLock() {
-		return // somebody is at it
+		return // another goroutine is reconciling
 	}
 	defer l.reconciling.Unlock()
 	l.mu.Lock()
-	m := l.m
+	m := l.machine
 	l.mu.Unlock()
-	view := l.view.Load() // another machine may begin meanwhile, and have none
+	view := l.view.Load() // loaded once, because a new machine resets it to nil
 	if m == nil || view == nil {
 		return
 	}
 	if start := l.src.Log().Ends().Start; start > l.start {
 		l.start = start
-		l.give(m, tier.StartMoved{Start: start})
+		l.step(m, tier.StartMoved{Start: start})
 	}
 	s := l.settings.Load()
-	if l.restarted.Swap(false) || s != l.by {
-		l.by, l.stable = s, 0
+	if l.restarted.Swap(false) || s != l.idleSettings {
+		l.idleSettings, l.idleStable = s, 0
 	}
-	if now := l.c.o.Env.Clock.Now(); now.Sub(l.retained) >= l.c.o.RetentionInterval {
-		l.retained = now
+	if now := l.c.o.Env.Clock.Now(); now.Sub(l.lastRetention) >= l.c.o.RetentionInterval {
+		l.lastRetention = now
 		retention := s.Retention
 		if held, ok := l.src.(HeldSource); ok {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
-		l.give(m, tier.Retain{Retention: retention, Untiered: log.Carry(l.src.Log()).SizeFrom(view.Next())})
+		l.step(m, tier.Retain{Retention: retention, Untiered: log.Carry(l.src.Log()).SizeFrom(view.Next())})
 	}
 	defer l.countWaiting()
 	for s.Copy && l.ctx.Err() == nil {
 		next := l.next()
 		stable := l.src.Stable()
-		if stable <= next || stable == l.stable && (l.until == 0 || l.c.now() < l.until) {
+		if stable <= next || stable == l.idleStable && (l.idleUntil == 0 || l.c.now() < l.idleUntil) {
 			return
 		}
-		end, later := l.due(next, stable, s)
+		end, later := l.dueRange(next, stable, s)
 		if end <= next {
-			l.stable, l.until = stable, later
+			l.idleStable, l.idleUntil = stable, later
 			return
 		}
-		l.give(m, tier.Offer{First: next, Next: end, Bytes: 1, Since: l.c.now(), Wanted: true})
+		l.step(m, tier.Offer{First: next, Next: end, Bytes: 1, Since: l.c.now(), Wanted: true})
 		if l.next() == next {
-			return // so many are on their way
+			return // all upload slots are in use
 		}
 	}
 }
 
-// next is where the next object begins.
+// next returns the first offset of the next object.
 func (l *Lead) next() kafkaproto.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.m == nil {
+	if l.machine == nil {
 		return 0
 	}
-	return l.m.Next()
+	return l.machine.Next()
 }
 
-// due returns up to where the log is to be uploaded now: to the end of a segment that is complete. The last one counts as complete once it is so old
-// that local retention would delete it, as Kafka then begins another. If nothing is due, later is when time alone may change that, or 0.
-func (l *Lead) due(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp) {
+// dueRange returns the end of the range that should be uploaded now, starting at next. If nothing is due, end equals
+// next, and later is the time at which the range becomes due without further appends, or 0.
+//
+//   - A complete segment is due when it is entirely below the last stable offset, and its copy lag has passed (see
+//     Settings.CopyLag).
+//   - The active segment is due when all its records are stable, and the newest is older than local retention. Kafka
+//     rolls the segment at that point. Otherwise an idle partition would keep its last records on disk forever.
+func (l *Lead) dueRange(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp) {
 	lg := l.src.Log()
 	end, newest, complete, err := log.Carry(lg).SegmentEnd(next, &l.dueFrom)
-	pause := s.LocalRetention
+	minAge := s.LocalRetention
 	switch {
 	case err != nil:
 		return next, l.c.now() + 1
@@ -378,14 +396,14 @@ func (l *Lead) due(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.
 	case complete && (s.CopyLag == 0 || s.CopyLagBytes == 0 || s.CopyLagBytes > 0 && log.Carry(lg).SizeFrom(end) >= s.CopyLagBytes):
 		return end, 0
 	case complete:
-		pause = s.CopyLag
+		minAge = s.CopyLag
 	default:
 		end = stable
 	}
-	if pause < 0 {
+	if minAge < 0 {
 		return next, 0
 	}
-	if later = newest + kafkaproto.Timestamp(pause.Milliseconds()); l.c.now() < later {
+	if later = newest + kafkaproto.Timestamp(minAge.Milliseconds()); l.c.now() < later {
 		return next, later
 	}
 	return end, 0

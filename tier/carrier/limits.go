@@ -10,11 +10,12 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-// Limits bound the work of a node. They may change while it runs.
+// Limits bound the tiered storage work of a node. They can be changed at run time.
 type Limits struct {
-	// Copiers, Readers and Clerks are how many uploads, reads, and requests for manifests and deletions may be under way at once.
+	// Copiers, Readers and Clerks are the sizes of the worker pools for uploads, for downloads, and for manifest
+	// requests and deletions.
 	Copiers, Readers, Clerks int
-	// CopyRate and ReadRate are bytes a second to and from the store (KIP-956).
+	// CopyRate and ReadRate are the upload and download quotas in bytes per second (KIP-956).
 	CopyRate, ReadRate int64
 }
 
@@ -25,12 +26,12 @@ func (c *Carrier) SetLimits(l Limits) {
 		p.maxSize = max(maxSize, 1)
 		p.mu.Unlock()
 	}
-	c.copyPace.set(l.CopyRate)
-	c.readPace.set(l.ReadRate)
+	c.copyThrottle.set(l.CopyRate)
+	c.readThrottle.set(l.ReadRate)
 }
 
-// pace is a rate limit in bytes that concurrent transfers share and wait for.
-type pace struct {
+// throttle is a byte rate limit that concurrent transfers share.
+type throttle struct {
 	clock env.Clock
 	burst time.Duration
 
@@ -39,14 +40,14 @@ type pace struct {
 	limiter ratelimit.Limiter
 }
 
-func (p *pace) set(rate int64) {
+func (p *throttle) set(rate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.rate = rate
 }
 
 // take waits until the bytes may be transferred. They stay charged if ctx ends first.
-func (p *pace) take(ctx context.Context, bytes int64) error {
+func (p *throttle) take(ctx context.Context, bytes int64) error {
 	p.mu.Lock()
 	wait := p.limiter.Take(p.clock.Now(), bytes, p.rate, p.burst)
 	p.mu.Unlock()
@@ -56,25 +57,25 @@ func (p *pace) take(ctx context.Context, bytes int64) error {
 	return nil
 }
 
-// evenBurst is how far uploads may get ahead of Options.EvenRate.
-const evenBurst = 5 * time.Millisecond
+// smoothBurst is how far uploads may get ahead of Options.EvenRate.
+const smoothBurst = 5 * time.Millisecond
 
-// even is the content of an upload that is read at Options.EvenRate, together with all others.
-type even struct {
+// throttledContent is the content of an upload. All uploads together are read at Options.EvenRate.
+type throttledContent struct {
 	objstore.Content
-	ctx          context.Context
-	pace         *pace
-	checksumPace *pace
+	ctx              context.Context
+	throttle         *throttle
+	checksumThrottle *throttle
 }
 
-// ForChecksum paces the store's checksum pass separately, so that it does not lower the upload rate.
-func (e even) ForChecksum() objstore.Content {
-	e.pace = e.checksumPace
+// ForChecksum throttles the store's checksum pass separately, so that it does not lower the upload rate.
+func (e throttledContent) ForChecksum() objstore.Content {
+	e.throttle = e.checksumThrottle
 	return e
 }
 
-func (e even) ReadAt(p []byte, off int64) (int, error) {
-	if err := e.pace.take(e.ctx, int64(len(p))); err != nil {
+func (e throttledContent) ReadAt(p []byte, off int64) (int, error) {
+	if err := e.throttle.take(e.ctx, int64(len(p))); err != nil {
 		return 0, err
 	}
 	return e.Content.ReadAt(p, off)

@@ -14,11 +14,13 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// ErrStoreBehind reports that the store has less of a log than was uploaded: it is unmounted, another store, or has lost the manifest.
+// ErrStoreBehind reports that the store lacks records that were uploaded: it is unmounted, is a different store, or has
+// lost the manifest.
 var ErrStoreBehind = errors.New("the object store lacks records that were uploaded")
 
-// readManifest answers tier.ReadManifest. The machine never sees a store that is behind the log, as it would take it for empty and continue
-// after a hole. The read fails and is retried instead, so uploads resume when the store is back.
+// readManifest executes tier.ReadManifest. It never passes on a manifest that is behind the log's recorded tiered end
+// offset. The machine would accept it, or treat a missing one as an empty log, and could continue after a gap. The read
+// fails and is retried instead, so uploads resume when the store is back.
 func (l *Lead) readManifest() (tier.Input, error) {
 	data, version, err := l.c.get(l.ctx, l.id, tier.ManifestName)
 	if err != nil {
@@ -51,11 +53,16 @@ func (l *Lead) readManifest() (tier.Input, error) {
 	if l.unavailable.Swap(nil) != nil {
 		return nil, ErrMoved // uploads that were in flight may have gone to the wrong store
 	}
-	l.end.Store(int64(local.End))
+	l.logEnd.Store(int64(local.End))
 	return tier.ManifestRead{Data: data, Version: string(version), Local: local}, nil
 }
 
-// checkStored compares an encoded manifest, or nil, with the end offset that the log has recorded as uploaded.
+// checkStored returns ErrStoreBehind unless a manifest covers the records that the log has recorded as uploaded. data
+// is the encoded manifest, or nil if there is none.
+//
+// Records below the log start offset, of either the log or the manifest, were deleted and need no object. Neither do
+// offsets beyond the log end offset. For example, if the log has recorded 300 as its tiered end offset, a manifest that
+// ends at 200 is rejected, unless the exception below applies and offsets 200-299 are still on disk.
 func (l *Lead) checkStored(data []byte, local tier.Local, uploaded kafkaproto.Offset) error {
 	stored := local.Start
 	if data != nil {
@@ -65,7 +72,9 @@ func (l *Lead) checkStored(data []byte, local tier.Local, uploaded kafkaproto.Of
 		}
 		stored = max(stored, m.Start, m.Next())
 		if m.Next() == 0 || m.Epoch > epochBelow(local, uploaded) {
-			// While this replica was offline, tiering may have been disabled, or an unclean leader may have truncated the manifest.
+			// An empty manifest, or one from a later epoch than the last uploaded record, may be short for a valid
+			// reason. While this replica was offline, tiering may have been disabled, or an unclean leader may have
+			// truncated the manifest. Only the records that are no longer on disk must then be covered.
 			uploaded = min(uploaded, local.OnDisk)
 		}
 	}
@@ -87,8 +96,9 @@ func epochBelow(local tier.Local, end kafkaproto.Offset) kafkaproto.LeaderEpoch 
 	return epoch
 }
 
-// createManifest uploads a missing manifest from memory, or from the seed that a restore has left. It returns nil if neither reaches the
-// uploaded end, or if the store lacks the objects too.
+// createManifest recreates a missing manifest from memory, from the parent timeline, or from the seed that a restore
+// has left. It returns nil if no candidate reaches the tiered end offset uploaded, or if the store lacks the last
+// object too.
 func (l *Lead) createManifest(uploaded kafkaproto.Offset) ([]byte, objstore.Version, error) {
 	m := l.view.Load()
 	if m == nil && l.c.o.InheritsManifests {
@@ -121,7 +131,7 @@ func (l *Lead) createManifest(uploaded kafkaproto.Offset) ([]byte, objstore.Vers
 	return data, version, err
 }
 
-// Err returns why the log's tiered records are unavailable, or nil.
+// Err returns the reason why the log's tiered records are unavailable, or nil.
 func (l *Lead) Err() error {
 	if err := l.unavailable.Load(); err != nil {
 		return *err

@@ -12,16 +12,17 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// State is what a replica needs to go on behind records that only the store has.
+// State is the state that a replica needs to continue its log after records that are only in the store, like Kafka's
+// remote log auxiliary state.
 type State struct {
 	log.Tiered
-	Behind    kafkaproto.Offset // of Source.Adopt: where the log ended when it was held against the store
+	Behind    kafkaproto.Offset // for Source.Adopt: the log end offset when the manifest was read
 	Epochs    []log.EpochStart
 	Producers []log.ProducerState
 }
 
-// StateAt returns the state of a log at an offset where one of its objects ends, or else at the end of them all. It waits for the store. If the store
-// has nothing of the log, the error is OFFSET_OUT_OF_RANGE.
+// StateAt returns the state of a log at the offset at, if an object ends there, and otherwise at the tiered end offset.
+// It blocks on the store. If the log has no objects, the error is OFFSET_OUT_OF_RANGE.
 func (c *Carrier) StateAt(ctx context.Context, id kafkaproto.TopicPartition, at kafkaproto.Offset) (State, error) {
 	data, _, err := c.get(ctx, id, tier.ManifestName)
 	if err != nil {
@@ -81,17 +82,18 @@ func (c *Carrier) stateAt(ctx context.Context, id kafkaproto.TopicPartition, m *
 	return s, nil
 }
 
-// takeBack makes the log go on behind what the store has of it.
-func (l *Lead) takeBack(a tier.TakeBack) error {
+// adopt executes tier.TakeBack: it makes the log continue at the manifest's end. The records themselves stay in the
+// store.
+func (l *Lead) adopt(a tier.TakeBack) error {
 	s, err := l.c.stateAt(l.ctx, l.id, a.From, a.Next)
 	if err != nil {
 		return err
 	}
-	s.Behind = kafkaproto.Offset(l.end.Load())
+	s.Behind = kafkaproto.Offset(l.logEnd.Load())
 	return l.src.Adopt(s)
 }
 
-// get reads an object of the own timeline; nil if there is none.
+// get reads an object in the Carrier's own timeline. It returns nil if the object does not exist.
 func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name string) ([]byte, objstore.Version, error) {
 	var data bytes.Buffer
 	o, err := c.o.Store.Get(ctx, c.path(id, name), 0, tier.LongestManifest+1, &data)
@@ -101,7 +103,8 @@ func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name st
 	return data.Bytes(), o.Version, err
 }
 
-// object finds the object of a log that has an offset, or the next one; nil if there is none.
+// object returns the manifest entry of the object that contains an offset, or else of the next one, or nil. It may
+// download a page.
 func (c *Carrier) object(ctx context.Context, id kafkaproto.TopicPartition, m *tier.Manifest, at kafkaproto.Offset) (*tier.Object, error) {
 	o, ref := m.Find(at)
 	if ref == nil {
@@ -114,7 +117,7 @@ func (c *Carrier) object(ctx context.Context, id kafkaproto.TopicPartition, m *t
 	return tier.FindObject(page.Objects, at), nil
 }
 
-// page returns a page of a manifest.
+// page returns a page of a manifest, from the cache or the store.
 func (c *Carrier) page(ctx context.Context, id kafkaproto.TopicPartition, ref *tier.PageRef) (*tier.Page, error) {
 	key := c.path(id, ref.Name.String())
 	if p, ok := c.pages.get(key); ok {
@@ -132,7 +135,7 @@ func (c *Carrier) page(ctx context.Context, id kafkaproto.TopicPartition, ref *t
 	return p, nil
 }
 
-// footer returns the footer of an object.
+// footer returns the footer of an object, from the cache or the store.
 func (c *Carrier) footer(ctx context.Context, id kafkaproto.TopicPartition, o *tier.Object) (*tier.Footer, error) {
 	key := c.path(id, o.Name.String())
 	if f, ok := c.footers.get(key); ok {

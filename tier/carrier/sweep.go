@@ -17,36 +17,41 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// goneName is a note that a topic does not exist any more, below its prefix. It says since when that is known.
+// goneName is the name of a marker object below the prefix of a deleted topic. Its modification time records when Sweep
+// first found the topic missing.
 const goneName = "gone"
 
-// Sweep deletes what the store has of topics that do not exist any more. Mostly the leaders of their partitions have done that; one that was down then has
-// not. A topic is noted first, and deleted by the first Sweep after log.QuarantineTime, as logs are that the metadata does not know: it may be the metadata
-// that is gone. If Options.DeleteDelay is longer, that counts: a restore may need the topic. One node of the cluster calls it now and then.
+// Sweep deletes the tiered data of topics that no longer exist. Partition leaders normally do that with Forget, but a
+// leader that was down at the time has not. One node of the cluster calls Sweep periodically.
+//
+// A topic may seem deleted only because the metadata was lost. Sweep therefore first writes a marker, and deletes the
+// data once the marker is older than log.QuarantineTime, as is done with local logs that the metadata does not list. If
+// Options.DeleteDelay is longer, it applies instead, because a restore may need the topic. If the topic reappears,
+// Sweep removes the marker.
 func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) bool) error {
 	now, err := c.storeTime(ctx)
 	if err != nil {
 		return err
 	}
 	prefix := c.lineage[0] + "/log/"
-	last, goes := "", false // the topic of the object before, and whether it is deleted
+	last, expired := "", false // the previous object's topic, and whether it has expired
 	for o, err := range c.o.Store.List(ctx, prefix) {
 		if err != nil {
 			return err
 		}
-		topic, rest, _ := strings.Cut(strings.TrimPrefix(o.Name, prefix), "/")
+		topic, name, _ := strings.Cut(strings.TrimPrefix(o.Name, prefix), "/")
 		if topic != last {
-			if goes, err = c.isGone(ctx, prefix+topic+"/"+goneName, topic, now, exists); err != nil {
+			if expired, err = c.isGone(ctx, prefix+topic+"/"+goneName, topic, now, exists); err != nil {
 				return err
 			}
 			last = topic
 		}
-		if !goes && path.Base(rest) == tier.ManifestName && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay) {
+		if !expired && path.Base(name) == tier.ManifestName && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay) {
 			if err := c.deleteDropped(ctx, o); err != nil {
 				return err
 			}
 		}
-		if goes || rest == goneName && known(topic, exists) {
+		if expired || name == goneName && known(topic, exists) {
 			if err := c.o.Store.Delete(ctx, o.Name); err != nil {
 				return err
 			}
@@ -61,7 +66,8 @@ func Sweep(ctx context.Context, o Options, exists func(kafkaproto.TopicID) bool)
 	return c.Sweep(ctx, exists)
 }
 
-// deleteDropped deletes the objects of a log whose tiering was disabled, once its manifest is older than the delete delay.
+// deleteDropped deletes the objects of a log whose tiering was disabled, once the delete delay has passed since they
+// were dropped.
 func (c *Carrier) deleteDropped(ctx context.Context, listed objstore.Object) error {
 	var data bytes.Buffer
 	current, err := c.o.Store.Get(ctx, listed.Name, 0, -1, &data)
@@ -88,19 +94,21 @@ func known(topic string, exists func(kafkaproto.TopicID) bool) bool {
 	return err != nil || n != len(id) || exists(id)
 }
 
-// isGone tells whether a topic has been noted for long enough. If it has not been noted at all, that is done now.
-func (c *Carrier) isGone(ctx context.Context, note, topic string, now time.Time, exists func(kafkaproto.TopicID) bool) (bool, error) {
+// isGone reports whether a topic has been missing long enough to be deleted. It creates the marker of a missing topic
+// that has none.
+func (c *Carrier) isGone(ctx context.Context, marker, topic string, now time.Time, exists func(kafkaproto.TopicID) bool) (bool, error) {
 	if known(topic, exists) {
 		return false, nil
 	}
-	for o, err := range c.o.Store.List(ctx, note) {
+	for o, err := range c.o.Store.List(ctx, marker) {
 		return err == nil && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay), err
 	}
-	_, err := c.o.Store.Put(ctx, note, strings.NewReader("x"), objstore.Absent)
+	_, err := c.o.Store.Put(ctx, marker, strings.NewReader("x"), objstore.Absent)
 	return false, err
 }
 
-// storeTime returns the time by the store's clock, which ages are measured by.
+// storeTime returns the time by the store's clock, against which the ages of objects are measured. It writes and lists
+// a temporary object to get it.
 func (c *Carrier) storeTime(ctx context.Context) (now time.Time, err error) {
 	name := fmt.Sprintf("%s/time-%016x", c.lineage[0], c.o.Env.Rand.Uint64())
 	if _, err := c.o.Store.Put(ctx, name, strings.NewReader("x"), objstore.Absent); err != nil {

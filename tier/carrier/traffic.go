@@ -9,15 +9,15 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// Traffic counts what was done with the store for the logs of a topic.
+// Traffic holds the tiered storage counters of a topic.
 type Traffic struct {
-	Copies, FailedCopies, CopiedBytes    atomic.Uint64 // of segments
-	Fetches, FailedFetches, FetchedBytes atomic.Uint64 // of parts of them, for consumers
+	Copies, FailedCopies, CopiedBytes    atomic.Uint64 // segment uploads
+	Fetches, FailedFetches, FetchedBytes atomic.Uint64 // downloads for consumers
 	Deletes, FailedDeletes               atomic.Uint64
 }
 
-// try counts something that was tried, and whether it has failed.
-func try(all, failed *atomic.Uint64, err error) error {
+// countAttempt counts a request and, unless it succeeded or became obsolete, a failure. It returns err.
+func countAttempt(all, failed *atomic.Uint64, err error) error {
 	all.Add(1)
 	if err != nil && !errors.Is(err, ErrMoved) && !errors.Is(err, context.Canceled) {
 		failed.Add(1)
@@ -25,7 +25,8 @@ func try(all, failed *atomic.Uint64, err error) error {
 	return err
 }
 
-// Stock is what the store has of a log, and what it has not got yet of the segments that are complete.
+// Stock holds the tiered storage gauges of a log: the size of its tiered part, and the complete segments that are
+// waiting for upload.
 type Stock struct {
 	Objects, Bytes                uint64
 	WaitingSegments, WaitingBytes uint64
@@ -33,7 +34,7 @@ type Stock struct {
 	Unavailable, Failing uint64
 }
 
-// Stock returns what was found a few seconds ago.
+// Stock returns the log's gauges. The waiting segments may have been counted several seconds ago.
 func (l *Lead) Stock() (s Stock) {
 	if w := l.waiting.Load(); w != nil {
 		s = *w
@@ -50,23 +51,23 @@ func (l *Lead) Stock() (s Stock) {
 	return s
 }
 
-// countInterval is how often a Lead that is behind counts what waits, as that reads the log's index.
+// countInterval is how often a lagging Lead counts its waiting segments, which requires reading the log's index.
 const countInterval = 10 * time.Second
 
-// waitingCount is when countWaiting last ran, and where it continues.
+// waitingCount records when countWaiting last ran, and where it resumes.
 type waitingCount struct {
 	at   time.Time
 	from log.Bookmark
 }
 
-// countWaiting notes what waits to be uploaded.
+// countWaiting updates the count of the segments that are waiting for upload.
 func (l *Lead) countWaiting() {
 	view := l.view.Load()
 	if view == nil {
 		return
 	}
 	from := view.Next()
-	if l.next() == from { // nothing is on its way
+	if l.next() == from { // no upload is pending
 		l.waiting.Store(nil)
 		return
 	}

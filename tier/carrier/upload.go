@@ -15,7 +15,7 @@ import (
 
 func (l *Lead) path(name string) string { return l.c.path(l.id, name) }
 
-// localOf describes a log as it is now.
+// localOf returns the current state of a log.
 func localOf(lg *log.Log) tier.Local {
 	ends := lg.Ends()
 	return tier.Local{Start: ends.Start, End: ends.Next, OnDisk: ends.Local, Epochs: epochsOf(lg, ends.Next)}
@@ -41,7 +41,7 @@ func (l *Lead) readPage(a tier.ReadPage) (tier.Input, error) {
 func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
 	_, err := l.c.put(l.ctx, l.path(a.Name.String()), bytes.NewReader(a.Data), objstore.Absent)
 	if errors.Is(err, objstore.ErrConflict) {
-		err = nil // an earlier try has made it
+		err = nil // an earlier attempt succeeded
 	}
 	return tier.PagePut{Name: a.Name}, err
 }
@@ -57,17 +57,18 @@ func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
 func (l *Lead) deleteObjects(a tier.Delete) (tier.Input, error) {
 	for _, n := range a.Names {
 		err := l.c.o.Store.Delete(l.ctx, l.path(n.String()))
-		if try(&l.src.Traffic().Deletes, &l.src.Traffic().FailedDeletes, err) != nil {
+		if countAttempt(&l.src.Traffic().Deletes, &l.src.Traffic().FailedDeletes, err) != nil {
 			return nil, err
 		}
 	}
 	return tier.Deleted(a), nil
 }
 
-// orphanAge is how old an object has to be before it may count as one that nobody will name any more.
+// orphanAge is the min age of an unreferenced object before it counts as an orphan.
 const orphanAge = 24 * time.Hour
 
-// list tells the machine what lies below the log's prefix. Ages are by the store's clock: the manifest was written a moment ago.
+// list executes tier.List. It measures ages by the store's clock, with the manifest's modification time as the current
+// time. An old manifest can only make objects appear younger, which is safe.
 func (l *Lead) list() (tier.Input, error) {
 	var found []objstore.Object
 	var now time.Time
@@ -90,7 +91,7 @@ func (l *Lead) list() (tier.Input, error) {
 	}
 	view := l.view.Load()
 	if view == nil {
-		return in, nil // another machine has begun, and nobody hears this
+		return in, nil // a new machine has started, so this result is ignored
 	}
 	in.View = view
 	for i := range view.Pages {
@@ -103,13 +104,13 @@ func (l *Lead) list() (tier.Input, error) {
 	return in, nil
 }
 
-// upload puts a range of the log into the store as one object.
+// upload executes tier.PutObject: it uploads a range of the log as one object.
 func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	lg := l.src.Log()
 	if ends := lg.Ends(); ends.Local >= a.Next || ends.Written < a.Next {
-		return nil, ErrMoved // its records were deleted, or cut off
+		return nil, ErrMoved // the records were deleted or truncated
 	}
-	d, err := l.c.draft(l.ctx, lg, l.id, a.Name, a.Next)
+	d, err := l.c.prepareObject(l.ctx, lg, l.id, a.Name, a.Next)
 	defer d.release()
 	if err != nil {
 		return nil, err
@@ -135,8 +136,9 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	return tier.ObjectPut{Object: o, Epochs: d.epochs}, err
 }
 
-// describe returns the manifest's entry for an object that is there: an earlier try has made it, and got no answer. That one may have another footer, as
-// producers have gone on meanwhile.
+// describe reads the manifest entry of an existing object from the store. An earlier attempt created the object, but
+// its response was lost. That attempt's footer may differ from the current one's, because producers may have written in
+// between.
 func (l *Lead) describe(name tier.Name) (tier.Object, error) {
 	path := l.path(name.String())
 	get := func(from, length int64) ([]byte, int64, error) {

@@ -21,19 +21,20 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// Verified is what Verify has found.
+// Verified is the result of Verify.
 type Verified struct {
 	Logs, Objects int
 	Bytes         int64
-	Unnamed       int // objects that no manifest names: former leaders' and deleted ones, which go after a while
+	Unnamed       int // unreferenced objects: orphans and dropped objects, which are deleted later
 	Problems      []string
 }
 
-// verifiers is how many logs are looked at side by side.
+// verifiers is the number of logs that are verified concurrently.
 const verifiers = 16
 
-// Verify checks that every log with objects has a manifest, and that every object in a manifest exists with the right size. With deep it also
-// verifies the checksums of all objects. read is called with the size of each. Verify changes nothing, and may run while the cluster does.
+// Verify checks that every log with objects has a manifest, and that every object in a manifest exists with the right
+// size. With deep it also verifies the checksums of all objects. It calls read with the size of each object, to report
+// progress. Verify changes nothing, and may run while the cluster does.
 func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes int64)) (Verified, error) {
 	v := verification{ctx: ctx, s: s, deep: deep, read: read}
 	logs := map[string]map[string]int64{} // object sizes by log prefix and name
@@ -95,13 +96,13 @@ func (v *verification) problem(format string, args ...any) {
 	v.found.Problems = append(v.found.Problems, fmt.Sprintf(format, args...))
 }
 
-// log checks one log. sizes has the objects that were listed below its prefix.
+// log verifies one log. sizes holds the objects that were listed below its prefix.
 func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]int64) {
 	delete(sizes, tier.ManifestName)
 	m, err := tier.LoadManifest(l.Own().Reader(v.ctx, v.s), prefix)
 	if errors.Is(err, objstore.ErrNotFound) {
 		if len(sizes) > 0 {
-			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logNamed(prefix), len(sizes))
+			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logName(prefix), len(sizes))
 		}
 		return
 	}
@@ -149,7 +150,7 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 	if err == nil && v.deep {
 		err = v.content(l, prefix+name)
 	}
-	records := fmt.Sprintf("%s/%s%s: offsets %d to %d of %s", l[0], prefix, name, o.First, o.Next-1, logNamed(prefix))
+	records := fmt.Sprintf("%s/%s%s: offsets %d to %d of %s", l[0], prefix, name, o.First, o.Next-1, logName(prefix))
 	if errors.Is(err, objstore.ErrNotFound) {
 		v.problem("%s are lost: there is no such object", records)
 	} else if err != nil {
@@ -181,8 +182,8 @@ func (v *verification) content(l timeline.Lineage, name string) error {
 	return err
 }
 
-// logNamed names a log by the prefix of its objects, as the tools name topics: by id.
-func logNamed(prefix string) string {
+// logName formats the topic ID and partition in a log's prefix, as the command-line tools print them.
+func logName(prefix string) string {
 	parts := strings.Split(strings.TrimSuffix(prefix, "/"), "/")
 	if len(parts) < 2 {
 		return prefix

@@ -7,21 +7,21 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// view is an object's chunks from one on, as far as they are there without a gap. It stays as it is until release.
+// view is a contiguous run of an object's cached chunks. It pins them until release.
 type view struct {
-	env.File // on the disk
-	k        *kept
-	first    int         // chunk
-	chunks   []*inMemory // nil: it is on the disk
+	env.File // the cache file
+	obj      *cachedObject
+	first    int            // index of the first chunk
+	chunks   []*memoryChunk // a nil element is on disk
 }
 
-// view returns the chunks from one on that are there.
-func (k *kept) view(first int) *view {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	v := &view{File: k.file, k: k, first: first}
-	for i := first; i < len(k.have) && k.has(i); i++ {
-		m := k.memory[i]
+// view returns the contiguous run of cached chunks that starts at first.
+func (obj *cachedObject) view(first int) *view {
+	obj.c.mu.Lock()
+	defer obj.c.mu.Unlock()
+	v := &view{File: obj.file, obj: obj, first: first}
+	for i := first; i < len(obj.onDisk) && obj.has(i); i++ {
+		m := obj.memory[i]
 		if m != nil {
 			m.refs++
 		}
@@ -31,8 +31,8 @@ func (k *kept) view(first int) *view {
 }
 
 func (v *view) release() {
-	v.k.c.mu.Lock()
-	defer v.k.c.mu.Unlock()
+	v.obj.c.mu.Lock()
+	defer v.obj.c.mu.Unlock()
 	for _, m := range v.chunks {
 		if m != nil {
 			m.refs--
@@ -42,10 +42,10 @@ func (v *view) release() {
 	v.chunks = nil
 }
 
-// end is where the chunks end in the object.
+// end returns the position in the object at which the view's chunks end.
 func (v *view) end() int64 { return int64(v.first+len(v.chunks)) * tier.ChunkSize }
 
-// ReadAt reads across chunks.
+// ReadAt implements io.ReaderAt across chunks in memory and on disk.
 func (v *view) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) && err == nil {
 		at := off + int64(n)
@@ -66,7 +66,7 @@ func (v *view) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// spans returns a part of the object.
+// spans returns the object's bytes [from, to) as spans of memory and of the cache file.
 func (v *view) spans(from, to int64) (out []env.Span) {
 	for from < to {
 		i := int(from/tier.ChunkSize) - v.first

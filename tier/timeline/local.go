@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// idFile names the timeline of a data directory's logs, for a restore of lost metadata.
+// idFile is the file that records the timeline of a data directory's logs. A restore of lost metadata reads it.
 const idFile = "timeline"
 
 // OfDirectory returns the timeline that a node's first data directory belongs to.
@@ -31,7 +31,8 @@ func MarkDirectory(f env.FS, dir, id string) error {
 	return f.WriteFileAtomic(filepath.Join(dir, idFile), []byte(id+"\n"))
 }
 
-// SeedPath is where a restore leaves the first manifest of a tiered log. A restore never writes to the store, so the first leader uploads it.
+// SeedPath returns the file in which a restore leaves the first manifest of a tiered log. A restore never writes to the
+// store, so the first leader uploads that manifest.
 func SeedPath(dir string, id kafkaproto.TopicPartition) string {
 	return filepath.Join(dir, "restored.manifests", fmt.Sprintf("%x-%d", id.Topic[:], id.Partition))
 }

@@ -1,8 +1,26 @@
-// Package timeline lays out the histories of a cluster in an object store.
+// Package timeline separates the histories of a cluster in an object store.
 //
-// Each timeline has a root prefix. A cluster writes and deletes only below its own root. Its manifests may also name objects that it has
-// inherited by a restore; object names are unique, so a reader tries the root of each ancestor in turn. The one exception is package gc, which
-// deletes the unreferenced objects of retired timelines.
+// A restore or a clone produces a cluster with the same cluster ID, topic IDs and leader epochs as the original, but
+// with different records from some offset on. Leader epochs cannot fence one from the other, so under a shared prefix
+// they would truncate each other's manifests and delete each other's objects. Each history is therefore a timeline, as
+// in PostgreSQL, with its own root prefix.
+//
+// A cluster writes and deletes only below its own root. Its manifests may also reference objects that it has inherited
+// from an ancestor, so a fork copies no objects. Object names are unique, so an entry does not record its root: a
+// reader tries its own root and then each ancestor's (see Lineage). The one exception is package gc, which deletes the
+// unreferenced objects of retired timelines.
+//
+// For example, cluster C has tiered offsets 0-299 and is restored to a point at which the log ended at offset 200. The
+// restored cluster gets timeline T:
+//
+//	C/log/TOPIC/0/     objects 0-99, 100-199, 200-299; the old manifest
+//	C.T/log/TOPIC/0/   a new object 200-279; a manifest with 0-99, 100-199, 200-279
+//
+// A read of offset 150 misses below C.T and finds the object below C. When retention drops that object, the restored
+// cluster deletes the name only below C.T, so the original stays intact.
+//
+// A Descriptor records a timeline's ancestors. The writer token, which lets only one cluster write to a timeline, is
+// not part of this package; tier/docs/format describes it. Read timeline.go first.
 package timeline
 
 import (
@@ -65,7 +83,8 @@ func (l Lineage) Get(ctx context.Context, s *objstore.Store, name string, from, 
 	return o, root, err
 }
 
-// Own returns the lineage without ancestors. Manifests are never inherited, so they are read through it.
+// Own returns the lineage without its ancestors. A manifest describes only its own timeline, so manifests are read
+// through Own.
 func (l Lineage) Own() Lineage { return l[:1] }
 
 // Reader returns a function that reads whole objects.
@@ -77,7 +96,9 @@ func (l Lineage) Reader(ctx context.Context, s *objstore.Store) func(name string
 	}
 }
 
-// StorageID returns the id under which a log is tiered. It differs from the log's own if the topic has a generation.
+// StorageID returns the ID under which a log is tiered. It differs from the log's own ID if the topic has a generation.
+// A mirror topic that is deleted and copied again keeps its topic ID, and the generation keeps the objects of the two
+// copies apart.
 func StorageID(id kafkaproto.TopicPartition, generation uint64) kafkaproto.TopicPartition {
 	binary.BigEndian.PutUint64(id.Topic[8:], binary.BigEndian.Uint64(id.Topic[8:])^generation)
 	return id
@@ -94,7 +115,7 @@ const HeartbeatInterval = time.Minute
 
 const descriptorVersion = 1
 
-// Descriptor tells the other users of a store about a timeline.
+// Descriptor describes a timeline to the other users of a store, such as restores and garbage collection.
 type Descriptor struct {
 	Version     int       `json:"version"`
 	Cluster     string    `json:"cluster"`
@@ -103,7 +124,8 @@ type Descriptor struct {
 	ForkedAt    time.Time `json:"forkedAt,omitzero"`
 	Heartbeat   time.Time `json:"heartbeat"`
 	RetentionMs int64     `json:"retentionMs"` // backup.retention.ms
-	// Tiered lists the storage ids of a restored cluster's tiered topics in hex, so that package gc can tell a missing manifest from a deleted topic.
+	// Tiered lists the storage IDs of a restored cluster's tiered topics in hex, so that package gc can distinguish a
+	// missing manifest from a deleted topic.
 	Tiered  []string `json:"tiered,omitempty"`
 	Retired bool     `json:"retired,omitempty"`
 	// InheritsManifests is set after a fork without a restore. A log without a manifest then needs that of an ancestor.

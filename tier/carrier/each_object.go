@@ -9,8 +9,9 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// EachObject calls do with the batches of each object of a log that has something between two offsets, in order. The first and the last may have more. What
-// retention has dropped counts, as long as it was not deleted. If the store has nothing of the log, do is not called.
+// EachObject calls do, in offset order, with the batches of each object of a log that overlaps the offsets [from, to).
+// The first and last object may extend beyond that range. Objects that were dropped but not yet deleted are included.
+// If the log has no manifest, do is not called.
 func (c *Carrier) EachObject(ctx context.Context, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, do func(batches []byte) error) error {
 	data, _, err := c.get(ctx, id, tier.ManifestName)
 	if err != nil || data == nil {

@@ -2,26 +2,26 @@ package carrier
 
 import "sync"
 
-// memoryBytes is how much memory footers take.
-const memoryBytes = 64 << 20
+// defaultIndexCacheBytes is the default of Options.IndexCacheBytes.
+const defaultIndexCacheBytes = 64 << 20
 
-// memory keeps what was read last, up to a number of bytes.
-type memory[T any] struct {
+// lruCache is an in-memory cache with a size limit in bytes. It evicts the least recently used values.
+type lruCache[T any] struct {
 	maxSize int64
 
 	mu     sync.Mutex
-	values map[string]*remembered[T]
+	values map[string]*lruEntry[T]
 	bytes  int64
 	tick   uint64
 }
 
-type remembered[T any] struct {
+type lruEntry[T any] struct {
 	value T
 	bytes int64
 	used  uint64
 }
 
-func (m *memory[T]) get(key string) (value T, ok bool) {
+func (m *lruCache[T]) get(key string) (value T, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.values[key]
@@ -33,23 +33,23 @@ func (m *memory[T]) get(key string) (value T, ok bool) {
 	return r.value, true
 }
 
-func (m *memory[T]) put(key string, value T, bytes int64) {
+func (m *lruCache[T]) put(key string, value T, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.values == nil {
-		m.values = map[string]*remembered[T]{}
+		m.values = map[string]*lruEntry[T]{}
 	}
 	if old := m.values[key]; old != nil {
 		m.bytes -= old.bytes
 	}
 	m.tick++
-	m.values[key] = &remembered[T]{value, bytes, m.tick}
+	m.values[key] = &lruEntry[T]{value, bytes, m.tick}
 	for m.bytes += bytes; m.bytes > m.maxSize && len(m.values) > 1; {
-		m.forgetOldest()
+		m.evictOldest()
 	}
 }
 
-func (m *memory[T]) forgetOldest() {
+func (m *lruCache[T]) evictOldest() {
 	oldest := ""
 	for key, r := range m.values {
 		if oldest == "" || r.used < m.values[oldest].used {

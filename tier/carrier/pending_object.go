@@ -12,30 +12,32 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// draft is a range of a log that is about to become an object. Its batches go from the log's files to the socket, so it holds those files until release.
-type draft struct {
+// pendingObject is a range of a log that is about to be uploaded as an object. Its batches are sent directly from the
+// log's files, so it holds references to those files until release.
+type pendingObject struct {
 	c       *Carrier
 	ctx     context.Context
 	path    string
 	reads   []*log.Read
 	batches []objstore.Content
 
-	builder   *tier.Builder // has seen all batches
+	builder   *tier.Builder // all batches have been added
 	epochs    []tier.EpochStart
 	aborted   []tier.Aborted
 	producers []tier.Producer
 }
 
-// draft reads what the disk has of an object's range. The caller releases the result, after an error too.
-func (c *Carrier) draft(ctx context.Context, lg *log.Log, id kafkaproto.TopicPartition, name tier.Name, next kafkaproto.Offset) (d *draft, err error) {
-	d = &draft{c: c, ctx: ctx, path: c.path(id, name.String())}
+// prepareObject reads and verifies the local records of an object's range, and collects the state for its footer. The
+// caller releases the result, even after an error.
+func (c *Carrier) prepareObject(ctx context.Context, lg *log.Log, id kafkaproto.TopicPartition, name tier.Name, next kafkaproto.Offset) (d *pendingObject, err error) {
+	d = &pendingObject{c: c, ctx: ctx, path: c.path(id, name.String())}
 	if d.reads, err = readRange(lg, max(name.First, lg.Ends().Local), next); err != nil {
 		return d, err
 	}
 	d.builder = tier.NewBuilder(tier.Header{Log: id, First: name.First, Next: next, Incarnation: c.incarnation, Epoch: name.Epoch})
 	for _, r := range d.reads {
 		for _, s := range r.Spans {
-			if err := c.evenPace.take(ctx, int64(s.Len)); err != nil {
+			if err := c.smoothThrottle.take(ctx, int64(s.Len)); err != nil {
 				return d, err
 			}
 			if err := eachBatch(s, d.builder.Add); err != nil {
@@ -49,23 +51,23 @@ func (c *Carrier) draft(ctx context.Context, lg *log.Log, id kafkaproto.TopicPar
 	return d, err
 }
 
-func (d *draft) release() {
+func (d *pendingObject) release() {
 	for _, r := range d.reads {
 		r.Release()
 	}
 }
 
-// put sends the object.
-func (d *draft) put(header, footer []byte, replaces objstore.Version) error {
+// put uploads the object, within the rate limits.
+func (d *pendingObject) put(header, footer []byte, replaces objstore.Version) error {
 	content := objstore.Join(slices.Concat([]objstore.Content{bytes.NewReader(header)}, d.batches, []objstore.Content{bytes.NewReader(footer)})...)
-	if err := d.c.copyPace.take(d.ctx, content.Size()); err != nil {
+	if err := d.c.copyThrottle.take(d.ctx, content.Size()); err != nil {
 		return err
 	}
-	_, err := d.c.put(d.ctx, d.path, even{content, d.ctx, &d.c.evenPace, &d.c.checksumPace}, replaces)
+	_, err := d.c.put(d.ctx, d.path, throttledContent{content, d.ctx, &d.c.smoothThrottle, &d.c.checksumThrottle}, replaces)
 	return err
 }
 
-// readRange finds the batches between two offsets. The caller releases the reads, after an error too.
+// readRange returns reads that cover the offsets [from, to). The caller releases them, even after an error.
 func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err error) {
 	for from < to {
 		r, err := lg.Read(log.ReadRequest{From: from, UpTo: to, MaxBytes: tier.LongestObject, MinOneBatch: true})
@@ -74,7 +76,7 @@ func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err 
 		}
 		reads = append(reads, r)
 		if r.Next <= from {
-			break // what follows are offsets without records
+			break // the remaining offsets have no records
 		}
 		from = r.Next
 	}
@@ -89,8 +91,8 @@ func abortedOf(txns []log.AbortedTxn) []tier.Aborted {
 	return out
 }
 
-// producersOf returns the producers as they were at an offset, without those that have written since: a replica that begins there learns of them from
-// the records behind it.
+// producersOf returns the producer state at an offset. It omits the producers that have written since, because a
+// replica that starts at that offset learns their state from the later records.
 func producersOf(lg *log.Log, at kafkaproto.Offset) []tier.Producer {
 	var out []tier.Producer
 	for _, p := range lg.Producers() {
