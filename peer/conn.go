@@ -14,31 +14,32 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// readBuffer is the size of the buffer that small answers are read through. Larger ones are read directly into their frame.
+// readBuffer is the size of the buffer that small responses are read through. Larger ones are read directly into their
+// frame.
 const readBuffer = 16 << 10
 
-// A caller writes its request inline, on its own goroutine, if at most inlineCalls calls have no answer yet, this one included, and if none
-// of their requests is larger than inlineBytes. The socket's buffer holds that much, so the write does not block. Handing the request over
-// to the writer would cost two changes of goroutine.
+// A caller writes its request inline, on its own goroutine, if at most inlineCalls calls are in flight, including its
+// own, and none of their requests is larger than inlineBytes. That much fits into the socket buffer, so the write does
+// not block. Handing the request to the writer would cost two goroutine switches.
 const (
 	inlineBytes = 4 << 10
 	inlineCalls = 4
 )
 
-// call is one request and its answer. conn.mu guards it until done is set; after that it does not change.
+// call is one request and its response. conn.mu guards it until done is set, after which it does not change.
 type call struct {
 	request []byte // the whole frame; once sent is set, only the goroutine that writes it uses it
-	large   bool   // request has more than inlineBytes
-	tagged  bool   // the answer's header has tagged fields
+	large   bool   // request is larger than inlineBytes
+	tagged  bool   // the response header has tagged fields
 	timer   env.Timer
 	sent    bool // writing has begun: the request may have arrived
 
-	done      bool // answered, failed or abandoned
-	abandoned bool // the caller does not wait for the answer any more
-	answer    *Frame
+	done      bool // completed, failed or abandoned
+	abandoned bool // the caller no longer waits for the response
+	response  *Frame
 	err       error
 
-	stopWatch func() bool // ends the watch on the caller's context; may be nil
+	stopWatch func() bool // stops watching the caller's context; may be nil
 	onDone    func()      // called once after done is set, without a lock, from any goroutine
 }
 
@@ -50,23 +51,23 @@ func (k *call) notify() {
 	k.onDone()
 }
 
-// conn is an open connection. It has two goroutines: the writer, and the reader, which also notices at once when the connection
-// ends. The reader calls onDone of the calls, so an onDone that is slow delays the answers that follow.
+// conn is an open connection. It has two goroutines: the writer, and the reader, which also detects immediately when
+// the connection closes. The reader calls each call's onDone, so a slow onDone delays the responses that follow.
 type conn struct {
 	link     *link
 	nc       net.Conn
 	versions map[int16]versionRange
-	wake     chan struct{} // tells the writer that calls are queued
+	wake     chan struct{} // signals the writer that calls are queued
 	done     chan struct{} // closed by fail
 
 	mu           sync.Mutex      // lock order: conn.mu before Pool.mu
-	pending      map[int32]*call // by correlation id: all calls without an answer
-	queue        []*call         // those of pending whose writing has not begun
-	largePending int             // how many of pending are large
+	pending      map[int32]*call // all calls in flight, by correlation ID
+	queue        []*call         // the pending calls whose writing has not begun
+	largePending int             // number of pending calls that are large
 	writing      bool            // a goroutine owns the write side: a caller that writes inline, or the writer
-	lastID       int32           // the correlation id that was used last
-	answered     bool            // the node has answered a request on this connection
-	err          error           // why the connection has ended
+	lastID       int32           // the last correlation ID used
+	responded    bool            // the node has responded to a request on this connection
+	err          error           // why the connection was closed
 }
 
 func newConn(l *link, nc net.Conn, versions map[int16]versionRange) *conn {
@@ -129,7 +130,7 @@ func (c *conn) wakeWriter() {
 	}
 }
 
-// endWriting gives the write side back, and wakes the writer if calls were queued meanwhile.
+// endWriting releases the write side, and wakes the writer if calls were queued in the meantime.
 func (c *conn) endWriting() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,7 +139,7 @@ func (c *conn) endWriting() {
 	}
 }
 
-// nextIDLocked returns a correlation id that is not in use. It always finds one, because MaxInFlight limits the calls.
+// nextIDLocked returns an unused correlation ID. It always finds one, because MaxInFlight limits the pending calls.
 func (c *conn) nextIDLocked() int32 {
 	for {
 		c.lastID = (c.lastID + 1) & 0x7fffffff
@@ -148,9 +149,9 @@ func (c *conn) nextIDLocked() int32 {
 	}
 }
 
-// abandon ends a call with the given error, unless it is done already. If the request has not been sent, it never will be. If it has,
-// the call stays in pending, so that its answer is recognized and dropped.
-func (c *conn) abandon(k *call, why error) {
+// abandon fails a call with the given error, unless it is already done. If the request has not been sent, it never will
+// be. If it has, the call stays in pending, so that its response is recognized and dropped.
+func (c *conn) abandon(k *call, cause error) {
 	c.mu.Lock()
 	if k.done {
 		c.mu.Unlock()
@@ -160,12 +161,12 @@ func (c *conn) abandon(k *call, why error) {
 		c.queue = slices.DeleteFunc(c.queue, func(o *call) bool { return o == k })
 		c.removePendingLocked(int32(binary.BigEndian.Uint32(k.request[8:])), k)
 	}
-	k.done, k.abandoned, k.err = true, true, why
+	k.done, k.abandoned, k.err = true, true, cause
 	c.mu.Unlock()
 	k.notify()
 }
 
-// watch abandons a call when the context ends.
+// watch abandons a call when the context is done.
 func (c *conn) watch(ctx context.Context, k *call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -183,8 +184,8 @@ func (c *conn) removePendingLocked(id int32, k *call) {
 	k.timer.Stop()
 }
 
-// expire runs when a call's time is up. If the call still has no answer, it closes the connection: the node hangs or can't be reached,
-// and later calls would wait behind this one.
+// expire runs when a call times out. If the call is still pending, expire closes the connection: the node is hung or
+// unreachable, and later calls would wait behind this one.
 func (c *conn) expire(id int32, k *call) {
 	c.mu.Lock()
 	expired, notify := c.pending[id] == k, false
@@ -201,40 +202,41 @@ func (c *conn) expire(id int32, k *call) {
 	}
 }
 
-// finishLocked removes a call from pending and sets its result. If it returns true, the caller must call notify once the lock is
-// released. It returns false for an abandoned call, whose answer it releases.
-func (c *conn) finishLocked(id int32, k *call, answer *Frame, err error) bool {
+// finishLocked removes a call from pending and sets its result. If it returns true, the caller must call notify after
+// releasing the lock. For an abandoned call, it releases the response and returns false.
+func (c *conn) finishLocked(id int32, k *call, resp *Frame, err error) bool {
 	c.removePendingLocked(id, k)
 	if k.abandoned {
-		if answer != nil {
-			answer.Release()
+		if resp != nil {
+			resp.Release()
 		}
 		return false
 	}
-	k.done, k.answer, k.err = true, answer, err
+	k.done, k.response, k.err = true, resp, err
 	return true
 }
 
-// fail closes the connection, and ends every pending call with the given error. Only the first call of fail has an effect.
-func (c *conn) fail(why error) {
+// fail closes the connection and fails every pending call with the given error. Only the first call of fail has an
+// effect.
+func (c *conn) fail(cause error) {
 	c.mu.Lock()
 	if c.err != nil {
 		c.mu.Unlock()
 		return
 	}
-	c.err = why
+	c.err = cause
 	close(c.done)
 	var finished []*call
 	for id, k := range c.pending {
-		if c.finishLocked(id, k, nil, why) {
+		if c.finishLocked(id, k, nil, cause) {
 			finished = append(finished, k)
 		}
 	}
 	c.queue = nil
-	answered := c.answered
+	responded := c.responded
 	c.mu.Unlock()
 	c.nc.Close()
-	c.link.pool.connLost(c, answered, why)
+	c.link.pool.connLost(c, responded, cause)
 	for _, k := range finished {
 		k.notify()
 	}
@@ -290,7 +292,7 @@ func (c *conn) takeQueue(dst []*call) []*call {
 	return dst
 }
 
-// readLoop is the reader: it reads answers and delivers them until the connection ends.
+// readLoop is the reader: it reads and delivers responses until the connection closes.
 func (c *conn) readLoop() {
 	defer c.link.pool.running.Done()
 	r := bufio.NewReaderSize(c.nc, readBuffer)
@@ -314,8 +316,8 @@ func (c *conn) readLoop() {
 	}
 }
 
-// deliver finishes the call that an answer belongs to. It returns false if there is no such call, or if the answer's header is
-// malformed.
+// deliver completes the call that a response belongs to. It returns false if there is no such call, or if the response
+// header is malformed.
 func (c *conn) deliver(frame *Frame) bool {
 	id := frame.correlationID()
 	c.mu.Lock()
@@ -325,8 +327,8 @@ func (c *conn) deliver(frame *Frame) bool {
 		frame.Release()
 		return false
 	}
-	if !c.answered { // before the call is finished: its caller may rely on the end of the back-off
-		c.answered = true
+	if !c.responded { // before completing the call, whose caller may rely on the backoff being over
+		c.responded = true
 		c.link.pool.endBackoff(c.link.id.node)
 	}
 	notify := c.finishLocked(id, k, frame, nil)

@@ -10,70 +10,70 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestALostConnectionFailsWhatIsInFlightAtOnce(t *testing.T) {
+func TestLostConnectionFailsInFlightRequests(t *testing.T) {
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
-		n.answer(a, echoOf(a))
+		n.respond(a, echoOf(a))
 		n.next() // then the script ends and closes the connection
 	}, echo)
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	r.event("connected")
-	want(t, r.ask("b"), ErrLost, true)
+	want(t, r.query("b"), ErrLost, true)
 	r.event("lost")
-	if err := r.ask("c"); err != nil { // it had worked, so there is no back-off
+	if err := r.query("c"); err != nil { // the connection had worked, so there is no backoff
 		t.Fatal(err)
 	}
 }
 
-func TestAnIdleConnectionThatEndsIsNoticed(t *testing.T) {
+func TestClosedIdleConnectionIsDetected(t *testing.T) {
 	end := make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
-		n.answer(a, echoOf(a))
+		n.respond(a, echoOf(a))
 		<-end
 	}, echo)
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	r.event("connected")
 	close(end)
 	r.event("lost")
-	if err := r.ask("b"); err != nil {
+	if err := r.query("b"); err != nil {
 		t.Fatal(err)
 	}
 	r.event("connected")
 }
 
-func TestAnAnswerThatIsCutOffIsALoss(t *testing.T) {
+func TestTruncatedResponseIsALostConnection(t *testing.T) {
 	for _, keep := range []int{1, 4, 7, 12, -1} {
 		r := newRig(t, nil, func(n *nodeConn) {
 			n.greet()
 			a, _ := n.next()
-			res := echoOf(a)
-			res.SetVersion(a.Version)
-			frame := answerFrame(a, res.AppendTo(nil))
+			resp := echoOf(a)
+			resp.SetVersion(a.Version)
+			frame := responseFrame(a, resp.AppendTo(nil))
 			if keep < 0 {
 				keep += len(frame)
 			}
 			_, _ = n.Write(frame[:keep])
 		})
-		want(t, r.ask("a"), ErrLost, true)
+		want(t, r.query("a"), ErrLost, true)
 	}
 }
 
-func TestGarbageEndsTheConnection(t *testing.T) {
+func TestGarbageClosesTheConnection(t *testing.T) {
 	bad := map[string]func(request) []byte{
 		"negative length":      func(request) []byte { return []byte{0xff, 0, 0, 0, 1, 2, 3, 4} },
 		"huge length":          func(request) []byte { return []byte{0x7f, 0xff, 0xff, 0xff, 1, 2, 3, 4} },
 		"no correlation id":    func(request) []byte { return []byte{0, 0, 0, 2, 1, 2} },
-		"foreign id":           func(r request) []byte { r.CorrelationID += 99; return answerFrame(r, nil) },
-		"header without tags":  func(r request) []byte { return answerFrame(r, nil)[:8:8] },
-		"body that is no body": func(r request) []byte { return answerFrame(r, []byte{1, 2, 3}) },
-		"tags that never end":  func(r request) []byte { return append(answerFrame(r, nil)[:8:8], 0xff, 0xff, 0xff, 0xff) },
+		"foreign id":           func(r request) []byte { r.CorrelationID += 99; return responseFrame(r, nil) },
+		"header without tags":  func(r request) []byte { return responseFrame(r, nil)[:8:8] },
+		"body that is no body": func(r request) []byte { return responseFrame(r, []byte{1, 2, 3}) },
+		"tags that never end":  func(r request) []byte { return append(responseFrame(r, nil)[:8:8], 0xff, 0xff, 0xff, 0xff) },
 	}
 	for name, make := range bad {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestGarbageEndsTheConnection(t *testing.T) {
 				_, _ = n.Write(frame)
 				n.next()
 			})
-			err := r.ask("a")
+			err := r.query("a")
 			if !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrLost) || NotSent(err) {
 				t.Fatal(err)
 			}
@@ -95,17 +95,17 @@ func TestGarbageEndsTheConnection(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatNobodyAskedForEndsTheConnection(t *testing.T) {
+func TestUnsolicitedResponseClosesTheConnection(t *testing.T) {
 	connected := make(chan struct{}) // an earlier loss could be reported before the connection is
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
-		n.answer(a, echoOf(a))
+		n.respond(a, echoOf(a))
 		<-connected
-		n.answer(a, echoOf(a))
+		n.respond(a, echoOf(a))
 		n.next()
 	})
-	err := r.ask("a")
+	err := r.query("a")
 	r.event("connected")
 	close(connected)
 	if err != nil {
@@ -114,14 +114,14 @@ func TestAnAnswerThatNobodyAskedForEndsTheConnection(t *testing.T) {
 	r.event("lost")
 }
 
-func TestASlowAnswerIsReadAndAMissingOneTimesOut(t *testing.T) {
+func TestSlowResponseIsReadAndMissingOneTimesOut(t *testing.T) {
 	got := make(chan struct{}, 2)
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
-		res := echoOf(a)
-		res.SetVersion(a.Version)
-		for _, b := range answerFrame(a, res.AppendTo(nil)) {
+		resp := echoOf(a)
+		resp.SetVersion(a.Version)
+		for _, b := range responseFrame(a, resp.AppendTo(nil)) {
 			_, _ = n.Write([]byte{b})
 		}
 		for {
@@ -131,15 +131,15 @@ func TestASlowAnswerIsReadAndAMissingOneTimesOut(t *testing.T) {
 			got <- struct{}{}
 		}
 	})
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	r.event("connected")
 	first, second := make(chan error, 1), make(chan error, 1)
-	go func() { first <- r.ask("b") }()
+	go func() { first <- r.query("b") }()
 	<-got
 	r.clock.Advance(5 * time.Second)
-	go func() { second <- r.ask("c") }()
+	go func() { second <- r.query("c") }()
 	<-got
 	r.clock.Advance(5 * time.Second)
 	want(t, <-first, ErrTimeout, true)
@@ -148,14 +148,14 @@ func TestASlowAnswerIsReadAndAMissingOneTimesOut(t *testing.T) {
 	r.event("lost")
 }
 
-func TestAFetchMayTakeAsLongAsItAskedFor(t *testing.T) {
-	got, answer := make(chan struct{}), make(chan struct{})
+func TestFetchTimeoutIncludesMaxWait(t *testing.T) {
+	got, respond := make(chan struct{}), make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
 		close(got)
-		<-answer
-		n.answer(a, echoOf(a))
+		<-respond
+		n.respond(a, echoOf(a))
 		n.next()
 	})
 	req := kmsg.NewPtrFetchRequest()
@@ -170,28 +170,28 @@ func TestAFetchMayTakeAsLongAsItAskedFor(t *testing.T) {
 	}()
 	<-got
 	r.clock.Advance(69 * time.Second)
-	close(answer)
+	close(respond)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestARequestThatIsStillQueuedSurelyDidNotArrive(t *testing.T) {
+func TestQueuedRequestFailsAsNotSent(t *testing.T) {
 	stop, stuck := make(chan struct{}), make(chan struct{})
 	r := newRig(t, func(o *Options) { o.Timeout = time.Second }, func(n *nodeConn) {
 		n.greet()
 		buf := make([]byte, 1)
-		_, _ = n.r.Read(buf) // one byte of the first request: the writer now waits for us
+		_, _ = n.r.Read(buf) // one byte of the first request, which leaves the writer blocked
 		close(stuck)
 		<-stop
 	})
 	first, second := make(chan error, 1), make(chan error, 1)
-	go func() { first <- r.ask(string(make([]byte, 30_000))) }() // more than the node's reader buffers
+	go func() { first <- r.query(string(make([]byte, 30_000))) }() // more than the node's reader buffers
 	<-stuck
 	r.mu.Lock()
 	c := r.links[linkID{2, 0}].conn
 	r.mu.Unlock()
-	go func() { second <- r.ask("b") }()
+	go func() { second <- r.query("b") }()
 	for queued := 0; queued == 0; {
 		c.mu.Lock()
 		queued = len(c.queue)
@@ -211,23 +211,23 @@ func TestARequestThatIsStillQueuedSurelyDidNotArrive(t *testing.T) {
 	close(stop)
 }
 
-func TestANodeThatHangsInTheHandshakeIsGivenUp(t *testing.T) {
-	asked, stop := make(chan struct{}), make(chan struct{})
+func TestHandshakeTimesOut(t *testing.T) {
+	received, stop := make(chan struct{}), make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.next()
-		close(asked)
+		close(received)
 		<-stop
 	})
 	done := make(chan error, 1)
-	go func() { done <- r.ask("a") }()
-	<-asked
+	go func() { done <- r.query("a") }()
+	<-received
 	r.clock.Advance(DefaultDialTimeout)
 	want(t, <-done, ErrUnreachable, false)
 	r.event("failed")
 	close(stop)
 }
 
-func TestANodeThatDropsEveryConnectionIsBackedOffFrom(t *testing.T) {
+func TestDroppedConnectionsCauseBackoff(t *testing.T) {
 	connected := make(chan struct{}) // an earlier loss could be reported before the connection is
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
@@ -235,50 +235,50 @@ func TestANodeThatDropsEveryConnectionIsBackedOffFrom(t *testing.T) {
 		<-connected
 	})
 	done := make(chan error, 1)
-	go func() { done <- r.ask("a") }()
+	go func() { done <- r.query("a") }()
 	r.event("connected")
 	close(connected)
 	want(t, <-done, ErrLost, true)
 	r.event("lost")
-	want(t, r.ask("a"), ErrBackoff, false)
+	want(t, r.query("a"), ErrBackoff, false)
 }
 
-func TestCloseAnswersThoseWhoWaitForAConnection(t *testing.T) {
-	asked := make(chan struct{})
+func TestCloseFailsRequestsWaitingToConnect(t *testing.T) {
+	received := make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.next()
-		close(asked)
+		close(received)
 		n.next()
 	})
 	done := make(chan error, 1)
-	go func() { done <- r.ask("a") }()
-	<-asked
+	go func() { done <- r.query("a") }()
+	<-received
 	r.Close()
 	want(t, <-done, ErrClosed, false)
 	r.Close()
 }
 
-// A node that answers anything at all: no answer may panic or be handed to the wrong call, every call ends, and the pool
-// goes on with a node that behaves.
-func TestRandomAnswersHarmNothing(t *testing.T) {
+// A node sends arbitrary bytes. No response may cause a panic or reach the wrong call, every call completes, and the
+// pool still works with a well-behaved node.
+func TestRandomResponsesAreHarmless(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		seed := rng.Uint64()
 		r := newRig(t, func(o *Options) { o.MaxFrameBytes = 1 << 20 }, func(n *nodeConn) { garbled(n, seed) })
-		err := r.ask("a")
+		err := r.query("a")
 		if err != nil && kindless(err) {
 			t.Fatal(err)
 		}
 		r.net.set(nil, echo)
 		r.Forget(2)
-		if err := r.ask("b"); err != nil {
+		if err := r.query("b"); err != nil {
 			t.Fatal(err)
 		}
 		r.Close()
 	}
 }
 
-// garbled answers with a right frame that has some bytes changed.
+// garbled responds with a valid frame in which some bytes are changed.
 func garbled(n *nodeConn, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	if rng.IntN(2) == 0 && !n.greet() {
@@ -288,12 +288,12 @@ func garbled(n *nodeConn, seed uint64) {
 	if !ok {
 		return
 	}
-	var res kmsg.Response = &kmsg.ApiVersionsResponse{ApiKeys: serves}
+	var resp kmsg.Response = &kmsg.ApiVersionsResponse{ApiKeys: serves}
 	if req.Key != 18 {
-		res = echoOf(req)
+		resp = echoOf(req)
 	}
-	res.SetVersion(req.Version)
-	frame := answerFrame(req, res.AppendTo(nil))
+	resp.SetVersion(req.Version)
+	frame := responseFrame(req, resp.AppendTo(nil))
 	for range 1 + rng.IntN(3) {
 		frame[rng.IntN(len(frame))] = byte(rng.Uint32())
 	}
@@ -307,5 +307,5 @@ func kindless(err error) bool {
 		}
 	}
 	var e *Error
-	return errors.As(err, &e) // answers with other bytes in the name are no failure of the pool's
+	return errors.As(err, &e) // a response whose name is corrupt is not the pool's fault
 }

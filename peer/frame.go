@@ -10,14 +10,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Frame is an answer in a pooled buffer. Body, and everything that points into it, is valid until Release.
+// Frame is a response in a pooled buffer. Body, and everything that points into it, is valid until Release.
 type Frame struct {
 	buf      []byte // the header (correlation id, tagged fields) and the body
 	body     []byte
 	released atomic.Bool
 }
 
-// Body is the answer without its header.
+// Body returns the response without its header.
 func (f *Frame) Body() []byte { return f.body }
 
 // Release returns the buffer to its pool. It must be called exactly once.
@@ -31,7 +31,7 @@ func (f *Frame) Release() {
 
 func (f *Frame) correlationID() int32 { return int32(binary.BigEndian.Uint32(f.buf)) }
 
-// parseHeader sets the body: what follows the header. It returns false if the header is malformed.
+// parseHeader skips the response header and sets the body. It returns false if the header is malformed.
 func (f *Frame) parseHeader(tagged bool) bool {
 	rest := f.buf[4:]
 	if tagged {
@@ -66,8 +66,8 @@ func skipTags(p []byte) ([]byte, bool) {
 	return p, true
 }
 
-// readFrame reads an answer of at most maxBytes. For a frame larger than maxBuffer the buffer grows with the bytes that have
-// arrived, so that a wrong length alone can't allocate much memory.
+// readFrame reads a response of at most maxBytes. For a frame larger than maxBuffer, the buffer grows as bytes arrive,
+// so that a corrupt length alone cannot cause a large allocation.
 func readFrame(r io.Reader, maxBytes int32) (*Frame, error) {
 	size, err := kafkaproto.ReadFrameSize(r, maxBytes)
 	if err != nil {
@@ -81,7 +81,7 @@ func readFrame(r io.Reader, maxBytes int32) (*Frame, error) {
 		n, err := io.ReadFull(r, buf[read:])
 		if read += n; err != nil {
 			putBuffer(buf)
-			return nil, endInsideFrame(err)
+			return nil, unexpectedEOF(err)
 		}
 		if read == size {
 			return &Frame{buf: buf}, nil
@@ -93,16 +93,17 @@ func readFrame(r io.Reader, maxBytes int32) (*Frame, error) {
 	}
 }
 
-// endInsideFrame replaces io.EOF, which stands for an end between two frames.
-func endInsideFrame(err error) error {
+// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF, because io.EOF means that the connection closed between two
+// frames.
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-// The sizes of pooled buffers are the powers of two from 1 KiB to 16 MiB, which is enough for the answer to a follower's fetch. Larger
-// buffers are rare, and the garbage collector frees them.
+// The sizes of pooled buffers are the powers of two from 1 KiB to 16 MiB, which is enough for a follower's fetch
+// response. Larger buffers are rare, and are left to the garbage collector.
 const (
 	minBufferBits = 10
 	maxBufferBits = 24
@@ -137,8 +138,8 @@ func putBuffer(b []byte) {
 	bufferPools[class].Put(&b)
 }
 
-// maxScratch is the capacity of the largest scratch buffer that is used again. Requests are encoded into scratch buffers, and putScratch
-// returns these once the request is written.
+// maxScratch is the capacity of the largest scratch buffer that is reused. Requests are encoded into scratch buffers,
+// which putScratch returns to the pool once the request is written.
 const maxScratch = 64 << 10
 
 var scratch sync.Pool

@@ -10,40 +10,41 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// versionRange is the range of versions of one API that a node serves.
+// versionRange is the range of versions that a node supports for one API.
 type versionRange struct{ lowest, highest int16 }
 
 const (
-	handshakeVersion  = 3        // of ApiVersions, the first request on a connection
-	maxHandshakeBytes = 64 << 10 // of its answer
+	handshakeVersion  = 3        // the version of ApiVersions, the first request on a connection
+	maxHandshakeBytes = 64 << 10 // the size limit for responses during the handshake
 )
 
-// newHandshakeConn does not buffer, because the pool's reader continues where the handshake and the login end.
+// newHandshakeConn wraps nc without buffering, because the connection's reader continues where the handshake and
+// authentication end.
 func newHandshakeConn(nc net.Conn, clientID string) *rawconn.Conn {
 	return rawconn.New(nc, nc, rawconn.Options{ClientID: clientID, MaxResponseBytes: maxHandshakeBytes})
 }
 
-// handshake asks a node which versions of each API it serves. A node that does not know handshakeVersion answers with version 0 and
-// UNSUPPORTED_VERSION (KIP-511), and is asked again with version 0.
+// handshake queries the API versions that a node supports. A node that does not know handshakeVersion responds with
+// version 0 and UNSUPPORTED_VERSION (KIP-511), and the request is repeated with version 0.
 func handshake(raw *rawconn.Conn) (map[int16]versionRange, error) {
 	for version := int16(handshakeVersion); ; version = 0 {
-		res, err := requestVersions(raw, version)
+		resp, err := requestVersions(raw, version)
 		if err != nil {
 			return nil, err
 		}
 		switch {
-		case res.ErrorCode == 0:
-			return rangesOf(res), nil
-		case res.ErrorCode == kafkaproto.ErrUnsupportedVersion.Num && version > 0:
+		case resp.ErrorCode == 0:
+			return rangesOf(resp), nil
+		case resp.ErrorCode == kafkaproto.ErrUnsupportedVersion.Num && version > 0:
 		default:
-			return nil, withCause(ErrProtocol, kafkaproto.ErrorForCode(res.ErrorCode))
+			return nil, withCause(ErrProtocol, kafkaproto.ErrorForCode(resp.ErrorCode))
 		}
 	}
 }
 
-func rangesOf(res *kmsg.ApiVersionsResponse) map[int16]versionRange {
-	out := make(map[int16]versionRange, len(res.ApiKeys))
-	for _, k := range res.ApiKeys {
+func rangesOf(resp *kmsg.ApiVersionsResponse) map[int16]versionRange {
+	out := make(map[int16]versionRange, len(resp.ApiKeys))
+	for _, k := range resp.ApiKeys {
 		out[k.ApiKey] = versionRange{k.MinVersion, k.MaxVersion}
 	}
 	return out
@@ -53,31 +54,31 @@ func requestVersions(raw *rawconn.Conn, version int16) (*kmsg.ApiVersionsRespons
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(version)
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "streambus", "peer"
-	res := kmsg.NewPtrApiVersionsResponse()
-	return res, roundTrip(raw, req, res)
+	resp := kmsg.NewPtrApiVersionsResponse()
+	return resp, roundTrip(raw, req, resp)
 }
 
 // roundTrip sends a request on a connection that is not in the pool yet.
-func roundTrip(raw *rawconn.Conn, req kmsg.Request, res kmsg.Response) error {
-	err := raw.RoundTrip(req, res)
+func roundTrip(raw *rawconn.Conn, req kmsg.Request, resp kmsg.Response) error {
+	err := raw.RoundTrip(req, resp)
 	if _, malformed := errors.AsType[*rawconn.ProtocolError](err); malformed {
 		return withCause(ErrProtocol, err)
 	}
 	return err
 }
 
-// chooseVersion sets a request's version to the newest that both sides know. A raw request keeps its version. It returns false if the
-// node serves no such version.
+// chooseVersion sets a request's version to the highest that both sides support. A raw request keeps its version. It
+// returns false if the node supports no suitable version.
 func (c *conn) chooseVersion(req kmsg.Request) bool {
-	serves, ok := c.versions[req.Key()]
+	supported, ok := c.versions[req.Key()]
 	if !ok {
 		return false
 	}
 	if r, raw := req.(*rawRequest); raw {
-		return serves.lowest <= r.GetVersion() && r.GetVersion() <= serves.highest
+		return supported.lowest <= r.GetVersion() && r.GetVersion() <= supported.highest
 	}
-	version := min(serves.highest, req.MaxVersion())
-	if version < serves.lowest || version < 0 {
+	version := min(supported.highest, req.MaxVersion())
+	if version < supported.lowest || version < 0 {
 		return false
 	}
 	req.SetVersion(version)
@@ -103,12 +104,13 @@ func newRawRequest(key, version int16, body []byte) *rawRequest {
 // AppendTo appends the body.
 func (r *rawRequest) AppendTo(dst []byte) []byte { return append(dst, r.body...) }
 
-// taggedHeader returns true if the answer's header has tagged fields (header version 1). That of ApiVersions never has them (KIP-511).
+// taggedHeader reports whether the response header has tagged fields (header version 1). An ApiVersions response never
+// has them (KIP-511).
 func taggedHeader(req kmsg.Request) bool {
 	if req.Key() == int16(kmsg.ApiVersions) {
 		return false
 	}
-	res := req.ResponseKind()
-	res.SetVersion(req.GetVersion())
-	return res.IsFlexible()
+	resp := req.ResponseKind()
+	resp.SetVersion(req.GetVersion())
+	return resp.IsFlexible()
 }

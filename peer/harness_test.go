@@ -22,7 +22,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// request is what a fake node got.
+// request is a request that a fake node has received.
 type request struct {
 	kafkaproto.RequestHeader
 	body []byte
@@ -37,7 +37,7 @@ type nodeConn struct {
 	r *bufio.Reader
 }
 
-// next reads a request; false when the connection has ended.
+// next reads a request. It returns false when the connection has closed.
 func (n *nodeConn) next() (request, bool) {
 	size, err := kafkaproto.ReadFrameSize(n.r, 64<<20)
 	if err != nil {
@@ -51,36 +51,36 @@ func (n *nodeConn) next() (request, bool) {
 	return request{h, body}, err == nil
 }
 
-// answer sends a response in the version of its request.
-func (n *nodeConn) answer(req request, res kmsg.Response) {
-	res.SetVersion(req.Version)
-	_, _ = n.Write(answerFrame(req, res.AppendTo(nil)))
+// respond sends a response in the version of its request.
+func (n *nodeConn) respond(req request, resp kmsg.Response) {
+	resp.SetVersion(req.Version)
+	_, _ = n.Write(responseFrame(req, resp.AppendTo(nil)))
 }
 
-func answerFrame(req request, body []byte) []byte {
+func responseFrame(req request, body []byte) []byte {
 	out := kafkaproto.AppendResponseHeader(make([]byte, 4), req.Key, req.Version, req.CorrelationID)
 	out = append(out, body...)
 	binary.BigEndian.PutUint32(out, uint32(len(out)-4))
 	return out
 }
 
-// serves are the ranges that fake nodes tell.
+// serves lists the API versions that fake nodes advertise.
 var serves = []kmsg.ApiVersionsResponseApiKey{
 	{ApiKey: 1, MinVersion: 4, MaxVersion: 17}, {ApiKey: 3, MinVersion: 0, MaxVersion: 9},
 	{ApiKey: 18, MinVersion: 0, MaxVersion: 4}, {ApiKey: 19, MinVersion: 90, MaxVersion: 99},
 }
 
-// greet answers ApiVersions.
+// greet responds to ApiVersions.
 func (n *nodeConn) greet() bool {
 	req, ok := n.next()
 	if !ok || req.Key != 18 {
 		return false
 	}
-	n.answer(req, &kmsg.ApiVersionsResponse{ApiKeys: serves})
+	n.respond(req, &kmsg.ApiVersionsResponse{ApiKeys: serves})
 	return true
 }
 
-// echo answers Metadata with the name of the topic asked for, and Fetch with records of the size of its MaxBytes.
+// echo responds to Metadata with the requested topic name, and to Fetch with MaxBytes bytes of records.
 func echo(n *nodeConn) {
 	for n.greet() {
 		for {
@@ -88,7 +88,7 @@ func echo(n *nodeConn) {
 			if !ok {
 				return
 			}
-			n.answer(req, echoOf(req))
+			n.respond(req, echoOf(req))
 		}
 	}
 }
@@ -128,7 +128,7 @@ type fakeNet struct {
 	mu      sync.Mutex
 	scripts []script
 	dials   int
-	err     error // of every dial, if set
+	err     error // returned by every dial, if set
 	running sync.WaitGroup
 }
 
@@ -164,7 +164,7 @@ func (f *fakeNet) dialed() int {
 	return f.dials
 }
 
-var refused = &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+var errDial = &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 
 // rig is a pool over a fake net and clock, whose events can be waited for.
 type rig struct {
@@ -202,14 +202,14 @@ func newRig(t *testing.T, change func(*Options), scripts ...script) *rig {
 	return r
 }
 
-// noLeak waits for goroutines that are about to end, and fails if more than before stay.
+// noLeak waits for goroutines to exit, and fails if more remain than before.
 func noLeak(t *testing.T, before int) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); {
 		if runtime.NumGoroutine() <= before {
 			return
 		}
-		time.Sleep(time.Millisecond) // no event says that a goroutine has ended
+		time.Sleep(time.Millisecond) // there is no event for a goroutine's exit
 	}
 	buf := make([]byte, 1<<16)
 	t.Errorf("goroutines are left:\n%s", buf[:runtime.Stack(buf, true)])
@@ -222,23 +222,23 @@ func (r *rig) event(want string) {
 	}
 }
 
-func (r *rig) ask(name string) error {
-	return ask(r.Pool, 2, 0, name)
+func (r *rig) query(name string) error {
+	return query(r.Pool, 2, 0, name)
 }
 
-// ask sends a request and checks that the answer belongs to it.
-func ask(p *Pool, node int32, lane int, name string) error {
-	res, err := p.Do(context.Background(), node, lane, metadataFor(name))
+// query sends a request and checks that the response belongs to it.
+func query(p *Pool, node int32, lane int, name string) error {
+	resp, err := p.Do(context.Background(), node, lane, metadataFor(name))
 	if err != nil {
 		return err
 	}
-	if got := res.(*kmsg.MetadataResponse).ClusterID; got == nil || *got != name {
+	if got := resp.(*kmsg.MetadataResponse).ClusterID; got == nil || *got != name {
 		return fmt.Errorf("the answer to %s is for %v", name, got)
 	}
 	return nil
 }
 
-// want checks a failure: what it is, and whether the request may have arrived.
+// want checks the kind of an error, and whether the request may have arrived.
 func want(t *testing.T, err, kind error, maybeSent bool) {
 	t.Helper()
 	var e *Error

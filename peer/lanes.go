@@ -17,7 +17,7 @@ const (
 	LettersLane               // dead-letter records of share groups
 	LinksLane                 // cluster link coordination
 	OffsetsLane               // ListOffsets of followers
-	FetchLane                 // Fetch of followers: twice num.replica.fetchers lanes from here on
+	FetchLane                 // Fetch of followers; the first of 2 * num.replica.fetchers lanes
 )
 
 // HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.

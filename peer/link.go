@@ -27,19 +27,20 @@ type link struct {
 	conn        *conn    // nil if there is no open connection
 	attempt     *attempt // nil if no goroutine is connecting
 	handshaking net.Conn // the socket of the attempt, once it is connected
-	closeErr    error    // the argument of close; nil until then
+	closeErr    error    // the error passed to close; nil until then
 }
 
-// attempt is one attempt to connect, which several callers may wait for. conn and err may be read once done is closed.
+// attempt is one connection attempt, which several callers may wait for. conn and err may be read once done is closed.
 type attempt struct {
 	done    chan struct{}
-	cancel  context.CancelFunc // abandons the dial
-	waiting int                // how many callers wait for it; Pool.mu guards it
+	cancel  context.CancelFunc // cancels the dial
+	waiting int                // number of waiting callers; guarded by Pool.mu
 	conn    *conn
 	err     error
 }
 
-// backoffState is what a pool remembers of a node that it could not connect to. Requests fail at once until it ends.
+// backoffState tracks a node that the pool could not connect to. Requests that need a new connection fail immediately
+// until the backoff ends.
 type backoffState struct {
 	failures int
 	until    time.Time
@@ -73,8 +74,8 @@ func (p *Pool) connection(ctx context.Context, node int32, lane int) (*conn, err
 	return a.conn, nil
 }
 
-// connOrAttempt returns the open connection. If there is none, it returns the attempt to connect, and starts one if none runs. The
-// caller must then decrement waiting of the attempt.
+// connOrAttempt returns the open connection. If there is none, it returns the current connection attempt, starting one
+// if necessary. The caller must then decrement the attempt's waiting count.
 func (p *Pool) connOrAttempt(id linkID) (*conn, *attempt, error) {
 	now := p.o.Clock.Now()
 	p.mu.Lock()
@@ -124,7 +125,7 @@ func (l *link) connect(ctx context.Context, a *attempt) {
 		l.conn = c
 		p.running.Add(2)
 	case l.closeErr == nil:
-		p.noteFailureLocked(l.id.node, err)
+		p.recordFailureLocked(l.id.node, err)
 		delete(p.links, l.id)
 	}
 	p.mu.Unlock()
@@ -157,7 +158,7 @@ func (l *link) fireEvent(connected bool, err error) {
 	}
 }
 
-// dial connects and does the handshake.
+// dial connects, negotiates API versions and authenticates.
 func (l *link) dial(ctx context.Context) (*conn, error) {
 	p := l.pool
 	address, ok := p.o.Address(l.id.node)
@@ -173,7 +174,7 @@ func (l *link) dial(ctx context.Context) (*conn, error) {
 	}
 	p.mu.Lock()
 	closeErr := l.closeErr
-	l.handshaking = nc // close ends the handshake through it
+	l.handshaking = nc // lets close interrupt the handshake
 	p.mu.Unlock()
 	if closeErr != nil {
 		nc.Close()
@@ -183,7 +184,7 @@ func (l *link) dial(ctx context.Context) (*conn, error) {
 	raw := newHandshakeConn(nc, p.o.ClientID)
 	versions, err := handshake(raw)
 	if err == nil {
-		err = p.login(raw, versions)
+		err = p.authenticate(raw, versions)
 	}
 	if !timer.Stop() && err == nil {
 		err = ErrTimeout
@@ -196,9 +197,9 @@ func (l *link) dial(ctx context.Context) (*conn, error) {
 }
 
 // close closes the link's connection, or makes the running attempt to connect fail. The caller has removed the link from the pool.
-func (l *link) close(why error) {
+func (l *link) close(cause error) {
 	l.pool.mu.Lock()
-	l.closeErr = why
+	l.closeErr = cause
 	if l.attempt != nil {
 		l.attempt.cancel()
 	}
@@ -209,21 +210,21 @@ func (l *link) close(why error) {
 		nc.Close()
 	}
 	if c != nil {
-		c.fail(why)
+		c.fail(cause)
 	}
 }
 
-// connLost removes a connection that has ended. If the node answered no request on it, this counts as a failure to connect. Otherwise
-// the pool would connect again and again to a node that accepts connections and closes them at once.
-func (p *Pool) connLost(c *conn, answered bool, err error) {
+// connLost removes a closed connection. If the node never responded on it, that counts as a failed connection attempt.
+// Otherwise the pool would reconnect in a tight loop to a node that accepts connections and closes them immediately.
+func (p *Pool) connLost(c *conn, responded bool, err error) {
 	p.mu.Lock()
 	closed := c.link.closeErr != nil
 	if c.link.conn == c {
 		c.link.conn = nil
 		delete(p.links, c.link.id)
 	}
-	if !answered && !closed {
-		p.noteFailureLocked(c.link.id.node, err)
+	if !responded && !closed {
+		p.recordFailureLocked(c.link.id.node, err)
 	}
 	p.mu.Unlock()
 	if closed {
@@ -235,8 +236,9 @@ func (p *Pool) connLost(c *conn, answered bool, err error) {
 	}
 }
 
-// noteFailureLocked starts a back-off, longer than the last one, unless one runs already: lanes that fail together count as one failure.
-func (p *Pool) noteFailureLocked(node int32, err error) {
+// recordFailureLocked starts a backoff that is longer than the previous one. If a backoff is already running, it is not
+// extended, so that lanes that fail together count as one failure.
+func (p *Pool) recordFailureLocked(node int32, err error) {
 	now := p.o.Clock.Now()
 	b := p.backoff[node]
 	if b == nil {
@@ -251,14 +253,14 @@ func (p *Pool) noteFailureLocked(node int32, err error) {
 	b.failures++
 }
 
-// endBackoff ends a node's back-off, because the node has answered.
+// endBackoff resets a node's backoff after the node has responded.
 func (p *Pool) endBackoff(node int32) {
 	p.mu.Lock()
 	delete(p.backoff, node)
 	p.mu.Unlock()
 }
 
-// backoffLeft returns how long the node's back-off still lasts; 0 if there is none.
+// backoffLeft returns the remaining time of the node's backoff, or 0 if there is none.
 func (p *Pool) backoffLeft(node int32) time.Duration {
 	now := p.o.Clock.Now()
 	p.mu.Lock()

@@ -23,58 +23,63 @@ const (
 	DefaultBackoffMax    = 500 * time.Millisecond
 )
 
-// Options configure a pool. Net, Clock and Address are required; zero values of the others stand for the defaults above.
+// Options configures a Pool. Net, Clock and Address are required. For the other fields, zero selects the defaults
+// above.
 type Options struct {
 	Net   env.Net
 	Clock env.Clock
 	// ClientID is sent with every request.
 	ClientID string
-	// Address returns the host:port at which a node serves requests, and false if that is not known. Several goroutines may call it
-	// at a time, once before each attempt to connect. It must not block.
+	// Address returns the host:port at which a node serves requests, or false if it is unknown. It is called before
+	// each connection attempt, possibly concurrently, and must not block.
 	Address func(node int32) (string, bool)
-	// MaxInFlight limits the requests without an answer on one connection. Further requests fail with ErrBusy.
+	// MaxInFlight limits the requests in flight on one connection. Further requests fail with ErrBusy.
 	MaxInFlight int
-	// MaxFrameBytes limits the size of a request, and that of an answer.
+	// MaxFrameBytes limits the size of a request and of a response.
 	MaxFrameBytes int32
-	// Login proves to each node who this one is, before any other request. nil: nobody asks.
+	// Login authenticates this node on each new connection, before the callers' requests. If it is nil, SASL is not
+	// used.
 	Login *Login
-	// Timeout is how long an answer may take, in addition to what the request itself asks the node to wait (a Fetch's
-	// max wait, a Produce's timeout).
+	// Timeout is how long a response may take, in addition to the wait that the request itself specifies (a Fetch's max
+	// wait, a Produce's timeout).
 	Timeout time.Duration
 	// DialTimeout limits connecting, including TLS.
 	DialTimeout time.Duration
-	// HandshakeTimeout limits the handshake after that, which takes up to four round trips with a login. The default is DialTimeout.
+	// HandshakeTimeout limits the handshake that follows, which takes up to four round trips with authentication. The
+	// default is DialTimeout.
 	HandshakeTimeout time.Duration
 	// After a failure to connect, requests to the node fail with ErrBackoff for BackoffMin. This time doubles with each further
 	// failure, up to BackoffMax.
 	BackoffMin, BackoffMax time.Duration
 	Events                 Events
-	Logger                 *slog.Logger // nil: no log
+	Logger                 *slog.Logger // nil disables logging
 }
 
-// Events are functions that the pool calls when connections change. Each may be nil. They are called from any goroutine, without a lock,
-// and must neither block nor call Close.
+// Events holds callbacks for connection changes. Any of them may be nil. They are called on any goroutine, without a
+// lock, and must neither block nor call Close.
 type Events struct {
-	// Connected: a connection is open, and its handshake is done.
+	// Connected is called when a connection has completed its handshake.
 	Connected func(node int32, lane int)
-	// Lost: an open connection has ended, and not because of Close or Forget.
+	// Lost is called when an open connection closes, unless Close or Forget closed it.
 	Lost func(node int32, lane int, err error)
-	// Failed: connecting failed. The error wraps ErrRefused if no process listens there, else the node may only be unreachable.
+	// Failed is called when a connection attempt fails. The error wraps ErrRefused if no process listens on the port.
+	// Otherwise the node may be running but unreachable.
 	Failed func(node int32, lane int, err error)
 }
 
-// Login is how this node logs in to others, by SASL.
+// Login configures the SASL authentication of this node to other nodes.
 type Login struct {
 	Mechanism string
-	// Exchange has the whole login: each call of send takes a message to the other node, and returns its answer.
-	Exchange func(send func(message []byte) (answer []byte, err error)) error
-	// Optional: a node that does not know the mechanism is used all the same.
+	// Exchange runs the client side of the mechanism. Each call of send delivers a message to the other node and
+	// returns its response.
+	Exchange func(send func(message []byte) (resp []byte, err error)) error
+	// Optional allows an unauthenticated connection to a node that does not support the mechanism.
 	Optional bool
 }
 
-// Pool holds the connections to other nodes, one for each node and lane. A node answers the requests on one connection in order, so a
-// slow request delays those behind it. Requests that must not delay each other use different lanes; callers choose the numbers. A Pool is
-// safe for concurrent use.
+// Pool holds the connections to other nodes, one for each node and lane. A node responds to the requests on one
+// connection in order, so a slow request delays those behind it. Requests that must not delay each other use different
+// lanes, whose numbers the callers choose. A Pool is safe for concurrent use.
 type Pool struct {
 	o         Options
 	formatter *kmsg.RequestFormatter
@@ -87,7 +92,7 @@ type Pool struct {
 	running sync.WaitGroup
 }
 
-// NewPool makes a pool. It connects to a node when the first request for that node comes.
+// NewPool returns a Pool without connections. It connects to a node on the first request for that node.
 func NewPool(o Options) *Pool {
 	setDefault(&o.MaxInFlight, DefaultMaxInFlight)
 	setDefault(&o.MaxFrameBytes, DefaultMaxFrameBytes)
@@ -111,45 +116,45 @@ func setDefault[T int | int32 | time.Duration](v *T, d T) {
 	}
 }
 
-// Do sends a request to a node and waits for the answer. It sets the request's version to the newest that both sides know. It does not use
-// the request after it has returned. The answer belongs to the caller. Every error is an *Error. Do does not look at Kafka's error
-// codes inside the answer.
+// Do sends a request to a node and waits for the response. It sets the request's version to the highest that both sides
+// support, and does not use the request after returning. The caller owns the response. Every error is an *Error. Do
+// does not check the Kafka error codes in the response.
 func (p *Pool) Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error) {
 	frame, err := p.exchange(ctx, node, lane, req)
 	if err != nil {
 		return nil, err
 	}
-	body := append([]byte(nil), frame.Body()...) // a copy, because byte fields of the answer point into it; it is small
+	body := append([]byte(nil), frame.Body()...) // copied, because the response's byte fields point into it; it is small
 	frame.Release()
 	return p.decode(node, req, body)
 }
 
-// DoPooled is Do for large answers. The byte fields of the answer (a Fetch's records) point into the frame. The caller must call the
-// frame's Release, and must not use these fields after that.
+// DoPooled is like Do, but avoids copying a large response. The response's byte fields, such as a Fetch's records,
+// point into the frame. The caller must call the frame's Release, and must not use those fields afterwards.
 func (p *Pool) DoPooled(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, *Frame, error) {
 	frame, err := p.exchange(ctx, node, lane, req)
 	if err != nil {
 		return nil, nil, err
 	}
-	res, err := p.decode(node, req, frame.Body())
+	resp, err := p.decode(node, req, frame.Body())
 	if err != nil {
 		frame.Release()
 		return nil, nil, err
 	}
-	return res, frame, nil
+	return resp, frame, nil
 }
 
 // Fetch is DoPooled for a Fetch request.
 func (p *Pool) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest) (*kmsg.FetchResponse, *Frame, error) {
-	res, frame, err := p.DoPooled(ctx, node, lane, req)
+	resp, frame, err := p.DoPooled(ctx, node, lane, req)
 	if err != nil {
 		return nil, nil, err
 	}
-	return res.(*kmsg.FetchResponse), frame, nil
+	return resp.(*kmsg.FetchResponse), frame, nil
 }
 
-// FetchThen is Fetch without a goroutine that waits. It calls then once, with what Fetch would return, from any goroutine, and possibly
-// before FetchThen returns. Usually the connection's reader calls it, so then must not block for long.
+// FetchThen is the asynchronous form of Fetch. It calls then exactly once with the results of Fetch, on any goroutine,
+// possibly before FetchThen returns. That is usually the connection's reader, so then must not block for long.
 func (p *Pool) FetchThen(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(*kmsg.FetchResponse, *Frame, error)) {
 	c := p.openConn(linkID{node, lane})
 	if c == nil || ctx.Err() != nil {
@@ -163,13 +168,13 @@ func (p *Pool) FetchThen(ctx context.Context, node int32, lane int, req *kmsg.Fe
 			then(nil, nil, err)
 			return
 		}
-		res, err := p.decode(node, req, frame.Body())
+		resp, err := p.decode(node, req, frame.Body())
 		if err != nil {
 			frame.Release()
 			then(nil, nil, err)
 			return
 		}
-		then(res.(*kmsg.FetchResponse), frame, nil)
+		then(resp.(*kmsg.FetchResponse), frame, nil)
 	}
 	if err := p.send(c, k, req); err != nil {
 		then(nil, nil, err)
@@ -178,9 +183,10 @@ func (p *Pool) FetchThen(ctx context.Context, node int32, lane int, req *kmsg.Fe
 	c.watch(ctx, k)
 }
 
-// DoRaw sends a request whose body the caller has encoded in the given version, and returns the answer without decoding it. It fails with
-// ErrVersion if the node does not serve that version. The answer may take Options.Timeout; a longer wait that the body asks for is not
-// added. DoRaw copies the body before it waits. The caller must call the frame's Release.
+// DoRaw sends a request whose body the caller has encoded in the given version, and returns the response without
+// decoding it. It fails with ErrVersion if the node does not support that version. The timeout is Options.Timeout,
+// regardless of any wait that the body specifies. DoRaw copies the body before it waits. The caller must call the
+// frame's Release.
 func (p *Pool) DoRaw(ctx context.Context, node int32, lane int, key, version int16, body []byte) (*Frame, error) {
 	req := newRawRequest(key, version, body)
 	if req == nil {
@@ -216,15 +222,15 @@ func (p *Pool) Connected() []int32 {
 	return nodes
 }
 
-// Forget closes the connections to a node and ends its back-off. Requests in flight fail with ErrClosed. It is for a node that has a new
-// address, has restarted or has left the cluster.
+// Forget closes the connections to a node and resets its backoff. Requests in flight fail with ErrClosed. Call it when
+// a node has changed its address, restarted or left the cluster.
 func (p *Pool) Forget(node int32) {
 	p.mu.Lock()
 	delete(p.backoff, node)
 	var removed []*link
 	for id, l := range p.links {
 		if id.node == node {
-			l.closeErr = ErrClosed // under the lock, or a connection that fails now would start a new back-off
+			l.closeErr = ErrClosed // under the lock, or a connection that fails now would start a new backoff
 			removed = append(removed, l)
 			delete(p.links, id)
 		}
@@ -235,7 +241,7 @@ func (p *Pool) Forget(node int32) {
 	}
 }
 
-// Close closes all connections, ends every request with ErrClosed and waits until all goroutines of the pool have ended.
+// Close closes all connections, fails every request with ErrClosed, and waits for the pool's goroutines to exit.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	first := !p.closed
@@ -252,7 +258,7 @@ func (p *Pool) Close() {
 	p.running.Wait()
 }
 
-// exchange sends a request and waits for the frame of its answer.
+// exchange sends a request and waits for the response frame.
 func (p *Pool) exchange(ctx context.Context, node int32, lane int, req kmsg.Request) (*Frame, error) {
 	c, err := p.connection(ctx, node, lane)
 	if err != nil {
@@ -287,12 +293,12 @@ func (p *Pool) send(c *conn, k *call, req kmsg.Request) error {
 	return nil
 }
 
-// result returns the answer or the error of a call that is done.
+// result returns the response or the error of a call that is done.
 func (p *Pool) result(node int32, k *call) (*Frame, error) {
 	if k.err != nil {
 		return nil, &Error{Node: node, MaybeSent: k.sent, RetryAfter: p.backoffLeft(node), Err: k.err}
 	}
-	return k.answer, nil
+	return k.response, nil
 }
 
 // openConn returns the open connection of a lane, or nil.
@@ -305,9 +311,9 @@ func (p *Pool) openConn(id linkID) *conn {
 	return nil
 }
 
-// timeout returns how long the answer to a request may take.
+// timeout returns how long the response to a request may take.
 func (p *Pool) timeout(req kmsg.Request) time.Duration {
-	var wait int32 // how long the request asks the node to wait
+	var wait int32 // the wait that the request specifies, in milliseconds
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
 		wait = r.MaxWaitMillis
@@ -318,10 +324,10 @@ func (p *Pool) timeout(req kmsg.Request) time.Duration {
 }
 
 func (p *Pool) decode(node int32, req kmsg.Request, body []byte) (kmsg.Response, error) {
-	res := req.ResponseKind()
-	res.SetVersion(req.GetVersion())
-	if err := res.ReadFrom(body); err != nil {
+	resp := req.ResponseKind()
+	resp.SetVersion(req.GetVersion())
+	if err := resp.ReadFrom(body); err != nil {
 		return nil, &Error{Node: node, MaybeSent: true, Err: withCause(ErrProtocol, err)}
 	}
-	return res, nil
+	return resp, nil
 }

@@ -24,7 +24,7 @@ func TestManyRequestsShareAConnection(t *testing.T) {
 		go func() {
 			defer all.Done()
 			for j := range 20 {
-				if err := ask(p, 2, i%2, fmt.Sprint(i, "-", j)); err != nil {
+				if err := query(p, 2, i%2, fmt.Sprint(i, "-", j)); err != nil {
 					t.Error(err)
 				}
 			}
@@ -36,18 +36,18 @@ func TestManyRequestsShareAConnection(t *testing.T) {
 	}
 }
 
-func TestAnswersMayComeOutOfOrder(t *testing.T) {
+func TestResponsesMayArriveOutOfOrder(t *testing.T) {
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
 		b, _ := n.next()
-		n.answer(b, echoOf(b))
-		n.answer(a, echoOf(a))
+		n.respond(b, echoOf(b))
+		n.respond(a, echoOf(a))
 		n.next()
 	})
 	done := make(chan error, 2)
 	for _, name := range []string{"a", "b"} {
-		go func() { done <- r.ask(name) }()
+		go func() { done <- r.query(name) }()
 	}
 	for range 2 {
 		if err := <-done; err != nil {
@@ -56,7 +56,7 @@ func TestAnswersMayComeOutOfOrder(t *testing.T) {
 	}
 }
 
-func TestTheNewestCommonVersionIsAskedFor(t *testing.T) {
+func TestHighestCommonVersionIsUsed(t *testing.T) {
 	versions := make(chan int16, 10)
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
@@ -66,10 +66,10 @@ func TestTheNewestCommonVersionIsAskedFor(t *testing.T) {
 				return
 			}
 			versions <- req.Version
-			n.answer(req, echoOf(req))
+			n.respond(req, echoOf(req))
 		}
 	})
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	if v := <-versions; v != 9 {
@@ -88,19 +88,19 @@ func TestTheNewestCommonVersionIsAskedFor(t *testing.T) {
 	}
 }
 
-func TestAnOldNodeTellsItsVersionsInVersionZero(t *testing.T) {
+func TestHandshakeFallsBackToVersionZero(t *testing.T) {
 	r := newRig(t, nil, func(n *nodeConn) {
 		req, _ := n.next()
 		req.Version = 0
-		n.answer(req, &kmsg.ApiVersionsResponse{ErrorCode: kafkaproto.ErrUnsupportedVersion.Num})
+		n.respond(req, &kmsg.ApiVersionsResponse{ErrorCode: kafkaproto.ErrUnsupportedVersion.Num})
 		echo(n)
 	})
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestRawBodiesGoAndComeAsTheyAre(t *testing.T) {
+func TestRawBodiesPassUnchanged(t *testing.T) {
 	r := newRig(t, nil, echo)
 	for _, version := range []int16{1, 9} { // plain and flexible headers
 		req := metadataFor("raw")
@@ -109,9 +109,9 @@ func TestRawBodiesGoAndComeAsTheyAre(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		res := kmsg.NewPtrMetadataResponse()
-		res.SetVersion(version)
-		if err := res.ReadFrom(frame.Body()); err != nil || version == 9 && *res.ClusterID != "raw" {
+		resp := kmsg.NewPtrMetadataResponse()
+		resp.SetVersion(version)
+		if err := resp.ReadFrom(frame.Body()); err != nil || version == 9 && *resp.ClusterID != "raw" {
 			t.Fatal(version, err)
 		}
 		frame.Release()
@@ -129,11 +129,11 @@ func TestFetchedRecordsAreNotCopied(t *testing.T) {
 	for _, size := range []int32{0, 10, 1 << 20, maxBuffer + 5, 5*maxBuffer + 1} {
 		req := kmsg.NewPtrFetchRequest()
 		req.MaxBytes = size
-		res, frame, err := p.Fetch(context.Background(), 2, 0, req)
+		resp, frame, err := p.Fetch(context.Background(), 2, 0, req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		records := res.Topics[0].Partitions[0].RecordBatches
+		records := resp.Topics[0].Partitions[0].RecordBatches
 		if len(records) != int(size) {
 			t.Fatalf("%d bytes of %d", len(records), size)
 		}
@@ -174,23 +174,23 @@ func TestAFrameIsReleasedOnce(t *testing.T) {
 	frame.Release()
 }
 
-func TestARefusedConnectIsToldFromOneThatTimesOut(t *testing.T) {
+func TestClosedPortIsDistinguishedFromDialTimeout(t *testing.T) {
 	r := newRig(t, nil, echo)
-	r.net.set(refused)
-	want(t, r.ask("a"), ErrRefused, false)
+	r.net.set(errDial)
+	want(t, r.query("a"), ErrRefused, false)
 	r.event("failed")
 	r.clock.Advance(time.Minute)
 	r.net.set(&net.OpError{Op: "dial", Err: context.DeadlineExceeded})
-	err := r.ask("a")
+	err := r.query("a")
 	want(t, err, ErrUnreachable, false)
 	if errors.Is(err, ErrRefused) {
 		t.Fatal(err)
 	}
 	r.event("failed")
-	want(t, ask(r.Pool, 100, 0, "a"), ErrUnknownNode, false)
+	want(t, query(r.Pool, 100, 0, "a"), ErrUnknownNode, false)
 }
 
-func TestARealRefusalIsSeenAtOnce(t *testing.T) {
+func TestRealClosedPortFailsImmediately(t *testing.T) {
 	n := env.System().Net
 	l, err := n.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -199,22 +199,22 @@ func TestARealRefusalIsSeenAtOnce(t *testing.T) {
 	l.Close()
 	p := NewPool(Options{Net: n, Clock: env.System().Clock, Address: func(int32) (string, bool) { return l.Addr().String(), true }})
 	defer p.Close()
-	want(t, ask(p, 2, 0, "a"), ErrRefused, false)
+	want(t, query(p, 2, 0, "a"), ErrRefused, false)
 }
 
-func TestBackoffGrowsAndEndsWithAnAnswer(t *testing.T) {
+func TestBackoffGrowsAndResetsOnResponse(t *testing.T) {
 	r := newRig(t, func(o *Options) { o.BackoffMin, o.BackoffMax = 10*time.Millisecond, 40*time.Millisecond }, echo)
 	for _, pause := range []time.Duration{10, 20, 40, 40} {
 		pause *= time.Millisecond
-		r.net.set(refused)
-		err := r.ask("a")
+		r.net.set(errDial)
+		err := r.query("a")
 		want(t, err, ErrRefused, false)
 		var e *Error
 		if errors.As(err, &e); e.RetryAfter != pause {
 			t.Fatalf("told to wait %v, not %v", e.RetryAfter, pause)
 		}
 		r.clock.Advance(pause - 1)
-		err = ask(r.Pool, 2, 1, "a") // another lane, the same node
+		err = query(r.Pool, 2, 1, "a") // another lane, the same node
 		want(t, err, ErrBackoff, false)
 		want(t, err, ErrRefused, false)
 		if r.net.dialed() != 1 {
@@ -223,7 +223,7 @@ func TestBackoffGrowsAndEndsWithAnAnswer(t *testing.T) {
 		r.clock.Advance(1)
 	}
 	r.net.set(nil, echo)
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	r.mu.Lock()
@@ -233,35 +233,35 @@ func TestBackoffGrowsAndEndsWithAnAnswer(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsForgottenIsAskedAnewAtOnce(t *testing.T) {
+func TestForgetReconnectsWithoutBackoff(t *testing.T) {
 	r := newRig(t, nil, echo)
-	r.net.set(refused)
-	want(t, r.ask("a"), ErrRefused, false)
+	r.net.set(errDial)
+	want(t, r.query("a"), ErrRefused, false)
 	r.net.set(nil, echo)
 	r.Forget(2)
-	if err := r.ask("a"); err != nil {
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 	r.Forget(2)
-	if err := r.ask("b"); err != nil || r.net.dialed() != 2 {
+	if err := r.query("b"); err != nil || r.net.dialed() != 2 {
 		t.Fatal(err, r.net.dialed())
 	}
 }
 
-func TestACancelledCallLeavesTheConnectionToOthers(t *testing.T) {
+func TestCanceledCallKeepsTheConnectionOpen(t *testing.T) {
 	got, release := make(chan struct{}), make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
 		close(got)
 		<-release
-		n.answer(a, echoOf(a))
+		n.respond(a, echoOf(a))
 		for {
 			b, ok := n.next()
 			if !ok {
 				return
 			}
-			n.answer(b, echoOf(b))
+			n.respond(b, echoOf(b))
 		}
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -274,12 +274,12 @@ func TestACancelledCallLeavesTheConnectionToOthers(t *testing.T) {
 	_, err = r.Do(ctx, 2, 0, metadataFor("a"))
 	want(t, err, context.Canceled, false)
 	close(release)
-	if err := r.ask("b"); err != nil || r.net.dialed() != 1 {
+	if err := r.query("b"); err != nil || r.net.dialed() != 1 {
 		t.Fatal(err, r.net.dialed())
 	}
 }
 
-func TestTooManyRequestsInFlightAreRefused(t *testing.T) {
+func TestTooManyRequestsInFlightAreRejected(t *testing.T) {
 	got := make(chan struct{})
 	r := newRig(t, func(o *Options) { o.MaxInFlight = 3 }, func(n *nodeConn) {
 		n.greet()
@@ -291,23 +291,23 @@ func TestTooManyRequestsInFlightAreRefused(t *testing.T) {
 	})
 	done := make(chan error, 3)
 	for range 3 {
-		go func() { done <- r.ask("a") }()
+		go func() { done <- r.query("a") }()
 	}
 	for range 3 {
 		<-got
 	}
-	want(t, r.ask("b"), ErrBusy, false)
+	want(t, r.query("b"), ErrBusy, false)
 	r.Close()
 	for range 3 {
 		want(t, <-done, ErrClosed, true)
 	}
-	want(t, r.ask("c"), ErrClosed, false)
+	want(t, r.query("c"), ErrClosed, false)
 }
 
-func TestTooLargeARequestIsNotSent(t *testing.T) {
+func TestOversizedRequestIsNotSent(t *testing.T) {
 	r := newRig(t, func(o *Options) { o.MaxFrameBytes = 1000 }, echo)
-	want(t, r.ask(string(make([]byte, 1000))), ErrTooLarge, false)
-	if err := r.ask("a"); err != nil {
+	want(t, r.query(string(make([]byte, 1000))), ErrTooLarge, false)
+	if err := r.query("a"); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -334,7 +334,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := ask(p, 2, 0, "a"); err != nil {
+					if err := query(p, 2, 0, "a"); err != nil {
 						b.Error(err)
 						return
 					}

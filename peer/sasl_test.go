@@ -10,57 +10,57 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestAConnectionLogsInBeforeItsFirstRequest(t *testing.T) {
-	login := func(n *nodeConn, mechanisms int16) (said []string) {
+func TestConnectionAuthenticatesBeforeFirstRequest(t *testing.T) {
+	login := func(n *nodeConn, mechanisms int16) (sent []string) {
 		req, _ := n.next()
-		n.answer(req, &kmsg.ApiVersionsResponse{ApiKeys: append([]kmsg.ApiVersionsResponseApiKey{{ApiKey: 17, MaxVersion: 1}, {ApiKey: 36, MaxVersion: 2}}, serves...)})
+		n.respond(req, &kmsg.ApiVersionsResponse{ApiKeys: append([]kmsg.ApiVersionsResponseApiKey{{ApiKey: 17, MaxVersion: 1}, {ApiKey: 36, MaxVersion: 2}}, serves...)})
 		for {
 			req, ok := n.next()
 			if !ok {
-				return said
+				return sent
 			}
 			body := kmsg.RequestForKey(req.Key)
 			body.SetVersion(req.Version)
 			_ = body.ReadFrom(req.body)
 			switch body := body.(type) {
 			case *kmsg.SASLHandshakeRequest:
-				said = append(said, body.Mechanism)
-				n.answer(req, &kmsg.SASLHandshakeResponse{ErrorCode: mechanisms})
+				sent = append(sent, body.Mechanism)
+				n.respond(req, &kmsg.SASLHandshakeResponse{ErrorCode: mechanisms})
 			case *kmsg.SASLAuthenticateRequest:
-				said = append(said, string(body.SASLAuthBytes))
-				n.answer(req, &kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte("answer to " + string(body.SASLAuthBytes))})
+				sent = append(sent, string(body.SASLAuthBytes))
+				n.respond(req, &kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte("answer to " + string(body.SASLAuthBytes))})
 			default:
-				said = append(said, "request")
-				n.answer(req, echoOf(req))
+				sent = append(sent, "request")
+				n.respond(req, echoOf(req))
 			}
 		}
 	}
 	for _, c := range []struct {
-		refuses  int16
-		optional bool
-		want     string
+		rejectCode int16
+		optional   bool
+		want       string
 	}{{0, false, "M first second request"}, {33, true, "M request"}, {33, false, "M"}} {
-		said := make(chan []string, 1)
+		sent := make(chan []string, 1)
 		r := newRig(t, func(o *Options) {
 			o.Login = &Login{Mechanism: "M", Optional: c.optional, Exchange: func(send func([]byte) ([]byte, error)) error {
 				for _, message := range []string{"first", "second"} {
-					if answer, err := send([]byte(message)); err != nil || string(answer) != "answer to "+message {
-						return fmt.Errorf("%q, %v", answer, err)
+					if resp, err := send([]byte(message)); err != nil || string(resp) != "answer to "+message {
+						return fmt.Errorf("%q, %v", resp, err)
 					}
 				}
 				return nil
 			}}
-		}, func(n *nodeConn) { said <- login(n, c.refuses) })
-		err := r.ask("t")
+		}, func(n *nodeConn) { sent <- login(n, c.rejectCode) })
+		err := r.query("t")
 		r.Close()
-		if got := strings.Join(<-said, " "); got != c.want || errors.Is(err, ErrLogin) != (c.want == "M") {
+		if got := strings.Join(<-sent, " "); got != c.want || errors.Is(err, ErrLogin) != (c.want == "M") {
 			t.Errorf("the node got %q, want %q; %v", got, c.want, err)
 		}
 	}
 }
 
-// The proof in a login response is checked after later responses have been read.
-func TestLoginResponsesOutliveTheirBuffers(t *testing.T) {
+// The proof in a SASL response is checked after later responses have been read.
+func TestSASLResponsesOutliveTheirBuffers(t *testing.T) {
 	responses := make([]kmsg.SASLAuthenticateResponse, 10)
 	client, server := net.Pipe()
 	defer client.Close()
