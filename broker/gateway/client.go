@@ -1,11 +1,13 @@
-// Package gateway serves the whole cluster at one address. Clients of a gateway listener see one virtual broker, kafkaproto.GatewayID, as
-// every leader and coordinator. This package splits their requests among the real brokers and merges the responses.
+// Package gateway serves the whole cluster at one address. Clients of a gateway listener see one virtual broker,
+// kafkaproto.GatewayID, as every leader and coordinator. This package splits their requests among the real brokers and
+// merges the responses.
 //
-// Each client connection has its own upstream connections (link.go), which carry the client's principal and address. ACLs, quotas, auditing
-// and request order are therefore those of a direct connection. The package does no authorization and never retries a write: a missing
-// response becomes a retriable error.
+// Each client connection has its own upstream connections, called links (link.go; they are unrelated to cluster links).
+// They carry the client's principal and address, so ACLs, quotas, auditing and request order are those of a direct
+// connection. The package does no authorization and never retries a write: a missing response becomes a retriable
+// error.
 //
-// Package broker drives it. Read the routing table in routes.go first, then fetch.go.
+// Package broker drives it. Read the routing table in routes.go first, then split.go and fetch.go.
 package gateway
 
 import (
@@ -21,30 +23,32 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Options are what a Client needs of its node and of its connection. All must be set.
+// Options holds a Client's dependencies on its node and its connection. All fields must be set.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32
 	Image  func() *controller.Image
-	// Dial connects to the broker of a node, which may be this one, in the client's name. fetches says that the connection is for Fetch alone.
+	// Dial connects to the broker of a node, possibly the local one, on behalf of the client. fetches is true if the
+	// connection carries only Fetch requests.
 	Dial func(node int32, fetches bool) (net.Conn, error)
-	// SendsPipes says that the Chunks of an Answer may be spans of an env.Pipe.
+	// SendsPipes indicates that the client's connection can send Chunks that are spans of an env.Pipe.
 	SendsPipes bool
-	// CatchUp returns when Image has what was decided before the call; AwaitFencing when it names no leader that is known to be dead. Both
-	// take a bounded time.
+	// CatchUp waits until Image includes all metadata changes committed before the call. AwaitFencing waits until Image
+	// names no leader that is known to be dead. Both waits are bounded.
 	CatchUp, AwaitFencing func()
-	// Refuse makes the answer that has an error for all that a request names.
+	// Refuse builds an error response that rejects everything that a request names.
 	Refuse func(kmsg.Request, error) kmsg.Response
-	// GetBuffer and PutBuffer are a pool. A buffer need not be put back.
+	// GetBuffer and PutBuffer access a buffer pool. A buffer need not be returned.
 	GetBuffer func(n int) []byte
 	PutBuffer func([]byte)
 	// HangUp closes the client's connection.
 	HangUp func(error)
-	// Go starts a goroutine whose panic ends only the client's connection.
+	// Go starts a goroutine in which a panic closes only the client's connection.
 	Go func(func())
 }
 
-// Request is a client's request. Only the bytes of a Produce must stay valid after Forward has returned, until Done is called.
+// Request is a client's request. The bytes of a Produce must stay valid until Done is called. Those of other requests
+// may be reused when Forward returns.
 type Request struct {
 	Header kafkaproto.RequestHeader
 	Body   kmsg.Request
@@ -52,24 +56,25 @@ type Request struct {
 	Done func(Answer)
 }
 
-// Answer is a Body, or a whole frame in Chunks, or neither for a request that gets no answer.
+// Answer is the response for the client: either a Body, or an encoded frame in Chunks. Both are empty for a request
+// without a response (acks=0).
 type Answer struct {
 	Body    kmsg.Response
 	Chunks  []kafkaproto.Chunk
-	Size    int    // of Chunks
-	Release func() // to be called when Chunks are not needed any more
+	Size    int    // total size of Chunks
+	Release func() // must be called when Chunks are no longer needed
 }
 
-// Client is what the gateway has for one connection of a client.
+// Client is the gateway's state for one client connection.
 type Client struct {
-	o        Options
-	draining context.Context // ends when requests may not wait any more
-	drain    context.CancelFunc
-	firsts   firstBatches
+	o            Options
+	draining     context.Context // canceled when requests may no longer wait
+	drain        context.CancelFunc
+	firstBatches firstBatches
 
-	// These belong to the request that is Serial.
+	// The current Serial request owns these fields, so they need no lock.
 	sources  map[int32]*source
-	arrived  chan struct{} // a source has answered
+	arrived  chan struct{} // signaled when a leader responds to a Fetch
 	fetching sync.WaitGroup
 	sessions map[member]*shareSession
 
@@ -78,23 +83,24 @@ type Client struct {
 	closed bool
 }
 
-// NewClient makes a Client that has no connections yet.
+// NewClient returns a Client without upstream connections.
 func NewClient(o Options) *Client {
 	c := &Client{o: o, arrived: make(chan struct{}, 1), sessions: map[member]*shareSession{}, links: map[linkKey]*link{}}
 	c.draining, c.drain = context.WithCancel(context.Background())
 	return c
 }
 
-// Serial says whether a request may be forwarded only when all before it are answered.
+// Serial reports whether a request may be forwarded only after all earlier requests have completed.
 func Serial(key int16) bool {
 	k := kmsg.Key(key)
 	return k == kmsg.Fetch || k == kmsg.ShareFetch || k == kmsg.ShareAcknowledge
 }
 
-// Forwards says whether a request is for Forward. Any node answers the others by itself.
+// Forwards reports whether a request must be passed to Forward. Any node can serve the other requests locally.
 func Forwards(req kmsg.Request) bool { return Serial(req.Key()) || routeOf(req) != nil }
 
-// Forward sends a request on. One goroutine calls it, in the order of the client's requests. It does not wait for the answer.
+// Forward sends a request to the responsible brokers, and does not wait for the response. One goroutine calls it, in
+// the order of the client's requests.
 func (c *Client) Forward(r Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ProduceRequest:
@@ -110,18 +116,18 @@ func (c *Client) Forward(r Request) {
 	}
 }
 
-// Drain has the requests that wait for records or for other members answered now, and later ones at once.
+// Drain immediately completes the requests that wait for records or for other group members, including later ones.
 func (c *Client) Drain() { c.drain() }
 
 var errClosed = errors.New("the client's connection was closed")
 
-// Close ends all links, when what was forwarded has been written: a producer with acks=0 may leave right after its last request. The
-// goroutine that calls Forward calls it.
+// Close closes all links once the forwarded requests have been written, because a producer with acks=0 may disconnect
+// right after its last request. It must be called by the goroutine that calls Forward.
 func (c *Client) Close() {
 	c.drain()
 	c.o.Go(func() {
 		c.fetching.Wait()
-		dropQuestions(c.sources)
+		dropUpstreamFetches(c.sources)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +137,7 @@ func (c *Client) Close() {
 	}
 }
 
-// link returns the connection for a purpose, a new one if the last has failed.
+// link returns the upstream connection for a key, and opens a new one if there is none or the last one has failed.
 func (c *Client) link(key linkKey) *link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,15 +154,15 @@ func (c *Client) link(key linkKey) *link {
 	return l
 }
 
-// forget is called once by a link that has failed.
-func (c *Client) forget(l *link) {
+// removeLink is called once by a link that has failed.
+func (c *Client) removeLink(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.links, l.key)
 }
 
-// refuse is Options.Refuse in the request's version.
-func (c *Client) refuse(req kmsg.Request, err error) kmsg.Response {
+// errorResponse calls Options.Refuse and gives the response the request's version.
+func (c *Client) errorResponse(req kmsg.Request, err error) kmsg.Response {
 	resp := c.o.Refuse(req, err)
 	resp.SetVersion(req.GetVersion())
 	return resp

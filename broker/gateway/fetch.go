@@ -1,16 +1,18 @@
 package gateway
 
-// A Fetch is sent to all leaders in parallel, and completes as soon as one has enough data. Waiting for all would delay each record by
-// max.wait.ms.
+// A Fetch is sent to all leaders in parallel, and completes as soon as one has enough data. Waiting for all would delay
+// each record by max.wait.ms.
 //
-//   - Requests to the other leaders stay in flight. The client's next Fetch usually repeats them, and reuses their responses.
-//   - A leader whose wait ends before the client's is asked again for the rest of the time.
-//   - A response must list every partition. Those with a request in flight get the offsets that their leader last reported.
-//   - If a leader has reported none recently, or its last request was wasted, it first gets a request with no wait time, and the Fetch
-//     waits for that response. Otherwise a client that is slow, or always asks something else, would get records from the fastest leader
-//     only.
+//   - Requests to the other leaders stay in flight. The client's next Fetch usually repeats them, and reuses their
+//     responses.
+//   - If a leader's wait ends before the client's, it gets a new request for the remaining time.
+//   - A response must list every partition. Those with a request in flight get the offsets that their leader last
+//     reported.
+//   - If a leader has reported none recently, or its last request was wasted, it first gets a request with no wait
+//     time, and the Fetch waits for that response. Otherwise a client that is slow, or whose requests keep changing,
+//     would get records from the fastest leader only.
 //
-// Clients get no session, which the protocol allows.
+// Clients get no fetch session, which the protocol allows.
 
 import (
 	"maps"
@@ -24,66 +26,66 @@ import (
 )
 
 const (
-	// maxFetchBytes limits the records that all leaders together are asked for, since the gateway holds them.
+	// maxFetchBytes limits the total bytes requested from all leaders, because the gateway must buffer them.
 	maxFetchBytes = 16 << 20
-	// freshTime is how long a leader's answer may be used.
-	freshTime = time.Second
-	// lateTime is how long a Fetch waits for a leader after max.wait.ms.
-	lateTime = 2 * time.Second
+	// maxResponseAge is how long a leader's response may be reused.
+	maxResponseAge = time.Second
+	// responseGrace is how long a Fetch waits for a leader beyond max.wait.ms.
+	responseGrace = 2 * time.Second
 )
 
-// source is a leader from which a client fetches.
+// source is a leader that the client fetches from.
 type source struct {
-	node     int32
-	req      kmsg.FetchRequest // its part of the client's last request
-	wanted   map[item]position // the same
-	question *question         // nil when its answer went to the client
-	ends     map[item]ends     // as it told them last
-	toldAt   time.Time
-	passed   int // how often in a row its records did not fit into an answer
+	node      int32
+	req       kmsg.FetchRequest   // its part of the client's latest request
+	wanted    map[item]position   // the same, by partition
+	upstream  *upstreamFetch      // nil once its response has gone to the client
+	offsets   map[item]logOffsets // as the leader last reported them
+	offsetsAt time.Time
+	skipped   int // consecutive responses to the client that its records did not fit into
 }
 
-// position is what a Fetch asks of a partition.
+// position holds the parameters of a Fetch for one partition.
 type position struct {
 	offset                  int64
 	epoch, lastEpoch, bytes int32
 }
 
-type ends struct{ highWatermark, lastStable, logStart int64 }
+type logOffsets struct{ highWatermark, lastStable, logStart int64 }
 
-// question is one Fetch to a leader.
-type question struct {
-	until   time.Time // the end of its wait
-	answer  atomic.Pointer[fetched]
+// upstreamFetch is one Fetch request to a leader.
+type upstreamFetch struct {
+	until   time.Time // when its max wait ends
+	result  atomic.Pointer[fetched]
 	dropped atomic.Bool
 }
 
-// drop releases the answer, now or when it comes. The client will not get it.
-func (q *question) drop() {
-	q.dropped.Store(true)
-	if a := q.answer.Load(); a != nil {
-		a.frame.release()
+// drop releases the response, now or when it arrives. The client will not receive it.
+func (u *upstreamFetch) drop() {
+	u.dropped.Store(true)
+	if res := u.result.Load(); res != nil {
+		res.frame.release()
 	}
 }
 
-func dropQuestions(sources map[int32]*source) {
+func dropUpstreamFetches(sources map[int32]*source) {
 	for _, s := range sources {
-		if s.question != nil {
-			s.question.drop()
+		if s.upstream != nil {
+			s.upstream.drop()
 		}
 	}
 }
 
-// fetched is a leader's answer.
+// fetched is a leader's response.
 type fetched struct {
 	resp   *kmsg.FetchResponse
-	frame  *frame // nil if the leader did not answer
+	frame  *frame // nil if the leader did not respond
 	at     time.Time
-	bytes  int  // of records
-	urgent bool // the client must learn of it at once
+	bytes  int  // total size of the records
+	urgent bool // has an error, a throttle time or a diverging epoch to report immediately
 }
 
-// fetch is one Fetch of a client.
+// fetch is the state of one Fetch request from the client.
 type fetch struct {
 	c        *Client
 	r        Request
@@ -91,7 +93,7 @@ type fetch struct {
 	maxBytes int
 	waits    bool
 	until    time.Time
-	needed   []*question // that must be answered first
+	required []*upstreamFetch // must complete before the client gets its response
 }
 
 func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
@@ -104,23 +106,23 @@ func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
 	if f.waits = req.MaxWaitMillis > 0 && req.MinBytes > 0; f.waits {
 		f.until = now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	}
-	before := c.sources
-	c.sources = f.divide()
+	previous := c.sources
+	c.sources = f.split()
 	for node, s := range c.sources {
-		f.begin(s, before[node], now)
+		f.begin(s, previous[node], now)
 	}
-	dropQuestions(before)
+	dropUpstreamFetches(previous)
 	c.fetching.Add(1)
 	c.o.Go(func() {
 		defer c.fetching.Done()
 		f.wait()
-		r.Done(f.answer())
+		r.Done(f.buildResponse())
 	})
 }
 
-// divide finds the leaders, and makes their requests. Those have no rack, so that a leader names no other replica, and no tagged fields,
-// which point into the client's frame.
-func (f *fetch) divide() map[int32]*source {
+// split finds the leaders and builds their requests. The requests omit the rack, so that no leader redirects the client
+// to a follower. They also omit the client's tagged fields, which point into the client's frame.
+func (f *fetch) split() map[int32]*source {
 	image, sources := f.c.o.Image(), map[int32]*source{}
 	for _, t := range f.req.Topics {
 		for _, p := range t.Partitions {
@@ -151,19 +153,24 @@ func (f *fetch) divide() map[int32]*source {
 	return sources
 }
 
-// begin gives a source its question. before is the same leader in the client's last Fetch, if that had it.
-func (f *fetch) begin(s, before *source, now time.Time) {
-	if before != nil {
-		s.ends, s.toldAt, s.passed = before.ends, before.toldAt, before.passed
+// begin gives a source its upstream fetch. previous is the same leader's source in the client's last Fetch, or nil.
+// There are three cases:
+//
+//   - The previous upstream fetch is unconsumed, has the same parameters, and is usable. It is taken over.
+//   - The previous one was consumed, and its offsets are recent. A new fetch waits as long as the client's.
+//   - Otherwise, a new fetch is sent with no wait time, and the client's response waits for it.
+func (f *fetch) begin(s, previous *source, now time.Time) {
+	if previous != nil {
+		s.offsets, s.offsetsAt, s.skipped = previous.offsets, previous.offsetsAt, previous.skipped
 	}
 	switch {
-	case before != nil && before.question != nil && s.asksAs(before) && f.canUse(before.question, now):
-		s.question, before.question = before.question, nil
-	case before != nil && before.question == nil && s.knowsEnds(now):
-		f.ask(s, f.until)
+	case previous != nil && previous.upstream != nil && s.sameRequest(previous) && f.canReuse(previous.upstream, now):
+		s.upstream, previous.upstream = previous.upstream, nil
+	case previous != nil && previous.upstream == nil && s.hasFreshOffsets(now):
+		f.send(s, f.until)
 	default:
-		f.ask(s, now)
-		f.needed = append(f.needed, s.question)
+		f.send(s, now)
+		f.required = append(f.required, s.upstream)
 	}
 }
 
@@ -171,40 +178,44 @@ func undelayed(req *kmsg.FetchRequest) bool {
 	return kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagUndelayed)
 }
 
-func (s *source) asksAs(other *source) bool {
+func (s *source) sameRequest(other *source) bool {
 	a, b := &s.req, &other.req
 	return a.Version == b.Version && a.IsolationLevel == b.IsolationLevel && a.MinBytes == b.MinBytes && undelayed(a) == undelayed(b) &&
 		a.ReplicaID == b.ReplicaID && a.ReplicaState.ID == b.ReplicaState.ID && maps.Equal(s.wanted, other.wanted)
 }
 
-func (s *source) knowsEnds(now time.Time) bool {
+// hasFreshOffsets reports whether the leader's last offsets can stand in for a response. They must be recent and cover
+// every partition, and no high watermark may be below the client's fetch offset.
+func (s *source) hasFreshOffsets(now time.Time) bool {
 	for it, at := range s.wanted {
-		if known, ok := s.ends[it]; !ok || known.highWatermark < at.offset {
+		if known, ok := s.offsets[it]; !ok || known.highWatermark < at.offset {
 			return false
 		}
 	}
-	return now.Sub(s.toldAt) < freshTime
+	return now.Sub(s.offsetsAt) < maxResponseAge
 }
 
-// canUse says whether a question of an earlier Fetch serves this one.
-func (f *fetch) canUse(q *question, now time.Time) bool {
-	a := q.answer.Load()
-	if a == nil {
-		return !q.until.After(f.until)
+// canReuse reports whether the upstream fetch of an earlier request can serve this one. If it is in flight, it must not
+// wait longer than this request. If it has completed, its response must be recent and have something to report.
+func (f *fetch) canReuse(u *upstreamFetch, now time.Time) bool {
+	res := u.result.Load()
+	if res == nil {
+		return !u.until.After(f.until)
 	}
-	return now.Sub(a.at) < freshTime && (a.bytes > 0 || a.urgent)
+	return now.Sub(res.at) < maxResponseAge && (res.bytes > 0 || res.urgent)
 }
 
-// ask sends a source's request. The node ends the wait of the one before.
-func (f *fetch) ask(s *source, until time.Time) {
-	c, req, q := f.c, s.req, &question{until: until}
-	s.question = q
+// send sends a source's request, with a max wait that ends at until. Its arrival makes the leader complete the previous
+// fetch on the link.
+func (f *fetch) send(s *source, until time.Time) {
+	c, req, u := f.c, s.req, &upstreamFetch{until: until}
+	s.upstream = u
 	req.MaxWaitMillis = int32(max(until.Sub(c.o.Clock.Now())+time.Millisecond-1, 0) / time.Millisecond)
 	c.link(linkKey{node: s.node, fetches: true}).send(f.r.Header.ClientID, &req, func(o outcome) {
 		if o.err != nil {
-			o.resp = c.refuse(&req, kafkaproto.ErrNotLeaderOrFollower)
+			o.resp = c.errorResponse(&req, kafkaproto.ErrNotLeaderOrFollower)
 		}
-		if q.answer.Store(newFetched(o, c.o.Clock.Now())); q.dropped.Load() {
+		if u.result.Store(newFetched(o, c.o.Clock.Now())); u.dropped.Load() {
 			o.frame.release()
 		}
 		select {
@@ -215,26 +226,26 @@ func (f *fetch) ask(s *source, until time.Time) {
 }
 
 func newFetched(o outcome, now time.Time) *fetched {
-	a := &fetched{resp: o.resp.(*kmsg.FetchResponse), frame: o.frame, at: now}
-	a.urgent = a.resp.ThrottleMillis > 0
-	for _, p := range a.partitions {
+	res := &fetched{resp: o.resp.(*kmsg.FetchResponse), frame: o.frame, at: now}
+	res.urgent = res.resp.ThrottleMillis > 0
+	for _, p := range res.partitions {
 		if o.err != nil {
 			p.HighWatermark, p.LogStartOffset = -1, -1
 		}
-		a.bytes += len(p.RecordBatches)
-		for _, span := range p.apart {
-			a.bytes += span.Len
+		res.bytes += len(p.RecordBatches)
+		for _, span := range p.detached {
+			res.bytes += span.Len
 		}
-		a.urgent = a.urgent || p.ErrorCode != 0 && !unknown(p.ErrorCode) || p.DivergingEpoch.Epoch >= 0
+		res.urgent = res.urgent || p.ErrorCode != 0 && !isUnknownPartition(p.ErrorCode) || p.DivergingEpoch.Epoch >= 0
 	}
-	return a
+	return res
 }
 
-// wait returns when the client is to be answered.
+// wait blocks until it is time to respond to the client.
 func (f *fetch) wait() {
-	late := f.c.o.Clock.NewTimer(f.until.Sub(f.c.o.Clock.Now()) + lateTime)
+	late := f.c.o.Clock.NewTimer(f.until.Sub(f.c.o.Clock.Now()) + responseGrace)
 	defer late.Stop()
-	for !f.look() {
+	for !f.poll() {
 		select {
 		case <-f.c.arrived:
 		case <-late.C():
@@ -245,63 +256,64 @@ func (f *fetch) wait() {
 	}
 }
 
-// look says whether the answers so far are enough. If not, it asks those leaders again whose wait has ended early.
-func (f *fetch) look() bool {
-	for _, q := range f.needed {
-		if q.answer.Load() == nil {
+// poll reports whether the responses so far are enough to respond to the client. If not, it sends a new request to each
+// leader whose wait ended before the client's.
+func (f *fetch) poll() bool {
+	for _, u := range f.required {
+		if u.result.Load() == nil {
 			return false
 		}
 	}
 	var early []*source
-	bytes, open, enough := 0, 0, false
+	bytes, inFlight, enough := 0, 0, false
 	for _, s := range f.c.sources {
-		a := s.question.answer.Load()
-		if a == nil {
-			open++
+		res := s.upstream.result.Load()
+		if res == nil {
+			inFlight++
 			continue
 		}
-		bytes += a.bytes
-		enough = enough || a.urgent
-		if s.question.until.Before(f.until) {
+		bytes += res.bytes
+		enough = enough || res.urgent
+		if s.upstream.until.Before(f.until) {
 			early = append(early, s)
-		} else if a.bytes > 0 && a.at.Before(f.until) {
-			enough = true // for the leader, who knows how much fits
+		} else if res.bytes > 0 && res.at.Before(f.until) {
+			enough = true // the leader responded early, so it has found MinBytes satisfied or no more fits
 		}
 	}
 	switch {
 	case !f.waits:
-		return open == 0
-	case enough || bytes >= int(f.req.MinBytes) || open+len(early) == 0:
+		return inFlight == 0
+	case enough || bytes >= int(f.req.MinBytes) || inFlight+len(early) == 0:
 		return true
 	}
 	for _, s := range early {
-		s.noteEnds(s.question.answer.Load())
-		s.question.drop()
-		f.ask(s, f.until)
+		s.recordOffsets(s.upstream.result.Load())
+		s.upstream.drop()
+		f.send(s, f.until)
 	}
 	return false
 }
 
-func (s *source) noteEnds(a *fetched) {
-	s.ends, s.toldAt = make(map[item]ends, len(s.wanted)), a.at
-	for it, p := range a.partitions {
-		s.ends[it] = ends{p.HighWatermark, p.LastStableOffset, p.LogStartOffset}
+func (s *source) recordOffsets(res *fetched) {
+	s.offsets, s.offsetsAt = make(map[item]logOffsets, len(s.wanted)), res.at
+	for it, p := range res.partitions {
+		s.offsets[it] = logOffsets{p.HighWatermark, p.LastStableOffset, p.LogStartOffset}
 	}
 }
 
-// told is what a leader has answered for a partition.
-type told struct {
+// partitionData is a leader's response for one partition.
+type partitionData struct {
 	*kmsg.FetchResponseTopicPartition
-	apart []env.Span // its records, if RecordBatches lacks them
+	detached []env.Span // the records, if they were detached from RecordBatches
 }
 
-func (a *fetched) partitions(yield func(item, told) bool) {
+func (res *fetched) partitions(yield func(item, partitionData) bool) {
 	nth := 0
-	for _, t := range a.resp.Topics {
+	for _, t := range res.resp.Topics {
 		for i := range t.Partitions {
-			p := told{FetchResponseTopicPartition: &t.Partitions[i]}
-			if a.frame != nil {
-				p.apart = a.frame.apart[nth]
+			p := partitionData{FetchResponseTopicPartition: &t.Partitions[i]}
+			if res.frame != nil {
+				p.detached = res.frame.detached[nth]
 			}
 			if nth++; !yield(item{topic: t.Topic, topicID: t.TopicID, partition: p.Partition}, p) {
 				return

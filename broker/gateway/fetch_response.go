@@ -8,29 +8,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// row is what a Fetch tells of a partition: a leader's answer, or else only its ends.
+// row is one partition of the client's response: the leader's data, or else only the last known offsets.
 type row struct {
-	told told
-	ends
+	data partitionData
+	logOffsets
 }
 
-// answer encodes the leaders' answers around their records, in the order of the request.
-func (f *fetch) answer() Answer {
+// buildResponse encodes the leaders' responses in the order of the request, without copying their records.
+func (f *fetch) buildResponse() Answer {
 	var resp kafkaproto.FetchResponse
-	taken, rows := f.takeAnswers(), map[item]row{}
+	taken, rows := f.takeResponses(), map[item]row{}
 	for _, s := range f.c.sources {
 		for it := range s.wanted {
-			known, ok := s.ends[it]
+			known, ok := s.offsets[it]
 			if !ok {
-				known = ends{-1, -1, -1}
+				known = logOffsets{-1, -1, -1}
 			}
-			rows[it] = row{ends: known}
+			rows[it] = row{logOffsets: known}
 		}
 	}
-	for _, a := range taken {
-		resp.ThrottleMillis = max(resp.ThrottleMillis, a.resp.ThrottleMillis)
-		for it, p := range a.partitions {
-			rows[it] = row{p, rows[it].ends}
+	for _, res := range taken {
+		resp.ThrottleMillis = max(resp.ThrottleMillis, res.resp.ThrottleMillis)
+		for it, p := range res.partitions {
+			rows[it] = row{p, rows[it].logOffsets}
 		}
 	}
 	for _, t := range f.req.Topics {
@@ -39,7 +39,7 @@ func (f *fetch) answer() Answer {
 			it := item{topic: t.Topic, topicID: t.TopicID, partition: t.Partitions[i].Partition}
 			if r, ok := rows[it]; ok {
 				out.Partitions = append(out.Partitions, r.partition(it.partition, f.req.IsolationLevel == 1))
-				delete(rows, it) // named twice, it is answered once
+				delete(rows, it) // a partition that is listed twice appears once
 			}
 		}
 		if len(out.Partitions) > 0 {
@@ -48,49 +48,50 @@ func (f *fetch) answer() Answer {
 	}
 	chunks, size := kafkaproto.EncodeFetch(f.req.Version, f.r.Header.CorrelationID, &resp)
 	return Answer{Chunks: chunks, Size: size, Release: func() {
-		for _, a := range taken {
-			a.frame.release()
+		for _, res := range taken {
+			res.frame.release()
 		}
 	}}
 }
 
-// takeAnswers takes those that fit into the client's limit, and one with records in any case: each leader may have sent a first batch above its
-// share. The others stay for the next Fetch, and their leaders come first then.
-func (f *fetch) takeAnswers() (taken []*fetched) {
+// takeResponses consumes the leaders' responses that fit into the client's size limit, always including one with
+// records. They may not all fit, because each leader may return a first batch that exceeds its share. The others are
+// kept for the next Fetch, in which their leaders come first.
+func (f *fetch) takeResponses() (taken []*fetched) {
 	bytes := 0
-	for _, s := range slices.SortedFunc(maps.Values(f.c.sources), func(a, b *source) int {
-		return cmp.Or(cmp.Compare(b.passed, a.passed), cmp.Compare(a.node, b.node))
+	for _, s := range slices.SortedFunc(maps.Values(f.c.sources), func(res, b *source) int {
+		return cmp.Or(cmp.Compare(b.skipped, res.skipped), cmp.Compare(res.node, b.node))
 	}) {
-		a := s.question.answer.Load()
-		if a == nil {
+		res := s.upstream.result.Load()
+		if res == nil {
 			continue
 		}
-		if s.noteEnds(a); bytes > 0 && a.bytes > 0 && bytes+a.bytes > f.maxBytes {
-			s.passed++
+		if s.recordOffsets(res); bytes > 0 && res.bytes > 0 && bytes+res.bytes > f.maxBytes {
+			s.skipped++
 			continue
 		}
-		bytes += a.bytes
-		taken, s.question, s.passed = append(taken, a), nil, 0
+		bytes += res.bytes
+		taken, s.upstream, s.skipped = append(taken, res), nil, 0
 	}
 	return taken
 }
 
-// partition leaves out what names a node.
+// partition converts the row for the client's response, omitting the fields that name a real broker.
 func (r row) partition(number int32, readCommitted bool) kafkaproto.FetchResponsePartition {
 	out := kafkaproto.NewFetchResponsePartition()
 	out.Partition = number
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = kafkaproto.Offset(r.highWatermark), kafkaproto.Offset(r.lastStable), kafkaproto.Offset(r.logStart)
-	p := r.told.FetchResponseTopicPartition
+	p := r.data.FetchResponseTopicPartition
 	if p == nil && readCommitted || p != nil && p.AbortedTransactions != nil {
 		out.AbortedTransactions = []kafkaproto.AbortedTransaction{}
 	}
 	if p == nil {
 		return out
 	}
-	out.ErrorCode, out.RecordBytes, out.Records = p.ErrorCode, p.RecordBatches, r.told.apart
+	out.ErrorCode, out.RecordBytes, out.Records = p.ErrorCode, p.RecordBatches, r.data.detached
 	out.DivergingEpoch = kafkaproto.EpochEndOffset{Epoch: kafkaproto.LeaderEpoch(p.DivergingEpoch.Epoch), EndOffset: kafkaproto.Offset(p.DivergingEpoch.EndOffset)}
-	for _, a := range p.AbortedTransactions {
-		out.AbortedTransactions = append(out.AbortedTransactions, kafkaproto.AbortedTransaction{ProducerID: kafkaproto.ProducerID(a.ProducerID), FirstOffset: kafkaproto.Offset(a.FirstOffset)})
+	for _, res := range p.AbortedTransactions {
+		out.AbortedTransactions = append(out.AbortedTransactions, kafkaproto.AbortedTransaction{ProducerID: kafkaproto.ProducerID(res.ProducerID), FirstOffset: kafkaproto.Offset(res.FirstOffset)})
 	}
 	return out
 }

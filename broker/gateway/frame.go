@@ -17,16 +17,17 @@ import (
 )
 
 const (
-	// pipedBytes is the length from which bytes are worth a pipe.
-	pipedBytes = 64 << 10
-	// apartBytes is the length from which the records of a partition are kept apart from the rest of a long answer.
-	apartBytes = 4 << 10
+	// minPipedBytes is the smallest size for which a pipe is worthwhile.
+	minPipedBytes = 64 << 10
+	// minDetachedBytes is the smallest size at which a partition's records are read separately from the rest of a large
+	// response.
+	minDetachedBytes = 4 << 10
 )
 
-// frame is a node's answer as it was read.
+// frame is the raw response of a node.
 type frame struct {
-	bytes []byte
-	apart map[int][]env.Span // records that bytes lacks, by the partition's place in the answer
+	bytes    []byte
+	detached map[int][]env.Span // records left out of bytes, by the partition's index in the response
 
 	o        *Options
 	pooled   [][]byte
@@ -34,7 +35,7 @@ type frame struct {
 	released sync.Once
 }
 
-// release gives back what the frame has of the pool and of the kernel. Only answers to Fetch have any. nil is allowed.
+// release returns the frame's pooled buffers and closes its pipes. Only Fetch responses have any. f may be nil.
 func (f *frame) release() {
 	if f == nil {
 		return
@@ -54,11 +55,11 @@ func (f *frame) borrow(n int) []byte {
 	return f.pooled[len(f.pooled)-1]
 }
 
-// frameReader reads the answers of a link.
+// frameReader reads the responses on a link.
 type frameReader struct {
 	o      *Options
 	in     *bufio.Reader
-	socket syscall.RawConn // nil if records can't go through pipes
+	socket syscall.RawConn // nil if records cannot be spliced through pipes
 }
 
 func newFrameReader(o *Options, nc net.Conn) *frameReader {
@@ -69,22 +70,22 @@ func newFrameReader(o *Options, nc net.Conn) *frameReader {
 	return r
 }
 
-// read reads a frame of size bytes that has an answer of the kind and the version of resp.
+// read reads a frame of size bytes that holds a response of the same kind and version as resp.
 func (r *frameReader) read(size int, resp kmsg.Response) (f *frame, err error) {
 	f = &frame{o: r.o}
 	switch {
 	case kmsg.Key(resp.Key()) != kmsg.Fetch:
 		f.bytes = make([]byte, size)
 		_, err = io.ReadFull(r.in, f.bytes)
-	case size < pipedBytes:
+	case size < minPipedBytes:
 		f.bytes = f.borrow(size)
 		_, err = io.ReadFull(r.in, f.bytes)
 	default:
-		f.apart = map[int][]env.Span{}
-		f.bytes, err = kafkaproto.FetchApart{Version: resp.GetVersion(), Least: apartBytes, Take: func(nth, n int) (err error) {
-			f.apart[nth], err = r.records(f, n)
+		f.detached = map[int][]env.Span{}
+		f.bytes, err = kafkaproto.FetchApart{Version: resp.GetVersion(), Least: minDetachedBytes, Take: func(nth, n int) (err error) {
+			f.detached[nth], err = r.records(f, n)
 			return err
-		}}.Read(f.borrow(pipedBytes)[:0], r.in, size)
+		}}.Read(f.borrow(minPipedBytes)[:0], r.in, size)
 	}
 	if err != nil {
 		f.release()
@@ -93,12 +94,12 @@ func (r *frameReader) read(size int, resp kmsg.Response) (f *frame, err error) {
 	return f, nil
 }
 
-// records reads n bytes: into pipes as far as these are to be had and worth it, else into memory.
+// records reads n bytes of records: into pipes where these are available and worthwhile, and otherwise into memory.
 func (r *frameReader) records(f *frame, n int) (spans []env.Span, err error) {
 	for n > 0 && err == nil {
 		var next env.Span
 		switch ahead := r.in.Buffered(); {
-		case r.socket == nil || n-ahead < pipedBytes:
+		case r.socket == nil || n-ahead < minPipedBytes:
 			next, err = r.toMemory(f, n)
 		case ahead > 0:
 			next, err = r.toMemory(f, ahead)

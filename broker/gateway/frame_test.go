@@ -13,13 +13,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// countingPool gives Options whose buffers are counted.
+// countingPool returns Options that count the outstanding buffers.
 func countingPool(out *int) *Options {
 	return &Options{SendsPipes: true, GetBuffer: func(n int) []byte { *out++; return make([]byte, n) }, PutBuffer: func([]byte) { *out-- }}
 }
 
-// answerWith is a frame whose partitions have so many bytes of records.
-func answerWith(lengths ...int) (*kmsg.FetchResponse, []byte) {
+// responseWith returns a response and its frame, with the given number of record bytes in each partition.
+func responseWith(lengths ...int) (*kmsg.FetchResponse, []byte) {
 	resp := &kmsg.FetchResponse{Version: 12, Topics: make([]kmsg.FetchResponseTopic, 1)}
 	for i, n := range lengths {
 		p := kmsg.NewFetchResponseTopicPartition()
@@ -30,7 +30,7 @@ func answerWith(lengths ...int) (*kmsg.FetchResponse, []byte) {
 	return resp, resp.AppendTo(kafkaproto.AppendResponseHeader(nil, resp.Key(), resp.Version, 1))
 }
 
-// leaderSending returns a socket from which these bytes come, and then its end.
+// leaderSending returns a socket that delivers these bytes and then closes.
 func leaderSending(t *testing.T, stream []byte) net.Conn {
 	here, there, err := env.SocketPair()
 	if err != nil {
@@ -44,8 +44,8 @@ func leaderSending(t *testing.T, stream []byte) net.Conn {
 	return here
 }
 
-func TestAnAnswerThatEndsEarlyKeepsNothing(t *testing.T) {
-	resp, stream := answerWith(100, 300_000, 5000, 3<<20)
+func TestTruncatedResponseReleasesItsBuffers(t *testing.T) {
+	resp, stream := responseWith(100, 300_000, 5000, 3<<20)
 	for cut := 1; cut < len(stream); cut += 1 + cut/3 {
 		buffers := 0
 		_, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream[:cut])).read(len(stream), resp)
@@ -58,9 +58,9 @@ func TestAnAnswerThatEndsEarlyKeepsNothing(t *testing.T) {
 func TestRecordsGoThroughMemoryWhenPipesRunOut(t *testing.T) {
 	lengths := make([]int, 100)
 	for i := range lengths {
-		lengths[i] = 2 * pipedBytes
+		lengths[i] = 2 * minPipedBytes
 	}
-	resp, stream := answerWith(lengths...)
+	resp, stream := responseWith(lengths...)
 	buffers := 0
 	f, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream)).read(len(stream), resp)
 	if err != nil {
@@ -69,7 +69,7 @@ func TestRecordsGoThroughMemoryWhenPipesRunOut(t *testing.T) {
 	if runtime.GOOS == "linux" && len(f.pipes) == 0 {
 		t.Error("no pipe was used")
 	}
-	last := f.apart[99][len(f.apart[99])-1]
+	last := f.detached[99][len(f.detached[99])-1]
 	if m, ok := last.File.(*env.Memory); !ok || !bytes.HasSuffix(resp.Topics[0].Partitions[99].RecordBatches, m.Bytes(last.Pos, last.Len)) {
 		t.Errorf("the last records are in %s, or differ", last.File.Name())
 	}

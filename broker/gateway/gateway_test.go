@@ -18,8 +18,8 @@ import (
 
 // Whole gateways are tested on three nodes, in package node.
 
-func TestJoinedAnswersAreThoseOfOneBroker(t *testing.T) {
-	answer := func(req kmsg.Request) kmsg.Response {
+func TestMergedResponseEqualsThatOfOneBroker(t *testing.T) {
+	response := func(req kmsg.Request) kmsg.Response {
 		resp := &kmsg.DeleteRecordsResponse{}
 		for _, topic := range req.(*kmsg.DeleteRecordsRequest).Topics {
 			out := kmsg.DeleteRecordsResponseTopic{Topic: topic.Topic}
@@ -40,11 +40,11 @@ func TestJoinedAnswersAreThoseOfOneBroker(t *testing.T) {
 			}
 			req.Topics = append(req.Topics, topic)
 		}
-		d := divide(req, partitionLists, 0, func(item) int32 { return r.Int32N(4) })
+		d := split(req, partitionLists, 0, func(item) int32 { return r.Int32N(4) })
 		for _, p := range d.parts {
-			p.resp = answer(p.req)
+			p.resp = response(p.req)
 		}
-		if got, want := d.join(partitionLists), answer(req); !reflect.DeepEqual(got, want) {
+		if got, want := d.merge(partitionLists), response(req); !reflect.DeepEqual(got, want) {
 			t.Fatalf("seed %d:\n%+v\nwant\n%+v", seed, got, want)
 		}
 	}
@@ -69,30 +69,30 @@ func TestNoBatchOvertakesAProducersFirst(t *testing.T) {
 	want(0, old, true)
 	want(1, old, true)
 	want(2, next, false)
-	f.answered(it, batch(0), kafkaproto.ErrRequestTimedOut.Num, now)
+	f.recordResult(it, batch(0), kafkaproto.ErrRequestTimedOut.Num, now)
 	want(3, next, false)
 	now = now.Add(2 * retryTime)
 	want(3, next, true)
 	want(0, next, true)
-	f.answered(it, batch(0), 0, now)
+	f.recordResult(it, batch(0), 0, now)
 	want(1, old, true)
 }
 
-func TestCallsEndWhateverANodeDoes(t *testing.T) {
+func TestCallsCompleteOnAnyNodeFailure(t *testing.T) {
 	for name, test := range map[string]struct {
-		node   int32 // 1 is this one, and no other is registered
-		answer []byte
-		want   error // nil: any
+		node     int32 // 1 is the local node, and no other is registered
+		response []byte
+		want     error // nil accepts any error
 	}{
 		"silent and fenced": {2, nil, errFenced},
-		"another answer":    {1, []byte{0, 0, 0, 4, 9, 9, 9, 9}, errUnasked},
+		"another answer":    {1, []byte{0, 0, 0, 4, 9, 9, 9, 9}, errUnexpectedResponse},
 		"cut short":         {1, []byte{0, 0, 0, 4, 0, 0, 0, 1}, nil},
 		"too large":         {1, []byte{0x7f, 0, 0, 0}, nil},
 	} {
 		here, there := net.Pipe()
 		go func() {
 			_, _ = there.Read(make([]byte, 100))
-			_, _ = there.Write(test.answer)
+			_, _ = there.Write(test.response)
 			_, _ = io.Copy(io.Discard, there)
 		}()
 		c := NewClient(Options{

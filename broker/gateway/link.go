@@ -14,64 +14,68 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// linkKey says what a link is for. Fetches have links of their own, because a node answers in order and they wait. On such a link the node
-// ends the wait of a fetch when the next request comes.
+// linkKey identifies a link by node and purpose. Fetches have their own links, because they wait and a node responds in
+// order. On such a link, the node completes a waiting fetch when the next request arrives.
 type linkKey struct {
 	node    int32
 	fetches bool
-	member  member // of a share session, which the node ends with the connection
+	member  member // set for a share session, which the node closes with the connection
 }
 
 const (
-	// maxCalls limits the calls of a link. It is above the requests that one connection of a client can have.
+	// maxCalls limits the pending calls on a link. It exceeds the number of requests that one client connection can
+	// have in flight.
 	maxCalls = 1024
-	// maxResponseBytes limits the frame of an answer.
+	// maxResponseBytes limits the size of a response frame.
 	maxResponseBytes = 1 << 30
-	// watchInterval is how often a link with calls looks whether its node was fenced: the connection to a silent node does not break.
+	// watchInterval is how often a link with pending calls checks whether its node has been fenced. The connection to
+	// an unresponsive node does not break by itself.
 	watchInterval = 200 * time.Millisecond
-	// writeTime is how long a link goes on writing after the client has left. For as long, its failure counts as that of a request with acks=0.
-	writeTime = 10 * time.Second
+	// lingerTime is how long a link continues writing after the client has disconnected. A link that fails within this
+	// time of an acks=0 request is also assumed to have lost that request.
+	lingerTime = 10 * time.Second
 )
 
 var (
-	errFenced  = errors.New("the node is fenced")
-	errTooMany = errors.New("too many requests are queued for the node")
-	errUnasked = errors.New("unexpected response from the node")
+	errFenced             = errors.New("the node is fenced")
+	errQueueFull          = errors.New("too many requests are queued for the node")
+	errUnexpectedResponse = errors.New("unexpected response from the node")
 )
 
-// link is a connection to one node in the name of one client. One goroutine dials and writes, another one reads.
+// link is an upstream connection to one node on behalf of one client. One goroutine dials and writes, and another
+// reads.
 type link struct {
 	c   *Client
 	key linkKey
 
-	mu          sync.Mutex
-	changed     sync.Cond // on mu: for the writer
-	nc          net.Conn  // nil while it is dialled
-	unsent      []*call
-	unanswered  []*call
-	writing     bool
-	lastOneWay  time.Time // when a request with acks=0 came last
-	watch       env.Timer // nil while nothing is watched
-	seenFenced  bool
-	closing     bool
-	err         error
-	correlation int32 // belongs to the caller of send
+	mu           sync.Mutex
+	changed      sync.Cond // on mu; wakes the writer
+	nc           net.Conn  // nil while dialing
+	unsent       []*call
+	inFlight     []*call
+	writing      bool
+	lastAcksZero time.Time // when the last request with acks=0 was queued
+	watch        env.Timer // the timer for watchNode; nil while it is not running
+	seenFenced   bool
+	closing      bool
+	err          error
+	correlation  int32 // owned by the caller of send
 }
 
 // call is one request on a link.
 type call struct {
 	frame       []byte
 	correlation int32
-	resp        kmsg.Response // nil: it gets no answer
+	resp        kmsg.Response // nil if no response is expected
 	done        func(outcome)
 }
 
-// outcome is what became of a call.
+// outcome is the result of a call.
 type outcome struct {
-	resp    kmsg.Response
-	frame   *frame // resp points into it. That of a Fetch must be released
-	err     error
-	arrived bool // with err: the node may have got the request
+	resp      kmsg.Response
+	frame     *frame // resp points into it; must be released after a Fetch
+	err       error
+	maybeSent bool // with err: the node may have received the request
 }
 
 func newLink(c *Client, key linkKey) *link {
@@ -80,8 +84,8 @@ func newLink(c *Client, key linkKey) *link {
 	return l
 }
 
-// send encodes a request and queues it. done is called once, perhaps before send returns, and must not block. For a request without an answer
-// it is called when that was written. One goroutine at a time may send.
+// send encodes a request and queues it. done is called once, possibly before send returns, and must not block. For a
+// request without a response, it is called once the request is written. Only one goroutine at a time may call send.
 func (l *link) send(clientID *string, req kmsg.Request, done func(outcome)) {
 	l.correlation++
 	next := &call{correlation: l.correlation, resp: req.ResponseKind(), done: done}
@@ -107,12 +111,12 @@ func (l *link) enqueue(next *call) error {
 	switch {
 	case l.err != nil:
 		return l.err
-	case len(l.unsent)+len(l.unanswered) >= maxCalls:
-		return errTooMany
+	case len(l.unsent)+len(l.inFlight) >= maxCalls:
+		return errQueueFull
 	}
 	l.unsent = append(l.unsent, next)
 	if next.resp == nil {
-		l.lastOneWay = l.c.o.Clock.Now()
+		l.lastAcksZero = l.c.o.Clock.Now()
 	}
 	if l.watch == nil && l.key.node != l.c.o.NodeID {
 		l.watch = l.c.o.Clock.AfterFunc(watchInterval, l.watchNode)
@@ -121,13 +125,14 @@ func (l *link) enqueue(next *call) error {
 	return nil
 }
 
-// watchNode fails a link whose node was fenced at two looks in a row. A node that stops is fenced, too, and answers in between.
+// watchNode fails the link if its node is fenced at two consecutive checks. One check is not enough, because a node
+// that shuts down cleanly is fenced too, and still responds in between.
 func (l *link) watchNode() {
 	b, ok := l.c.o.Image().Broker(l.key.node)
 	fenced := !ok || b.Fenced
 	l.mu.Lock()
 	gone := fenced && l.seenFenced
-	if l.seenFenced = fenced; l.err == nil && (fenced || l.writing || len(l.unsent)+len(l.unanswered) > 0) {
+	if l.seenFenced = fenced; l.err == nil && (fenced || l.writing || len(l.unsent)+len(l.inFlight) > 0) {
 		l.watch.Reset(watchInterval)
 	} else {
 		l.watch = nil
@@ -138,7 +143,7 @@ func (l *link) watchNode() {
 	}
 }
 
-// write is the goroutine that dials, and then writes what is queued.
+// write is the goroutine that dials and then writes the queued requests.
 func (l *link) write() {
 	defer l.fail(errClosed)
 	nc, err := l.c.o.Dial(l.key.node, l.key == linkKey{node: l.key.node, fetches: true})
@@ -162,13 +167,13 @@ func (l *link) write() {
 		for _, next := range calls {
 			l.c.o.PutBuffer(next.frame)
 			if next.frame = nil; next.resp == nil {
-				next.done(outcome{err: err, arrived: true})
+				next.done(outcome{err: err, maybeSent: true})
 			}
 		}
 	}
 }
 
-// takeUnsent waits for calls to write. It returns none when the link ends.
+// takeUnsent waits for calls to write. It returns none when the link is closing or has failed.
 func (l *link) takeUnsent() (calls []*call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,55 +183,55 @@ func (l *link) takeUnsent() (calls []*call) {
 	calls, l.unsent, l.writing = l.unsent, nil, true
 	for _, next := range calls {
 		if next.resp != nil {
-			l.unanswered = append(l.unanswered, next)
+			l.inFlight = append(l.inFlight, next)
 		}
 	}
 	return calls
 }
 
-// read gives answers to their calls until the connection fails.
+// read delivers responses to their calls until the connection fails.
 func (l *link) read(nc net.Conn) error {
 	for r := newFrameReader(&l.c.o, nc); ; {
 		size, err := kafkaproto.ReadFrameSize(r.in, maxResponseBytes)
 		if err != nil {
 			return err
 		}
-		first := l.firstUnanswered()
+		first := l.firstInFlight()
 		if first == nil {
-			return errUnasked
+			return errUnexpectedResponse
 		}
 		f, err := r.read(size, first.resp)
 		if err != nil {
 			return err
 		}
-		if l.takeAnswered() == nil { // the link has failed meanwhile
+		if l.popInFlight() == nil { // the link has failed in the meantime
 			f.release()
 			return errClosed
 		}
 		if err := first.decode(f.bytes); err != nil {
 			f.release()
-			first.done(outcome{err: err, arrived: true})
+			first.done(outcome{err: err, maybeSent: true})
 			return err
 		}
 		first.done(outcome{resp: first.resp, frame: f})
 	}
 }
 
-func (l *link) firstUnanswered() *call {
+func (l *link) firstInFlight() *call {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.unanswered) == 0 {
+	if len(l.inFlight) == 0 {
 		return nil
 	}
-	return l.unanswered[0]
+	return l.inFlight[0]
 }
 
-func (l *link) takeAnswered() (first *call) {
+func (l *link) popInFlight() (first *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.unanswered) > 0 {
-		first, l.unanswered[0] = l.unanswered[0], nil
-		l.unanswered = l.unanswered[1:]
+	if len(l.inFlight) > 0 {
+		first, l.inFlight[0] = l.inFlight[0], nil
+		l.inFlight = l.inFlight[1:]
 	}
 	return first
 }
@@ -234,46 +239,47 @@ func (l *link) takeAnswered() (first *call) {
 func (c *call) decode(frame []byte) error {
 	body, ok := bytes.CutPrefix(frame, kafkaproto.AppendResponseHeader(nil, c.resp.Key(), c.resp.GetVersion(), c.correlation))
 	if !ok {
-		return errUnasked
+		return errUnexpectedResponse
 	}
 	return c.resp.ReadFrom(body)
 }
 
-// closeWhenWritten ends the link when all that is queued was written, after writeTime at the latest.
+// closeWhenWritten closes the link once all queued requests are written, or after lingerTime at the latest.
 func (l *link) closeWhenWritten() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closing = true
 	l.changed.Signal()
 	if l.writing || len(l.unsent) > 0 {
-		l.c.o.Clock.AfterFunc(writeTime, func() { l.fail(errClosed) })
+		l.c.o.Clock.AfterFunc(lingerTime, func() { l.fail(errClosed) })
 	}
 }
 
-// fail ends the link. Its calls are told when a dead node has been replaced as a leader, so that a client's next try can succeed.
+// fail closes the link and fails its calls. It first waits until a dead node has been replaced as leader
+// (Options.AwaitFencing), so that the client's retry can succeed.
 func (l *link) fail(err error) {
 	l.mu.Lock()
 	if l.err != nil {
 		l.mu.Unlock()
 		return
 	}
-	nc, unsent, unanswered := l.nc, l.unsent, l.unanswered
-	l.err, l.unsent, l.unanswered = err, nil, nil
-	oneWay := l.c.o.Clock.Now().Sub(l.lastOneWay) < writeTime
+	nc, unsent, inFlight := l.nc, l.unsent, l.inFlight
+	l.err, l.unsent, l.inFlight = err, nil, nil
+	recentAcksZero := l.c.o.Clock.Now().Sub(l.lastAcksZero) < lingerTime
 	l.changed.Signal()
 	l.mu.Unlock()
-	l.c.forget(l)
+	l.c.removeLink(l)
 	if nc != nil {
-		l.c.o.Go(func() { _ = nc.Close() }) // TLS may wait for a silent node here
+		l.c.o.Go(func() { _ = nc.Close() }) // closing a TLS connection may block on an unresponsive node
 	}
 	l.c.o.Go(func() {
-		if serving := l.c.draining.Err() == nil; serving && oneWay { // as in Kafka: the client can't be told in another way
+		if serving := l.c.draining.Err() == nil; serving && recentAcksZero { // as in Kafka, a disconnect is the only way to report it
 			l.c.o.HangUp(fmt.Errorf("a produce request with acks=0 may have failed at node %d: %w", l.key.node, err))
-		} else if serving && len(unsent)+len(unanswered) > 0 {
+		} else if serving && len(unsent)+len(inFlight) > 0 {
 			l.c.o.AwaitFencing()
 		}
-		for _, lost := range unanswered {
-			lost.done(outcome{err: err, arrived: true})
+		for _, lost := range inFlight {
+			lost.done(outcome{err: err, maybeSent: true})
 		}
 		for _, lost := range unsent {
 			lost.done(outcome{err: err})

@@ -11,30 +11,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// nowhere is the node of batches that are not sent.
-const nowhere int32 = -1
+// noNode is the destination of batches that must not be sent.
+const noNode int32 = -1
 
-var errOvertakes = errors.New("the producer's first batch has not arrived")
+var errFirstBatchPending = errors.New("the producer's first batch has not arrived")
 
-// produce sends each batch to its leader. Requests to one node keep their order, as they share a link.
+// produce sends each batch to its leader. Requests to one node keep their order, because they share a link.
 func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
-	find, batches, links := c.finder(byPartition), numberedBatches(req), map[int32]*link{}
+	find, batches, links := c.finder(byPartition), idempotentBatches(req), map[int32]*link{}
 	linkTo := func(node int32) *link {
 		if links[node] == nil {
 			links[node] = c.link(linkKey{node: node})
 		}
 		return links[node]
 	}
-	d := divide(req, partitionLists, c.o.NodeID, func(it item) int32 {
+	d := split(req, partitionLists, c.o.NodeID, func(it item) int32 {
 		node := find(it)
-		if b := batches[it]; b != nil && !c.firsts.admit(it, b, linkTo(node), c.o.Clock.Now()) {
-			return nowhere
+		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now()) {
+			return noNode
 		}
 		return node
 	})
 	for _, p := range d.parts {
-		if p.node == nowhere {
-			p.err = errOvertakes
+		if p.node == noNode {
+			p.err = errFirstBatchPending
 		} else {
 			p.link = linkTo(p.node)
 		}
@@ -47,17 +47,18 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 		for _, p := range d.parts {
 			c.finishProduce(p, batches)
 		}
-		r.Done(Answer{Body: d.join(partitionLists)})
+		r.Done(Answer{Body: d.merge(partitionLists)})
 	})
 }
 
-// finishProduce gives a part the answer that the client gets: one that names no node.
+// finishProduce prepares a part's response for the client. It turns a link failure into an error code, removes
+// references to real brokers, and records the outcome of first batches.
 func (c *Client) finishProduce(p *part, batches map[item]kafkaproto.Batch) {
 	switch {
-	case p.err != nil && p.arrived: // clients know that the records may be there after this error
-		p.resp = c.refuse(p.req, kafkaproto.ErrRequestTimedOut)
+	case p.err != nil && p.maybeSent: // this error indicates that the records may have been written
+		p.resp = c.errorResponse(p.req, kafkaproto.ErrRequestTimedOut)
 	case p.err != nil:
-		p.resp = c.refuse(p.req, kafkaproto.ErrNotLeaderOrFollower)
+		p.resp = c.errorResponse(p.req, kafkaproto.ErrNotLeaderOrFollower)
 	}
 	resp := p.resp.(*kmsg.ProduceResponse)
 	resp.Brokers = nil
@@ -69,13 +70,13 @@ func (c *Client) finishProduce(p *part, batches map[item]kafkaproto.Batch) {
 			}
 			it := item{topic: t.Topic, topicID: t.TopicID, partition: out.Partition}
 			if b := batches[it]; b != nil && b.BaseSequence() == 0 {
-				c.firsts.answered(it, b, out.ErrorCode, c.o.Clock.Now())
+				c.firstBatches.recordResult(it, b, out.ErrorCode, c.o.Clock.Now())
 			}
 		}
 	}
 }
 
-// produceSize is about the size of a request's frame, rather more.
+// produceSize returns a generous estimate of the request's encoded size.
 func produceSize(req *kmsg.ProduceRequest) int {
 	size := 512
 	for _, t := range req.Topics {
@@ -87,8 +88,8 @@ func produceSize(req *kmsg.ProduceRequest) int {
 	return size
 }
 
-// numberedBatches returns the batches of idempotent producers.
-func numberedBatches(req *kmsg.ProduceRequest) map[item]kafkaproto.Batch {
+// idempotentBatches returns the batches of idempotent producers, by partition.
+func idempotentBatches(req *kmsg.ProduceRequest) map[item]kafkaproto.Batch {
 	if req.Version < 3 || req.Acks == 0 {
 		return nil
 	}
@@ -105,8 +106,9 @@ func numberedBatches(req *kmsg.ProduceRequest) map[item]kafkaproto.Batch {
 
 // firstBatches keeps the later batches of an idempotent producer from overtaking its first one in a partition.
 //
-// When a leader goes, all batches that a client has sent to it fail. Behind a gateway the first may fail while the second reaches the new
-// leader. A leader refuses such a gap, but not if it has never seen the producer: then it takes any sequence number.
+// On a direct connection, all batches in flight fail together when a leader dies. Behind a gateway, the batch with
+// sequence 0 may fail while the next one reaches the new leader. A leader normally rejects such a gap, but it accepts
+// any sequence number from a producer that it has never seen. The first batch could then never be written in order.
 type firstBatches struct {
 	mu   sync.Mutex
 	open map[firstKey]firstBatch
@@ -117,16 +119,17 @@ type firstKey struct {
 	epoch int16
 }
 
-// firstBatch is on its way by a link, or has failed and is expected again until a time.
+// firstBatch is either in flight on link, or has failed (link is nil) and is expected to be retried before until.
 type firstBatch struct {
 	link  *link
 	until time.Time
 }
 
 const (
-	// retryTime is how long a first batch is expected again. The client may have sent it by another connection.
+	// retryTime is how long the retry of a failed first batch is awaited. The wait is limited, because the client may
+	// retry on another connection.
 	retryTime = 5 * time.Second
-	// maxFirstBatches limits the failed ones that a connection remembers.
+	// maxFirstBatches limits the failed first batches that a connection tracks.
 	maxFirstBatches = 10_000
 )
 
@@ -135,32 +138,34 @@ func firstKeyOf(it item, b kafkaproto.Batch) firstKey {
 	return firstKey{it, int16(b.ProducerEpoch())}
 }
 
-// admit says whether a batch may be sent by a link.
+// admit reports whether a batch may be sent on a link. A first batch always may, and is tracked from then on. A later
+// batch may if it follows the first one on the same link, or if no first batch is in flight or awaited.
 func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	key := firstKeyOf(it, b)
 	if b.BaseSequence() != 0 {
 		first := f.open[key]
-		return first.link == by || first.over(now)
+		return first.link == by || first.expired(now)
 	}
 	if f.open == nil {
 		f.open = map[firstKey]firstBatch{}
 	}
 	if len(f.open) == maxFirstBatches-1 {
-		maps.DeleteFunc(f.open, func(_ firstKey, first firstBatch) bool { return first.over(now) })
+		maps.DeleteFunc(f.open, func(_ firstKey, first firstBatch) bool { return first.expired(now) })
 	}
 	f.open[key] = firstBatch{link: by}
 	return true
 }
 
-func (b firstBatch) over(now time.Time) bool { return b.link == nil && now.After(b.until) }
+func (b firstBatch) expired(now time.Time) bool { return b.link == nil && now.After(b.until) }
 
-// answered notes the error code of a first batch.
-func (f *firstBatches) answered(it item, b kafkaproto.Batch, code int16, now time.Time) {
+// recordResult records the error code of a first batch. After a retriable routing error or a timeout, later batches are
+// rejected until the retry arrives.
+func (f *firstBatches) recordResult(it item, b kafkaproto.Batch, code int16, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num || unknown(code)
+	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num || isUnknownPartition(code)
 	if key := firstKeyOf(it, b); missed && len(f.open) < maxFirstBatches {
 		f.open[key] = firstBatch{until: now.Add(retryTime)}
 	} else {
@@ -168,7 +173,7 @@ func (f *firstBatches) answered(it item, b kafkaproto.Batch, code int16, now tim
 	}
 }
 
-// unknown says whether an error code means that a partition is not in the metadata.
-func unknown(code int16) bool {
+// isUnknownPartition reports whether an error code means that a partition is not in the metadata.
+func isUnknownPartition(code int16) bool {
 	return code == kafkaproto.ErrUnknownTopicOrPartition.Num || code == kafkaproto.ErrUnknownTopicID.Num
 }

@@ -12,14 +12,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// route says which nodes answer a kind of request.
+// route describes which nodes serve a kind of request.
 type route struct {
-	// owner finds the partition whose leader answers for an item; nil if the metadata has none. Without an owner all nodes get the request.
+	// owner returns the partition whose leader serves an item, or nil if the metadata has none. If owner itself is nil,
+	// the request goes to all nodes.
 	owner func(*controller.Image, item) *controller.Partition
-	// asked and answered are the nested lists that hold the items, in the request and in the answer. Without lists the request is one item.
-	asked, answered []string
-	// lost is the error of items whose node does not answer.
-	lost error
+	// requestLists and responseLists name the nested list fields that hold the items. A request without lists is a
+	// single item.
+	requestLists, responseLists []string
+	// lostErr is the error for the items whose node does not respond.
+	lostErr error
 }
 
 var partitionLists = []string{"Topics", "Partitions"}
@@ -28,24 +30,24 @@ func toLeaders(lists ...string) *route {
 	return &route{partitionOf, lists, lists, kafkaproto.ErrNotLeaderOrFollower}
 }
 
-func toGroups(asked, answered string) *route {
-	return &route{ofGroup, []string{asked}, []string{answered}, kafkaproto.ErrNotCoordinator}
+func toGroups(requestList, responseList string) *route {
+	return &route{ofGroup, []string{requestList}, []string{responseList}, kafkaproto.ErrNotCoordinator}
 }
 
-func toTransactions(asked, answered string) *route {
-	return &route{ofTransaction, []string{asked}, []string{answered}, kafkaproto.ErrNotCoordinator}
+func toTransactions(requestList, responseList string) *route {
+	return &route{ofTransaction, []string{requestList}, []string{responseList}, kafkaproto.ErrNotCoordinator}
 }
 
 var (
 	byPartition    = toLeaders(partitionLists...)
-	byGroup        = &route{owner: ofGroup, lost: kafkaproto.ErrNotCoordinator}
+	byGroup        = &route{owner: ofGroup, lostErr: kafkaproto.ErrNotCoordinator}
 	byGroups       = toGroups("Groups", "Groups")
-	byTransaction  = &route{owner: ofTransaction, lost: kafkaproto.ErrNotCoordinator}
+	byTransaction  = &route{owner: ofTransaction, lostErr: kafkaproto.ErrNotCoordinator}
 	byTransactions = toTransactions("Transactions", "Transactions")
 	byShareState   = &route{ofShareState, partitionLists, partitionLists, kafkaproto.ErrNotCoordinator}
 )
 
-// routes has all requests that not every node can answer, but for the Serial ones.
+// routes lists the requests that only particular nodes can serve, except for the Serial ones.
 var routes = map[kmsg.Key]*route{
 	kmsg.Produce:              byPartition,
 	kmsg.ListOffsets:          byPartition,
@@ -89,9 +91,9 @@ var routes = map[kmsg.Key]*route{
 	kmsg.DeleteShareGroupState:      byShareState,
 	kmsg.ReadShareGroupStateSummary: byShareState,
 
-	kmsg.ListGroups:       {answered: []string{"Groups"}, lost: kafkaproto.ErrCoordinatorLoadInProgress},
-	kmsg.ListTransactions: {answered: []string{"TransactionStates"}, lost: kafkaproto.ErrCoordinatorLoadInProgress},
-	kmsg.DescribeLogDirs:  {answered: []string{"Dirs"}, lost: kafkaproto.ErrRequestTimedOut},
+	kmsg.ListGroups:       {responseLists: []string{"Groups"}, lostErr: kafkaproto.ErrCoordinatorLoadInProgress},
+	kmsg.ListTransactions: {responseLists: []string{"TransactionStates"}, lostErr: kafkaproto.ErrCoordinatorLoadInProgress},
+	kmsg.DescribeLogDirs:  {responseLists: []string{"Dirs"}, lostErr: kafkaproto.ErrRequestTimedOut},
 }
 
 // routeOf returns nil for a request that has no route.
@@ -144,7 +146,8 @@ func ofCoordinator(image *controller.Image, topic, key string) *controller.Parti
 	return t.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(t.Partitions)))]
 }
 
-// leaderOf returns the node to ask for a partition. Where there is no partition or no leader, this node's broker knows the error.
+// leaderOf returns the node that serves a partition. If the partition does not exist or has no leader, it returns the
+// local node, whose broker produces the right error.
 func (c *Client) leaderOf(p *controller.Partition) int32 {
 	if p == nil || p.Leader == controller.NoLeader {
 		return c.o.NodeID
@@ -152,8 +155,8 @@ func (c *Client) leaderOf(p *controller.Partition) int32 {
 	return p.Leader
 }
 
-// finder returns a function that finds the nodes for the items of one request. The client may know of a topic from another node, so the first
-// unknown item makes this node catch up.
+// finder returns a function that maps the items of one request to nodes. The client may have learned of a topic from a
+// node with newer metadata, so the first unknown item makes this node catch up.
 func (c *Client) finder(by *route) func(item) int32 {
 	image, current := c.o.Image(), false
 	return func(it item) int32 {
@@ -167,15 +170,15 @@ func (c *Client) finder(by *route) func(item) int32 {
 	}
 }
 
-// part is what one node is asked, and what became of that.
+// part is the request for one node, and its outcome.
 type part struct {
 	node int32
 	req  kmsg.Request
-	link *link // nil: it is not sent, and has its outcome already
+	link *link // nil if the part is not sent and already has its outcome
 	outcome
 }
 
-// toAll adds a part with req for each living node that has none.
+// toAll adds a part with req for the local node and each unfenced broker, unless it already has one.
 func (c *Client) toAll(parts []*part, req kmsg.Request) []*part {
 	nodes := []int32{c.o.NodeID}
 	for b := range c.o.Image().Brokers() {
@@ -192,18 +195,18 @@ func (c *Client) toAll(parts []*part, req kmsg.Request) []*part {
 	return parts
 }
 
-// sendAll sends parts, and calls done when all have their outcome.
+// sendAll sends the parts, and calls done when all have an outcome.
 func sendAll(r Request, parts []*part, done func()) {
-	var missing atomic.Int32
-	missing.Store(1)
+	var pending atomic.Int32
+	pending.Store(1)
 	count := func() {
-		if missing.Add(-1) == 0 {
+		if pending.Add(-1) == 0 {
 			done()
 		}
 	}
 	for _, p := range parts {
 		if p.link != nil {
-			missing.Add(1)
+			pending.Add(1)
 			p.link.send(r.Header.ClientID, p.req, func(o outcome) {
 				p.outcome = o
 				count()
@@ -213,13 +216,13 @@ func sendAll(r Request, parts []*part, done func()) {
 	count()
 }
 
-// forwardBy forwards a request of which the gateway remembers nothing.
+// forwardBy forwards a request for which the gateway keeps no state.
 func (c *Client) forwardBy(by *route, r Request) {
-	var d division
+	var d splitRequest
 	if by.owner == nil {
 		d.parts = c.toAll(nil, r.Body)
 	} else {
-		d = divide(r.Body, by.asked, c.o.NodeID, c.finder(by))
+		d = split(r.Body, by.requestLists, c.o.NodeID, c.finder(by))
 	}
 	for _, p := range d.parts {
 		p.link = c.link(linkKey{node: p.node})
@@ -232,14 +235,14 @@ func (c *Client) forwardBy(by *route, r Request) {
 		stop()
 		for _, p := range d.parts {
 			if p.err != nil {
-				p.resp = c.refuse(p.req, by.lost)
+				p.resp = c.errorResponse(p.req, by.lostErr)
 			}
 			if dirs, ok := p.resp.(*kmsg.DescribeLogDirsResponse); ok {
-				for i := range dirs.Dirs { // nodes have the same paths, and clients keep one directory for each path
+				for i := range dirs.Dirs { // nodes may use the same paths, and clients key directories by path
 					dirs.Dirs[i].Dir = fmt.Sprintf("node-%d:%s", p.node, dirs.Dirs[i].Dir)
 				}
 			}
 		}
-		r.Done(Answer{Body: d.join(by.answered)})
+		r.Done(Answer{Body: d.merge(by.responseLists)})
 	})
 }

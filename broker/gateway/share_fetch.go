@@ -1,7 +1,8 @@
 package gateway
 
-// A ShareFetch is sent to all leaders in parallel. When one has records, the others are told to respond immediately, and the responses are
-// merged. Unlike in a Fetch, no request stays in flight: it would lock records that the member has not asked for.
+// A ShareFetch is sent to all leaders in parallel. When one has records, the others are made to respond immediately,
+// and the responses are merged. Unlike in a Fetch, no request stays in flight, because it would lock records that the
+// member has not requested.
 
 import (
 	"bytes"
@@ -14,12 +15,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// turnMillis is how long leaders wait when they take turns, because the member wants fewer records than there are leaders.
-const turnMillis = 50
+// rotationWaitMillis is the max wait when the member requests fewer records than there are leaders, so that the leaders
+// must be polled in rotation.
+const rotationWaitMillis = 50
 
 type acknowledgements = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
 
-// shareFetch is one ShareFetch of a client.
+// shareFetch is the state of one ShareFetch request from the client.
 type shareFetch struct {
 	c       *Client
 	r       Request
@@ -27,7 +29,7 @@ type shareFetch struct {
 	member  member
 	session *shareSession
 	acks    map[item]acknowledgements
-	unsent  []item // of acks: their leader has no session, so it has given the member no records
+	unsent  []item // acks not forwarded: their leader has no session, so the member holds none of its records
 	parts   []*part
 }
 
@@ -37,26 +39,27 @@ func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 		r.Done(Answer{Body: &kmsg.ShareFetchResponse{Version: req.Version, ErrorCode: kafkaproto.Code(err)}})
 		return
 	}
-	f.divide()
-	f.divideLimits()
-	answered := make(chan *part, len(f.parts))
+	f.split()
+	f.splitLimits()
+	completed := make(chan *part, len(f.parts))
 	for _, p := range f.parts {
 		p.link.send(r.Header.ClientID, p.req, func(o outcome) {
 			p.outcome = o
-			answered <- p
+			completed <- p
 		})
 	}
 	c.o.Go(func() {
-		f.wait(answered)
-		resp := f.answer()
+		f.wait(completed)
+		resp := f.buildResponse()
 		if resp.ErrorCode != 0 || req.ShareSessionEpoch == lastEpoch {
-			c.endSession(f.member) // which frees what other leaders have given
+			c.endSession(f.member) // releases the records acquired from the other leaders
 		}
 		r.Done(Answer{Body: resp})
 	})
 }
 
-// openSession finds or begins the session, and notes what the request says of partitions.
+// openSession finds or creates the session, and applies the request's added and forgotten partitions. It also collects
+// the acknowledgements.
 func (f *shareFetch) openSession() error {
 	named := map[item]bool{}
 	for _, t := range f.req.Topics {
@@ -93,8 +96,8 @@ func (f *shareFetch) openSession() error {
 	return nil
 }
 
-// divide makes a part for each leader of a partition that is fetched or acknowledged.
-func (f *shareFetch) divide() {
+// split builds a part for each leader of a partition that is fetched or acknowledged.
+func (f *shareFetch) split() {
 	image, byNode := f.c.o.Image(), map[int32][]item{}
 	all := slices.AppendSeq(slices.Collect(maps.Keys(f.acks)), maps.Keys(f.session.partitions))
 	slices.SortFunc(all, func(a, b item) int {
@@ -105,22 +108,22 @@ func (f *shareFetch) divide() {
 		byNode[node] = append(byNode[node], it)
 	}
 	if len(byNode) == 0 {
-		byNode[f.c.o.NodeID] = nil // some broker must check the request
+		byNode[f.c.o.NodeID] = nil // some broker must validate the request
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		f.parts = append(f.parts, f.partFor(node, byNode[node]))
 	}
 }
 
-// partFor makes the request that brings a leader's session up to date.
+// partFor builds the request that brings a leader's session up to date.
 func (f *shareFetch) partFor(node int32, items []item) *part {
 	req := *f.req
 	req.Topics, req.ForgottenTopicsData = nil, nil
-	before := f.session.leaders[node]
-	now := leaderSession{f.c.link(linkKey{node, true, f.member}), map[item]bool{}}
-	f.session.leaders[node] = now
-	if before.link != now.link || req.ShareSessionEpoch == firstEpoch {
-		req.ShareSessionEpoch, before.partitions = firstEpoch, map[item]bool{}
+	previous := f.session.leaders[node]
+	updated := leaderSession{f.c.link(linkKey{node, true, f.member}), map[item]bool{}}
+	f.session.leaders[node] = updated
+	if previous.link != updated.link || req.ShareSessionEpoch == firstEpoch {
+		req.ShareSessionEpoch, previous.partitions = firstEpoch, map[item]bool{}
 	}
 	for _, it := range items {
 		p := kmsg.ShareFetchRequestTopicPartition{Partition: it.partition, AcknowledgementBatches: f.acks[it]}
@@ -132,24 +135,24 @@ func (f *shareFetch) partFor(node int32, items []item) *part {
 		}
 		last := &req.Topics[len(req.Topics)-1]
 		last.Partitions = append(last.Partitions, p)
-		before.partitions[it] = true // the leader adds all that is named
+		previous.partitions[it] = true // the leader adds every listed partition to its session
 		if f.session.partitions[it] && f.req.ShareSessionEpoch != lastEpoch {
-			now.partitions[it] = true
+			updated.partitions[it] = true
 		}
 	}
-	for it := range before.partitions {
-		if !now.partitions[it] {
+	for it := range previous.partitions {
+		if !updated.partitions[it] {
 			req.ForgottenTopicsData = append(req.ForgottenTopicsData, kmsg.ShareFetchRequestForgottenTopicsData{TopicID: it.topicID, Partitions: []int32{it.partition}})
 		}
 	}
-	return &part{node: node, req: &req, link: now.link}
+	return &part{node: node, req: &req, link: updated.link}
 }
 
-// divideLimits gives each leader its share of bytes and records. Where the number of records is exact (KIP-1206), the shares add up to it,
-// and the remainder goes round.
-func (f *shareFetch) divideLimits() {
+// splitLimits gives each leader its share of the byte and record limits. If the record limit is strict (KIP-1206), the
+// shares add up to it exactly, and the remainder rotates among the leaders.
+func (f *shareFetch) splitLimits() {
 	s, n, records := f.session, len(f.parts), max(int(f.req.MaxRecords), 0)
-	s.turn++
+	s.rotation++
 	for i, p := range f.parts {
 		req := p.req.(*kmsg.ShareFetchRequest)
 		req.MaxBytes = int32((min(max(int(req.MaxBytes), 0), maxFetchBytes) + n - 1) / n)
@@ -157,31 +160,31 @@ func (f *shareFetch) divideLimits() {
 			req.MaxRecords = int32((records + n - 1) / n)
 			continue
 		}
-		req.MaxRecords = int32((records + (i+s.turn)%n) / n)
+		req.MaxRecords = int32((records + (i+s.rotation)%n) / n)
 		switch {
 		case records == 0 || records >= n:
-		case s.empty < n: // a leader that had records lately gets its next turn at once
+		case s.emptyFetches < n: // a leader had records recently, so rotate back to it without waiting
 			req.MaxWaitMillis = 0
 		default:
-			req.MaxWaitMillis = min(req.MaxWaitMillis, turnMillis)
+			req.MaxWaitMillis = min(req.MaxWaitMillis, rotationWaitMillis)
 		}
 	}
 }
 
-// wait returns when all parts are answered.
-func (f *shareFetch) wait(answered <-chan *part) {
-	open, draining := slices.Clone(f.parts), f.c.draining.Done()
-	for len(open) > 0 {
+// wait blocks until all parts have completed.
+func (f *shareFetch) wait(completed <-chan *part) {
+	pending, draining := slices.Clone(f.parts), f.c.draining.Done()
+	for len(pending) > 0 {
 		hurry := true
 		select {
-		case p := <-answered:
-			open = slices.DeleteFunc(open, func(other *part) bool { return other == p })
+		case p := <-completed:
+			pending = slices.DeleteFunc(pending, func(other *part) bool { return other == p })
 			hurry = p.err != nil || endsWait(p.resp.(*kmsg.ShareFetchResponse))
 		case <-draining:
 		}
 		if hurry && draining != nil {
 			draining = nil
-			for _, p := range open { // any request ends the wait of the one before
+			for _, p := range pending { // any request on a link completes the fetch that waits there
 				p.link.send(f.r.Header.ClientID, kmsg.NewPtrApiVersionsRequest(), func(outcome) {})
 			}
 		}
@@ -192,7 +195,7 @@ func endsWait(resp *kmsg.ShareFetchResponse) bool {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if len(p.AcquiredRecords) > 0 || p.ErrorCode != 0 && !unknown(p.ErrorCode) && p.ErrorCode != kafkaproto.ErrTopicAuthorizationFailed.Num {
+			if len(p.AcquiredRecords) > 0 || p.ErrorCode != 0 && !isUnknownPartition(p.ErrorCode) && p.ErrorCode != kafkaproto.ErrTopicAuthorizationFailed.Num {
 				return true
 			}
 		}
@@ -200,22 +203,23 @@ func endsWait(resp *kmsg.ShareFetchResponse) bool {
 	return resp.ErrorCode != 0
 }
 
-// answer joins the leaders' answers. A leader that is gone, or has lost the session, fails only its own partitions.
-func (f *shareFetch) answer() *kmsg.ShareFetchResponse {
+// buildResponse merges the leaders' responses. A leader that is unreachable or has lost the session fails only its own
+// partitions.
+func (f *shareFetch) buildResponse() *kmsg.ShareFetchResponse {
 	var lockMillis int32
-	f.session.empty++
+	f.session.emptyFetches++
 	for _, p := range f.parts {
 		resp, ok := p.resp.(*kmsg.ShareFetchResponse)
 		lost := !ok || resp.ErrorCode == kafkaproto.ErrShareSessionNotFound.Num
 		if lost {
 			p.link.fail(errClosed)
-			resp = f.c.refuse(p.req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.ShareFetchResponse)
+			resp = f.c.errorResponse(p.req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.ShareFetchResponse)
 			p.resp, resp.ErrorCode = resp, 0
 		}
 		lockMillis = max(lockMillis, resp.AcquisitionLockTimeoutMillis)
 		f.finish(resp, lost)
 	}
-	resp := division{parts: f.parts}.join(partitionLists).(*kmsg.ShareFetchResponse)
+	resp := splitRequest{parts: f.parts}.merge(partitionLists).(*kmsg.ShareFetchResponse)
 	resp.AcquisitionLockTimeoutMillis, resp.NodeEndpoints = lockMillis, nil
 	if len(f.unsent) > 0 {
 		rejectAcknowledgements(resp, f.unsent)
@@ -223,7 +227,8 @@ func (f *shareFetch) answer() *kmsg.ShareFetchResponse {
 	return resp
 }
 
-// finish takes the names of nodes out of a leader's answer.
+// finish removes references to real brokers from a leader's response. If the leader was lost, it also fails the
+// acknowledgements for its partitions.
 func (f *shareFetch) finish(resp *kmsg.ShareFetchResponse, lost bool) {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
@@ -237,7 +242,7 @@ func (f *shareFetch) finish(resp *kmsg.ShareFetchResponse, lost bool) {
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1
 			}
 			if len(out.AcquiredRecords) > 0 {
-				f.session.empty = 0
+				f.session.emptyFetches = 0
 			}
 		}
 	}

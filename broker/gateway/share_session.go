@@ -14,18 +14,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The epochs that begin and end a session.
+// The epochs that open and close a share session.
 const (
 	firstEpoch int32 = 0
 	lastEpoch  int32 = -1
 )
 
-// maxSessions limits the share sessions of one connection. Clients have one.
+// maxSessions limits the share sessions of one connection. A client normally has one.
 const maxSessions = 16
 
 type member struct{ group, id string }
 
-// memberOf takes null for empty. Leaders refuse both.
+// memberOf treats a null ID as empty. Leaders reject both.
 func memberOf(group, id *string) (m member) {
 	if group != nil && id != nil {
 		m = member{*group, *id}
@@ -34,20 +34,20 @@ func memberOf(group, id *string) (m member) {
 }
 
 type shareSession struct {
-	epoch      int32 // of the last request
-	partitions map[item]bool
-	leaders    map[int32]leaderSession
-	turn       int // counts fetches
-	empty      int // fetches in a row that got no records
+	epoch        int32 // the epoch of the last request
+	partitions   map[item]bool
+	leaders      map[int32]leaderSession
+	rotation     int // number of fetches, for rotating the record limit
+	emptyFetches int // consecutive fetches that returned no records
 }
 
-// leaderSession is what a leader has of a session.
+// leaderSession is the part of a session that one leader holds.
 type leaderSession struct {
 	link       *link
 	partitions map[item]bool
 }
 
-// advance returns false for an epoch that is over. After the highest epoch comes 1.
+// advance moves the session to an epoch, or returns false if the epoch is stale. Epochs wrap around to 1.
 func (s *shareSession) advance(epoch int32) bool {
 	if epoch != lastEpoch && (epoch <= firstEpoch || epoch <= s.epoch && s.epoch-epoch < math.MaxInt32/2) {
 		return false
@@ -65,7 +65,7 @@ func (c *Client) endSession(m member) {
 	}
 }
 
-// shareAcknowledge sends a member's answers to the leaders, and the end of its session to all nodes.
+// shareAcknowledge sends a member's acknowledgements to the leaders, and a request to close its session to all nodes.
 func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) {
 	m := memberOf(req.GroupID, req.MemberID)
 	s := c.sessions[m]
@@ -73,7 +73,7 @@ func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) 
 		r.Done(Answer{Body: &kmsg.ShareAcknowledgeResponse{Version: req.Version, ErrorCode: kafkaproto.ErrInvalidShareSessionEpoch.Num}})
 		return
 	}
-	d := divide(req, partitionLists, c.o.NodeID, c.finder(byPartition))
+	d := split(req, partitionLists, c.o.NodeID, c.finder(byPartition))
 	if req.ShareSessionEpoch == lastEpoch || len(req.Topics) == 0 {
 		bare := *req
 		bare.Topics = nil
@@ -86,12 +86,13 @@ func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) 
 		if req.ShareSessionEpoch == lastEpoch {
 			c.endSession(m)
 		}
-		r.Done(Answer{Body: c.joinAcknowledged(d, s != nil)})
+		r.Done(Answer{Body: c.mergeAcknowledged(d, s != nil)})
 	})
 }
 
-// joinAcknowledged joins the leaders' answers. As long as the session exists anywhere, a node without it fails only its own partitions.
-func (c *Client) joinAcknowledged(d division, exists bool) kmsg.Response {
+// mergeAcknowledged merges the leaders' responses. As long as the session exists anywhere, a node without it fails only
+// its own partitions.
+func (c *Client) mergeAcknowledged(d splitRequest, exists bool) kmsg.Response {
 	var lockMillis int32
 	for _, p := range d.parts {
 		if resp, ok := p.resp.(*kmsg.ShareAcknowledgeResponse); ok && resp.ErrorCode == 0 {
@@ -101,7 +102,7 @@ func (c *Client) joinAcknowledged(d division, exists bool) kmsg.Response {
 	for _, p := range d.parts {
 		resp, ok := p.resp.(*kmsg.ShareAcknowledgeResponse)
 		if !ok || exists && resp.ErrorCode == kafkaproto.ErrShareSessionNotFound.Num {
-			resp = c.refuse(p.req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.ShareAcknowledgeResponse)
+			resp = c.errorResponse(p.req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.ShareAcknowledgeResponse)
 			p.resp, resp.ErrorCode, resp.AcquisitionLockTimeoutMillis = resp, 0, lockMillis
 		}
 		resp.NodeEndpoints = nil
@@ -113,5 +114,5 @@ func (c *Client) joinAcknowledged(d division, exists bool) kmsg.Response {
 			}
 		}
 	}
-	return d.join(partitionLists)
+	return d.merge(partitionLists)
 }

@@ -1,6 +1,7 @@
 package gateway
 
-// Requests and responses use the same field names, so one pair of functions splits and merges all of them.
+// Requests and responses use the same field names, so one pair of functions, split and merge, handles all of them by
+// reflection.
 
 import (
 	"cmp"
@@ -11,19 +12,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// item is something that a request names, as far as its fields and those of the structs around it say.
+// item identifies a resource in a request, such as a partition or a group. It is built from the fields of a list
+// element and of the structs that enclose it.
 type item struct {
-	key       string // a group, or else a transactional id
-	producer  int64  // of a marker
+	key       string // a group ID or a transactional ID
+	producer  int64  // the producer ID of a marker or batch
 	topic     string
 	topicID   [16]byte
 	partition int32
 }
 
-// namingFields are the fields that make an item. Where two fill the same place, the later one counts.
+// namingFields are the request fields that identify an item. If two set the same field of item, the later one wins.
 var namingFields = []string{"TransactionalID", "Group", "GroupID", "Topic", "TopicID", "Partition"}
 
-// namingFieldsOf caches those that a struct has: reflect.Type to []reflect.StructField.
+// namingFieldsOf caches the namingFields of each struct type. It maps reflect.Type to []reflect.StructField.
 var namingFieldsOf sync.Map
 
 func fieldsOf(t reflect.Type) []reflect.StructField {
@@ -40,7 +42,7 @@ func fieldsOf(t reflect.Type) []reflect.StructField {
 	return fields
 }
 
-// with adds what a request, or an element of one of its lists, names.
+// with returns the item extended by the identifiers in v, which is a request or an element of one of its lists.
 func (it item) with(v reflect.Value) item {
 	switch value := v.Addr().Interface().(type) {
 	case *string:
@@ -53,7 +55,7 @@ func (it item) with(v reflect.Value) item {
 		it.partition = *value
 	case *[16]byte:
 		it.topicID = *value
-	case *kmsg.AddOffsetsToTxnRequest: // it names a group, but is not for its coordinator
+	case *kmsg.AddOffsetsToTxnRequest: // it names a group, but goes to the transaction coordinator
 		it.key = value.TransactionalID
 	case *kmsg.WriteTxnMarkersRequestMarker:
 		it.producer = value.ProducerID
@@ -71,26 +73,27 @@ func (it item) with(v reflect.Value) item {
 	return it
 }
 
-// division is a request in parts.
-type division struct {
+// splitRequest is a request that has been split into one part per node.
+type splitRequest struct {
 	parts []*part
-	top   item          // what the request as a whole names
-	order map[place]int // of the request's elements
+	top   item               // the identifiers at the top level of the request
+	order map[elementKey]int // each element's position in the original request
 }
 
-// place is an element of a list that has so many lists below it.
-type place struct {
+// elementKey identifies a list element by its item and by the number of list levels below it.
+type elementKey struct {
 	item
 	below int
 }
 
-// divide makes a request for each node that has items of req, which stand in nested lists. What has no items goes to the node self.
-func divide(req kmsg.Request, lists []string, self int32, nodeOf func(item) int32) division {
+// split builds one request for each node that is responsible for items of req. lists names the nested list fields that
+// hold the items, outermost first. A request or element with an empty list goes to node self.
+func split(req kmsg.Request, lists []string, self int32, nodeOf func(item) int32) splitRequest {
 	v := reflect.ValueOf(req).Elem()
-	d := division{top: item{}.with(v), order: map[place]int{}}
-	var visit func(v reflect.Value, it item, lists []string, yield func(node int32, piece reflect.Value))
+	d := splitRequest{top: item{}.with(v), order: map[elementKey]int{}}
+	var visit func(v reflect.Value, it item, lists []string, yield func(node int32, v reflect.Value))
 	visit = func(v reflect.Value, it item, lists []string, yield func(int32, reflect.Value)) {
-		if at := (place{it, len(lists)}); d.order[at] == 0 {
+		if at := (elementKey{it, len(lists)}); d.order[at] == 0 {
 			d.order[at] = len(d.order) + 1
 		}
 		if len(lists) == 0 {
@@ -102,49 +105,49 @@ func divide(req kmsg.Request, lists []string, self int32, nodeOf func(item) int3
 			yield(self, v)
 			return
 		}
-		all := pieces{of: v, list: lists[0]}
+		all := nodeCopies{of: v, list: lists[0]}
 		add := all.add
 		for i := range list.Len() {
 			visit(list.Index(i), it.with(list.Index(i)), lists[1:], add)
 		}
-		for _, p := range all.each {
+		for _, p := range all.copies {
 			yield(p.node, p.whole)
 		}
 	}
-	visit(v, d.top, lists, func(node int32, piece reflect.Value) {
-		d.parts = append(d.parts, &part{node: node, req: piece.Addr().Interface().(kmsg.Request)})
+	visit(v, d.top, lists, func(node int32, v reflect.Value) {
+		d.parts = append(d.parts, &part{node: node, req: v.Addr().Interface().(kmsg.Request)})
 	})
 	return d
 }
 
-// pieces are copies of a struct, each with one node's elements of its list.
-type pieces struct {
-	of   reflect.Value
-	list string
-	each []piece
+// nodeCopies holds copies of a struct, each with one node's elements of the named list.
+type nodeCopies struct {
+	of     reflect.Value
+	list   string
+	copies []nodeCopy
 }
 
-type piece struct {
+type nodeCopy struct {
 	node        int32
 	whole, list reflect.Value
 }
 
-func (all *pieces) add(node int32, element reflect.Value) {
-	i := slices.IndexFunc(all.each, func(p piece) bool { return p.node == node })
+func (all *nodeCopies) add(node int32, element reflect.Value) {
+	i := slices.IndexFunc(all.copies, func(p nodeCopy) bool { return p.node == node })
 	if i < 0 {
-		i = len(all.each)
+		i = len(all.copies)
 		whole := reflect.New(all.of.Type()).Elem()
 		whole.Set(all.of)
-		all.each = append(all.each, piece{node, whole, whole.FieldByName(all.list)})
-		all.each[i].list.SetZero()
+		all.copies = append(all.copies, nodeCopy{node, whole, whole.FieldByName(all.list)})
+		all.copies[i].list.SetZero()
 	}
-	list := all.each[i].list
+	list := all.copies[i].list
 	list.Set(reflect.Append(list, element))
 }
 
-// join makes one answer of those of all parts: in the order of the request, with one entry for each topic, and with the longest wait that a
-// quota asks for. If a part has an error as a whole, that is the answer.
-func (d division) join(lists []string) kmsg.Response {
+// merge combines the responses of all parts into one. The result follows the order of the request, has one entry per
+// topic, and carries the longest throttle time. If a part has a top-level error, its response is returned instead.
+func (d splitRequest) merge(lists []string) kmsg.Response {
 	first := d.parts[0].resp
 	if len(d.parts) == 1 {
 		return first
@@ -153,7 +156,7 @@ func (d division) join(lists []string) kmsg.Response {
 	var longest int32
 	for _, p := range d.parts {
 		v := reflect.ValueOf(p.resp).Elem()
-		// In an OffsetFetch with several groups that field is not sent.
+		// An OffsetFetch response for several groups does not send this field.
 		if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 && kmsg.Key(first.Key()) != kmsg.OffsetFetch {
 			return p.resp
 		}
@@ -163,15 +166,15 @@ func (d division) join(lists []string) kmsg.Response {
 		}
 		all = append(all, v)
 	}
-	d.joinInFirst(all, d.top, lists)
+	d.mergeIntoFirst(all, d.top, lists)
 	if t, ok := first.(kmsg.SetThrottleResponse); ok {
 		t.SetThrottle(longest)
 	}
 	return first
 }
 
-// joinInFirst gives the first of several structs for the same item the elements of all.
-func (d division) joinInFirst(all []reflect.Value, it item, lists []string) {
+// mergeIntoFirst collects the list elements of several structs for the same item in the first of them, recursively.
+func (d splitRequest) mergeIntoFirst(all []reflect.Value, it item, lists []string) {
 	if len(all) == 1 {
 		return
 	}
@@ -181,7 +184,7 @@ func (d division) joinInFirst(all []reflect.Value, it item, lists []string) {
 		values []reflect.Value
 	}
 	var entries []entry
-	index := map[item]int{} // in entries, of those that have lists
+	index := map[item]int{} // index into entries, for elements that have nested lists
 	for _, v := range all {
 		list := v.FieldByName(lists[0])
 		for i := range list.Len() {
@@ -189,7 +192,7 @@ func (d division) joinInFirst(all []reflect.Value, it item, lists []string) {
 			at, ok := index[named]
 			if !ok {
 				at = len(entries)
-				entries = append(entries, entry{item: named, rank: d.order[place{named, len(lists) - 1}]})
+				entries = append(entries, entry{item: named, rank: d.order[elementKey{named, len(lists) - 1}]})
 			}
 			if len(lists) > 1 {
 				index[named] = at
@@ -199,10 +202,10 @@ func (d division) joinInFirst(all []reflect.Value, it item, lists []string) {
 	}
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.rank, b.rank) })
 	list := all[0].FieldByName(lists[0])
-	joined := reflect.MakeSlice(list.Type(), len(entries), len(entries))
+	merged := reflect.MakeSlice(list.Type(), len(entries), len(entries))
 	for i, e := range entries {
-		d.joinInFirst(e.values, e.item, lists[1:])
-		joined.Index(i).Set(e.values[0])
+		d.mergeIntoFirst(e.values, e.item, lists[1:])
+		merged.Index(i).Set(e.values[0])
 	}
-	list.Set(joined)
+	list.Set(merged)
 }

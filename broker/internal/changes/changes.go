@@ -17,7 +17,8 @@ import (
 const (
 	maxNameBytes  = 512
 	maxValueBytes = 1024
-	// maxUnapplied bounds the details that are collected of what was rejected or only validated. That needs no permission.
+	// maxUnapplied limits the details collected for changes that were rejected or only validated, because a client
+	// needs no permission to cause those.
 	maxUnapplied = 1000
 )
 
@@ -28,19 +29,19 @@ type Change struct {
 	Code     int16  // Kafka's error code
 }
 
-// Context has what the request and its response do not say.
+// Context supplies information that is in neither the request nor the response.
 type Context struct {
 	Image   *controller.Image
-	TokenID string // of the delegation token that the request names by its HMAC
+	TokenID string // the ID of the delegation token that the request names by its HMAC
 }
 
-// List is the description of a request.
+// List is the audit description of one request.
 type List struct {
 	Changes []Change
 	DryRun  bool
 	Omitted int // details beyond maxUnapplied
 
-	seen      map[Change]bool // single details
+	seen      map[Change]bool // the individual details already added
 	open      map[Change]int  // by resource and code: the index of the entry that takes the next detail
 	unapplied int
 }
@@ -70,7 +71,7 @@ func (l *List) add(resource string, code int16, format string, args ...any) {
 	l.Changes = append(l.Changes, c)
 }
 
-// names joins the names of a resource. The details repeat those that a long list loses.
+// names joins the names of a resource, and truncates a long list. The details repeat the names that are lost.
 func names(all ...string) string {
 	for i := range all {
 		all[i] = audit.Truncate(all[i], maxNameBytes)
@@ -90,17 +91,18 @@ type partition struct {
 	index int32
 }
 
-// outcomes has a response's error codes by resource.
+// outcomes maps resources to their error codes in a response.
 type outcomes[K comparable] map[K]int16
 
-// set lets success win where a request names a resource twice: a rejected duplicate must not hide a change.
+// set records a resource's error code. If a request names a resource twice, success wins, so that a rejected duplicate
+// cannot hide a change.
 func (o outcomes[K]) set(resource K, code int16) {
 	if _, ok := o[resource]; !ok || code == 0 {
 		o[resource] = code
 	}
 }
 
-// Describe returns the changes of a request, or nil if it is of a type that changes nothing.
+// Describe returns the changes that a request made or attempted, or nil if its type changes nothing.
 func Describe(request kmsg.Request, response kmsg.Response, c Context) *List {
 	l := newList()
 	switch req := request.(type) {

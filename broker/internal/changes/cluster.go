@@ -47,7 +47,8 @@ func (l *List) deleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResp
 	}
 }
 
-// quotaEntity returns the names of an entity, alone and with their types, in an order that request and response agree on.
+// quotaEntity returns the names of a quota entity, without and with their types. The order is fixed, so that request
+// and response entries can be matched.
 func quotaEntity(parts map[string]*string) (resource, typed string) {
 	var plain, withTypes []string
 	for _, kind := range []string{"user", "client-id", "ip"} {

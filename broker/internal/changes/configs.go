@@ -56,7 +56,7 @@ func (l *List) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest,
 	}
 }
 
-// configNames lists a resource and its changed properties. The default of all brokers has no name.
+// configNames joins the names of a resource and its changed properties. The cluster-wide broker default has no name.
 func configNames(resource string, settings []setting) string {
 	var all []string
 	if resource != "" {
@@ -84,12 +84,13 @@ func (l *List) settings(resource string, code int16, kind kmsg.ConfigResourceTyp
 	}
 }
 
-// withoutSecrets are the resources that accept only known properties, none of them a password.
+// withoutSecrets lists the resource types that accept only known properties, none of which is a password.
 var withoutSecrets = []kmsg.ConfigResourceType{
 	kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeBrokerLogger,
 }
 
-// isPublic reports whether a value may be logged. That of an unknown property may not: it could be a password with a misspelled name.
+// isPublic reports whether a value may be logged. The value of an unknown property may not, because it could be a
+// password with a misspelled name.
 func isPublic(kind kmsg.ConfigResourceType, name string, code int16) bool {
 	if slices.Contains(withoutSecrets, kind) {
 		return code == 0

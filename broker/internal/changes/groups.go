@@ -24,7 +24,7 @@ func (l *List) leaveGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResp
 	}
 }
 
-// offsetCommit matches by topic id as well as by name: a version has only one of them.
+// offsetCommit matches topics by ID as well as by name, because each request version has only one of them.
 func (l *List) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, image *controller.Image) {
 	name := func(topic string, id [16]byte) string {
 		if topic == "" {

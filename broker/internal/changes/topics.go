@@ -21,7 +21,8 @@ func (l *List) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 			settings = append(settings, setting{name: c.Name, value: c.Value})
 		}
 		resource := configNames(t.Topic, settings)
-		// The request has -1 for a default, the response for what failed or may not be described.
+		// The request has -1 for a default. The response has -1 if creation failed or the client may not describe the
+		// topic.
 		l.add(resource, result.ErrorCode, "partitions=%d replication.factor=%d",
 			max(t.NumPartitions, result.NumPartitions), max(t.ReplicationFactor, result.ReplicationFactor))
 		l.settings(resource, result.ErrorCode, kmsg.ConfigResourceTypeTopic, settings)

@@ -1,5 +1,6 @@
-// Package clientmetrics decides which metrics clients push, and how often (KIP-714). A client gets the union of the subscriptions that
-// match it. The rules are those of Kafka's ClientMetricsManager, so clients see the same errors.
+// Package clientmetrics decides which metrics clients push, and how often (KIP-714). A client gets the union of the
+// subscriptions that match it. The rules are those of Kafka's ClientMetricsManager, so clients see the same errors.
+// Package broker calls the Manager from its telemetry handlers.
 package clientmetrics
 
 import (
@@ -19,13 +20,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// InstanceID is the id that a client keeps as long as its process runs, on whatever connection (KIP-714).
+// InstanceID is the client instance ID (KIP-714), which a client keeps across connections for the life of its process.
 type InstanceID [16]byte
 
-// Valid reports whether a client may use the id. Zero means none, and Kafka reserves one.
+// Valid reports whether a client may use the ID. Zero means none, and Kafka reserves the value 1.
 func (i InstanceID) Valid() bool { return i != InstanceID{} && i != InstanceID{15: 1} }
 
-// NewInstanceID makes an id: a random UUID (RFC 4122, version 4) whose text does not begin with a dash.
+// NewInstanceID returns a random UUID (RFC 4122, version 4) whose text does not begin with a dash.
 func NewInstanceID(rand env.Rand) InstanceID {
 	var i InstanceID
 	rand.Read(i[:])
@@ -33,15 +34,16 @@ func NewInstanceID(rand env.Rand) InstanceID {
 	return i
 }
 
-// String is the id as Kafka prints it.
+// String formats the ID as Kafka does.
 func (i InstanceID) String() string { return base64.RawURLEncoding.EncodeToString(i[:]) }
 
 const (
-	// maxClients is how many clients are remembered. Beyond it, that which was silent longest is forgotten.
+	// maxClients limits the tracked clients. Beyond it, the least recently used one is evicted.
 	maxClients = 16384
-	// defaultPushInterval is for clients without a subscription. It is the longest for all others, as in Kafka.
+	// defaultPushInterval applies to clients without a subscription. As in Kafka, it is also the maximum for all
+	// others.
 	defaultPushInterval = 5 * time.Minute
-	// minClientExpiry is how long a client is remembered at least after its last request.
+	// minClientExpiry is the minimum time for which a client is kept after its last request.
 	minClientExpiry = time.Minute
 )
 
@@ -51,43 +53,45 @@ type Manager struct {
 	image         *controller.Image // the metadata that subscriptions were read from
 	configured    map[string]map[string]string
 	subscriptions []config.ClientMetrics
-	clients       map[InstanceID]*list.Element // of *Client
-	used          *list.List                   // the client that was silent longest is first
+	clients       map[InstanceID]*list.Element // elements hold *Client
+	lru           *list.List                   // least recently used first
 }
 
-// Client is a client and its subscription. Every Java client has one, also where nobody has subscribed to anything: so it is small.
+// Client is a client instance and its subscription. It is kept small, because every Java client has one even if no
+// subscription is configured.
 type Client struct {
 	id       InstanceID
 	Metrics  []string
 	Interval time.Duration
-	// SubscriptionID changes with metrics and interval. A client that pushes under an old one has to ask for the new one first.
+	// SubscriptionID changes with Metrics and Interval. A client that pushes with an old ID must request the new
+	// subscription first.
 	SubscriptionID int32
 
 	lastGet, lastPush time.Time
 	expires           time.Time
 	terminating       bool
-	lastError         error // of the last push; nil if it was taken, or if the client has asked for its subscription since
+	lastError         error // from the last push; nil if it was accepted, or the client has requested its subscription since
 }
 
-// Request is what the manager needs of a client's request.
+// Request holds the parts of a client's request that the manager needs.
 type Request struct {
 	ID       InstanceID
 	Received time.Time
-	Image    *controller.Image // has the subscriptions
+	Image    *controller.Image // the metadata that holds the subscriptions
 	// Attribute returns the client's value for a selector of a subscription, such as config.MatchClientID.
 	Attribute func(name string) (string, bool)
-	// Registered is called if the manager did not know the client.
+	// Registered is called if the client is new to the manager.
 	Registered func()
 }
 
 // NewManager returns a manager without clients.
 func NewManager() *Manager {
-	return &Manager{clients: map[InstanceID]*list.Element{}, used: list.New()}
+	return &Manager{clients: map[InstanceID]*list.Element{}, lru: list.New()}
 }
 
-// follow reads the subscriptions again if they have changed. All clients are forgotten then, so that each may ask for its new subscription at
-// once.
-func (m *Manager) follow(image *controller.Image) {
+// refresh reloads the subscriptions if they have changed. It then drops all clients, so that each may request its new
+// subscription immediately.
+func (m *Manager) refresh(image *controller.Image) {
 	if image == m.image {
 		return
 	}
@@ -101,16 +105,16 @@ func (m *Manager) follow(image *controller.Image) {
 	}
 	m.configured, m.subscriptions = configured, nil
 	clear(m.clients)
-	m.used.Init()
+	m.lru.Init()
 	for _, name := range slices.Sorted(maps.Keys(configured)) {
-		// The controller has checked it. What it can't have checked is a property of a later release.
+		// The controller has validated the config, so parsing can fail only on a property of a later release.
 		if s, err := config.ParseClientMetrics(configured[name]); err == nil {
 			m.subscriptions = append(m.subscriptions, s)
 		}
 	}
 }
 
-// subscribe makes a client with the subscription that it gets.
+// subscribe creates a client with the union of its matching subscriptions.
 func (m *Manager) subscribe(r Request) *Client {
 	c := &Client{id: r.ID, Interval: defaultPushInterval, Metrics: []string{}}
 	for i := range m.subscriptions {
@@ -131,9 +135,9 @@ func (m *Manager) subscribe(r Request) *Client {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// client finds a client or, if it is new here, makes it.
+// client returns the client of a request, creating it if it is unknown or has expired.
 func (m *Manager) client(r Request) *Client {
-	m.follow(r.Image)
+	m.refresh(r.Image)
 	e, ok := m.clients[r.ID]
 	if ok && r.Received.After(e.Value.(*Client).expires) {
 		m.remove(r.ID)
@@ -141,19 +145,20 @@ func (m *Manager) client(r Request) *Client {
 	}
 	if !ok {
 		if len(m.clients) >= maxClients {
-			m.remove(m.used.Front().Value.(*Client).id)
+			m.remove(m.lru.Front().Value.(*Client).id)
 		}
-		e = m.used.PushBack(m.subscribe(r))
+		e = m.lru.PushBack(m.subscribe(r))
 		m.clients[r.ID] = e
 		r.Registered()
 	}
-	m.used.MoveToBack(e)
+	m.lru.MoveToBack(e)
 	c := e.Value.(*Client)
 	c.expires = r.Received.Add(c.Expiry())
 	return c
 }
 
-// Expiry is how long a client may be silent before it is forgotten. One that has ended will not come back.
+// Expiry returns how long a client may be idle before it is dropped. A terminating client gets the minimum, because it
+// will not return.
 func (c *Client) Expiry() time.Duration {
 	if c.terminating {
 		return minClientExpiry
@@ -163,12 +168,12 @@ func (c *Client) Expiry() time.Duration {
 
 func (m *Manager) remove(id InstanceID) {
 	if e, ok := m.clients[id]; ok {
-		m.used.Remove(e)
+		m.lru.Remove(e)
 		delete(m.clients, id)
 	}
 }
 
-// Remove forgets a client whose connection has closed.
+// Remove drops a client whose connection has closed.
 func (m *Manager) Remove(id InstanceID) {
 	if id != (InstanceID{}) {
 		m.mu.Lock()
@@ -200,7 +205,7 @@ func (m *Manager) Subscription(r Request) (Client, error) {
 // Push describes a PushTelemetry request.
 type Push struct {
 	SubscriptionID int32
-	Terminating    bool // it is the client's last
+	Terminating    bool // this is the client's last push
 	Codec          kafkaproto.Codec
 	TooLarge       bool
 }
@@ -210,14 +215,14 @@ func (m *Manager) Push(r Request, p Push) (Client, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.client(r)
-	c.lastError = c.mayPush(r.Received, p)
+	c.lastError = c.checkPush(r.Received, p)
 	c.terminating = p.Terminating
 	return *c, c.lastError
 }
 
-// mayPush returns nil if a client may push now: once after it has asked for its subscription, then once in an interval, and once more when
-// it ends.
-func (c *Client) mayPush(now time.Time, p Push) error {
+// checkPush returns nil if a client may push now. It may push once after requesting its subscription, then once per
+// interval, and once more when it terminates.
+func (c *Client) checkPush(now time.Time, p Push) error {
 	if c.terminating {
 		return kafkaproto.ErrInvalidRequest
 	}
@@ -237,7 +242,7 @@ func (c *Client) mayPush(now time.Time, p Push) error {
 	return nil
 }
 
-// MarkInvalid notes that what a client pushed can't be read.
+// MarkInvalid records that a client's last push could not be decoded.
 func (m *Manager) MarkInvalid(id InstanceID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

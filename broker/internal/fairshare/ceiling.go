@@ -8,9 +8,9 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Ceiling limits state that has no recorded owner, such as the producer ids of partitions. Below Limit nothing is charged. Once a
-// measurement has reached it, each principal may add another eighth, and all together another half. So the principal that causes the
-// growth is stopped, and the others keep working.
+// Ceiling limits state that has no recorded owner, such as the producer IDs of partitions. Below Limit, nothing is
+// charged. Once a measurement has reached Limit, each principal may add another eighth of it, and all principals
+// together another half. This stops the principal that causes the growth, while the others keep working.
 type Ceiling struct {
 	Limit   int64
 	Measure func() int64
@@ -18,7 +18,7 @@ type Ceiling struct {
 	credit  atomic.Int64 // bytes that may be added until the next measurement
 	reached atomic.Bool
 
-	measuring  sync.Mutex // before mu; guards the next two fields
+	measuring  sync.Mutex // acquired before mu; guards the next two fields
 	measuredAt time.Time
 	base       int64 // the size when the allowances began
 
@@ -27,7 +27,8 @@ type Ceiling struct {
 	total int64
 }
 
-// Reached notes a request that adds at most n bytes, and reports whether its additions need Admit. It may measure.
+// Reached records a request that adds at most n bytes, and reports whether its additions must pass Admit. It may call
+// Measure.
 func (c *Ceiling) Reached(now time.Time, n int64) bool {
 	if (c.credit.Add(-n) < 0 || c.reached.Load()) && c.measuring.TryLock() {
 		defer c.measuring.Unlock()
@@ -42,7 +43,7 @@ func (c *Ceiling) measure(now time.Time, pending int64) {
 	size := c.Measure()
 	c.measuredAt = now
 	c.credit.Store(max(c.Limit-size, c.Limit/8) - pending)
-	if !c.reached.Load() || size <= c.base { // as much has expired as was added
+	if !c.reached.Load() || size <= c.base { // start new allowances, also if as much has expired as was added
 		c.base = size
 		c.mu.Lock()
 		c.added = map[security.Principal]int64{}
@@ -53,13 +54,13 @@ func (c *Ceiling) measure(now time.Time, pending int64) {
 }
 
 // Admit charges n bytes to a principal's allowance, unless that is used up. Reached must have returned true.
-func (c *Ceiling) Admit(who security.Principal, n int64) bool {
+func (c *Ceiling) Admit(principal security.Principal, n int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.added[who]+n > c.Limit/8 || c.total+n > c.Limit/2 {
+	if c.added[principal]+n > c.Limit/8 || c.total+n > c.Limit/2 {
 		return false
 	}
-	c.added[who] += n
+	c.added[principal] += n
 	c.total += n
 	return true
 }

@@ -38,7 +38,7 @@ func enqueue(ctx context.Context, t *testing.T, p *Pool, h *Holder, partial bool
 	return done
 }
 
-func TestStalledRequestsLeaveRoom(t *testing.T) {
+func TestStalledRequestsLeaveCapacity(t *testing.T) {
 	p := &Pool{Limit: 800}
 	var alice, bob Holder
 	for _, size := range []int64{300, 300, 5000} {
@@ -109,7 +109,7 @@ func TestGrowingLeasesNeverDeadlock(t *testing.T) {
 	}
 }
 
-func TestQuotaLeavesRoomForOthers(t *testing.T) {
+func TestQuotaLeavesCapacityForOthers(t *testing.T) {
 	q := Quota{Limit: 100}
 	alice, bob := q.Charge(new(Holder)), q.Charge(new(Holder))
 	if alice.Resize(101) || !alice.Resize(100) || bob.Resize(51) || !bob.Resize(50) {

@@ -15,10 +15,10 @@ import (
 // keep working. A quarter above it, every request that can add state is rejected.
 type Ledger struct {
 	Limit int64 // per principal; see Quota
-	// Measure returns the bytes by name, or false if the coordinators cannot tell now. It may block.
+	// Measure returns the size in bytes of each name, or false if the coordinators are unavailable. It may block.
 	Measure func() (map[string]int64, bool)
 
-	measuring sync.Mutex // before mu
+	measuring sync.Mutex // acquired before mu
 
 	mu         sync.Mutex
 	entries    map[string]*entry
@@ -28,9 +28,9 @@ type Ledger struct {
 }
 
 type entry struct {
-	owner  *balance // nil: not used since the coordinator loaded it
+	owner  *balance // nil if the name has not been used since the coordinator loaded it
 	bytes  int64    // as last measured
-	recent bool     // used since then, so the coordinator may be about to create it
+	recent bool     // used since the measurement, so the coordinator may be about to create it
 }
 
 type balance struct {
@@ -46,6 +46,9 @@ const (
 	remeasureInterval = 2 * time.Second
 )
 
+// outdated reports whether a new measurement is needed. That is the case when the estimates exceed the remaining
+// budget, but at least an eighth of the limit so that measurements stay rare, or when an old measurement would cause a
+// rejection.
 func (b *balance) outdated(limit int64, age time.Duration) bool {
 	return b.estimated > max(limit-b.measured, limit/8) || b.measured >= limit && age >= remeasureInterval
 }

@@ -1,7 +1,8 @@
-// Package fairshare divides a broker's memory among principals. A Pool makes callers wait, a Quota rejects them, a Ledger limits
-// state that coordinators own, and a Ceiling state that partitions own.
+// Package fairshare divides a broker's memory among principals. A Pool makes callers wait, a Quota rejects them, a
+// Ledger limits state that coordinators own, and a Ceiling limits state that partitions own.
 //
-// The package only counts: package broker allocates, and closes stalled connections. Start with pool.go.
+// The package only does the accounting: package broker allocates the memory, and closes stalled connections. Start with
+// pool.go.
 package fairshare
 
 import (
@@ -17,14 +18,16 @@ type Holder struct{ bytes atomic.Int64 }
 // Bytes returns the count.
 func (h *Holder) Bytes() int64 { return h.bytes.Load() }
 
-// Pool limits the memory of requests. A request is complete if it no longer depends on its client, and partial while it is arriving.
+// Pool limits the memory of requests. A request is partial while it is still arriving, and complete once it no longer
+// depends on its client.
 //
-//   - The last eighth of the pool is for complete requests, and a principal leaves a further eighth to the others.
-//   - Partial requests grow step by step only within the first quarter. Beyond it they wait once, for their full size.
-//   - A request of more than half of the pool takes the only oversize slot instead.
+//   - The last eighth of the pool is reserved for complete requests, and each principal must leave a further eighth to
+//     the others.
+//   - Partial requests grow incrementally only within the first quarter. Beyond it they wait once, for their full size.
+//   - A request larger than half of the pool takes the single oversize slot instead.
 //
-// So waiters hold at most a quarter, need at most a half, and may use three quarters: they cannot deadlock. The waiter whose principal
-// holds least goes first.
+// Waiters therefore hold at most a quarter, need at most a half, and may use three quarters, so they cannot deadlock.
+// The waiter whose principal holds the fewest bytes is served first.
 type Pool struct {
 	Limit int64
 
@@ -35,7 +38,7 @@ type Pool struct {
 
 	mu                                         sync.Mutex
 	completeQueue, partialQueue, oversizeQueue queue
-	partialsTurn                               bool
+	preferPartial                              bool
 }
 
 // Lease is the memory of one request. It is not safe for concurrent use.
@@ -72,7 +75,7 @@ func (l *Lease) add(n int64) {
 	}
 }
 
-// fits reports whether the pool has room for n more bytes of the lease.
+// fits reports whether the lease can grow by n bytes within the limits of the pool and of its principal.
 func (l *Lease) fits(n int64) bool {
 	limit, eighth := l.pool.Limit, l.pool.Limit/8
 	if l.partial {
@@ -81,7 +84,7 @@ func (l *Lease) fits(n int64) bool {
 	return l.pool.used.Load()+n <= limit && l.holder.Bytes()+n <= limit-eighth
 }
 
-// TryGrow raises the lease to size bytes, if that needs no wait.
+// TryGrow grows the lease to size bytes if that is possible without waiting, and reports whether it did.
 func (l *Lease) TryGrow(size int64) bool {
 	p, n := l.pool, size-l.bytes
 	if p.Waiters() > 0 || size > p.Limit/2 {
@@ -96,7 +99,8 @@ func (l *Lease) TryGrow(size int64) bool {
 	return false
 }
 
-// Await raises the lease to its final size. It returns false if ctx ends first. The caller must release the lease in either case.
+// Await grows the lease to its final size, waiting if necessary. It returns false if ctx is done first. The caller must
+// release the lease in either case.
 func (l *Lease) Await(ctx context.Context, size int64) bool {
 	p := l.pool
 	q := &p.completeQueue
@@ -124,7 +128,8 @@ func (l *Lease) Await(ctx context.Context, size int64) bool {
 	}
 }
 
-// Incomplete records that a request with its final size depends on its client.
+// Incomplete marks a lease that already has its final size as partial, because the rest of the request has yet to
+// arrive.
 func (l *Lease) Incomplete() {
 	if !l.partial && l.pool != nil {
 		l.partial = true
@@ -175,7 +180,7 @@ func (p *Pool) grant() {
 		w := q.next()
 		if x := p.partialQueue.next(); x != nil {
 			onlyWaitsForHandlers := x.fits(x.missing()) || p.partial.Load()+x.missing() <= p.Limit/4*3
-			if w == nil || p.partialsTurn && onlyWaitsForHandlers && (x.holder == w.holder || x.holder.Bytes() <= w.holder.Bytes()) {
+			if w == nil || p.preferPartial && onlyWaitsForHandlers && (x.holder == w.holder || x.holder.Bytes() <= w.holder.Bytes()) {
 				q = &p.partialQueue
 				w = x
 			}
@@ -184,7 +189,7 @@ func (p *Pool) grant() {
 			return
 		}
 		w.add(w.missing())
-		p.partialsTurn = !w.partial
+		p.preferPartial = !w.partial
 		p.admit(q, w)
 	}
 }
@@ -211,12 +216,12 @@ type waiter struct {
 
 func (w *waiter) missing() int64 { return w.size - w.bytes }
 
-// queue holds waiters in order of arrival. Partial requests are taken from both ends in turn: if a network fault has stalled a
-// thousand clients, a new one need not wait until each of them has been granted memory and timed out.
+// queue holds waiters in order of arrival. Partial requests are taken alternately from both ends: if a network fault
+// has stalled a thousand clients, a new one need not wait until each of them has been granted memory and timed out.
 type queue struct {
 	waiters    []*waiter
 	newestNext bool
-	last       *Holder // was served last, and loses a tie
+	last       *Holder // the principal served last, which loses a tie
 }
 
 // next returns the waiter to serve, or nil.

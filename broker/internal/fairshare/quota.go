@@ -2,7 +2,8 @@ package fairshare
 
 import "sync/atomic"
 
-// Quota limits memory that is held for too long to wait for it. One principal may hold Limit bytes, and all together half as much again.
+// Quota limits memory that is held too long for other requests to wait for it. One principal may hold Limit bytes, and
+// all principals together 1.5 times as much.
 type Quota struct {
 	Limit int64
 	used  atomic.Int64

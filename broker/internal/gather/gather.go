@@ -1,8 +1,9 @@
-// Package gather reads many small file spans into a buffer with few system calls.
+// Package gather reads many small file spans into a buffer with few system calls. Package broker uses it for fetch
+// responses.
 //
-// The WAL interleaves the batches of all partitions, while a fetch response lists them partition by partition. Spans that are far apart
-// in the response are therefore often neighbours in the file. A Plan sorts the spans by file position, reads each run of neighbours with
-// one call, and copies them to their places.
+// The WAL interleaves the batches of all partitions, while a fetch response lists them partition by partition. Spans
+// that are far apart in the response are therefore often adjacent in the file. A Plan sorts the spans by file position,
+// reads each run of adjacent spans with one call, and copies them to their offsets in the buffer.
 package gather
 
 import (
@@ -21,8 +22,8 @@ const (
 	runBytes = 128 << 10
 )
 
-// A sort key holds a file's ordinal, a position and an index into Plan.pieces, since integers sort several times faster than structs.
-// Ordinal and position may be truncated: the order affects only the number of calls.
+// A sort key packs a file's ordinal, a position and an index into Plan.reads, because integers sort several times
+// faster than structs. The ordinal and position may be truncated, because the order affects only the number of calls.
 const (
 	indexBits    = 24
 	positionBits = 32
@@ -31,14 +32,14 @@ const (
 
 // Plan is a list of deferred reads, at most 1<<24.
 type Plan struct {
-	pieces []piece
-	keys   []uint64
-	files  []env.File
+	reads []plannedRead
+	keys  []uint64
+	files []env.File
 }
 
-type piece struct {
+type plannedRead struct {
 	env.Span
-	at int // in the destination
+	at int // offset in the destination
 }
 
 var (
@@ -57,8 +58,8 @@ func (p *Plan) Add(span env.Span, at int) {
 			p.files = append(p.files, span.File)
 		}
 	}
-	p.keys = append(p.keys, (uint64(file)<<positionBits|uint64(uint32(span.Pos)))<<indexBits|uint64(len(p.pieces)))
-	p.pieces = append(p.pieces, piece{span, at})
+	p.keys = append(p.keys, (uint64(file)<<positionBits|uint64(uint32(span.Pos)))<<indexBits|uint64(len(p.reads)))
+	p.reads = append(p.reads, plannedRead{span, at})
 }
 
 // Execute reads all spans into dst and frees the plan. read must fill its buffer from the start of the span, or fail.
@@ -75,16 +76,16 @@ func (p *Plan) Execute(dst []byte, read func([]byte, env.Span) error) error {
 	return nil
 }
 
-func (p *Plan) piece(key uint64) *piece { return &p.pieces[key&(1<<indexBits-1)] }
+func (p *Plan) readFor(key uint64) *plannedRead { return &p.reads[key&(1<<indexBits-1)] }
 
-// nextRun returns the span that covers the first n pieces.
+// nextRun returns the next span to read with one call, which covers the reads of the first n keys.
 func (p *Plan) nextRun(keys []uint64) (run env.Span, n int) {
-	run = p.piece(keys[0]).Span
+	run = p.readFor(keys[0]).Span
 	if run.Len >= MaxSpanBytes {
 		return run, 1
 	}
 	for n = 1; n < len(keys); n++ {
-		next := p.piece(keys[n])
+		next := p.readFor(keys[n])
 		gap := next.Pos - run.Pos - int64(run.Len)
 		if next.File != run.File || next.Len >= MaxSpanBytes || gap < 0 || gap > maxGap || run.Len+int(gap)+next.Len > runBytes {
 			break
@@ -96,7 +97,7 @@ func (p *Plan) nextRun(keys []uint64) (run env.Span, n int) {
 
 func (p *Plan) readRun(dst []byte, run env.Span, keys []uint64, read func([]byte, env.Span) error) error {
 	if len(keys) == 1 {
-		return read(dst[p.piece(keys[0]).at:][:run.Len], run)
+		return read(dst[p.readFor(keys[0]).at:][:run.Len], run)
 	}
 	scratch := scratches.Get().(*[runBytes]byte)
 	defer scratches.Put(scratch)
@@ -104,15 +105,15 @@ func (p *Plan) readRun(dst []byte, run env.Span, keys []uint64, read func([]byte
 		return err
 	}
 	for _, key := range keys {
-		s := p.piece(key)
+		s := p.readFor(key)
 		copy(dst[s.at:][:s.Len], scratch[s.Pos-run.Pos:])
 	}
 	return nil
 }
 
 func (p *Plan) free() {
-	clear(p.pieces)
+	clear(p.reads)
 	clear(p.files)
-	*p = Plan{pieces: p.pieces[:0], keys: p.keys[:0], files: p.files[:0]}
+	*p = Plan{reads: p.reads[:0], keys: p.keys[:0], files: p.files[:0]}
 	plans.Put(p)
 }

@@ -12,14 +12,15 @@ import (
 
 // Client is the set of workarounds that a client library needs. The zero value needs none.
 type Client struct {
-	// relayWrites: the client cannot safely retry a rejected Produce or OffsetCommit.
+	// relayWrites is set if the client cannot safely retry a rejected Produce or OffsetCommit.
 	relayWrites bool
-	// PollsMetadata: the client moves by itself, and a rejection would end its stream. Its heartbeats are relayed, and its fetches are
-	// served from the mirrors.
+	// PollsMetadata is set if the client finds the active cluster on its own, and a rejection would end its stream. Its
+	// heartbeats are relayed, and its fetches are served from the mirrors.
 	PollsMetadata bool
-	// ignoresCoordinatorAddress: the client uses only the broker id of a FindCoordinator response.
+	// ignoresCoordinatorAddress is set if the client uses only the broker ID of a FindCoordinator response.
 	ignoresCoordinatorAddress bool
-	// keepsCoordinator: the client takes a coordinator's new address only with another id, or after an error.
+	// keepsCoordinator is set if the client accepts a coordinator's new address only with a different ID, or after an
+	// error.
 	keepsCoordinator bool
 	// closeAfter, if set, closes the connection this long after the first rejection.
 	closeAfter time.Duration
@@ -81,8 +82,8 @@ func IsLocal(clientID string, internal bool) bool {
 // unknownBrokerOffset turns a broker id into one that the client does not know.
 const unknownBrokerOffset = 1_000_000
 
-// CoordinatorID returns the id under which to report a coordinator of the active cluster. A client that ignores the address would return to
-// the standby. An unknown id makes it refresh metadata, and then ask the active cluster.
+// CoordinatorID returns the ID under which to report a coordinator of the active cluster. A client that ignores the
+// address would return to the standby. An unknown ID makes it refresh its metadata and then query the active cluster.
 func (c Client) CoordinatorID(id int32) int32 {
 	if c.ignoresCoordinatorAddress {
 		return id + unknownBrokerOffset

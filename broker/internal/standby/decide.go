@@ -22,10 +22,10 @@ const (
 
 // Conn is the state of a client connection. The zero value is a new connection.
 type Conn struct {
-	rejectedAt    time.Time // of the first rejection in rejectedEpoch
-	rejectedEpoch int32     // of the link
+	rejectedAt    time.Time // time of the first rejection in rejectedEpoch
+	rejectedEpoch int32     // an epoch of the cluster link
 	lookupGroup   string
-	lookupAt      time.Time // of the first in a series of FindCoordinator requests for lookupGroup
+	lookupAt      time.Time // time of the first in a series of FindCoordinator requests for lookupGroup
 }
 
 // AlwaysServed reports whether a request is served in every state of the link.
@@ -47,7 +47,8 @@ func Relaying(now time.Time, l *controller.Link) bool {
 	return l != nil && l.State == controller.LinkFollowing && now.UnixMilli() < l.Deadline
 }
 
-// Decide returns the action for a request of a client that is not local. waited says that the request was held during a switch.
+// Decide returns the action for a request from a client that is not local (see IsLocal). waited is true if the request
+// was held during a switch.
 func Decide(now time.Time, l *controller.Link, client Client, req kmsg.Request, conn Conn, waited bool) Action {
 	switch key := kmsg.Key(req.Key()); {
 	case l == nil, AlwaysServed(req):

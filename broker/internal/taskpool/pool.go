@@ -21,26 +21,27 @@ import (
 )
 
 const (
-	// maxInline is how many tasks one inline turn runs. More of them finish earlier side by side.
+	// maxInline is the maximum number of tasks that one inline turn runs. Larger numbers finish sooner in parallel, on
+	// workers.
 	maxInline = 4
 	// minWorkers is the number of workers on a small machine; larger ones have one for each processor. Tasks don't block, so more
 	// workers would not help.
 	minWorkers = 4
 )
 
-// Task is a small piece of work that runs once. It must not wait for the network.
+// Task is a small unit of work that runs once. It must not wait for the network.
 type Task func()
 
 // Pool is a queue of tasks with its workers. The zero value is ready to use.
 type Pool struct {
-	// Background leaves half of the processors to other work.
+	// Background limits the workers to half of the processors, and makes them yield after each task.
 	Background bool
 
 	mu       sync.Mutex
 	wake     sync.Cond // on mu
 	queue    []Task
 	next     int // index in queue of the next task to run
-	reserved int // inline turns that were reserved and have not begun
+	reserved int // inline turns that are reserved and have not finished
 	idle     int // workers that wait and have not been woken
 	workers  int
 	closed   bool
@@ -63,7 +64,7 @@ func (p *Pool) Run(t Task) {
 	}
 }
 
-// wakeWorkerLocked has one more worker run tasks, if there may be one more.
+// wakeWorkerLocked wakes an idle worker, or starts a new one if the limit allows.
 func (p *Pool) wakeWorkerLocked() {
 	if p.idle > 0 {
 		p.idle--
@@ -90,14 +91,16 @@ func (p *Pool) nextLocked() Task {
 	return t
 }
 
-// ReserveInline reserves an inline turn. The caller must call RunInline very soon, and must not block before.
+// ReserveInline reserves an inline turn: until RunInline, new tasks wake no worker. The caller must call RunInline
+// promptly, and must not block before then.
 func (p *Pool) ReserveInline() {
 	p.mu.Lock()
 	p.reserved++
 	p.mu.Unlock()
 }
 
-// RunInline uses the turn that ReserveInline reserved: it runs what came up, and hands the rest over. The caller holds no lock.
+// RunInline uses the inline turn that ReserveInline reserved. It runs up to maxInline queued tasks, and hands any
+// others to a worker. The caller must hold no lock.
 func (p *Pool) RunInline() {
 	for range maxInline {
 		p.mu.Lock()
@@ -151,11 +154,11 @@ func (p *Pool) Close() {
 
 const (
 	rateWindow = 16
-	// lowRateInterval is the average time between two requests above which requests count as rare.
+	// lowRateInterval is the average time between requests above which the request rate counts as low.
 	lowRateInterval = 25 * time.Microsecond
 )
 
-// Rate measures whether requests are rare, over the last rateWindow of them.
+// Rate tracks whether the request rate is low, over the last rateWindow requests.
 type Rate struct {
 	low  atomic.Bool
 	last atomic.Int64 // when the measurement began, in nanoseconds
@@ -169,5 +172,5 @@ func (r *Rate) Observe(n int64, now time.Time) {
 	}
 }
 
-// Low reports whether requests are rare enough for inline turns.
+// Low reports whether the request rate is low enough for inline turns.
 func (r *Rate) Low() bool { return r.low.Load() }

@@ -16,7 +16,7 @@ import (
 const (
 	// maxVectors is IOV_MAX.
 	maxVectors = 1024
-	// maxBytes limits one system call, and with that how long views are pinned.
+	// maxBytes limits the size of one system call, and thereby how long views stay pinned.
 	maxBytes = 2 << 20
 )
 
@@ -25,7 +25,7 @@ type writer struct {
 	vectors []unix.Iovec
 	bytes   int
 	pins    []env.Pin
-	file    env.File // of view
+	file    env.File // the file that view belongs to
 	view    env.View
 }
 
@@ -49,7 +49,7 @@ func Write(socket syscall.RawConn, chunks []kafkaproto.Chunk, accept func(env.Sp
 			case unix.EINTR:
 			case unix.EAGAIN:
 				return false
-			case unix.EFAULT: // an I/O error under a mapping, which reading the file will name
+			case unix.EFAULT: // an I/O error in a mapped file; reading the file will report it
 				return true
 			default:
 				failed = os.NewSyscallError("writev", errno)
@@ -116,7 +116,7 @@ func (w *writer) seek(file env.File, pos int64) bool {
 	return ok
 }
 
-// writev writes what was collected, and releases it.
+// writev writes the collected vectors and unpins their views.
 func (w *writer) writev(fd uintptr) (int, syscall.Errno) {
 	n, _, errno := unix.Syscall(unix.SYS_WRITEV, fd, uintptr(unsafe.Pointer(&w.vectors[0])), uintptr(len(w.vectors)))
 	for _, pin := range w.pins {
