@@ -195,7 +195,7 @@ func (s *script) options(a args) {
 	if v := a.text("version"); v != "" {
 		s.o.Version = int16(a.number(v))
 	}
-	s.o.Patience = a.duration("patience", s.o.Patience)
+	s.o.Patience = a.duration("delay", s.o.Patience)
 	s.m.Step(s.now, 0, s.o)
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	timeoutKind = "timeout "
 	retryKind   = "markers "
-	delayKind   = "patience "
+	delayKind   = "delay "
 	expiryKey   = "expire"
 )
 
