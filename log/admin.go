@@ -16,9 +16,9 @@ func (e *Engine) CreateLog(id kafkaproto.TopicPartition, cfg LogConfig) (*Log, e
 	return logs[0], nil
 }
 
-// CreateLogs creates logs, or opens those that exist, and returns them in the order of ids. It needs one write and one sync, whatever
-// their number. A quarantined log is used again, with its records. After an error none of the logs may be used; the call can be
-// repeated.
+// CreateLogs creates logs, or opens those that exist, and returns them in the order of ids. It needs one write and one
+// sync for any number of logs. A quarantined log is restored with its records. After an error none of the logs may be
+// used, and the call can be retried.
 func (e *Engine) CreateLogs(ids []kafkaproto.TopicPartition, cfg LogConfig) ([]*Log, error) {
 	e.admin.Lock()
 	defer e.admin.Unlock()
@@ -76,7 +76,7 @@ func (e *Engine) writeControl(body []byte) error {
 	if e.opts.FlushPolicy != FlushAlways {
 		return nil
 	}
-	return e.sync.wait(position(e.write.at.Load()))
+	return e.sync.wait(position(e.write.publishedEnd.Load()))
 }
 
 // waitWritten queues an item and waits until it is written.
@@ -89,8 +89,9 @@ func (e *Engine) waitWritten(it item) error {
 	return <-written
 }
 
-// DeleteLogs deletes logs with all their records. Logs that don't exist are ignored. Reads that have returned stay valid. The disk
-// space is freed soon after. Under FlushAlways the deletion is durable when it returns.
+// DeleteLogs deletes logs with all their records. It ignores logs that do not exist. Reads that have already returned
+// stay valid. The disk space is freed soon afterwards. Under FlushAlways the deletion is durable when DeleteLogs
+// returns.
 func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 	e.admin.Lock()
 	defer e.admin.Unlock()
@@ -128,8 +129,8 @@ func (l *Log) cancelDeletion() {
 	l.deleting = false
 }
 
-// Quarantine marks a log that the cluster's metadata does not have. It is not served any more, and is deleted after Options.QuarantineTime
-// unless CreateLog is called for it.
+// Quarantine marks a log that is absent from the cluster metadata. The log is no longer served, and is deleted after
+// Options.QuarantineTime unless CreateLog is called for it.
 func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 	e.admin.Lock()
 	defer e.admin.Unlock()
@@ -153,8 +154,8 @@ func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 	return nil
 }
 
-// AssignEpoch notes that a leader epoch begins at an offset. This is visible at once. Its record is written together with the next
-// append.
+// AssignEpoch records that a leader epoch starts at an offset. The change is visible immediately. AssignEpoch does not
+// wait for the control record, which becomes durable with the next sync.
 func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -167,10 +168,11 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 	l.pending = epochEntry{epoch, start}
 	body := binary.BigEndian.AppendUint32(nil, uint32(epoch))
 	body = binary.BigEndian.AppendUint64(body, uint64(start))
-	_ = l.e.queue.push(item{data: appendControl(nil, ctlEpoch, l.id, body), lazy: true})
+	_ = l.e.queue.push(item{data: appendControl(nil, ctlEpoch, l.id, body), noSync: true})
 }
 
-// epochs returns the log's epochs, including one whose record is not written yet. The lock is held and the state loaded.
+// epochs returns the log's leader epochs, including one whose record is not written yet. The lock is held and the state
+// is loaded.
 func (l *Log) epochs() epochTable {
 	if l.pending.epoch < 0 {
 		return l.state.epochs
@@ -181,7 +183,7 @@ func (l *Log) epochs() epochTable {
 	return l.state.epochs.assign(l.pending.epoch, l.pending.start)
 }
 
-// LatestEpoch returns the last leader epoch and where it begins, -1 and -1 if there is none.
+// LatestEpoch returns the latest leader epoch and its start offset, or -1 and -1 if there is none.
 func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -191,8 +193,8 @@ func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	return l.epochs().latest()
 }
 
-// LastRecordEpoch returns the leader epoch of the last record below the written end, -1 if there is none. LatestEpoch may be later: its
-// leader may have written nothing yet.
+// LastRecordEpoch returns the leader epoch of the last written record, or -1 if there is none. LatestEpoch may be
+// later, if its leader has written nothing yet.
 func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,8 +209,8 @@ func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 	return kafkaproto.NoLeaderEpoch
 }
 
-// EndOfEpoch returns the largest leader epoch that is not above the one asked for, and the offset where it ended (KIP-101). For the
-// last epoch that is the end of the log. For an epoch above all it returns -1 and -1.
+// EndOfEpoch returns the largest leader epoch that is not above the requested one, and its end offset (KIP-101). For
+// the latest epoch that is the log end offset. For an epoch above all known ones it returns -1 and -1.
 func (l *Log) EndOfEpoch(epoch kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

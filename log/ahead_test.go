@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// Where the sync of each small write is waited for, zeros lie ahead, and the next writes change the file's size no more.
-func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
+// When each small write is synced, zeros are written ahead, so the next writes do not change the file size.
+func TestZerosAreWrittenAheadOfSmallSyncs(t *testing.T) {
 	for name, c := range map[string]struct {
 		policy FlushPolicy
 		size   int
@@ -42,7 +42,7 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 			append2()
 			flush(t, e)
 			// Read as the writer, which may still append the frame that confirms the sync.
-			must(t, e.waitWritten(item{lazy: true, build: func() []byte {
+			must(t, e.waitWritten(item{noSync: true, build: func() []byte {
 				if n, err := e.write.active.handle.Size(); err != nil || (n > e.write.pos) != c.ahead {
 					t.Errorf("%d bytes (%v), written up to %d", n, err, e.write.pos)
 				}
@@ -51,7 +51,7 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 			if grown := size() > before; grown == c.ahead {
 				t.Errorf("%d bytes before, %d after two more batches", before, size())
 			}
-			// Power is lost: the zeros are an end like any other.
+			// After a power failure, the zeros mark the end of the WAL.
 			clone := w.on(w.mem.CrashClone(vfs.CrashCloneCfg{}))
 			report, err := Verify(clone.mem, testDir)
 			if err != nil || len(report.Problems) > 0 || report.Torn != "" || report.Batches != 4 {

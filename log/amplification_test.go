@@ -242,12 +242,12 @@ func (r *costRun) tick() {
 		if !r.follower {
 			continue
 		}
-		if start, _ := r.e.keep.newStart(l, r.w.clock.Now()); start >= 0 {
+		if start, _ := r.e.maintenance.newStart(l, r.w.clock.Now()); start >= 0 {
 			must(r.t, l.FollowStart(start))
 			synctest.Wait()
 		}
 	}
-	r.e.keep.retain(r.w.clock.Now())
+	r.e.maintenance.retain(r.w.clock.Now())
 	synctest.Wait()
 	r.checkReads += r.fs.read.Load()
 	runJobs(r.t, r.e)
@@ -260,7 +260,7 @@ func (r *costRun) produce(i int) {
 	for range c.perTick / c.perSync {
 		// The writer waits in this record until the batches are queued, so that they share a sync.
 		queued := make(chan struct{})
-		must(r.t, r.e.queue.push(item{lazy: true, build: func() []byte { <-queued; return nil }}))
+		must(r.t, r.e.queue.push(item{noSync: true, build: func() []byte { <-queued; return nil }}))
 		for range c.perSync {
 			r.batches[i]++
 			_, err := r.logs[i][r.batches[i]%begun].Append(Append{Data: slices.Clone(batch)})

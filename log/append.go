@@ -8,12 +8,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Append appends whole batches: it checks their producers, assigns offsets (a follower's data has them already), stamps the bytes in place
-// and queues them. Offsets are assigned in the order of the calls. Append may wait for room (see flow), but holds no lock meanwhile. When it
-// returns an error or a duplicate, the caller owns the bytes again, and Done is not called.
+// Append appends whole batches. It validates them against the producer state, assigns offsets (unless they come from a
+// leader), stamps the bytes in place and queues them for the writer; wal_writer.go describes the following steps.
+// Offsets are assigned in call order. Append may block on back-pressure (see flow), but holds no lock meanwhile. When
+// it returns an error or a duplicate, the caller owns the bytes again, and Done is not called.
 //
-// Errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR with
-// ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes that are not batches.
+// Errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, TRANSACTION_COORDINATOR_FENCED;
+// KAFKA_STORAGE_ERROR with ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes
+// that are not batches.
 func (l *Log) Append(a Append) (Appended, error) {
 	e := l.e
 	privileged := a.usesReserve(l)
@@ -32,7 +34,7 @@ func (l *Log) Append(a Append) (Appended, error) {
 	r, err := l.append(&a)
 	l.mu.Unlock()
 	if err != nil || r.Duplicate {
-		e.flow.written(int64(len(a.Data)))
+		e.flow.release(int64(len(a.Data)))
 		return r, err
 	}
 	e.counts.appends.Add(1)
@@ -40,13 +42,16 @@ func (l *Log) Append(a Append) (Appended, error) {
 	return r, nil
 }
 
-// maxRefused is for how many producers a log remembers the first batch that it refused.
-const maxRefused = 1000
+// maxRejectedProducers limits the number of producers for which a log remembers the first rejected batch.
+const maxRejectedProducers = 1000
 
-// Refused notes that a client's batches were refused for a temporary reason (a full disk, too few replicas in sync). This matters for a
-// producer that the log does not know, which may begin with any sequence number: if the reason is gone when the producer's next batch
-// arrives, the log would accept that one before the refused one is sent again. So the log accepts no later batch until then, as for a
-// known producer.
+// Refused records that a client's batches were rejected with a retriable error, such as a full disk or too few in-sync
+// replicas.
+//
+// This preserves the order of a producer that the log does not know, which may start with any sequence number. Suppose
+// that its batch with sequences 0-4 is rejected, and that the cause is gone when its pipelined batch 5-9 arrives. The
+// log would accept 5-9, and then reject the retry of 0-4 as out of order. So it rejects later batches until the first
+// one is retried, as it would for a known producer.
 func (l *Log) Refused(records []byte) {
 	b, _, err := kafkaproto.NextBatch(records)
 	if err != nil || b.Magic() != 2 || b.ProducerID() < 0 || b.IsControl() {
@@ -61,20 +66,21 @@ func (l *Log) Refused(records []byte) {
 		return
 	}
 	i := infoOf(b, 0, 0)
-	refused := l.rare().refused
-	if r, ok := refused[i.producer]; ok && (r.epoch > i.epoch || r.epoch == i.epoch && r.firstSeq <= i.firstSeq) {
+	rejected := l.rare().firstRejected
+	if r, ok := rejected[i.producer]; ok && (r.epoch > i.epoch || r.epoch == i.epoch && r.firstSeq <= i.firstSeq) {
 		return
 	}
-	if refused == nil || len(refused) >= maxRefused {
-		refused = map[kafkaproto.ProducerID]batchInfo{}
-		l.ownRare().refused = refused
+	if rejected == nil || len(rejected) >= maxRejectedProducers {
+		rejected = map[kafkaproto.ProducerID]batchInfo{}
+		l.mutableRare().firstRejected = rejected
 	}
-	refused[i.producer] = i
+	rejected[i.producer] = i
 }
 
-// checkRefused returns an error if a batch of an unknown producer must wait for an earlier one that was refused.
-func (l *Log) checkRefused(b *batchInfo) error {
-	r, ok := l.rare().refused[b.producer]
+// checkRejected returns an error if a batch of an unknown producer must wait for the retry of an earlier one. See
+// Log.Refused.
+func (l *Log) checkRejected(b *batchInfo) error {
+	r, ok := l.rare().firstRejected[b.producer]
 	if !ok || r.epoch != b.epoch || b.firstSeq <= r.firstSeq {
 		return nil
 	}
@@ -82,13 +88,13 @@ func (l *Log) checkRefused(b *batchInfo) error {
 		b.producer, b.epoch, b.firstSeq, r.firstSeq)
 }
 
-// append is Append with the lock held, when there is room.
+// append is the part of Append that follows admission. The lock is held.
 func (l *Log) append(a *Append) (Appended, error) {
 	if err := l.usable(); err != nil {
 		return Appended{}, err
 	}
 	if l.quarantined != 0 {
-		return Appended{}, storage(fmt.Errorf("log %s is quarantined", l.id))
+		return Appended{}, asStorageError(fmt.Errorf("log %s is quarantined", l.id))
 	}
 	if err := l.load(); err != nil {
 		return Appended{}, err
@@ -99,8 +105,8 @@ func (l *Log) append(a *Append) (Appended, error) {
 	return l.enqueue(a)
 }
 
-// checkProducers checks all batches, and changes nothing. If one is a duplicate, the whole request counts as that duplicate, as in Kafka;
-// clients send one batch at a time.
+// checkProducers validates all batches without changing any state, like Kafka's analyzeAndValidateProducerState. If one
+// batch is a duplicate, the whole request counts as that duplicate, as in Kafka; clients send one batch per partition.
 func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
 	var changed map[kafkaproto.ProducerID]*producerData
 	next := l.next
@@ -127,8 +133,8 @@ func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
 	return false, r, nil
 }
 
-// checkOrder checks that a follower's batch follows next, and returns the offset behind it. An empty log also accepts the batch that
-// contains its start offset: see rewindEmpty.
+// checkOrder checks that a follower's batch starts at or above next, and returns the offset after it. An empty log also
+// accepts the batch that contains its start offset; see rewindEmpty.
 func (l *Log) checkOrder(b kafkaproto.Batch, next offset) (offset, error) {
 	containsStart := next == l.rare().logStart(l.start) && b.BaseOffset() >= 0 && b.LastOffset() >= next
 	if b.BaseOffset() < next && !containsStart || b.LastOffsetDelta() < 0 {
@@ -138,8 +144,9 @@ func (l *Log) checkOrder(b kafkaproto.Batch, next offset) (offset, error) {
 	return b.NextOffset(), nil
 }
 
-// checkProducer checks one batch against its producer's state, including the batches before it. changed has the state of those producers that
-// have earlier batches in the same call; it is only needed if there are several batches.
+// checkProducer validates one batch against its producer's assigned state, and reports whether it is a duplicate.
+// changed holds the tentative state of the producers that have earlier batches in the same append. It is maintained
+// only if there are several batches, so that the usual append does not allocate it.
 func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkaproto.ProducerID]*producerData, several bool) (bool, Appended, error) {
 	if a.Origin == OriginReplication || a.Follower {
 		return false, Appended{}, nil
@@ -157,11 +164,11 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 	}
 	if a.Origin == OriginClient && !i.control {
 		if m, ok := known.duplicate(&i); ok {
-			return true, l.duplicateAnswer(m), nil
+			return true, l.duplicateResult(m), nil
 		}
 	}
 	if a.Origin == OriginClient && known.epoch < 0 {
-		if err := l.checkRefused(&i); err != nil {
+		if err := l.checkRejected(&i); err != nil {
 			return false, Appended{}, err
 		}
 	}
@@ -177,14 +184,14 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 	return false, Appended{}, nil
 }
 
-// duplicateAnswer tells where a batch was appended before. As in Kafka it has the time of the batch's newest record as LogAppendTime, also if
-// the topic keeps the producers' times.
-func (l *Log) duplicateAnswer(m batchMeta) Appended {
+// duplicateResult returns the offsets at which a batch was first appended. As in Kafka, LogAppendTime is the batch's
+// largest timestamp, even if the topic uses CreateTime.
+func (l *Log) duplicateResult(m batchMeta) Appended {
 	return Appended{First: m.first(), Last: m.last, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.Timestamp(m.time), Duplicate: true}
 }
 
-// enqueue stamps the batches, queues them, and updates the log's assigned state. If the queue refuses them, the state does not change, but the
-// bytes are stamped.
+// enqueue stamps the batches, queues them, and updates the log's next offset and assigned producer state. If the queue
+// rejects them, the state does not change, but the bytes remain stamped.
 func (l *Log) enqueue(a *Append) (Appended, error) {
 	r := Appended{First: l.next, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.NoTimestamp}
 	if a.LogAppendTime && !a.Follower {
@@ -205,19 +212,19 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 		return Appended{}, err
 	}
 	l.next = next
-	l.assign(a.Data, a.Follower)
+	l.assignProducerState(a.Data, a.Follower)
 	return r, nil
 }
 
-// stamp sets offsets, epochs and timestamps in the data, and cuts the data into items of at most mergeBytes, or of one larger batch. It
-// returns the next offset.
+// stamp sets offsets, leader epochs and timestamps in the data, and splits it into items of at most mergeBytes, or of
+// one larger batch. It returns the next offset.
 func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 	next, from, pos := l.next, 0, 0
 	var it *item
 	for pos < len(a.Data) {
 		b, _, err := kafkaproto.NextBatch(a.Data[pos:])
 		if err != nil {
-			break // can't be: checkProducers has parsed the same bytes
+			break // unreachable: checkProducers has parsed the same bytes
 		}
 		base := next
 		if a.Follower {
@@ -249,8 +256,8 @@ func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 	return items, next
 }
 
-// assign updates the producers' assigned state, which later appends are checked against.
-func (l *Log) assign(data []byte, follower bool) {
+// assignProducerState adds queued batches to the producers' assigned state, against which later appends are validated.
+func (l *Log) assignProducerState(data []byte, follower bool) {
 	for len(data) > 0 {
 		b, rest, err := kafkaproto.NextBatch(data)
 		if err != nil {
@@ -260,8 +267,8 @@ func (l *Log) assign(data []byte, follower bool) {
 		if b.ProducerID() < 0 {
 			continue
 		}
-		delete(l.rare().refused, b.ProducerID())
-		p := l.state.ownProducers().get(b.ProducerID())
+		delete(l.rare().firstRejected, b.ProducerID())
+		p := l.state.mutableProducers().get(b.ProducerID())
 		i := infoOf(b, b.BaseOffset(), b.LastOffset())
 		if !follower || !planted.Is(planted.ProducersForgotten) {
 			p.assigned.update(&i)

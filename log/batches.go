@@ -12,11 +12,12 @@ const batchReadBytes = 1 << 20
 
 var errBatchOffsets = errors.New("the batch's offsets contradict the index")
 
-// Batches iterates over the batches whose last offset is in [from, upTo). Use it to derive state from stored batches: it yields only
-// batches with a valid checksum. Each is valid until the next one. No lock or file is held while the loop body runs.
+// Batches iterates over the batches whose last offset is in [from, upTo). Use it to derive state from stored batches,
+// because it yields only batches with a valid checksum. Each batch is valid until the next one. No lock or file is held
+// while the loop body runs.
 //
-// Offsets that retention deletes before they are reached are skipped. Any other failure ends the iteration with one error, as from
-// Log.Read. Corruption is reported to the engine.
+// Offsets that retention deletes before they are reached are skipped. Any other failure ends the iteration with one
+// error, as from Log.Read. Corruption is reported to the engine.
 func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, error] {
 	return func(yield func(kafkaproto.Batch, error) bool) {
 		var data []byte
@@ -54,8 +55,8 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 	}
 }
 
-// verifiedPrefix reads the batches of a read that began at from into the empty slice buf. With an error, it returns those before the
-// first corrupt one.
+// verifiedPrefix copies the batches of a read that started at from into the empty slice buf. With an error, it returns
+// the batches before the first corrupt one.
 func (r *Read) verifiedPrefix(buf []byte, from offset) ([]byte, error) {
 	data, err := r.Append(buf)
 	if err != nil {
@@ -68,8 +69,8 @@ func (r *Read) verifiedPrefix(buf []byte, from offset) ([]byte, error) {
 	return data, nil
 }
 
-// verifyBatches returns the size of the valid batches at the beginning of data, and what is wrong with the next one. A checksum does not
-// cover the base offset, so the batches must also be in order, and end in [from, upTo).
+// verifyBatches returns the size of the valid batches at the start of data, and why the next one is invalid. A batch's
+// checksum does not cover its base offset, so the batches must also be in order and end in [from, upTo).
 func verifyBatches(data []byte, from, upTo offset) (size int, cause error) {
 	for size < len(data) {
 		b, _, err := kafkaproto.NextBatch(data[size:])

@@ -14,20 +14,21 @@ type catalog struct {
 
 	unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
 	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again, in seconds since 1970
-	waiting  map[uint32]int64  // files whose rest is about to expire too, and their live bytes when that was found
+	waiting  map[uint32]int64  // files whose remaining records are about to expire, and their live bytes when that was detected
 
-	present     fileQueue // all files on the disk
-	empty       fileQueue // without live records
-	reclaimable fileQueue // ranked by their share of live bytes; without those in expired
-	expired     fileQueue // reclaimable files whose removed records have all merely expired; see expiredRank
-	outliving   fileQueue // those of them that are not waiting
-	deleted     fileQueue // with removed records, ranked by the start of their deletion deadline
-	fragmented  fileQueue // WAL files with short runs or small frames
-	small       fileQueue // worth copying only together with others
-	postponed   fileQueue // ranked by retryAt
+	present           fileQueue // all files on the disk
+	empty             fileQueue // without live records
+	reclaimable       fileQueue // ranked by their share of live bytes; excludes those in expired
+	expired           fileQueue // reclaimable files whose removed records have all merely expired; see expiredRank
+	expiredNotWaiting fileQueue // the files in expired that are not in waiting
+	deleted           fileQueue // with removed records, ranked by the start of their deletion deadline
+	fragmented        fileQueue // WAL files with short runs or small frames
+	small             fileQueue // worth copying only together with others
+	postponed         fileQueue // ranked by retryAt
 
 	live, dead int64
-	// Dead bytes of the files whose removed records have all merely expired, and live bytes of the queue expired.
+	// expiredDead is the dead bytes of the files whose removed records have all merely expired. expiredLive is the live
+	// bytes of the files in expired.
 	expiredDead, expiredLive int64
 	// Live bytes of the reclaimable files, of those among them that are mostly dead, and of the fragmented files.
 	reclaimableLive, mostlyDeadLive, fragmentedLive int64
@@ -43,10 +44,10 @@ type fileLimits struct {
 const (
 	// framesPerRun defines small frames: more than this many make up one run of the target size. By default that is below 8 KiB.
 	framesPerRun = 32
-	// maxCopyPerFreed is how many live bytes reclamation copies at most to free one byte.
+	// maxCopyPerFreed is the maximum number of live bytes that reclamation copies to free one byte.
 	maxCopyPerFreed = 15
-	// largeFrameBytes is the mean size of frames from which a file is not sorted, however short its runs: that would write bulk data
-	// twice, to save few reads. It includes full batches of Kafka's default size.
+	// largeFrameBytes is the mean frame size from which a file is not sorted, however short its runs are. Sorting would
+	// write bulk data twice to save few reads. Full batches of Kafka's default size are above this limit.
 	largeFrameBytes = 12 << 10
 	// expiredRanks is the number of ranks in catalog.expired.
 	expiredRanks = 8
@@ -65,8 +66,8 @@ func (m fileLimits) shortRuns(f *fileInfo) bool {
 // similar files comes first: its records have the longest to live, so copying them frees the space for the longest time.
 func expiredRank(live, dead int64) uint32 { return uint32(expiredRanks * dead / (live + dead)) }
 
-// deadBytes estimates the space that rewriting the file would free. The header of a live frame and the sync mark after it don't
-// count: removing those is left to sorting.
+// deadBytes estimates the space that rewriting the file would free. The header of a live frame and the sync mark after
+// it do not count, because removing those is left to sorting.
 func (f *fileInfo) deadBytes() int64 {
 	if f.kind != fileWAL {
 		return f.total - f.live
@@ -89,8 +90,8 @@ func newCatalog(limits fileLimits) catalog {
 	}
 }
 
-// put adds or replaces a file. A change ends its postponement. Its wait ends only when a quarter of the live bytes are gone, because
-// a file changes once for each of its logs, and each new decision reads all its runs.
+// put adds or replaces a file. Any change ends a postponement. A wait for retention ends only when a quarter of the
+// live bytes are gone, because a file changes once for each of its logs, and each new decision reads all its runs.
 func (c *catalog) put(f *fileInfo) {
 	c.update(f.id, func() {
 		c.infos[f.id] = f
@@ -126,7 +127,7 @@ func (c *catalog) postpone(id uint32, until time.Time) {
 	}
 }
 
-// resume ends the postponements that last until the given time at most.
+// resume ends the postponements that expire at or before the given time.
 func (c *catalog) resume(until time.Time) {
 	for range c.postponed.countUpTo(until) {
 		id := uint32(c.postponed[0])
@@ -140,7 +141,7 @@ func (c *catalog) update(id uint32, change func()) {
 	c.account(id, +1)
 }
 
-// account adds a file to the totals and queues that it belongs to (sign +1), or takes it out of them (-1).
+// account adds a file to the totals and queues that it belongs to (sign +1), or removes it from them (-1).
 func (c *catalog) account(id uint32, sign int64) {
 	f := c.infos[id]
 	if f == nil || c.unlinked[id] {
@@ -187,7 +188,7 @@ func (c *catalog) accountReclaimable(f *fileInfo, dead, sign int64) {
 		c.expired.change(sign, expiredRank(f.live, dead), f.id)
 		c.expiredLive += sign * f.live
 		if _, waits := c.waiting[f.id]; !waits {
-			c.outliving.change(sign, expiredRank(f.live, dead), f.id)
+			c.expiredNotWaiting.change(sign, expiredRank(f.live, dead), f.id)
 		}
 		return
 	}

@@ -7,9 +7,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// CheckAt reads about maxBytes of the log from an offset on, and checks that the batches follow one another and that their CRCs are
-// right. It notes corruption as a hole, in memory only, and returns it as a *CorruptionError. From then on reading there fails, and
-// FirstHole returns the hole. Other errors say nothing about the records: an I/O error becomes a hole only if it persists.
+// CheckAt reads about maxBytes of the log from an offset on, and verifies the framing and the CRCs of the batches. It
+// records corruption as a hole, in memory only, and returns it as a *CorruptionError. From then on reads fail there,
+// and FirstHole returns the hole. Other errors are no evidence about the records: an I/O error becomes a hole only if
+// it persists.
 func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 	retries := 0
 	for next := from; maxBytes > 0; {
@@ -34,13 +35,13 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 	return nil
 }
 
-// logEntry is an entry of a log, or a piece of a linked file. A truncation or a rewrite can outdate it at any time.
+// logEntry is an entry of a log, or a chunk of a linked file. A truncation or a rewrite can make it stale at any time.
 type logEntry struct {
 	l *Log
 	entry
 }
 
-// findLogEntry returns the entry that has an offset, or the next one above it.
+// findLogEntry returns the entry that contains an offset, or else the next one above it.
 func findLogEntry(o offset, l *Log) (logEntry, bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,13 +52,13 @@ func findLogEntry(o offset, l *Log) (logEntry, bool, error) {
 	return logEntry{l, e}, ok, err
 }
 
-// parts returns the entry, or its pieces if it is a linked file.
+// parts returns the entry itself, or its chunks if it is a linked file.
 func (x logEntry) parts() (parts []logEntry, err error) {
 	if !x.l.e.linked.has(x.file) {
 		return []logEntry{x}, nil
 	}
-	pieces, err := x.l.e.linked.pieces(x.file)
-	for _, p := range overlapping(pieces, x.l.Ends().Local, x.last) {
+	chunks, err := x.l.e.linked.chunks(x.file)
+	for _, p := range overlapping(chunks, x.l.Ends().Local, x.last) {
 		if p.within(&x.entry) {
 			parts = append(parts, logEntry{x.l, p.entry})
 		}
@@ -65,7 +66,7 @@ func (x logEntry) parts() (parts []logEntry, err error) {
 	return parts, err
 }
 
-// check verifies the entry, and makes a hole if it is corrupt.
+// check verifies the entry, and adds a hole if it is corrupt.
 func (x logEntry) check() error {
 	lost, err := x.verify()
 	if !isDataLoss(err) {
@@ -78,20 +79,20 @@ func (x logEntry) check() error {
 	return err
 }
 
-// verify reads the batches one by one and checks them. With an error it returns the part from the first bad batch on. Unlike other reads
-// it does not report to the readChecker, which calls it.
+// verify reads and checks the batches one by one. With an error, it returns the part from the first invalid batch on.
+// Unlike other reads, it does not report failures to the readChecker, which is one of its callers.
 func (x logEntry) verify() (lost hole, err error) {
 	lost = hole{first: x.base, last: x.last, file: x.file, pos: int64(x.pos), entry: x.entry}
 	f, err := x.l.e.files.acquire(x.file)
 	if err != nil {
-		return lost, storage(err)
+		return lost, asStorageError(err)
 	}
 	defer x.l.e.files.release(f)
 	lost.kind = f.kind
 	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
 	for end := int64(x.pos) + int64(x.length); lost.pos < end; lost.pos += int64(len(b)) {
 		b = b[:kafkaproto.BatchHeaderLen]
-		if err = readFull(f.handle, b, lost.pos); err == nil && !x.mayHold(b, lost.pos) {
+		if err = readFull(f.handle, b, lost.pos); err == nil && !x.isPlausibleHeader(b, lost.pos) {
 			err = errFrameShape
 		}
 		if err == nil {
@@ -169,12 +170,13 @@ func (x logEntry) removeHole() {
 	}
 }
 
-// dropHole returns whether the entry had a hole. It makes a new list, because readers may still use the old one. The lock is held.
+// dropHole removes the entry's hole, and reports whether there was one. It allocates a new list, because readers may
+// still use the old one. The lock is held.
 func (x logEntry) dropHole() bool {
 	holes := x.l.rare().holes
 	i := slices.IndexFunc(holes, func(h hole) bool { return h.entry == x.entry })
 	if i >= 0 {
-		x.l.ownRare().holes = slices.Concat(holes[:i], holes[i+1:])
+		x.l.mutableRare().holes = slices.Concat(holes[:i], holes[i+1:])
 	}
 	return i >= 0
 }

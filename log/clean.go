@@ -9,27 +9,27 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Compaction by key (Kafka's log cleaner): of the records of a log with LogConfig.Compact only the last one of each key stays.
+// Compaction by key (Kafka's log cleaner) keeps only the last record of each key in a log with LogConfig.Compact.
 //
-// The log is copied from its start to sorted files, without the records that have a later one with the same key. clean_pass.go decides
-// which these are; copy.go copies. The new runs are marked as cleaned. So the index knows how far a log is cleaned, and no other
-// state has to be stored.
+// The log is copied from its start to sorted files, without the records that a later one with the same key supersedes.
+// clean_pass.go selects the records, and copy.go copies them. The new runs are marked as cleaned, so the index itself
+// records how far a log is cleaned, and no cleaner checkpoint is needed.
 
-// ReplicaChecker tells compaction about a log's other replicas. Tombstones and transaction markers don't expire while one of them lags:
-// it may have the older records, and would then keep a deleted key forever, or take an aborted transaction for open or committed.
-// Implementations must be comparable.
+// ReplicaChecker informs compaction about a log's other replicas. Tombstones and transaction markers do not expire
+// while a replica lags. That replica may have the older records, and would then keep a deleted key forever, or treat an
+// aborted transaction as open or committed. Implementations must be comparable.
 type ReplicaChecker interface {
 	// FullyReplicated reports whether every replica has all records below the high watermark. The log's lock is not held.
 	FullyReplicated(kafkaproto.TopicPartition) bool
 }
 
-// CompactionLimiter is a ReplicaChecker that also holds compaction back.
+// CompactionLimiter is a ReplicaChecker that also limits how far compaction proceeds.
 type CompactionLimiter interface {
 	// CompactionLimit returns the first offset that compaction must not read. The log's lock is not held.
 	CompactionLimit(kafkaproto.TopicPartition) kafkaproto.Offset
 }
 
-// dirtyPart describes how much of a log is cleaned and how much could be.
+// dirtyPart describes how much of a log is cleaned, and how much is cleanable.
 type dirtyPart struct {
 	l           *Log
 	cfg         LogConfig
@@ -38,14 +38,14 @@ type dirtyPart struct {
 	start       offset
 	runs        []run  // from the log's start up to bound
 	from        offset // first offset that is not cleaned
-	bound       offset // first offset that may not be cleaned yet
+	bound       offset // first uncleanable offset
 	clean       int64  // bytes below from
-	dirty       int64  // bytes from there up to bound
-	waiting     int64  // bytes that could be cleaned if they were sealed
+	dirty       int64  // bytes in [from, bound)
+	waiting     int64  // bytes that would be cleanable if they were sealed
 	overdue     bool   // some of the waiting records are older than max.compaction.lag.ms
 }
 
-// ratio is the share of bytes that are not cleaned. withWaiting includes those that are not sealed.
+// ratio returns the dirty ratio. withWaiting includes the unsealed bytes.
 func (d *dirtyPart) ratio(withWaiting bool) float64 {
 	dirty := d.dirty
 	if withWaiting {
@@ -57,8 +57,8 @@ func (d *dirtyPart) ratio(withWaiting bool) float64 {
 	return float64(dirty) / float64(dirty+d.clean)
 }
 
-// due returns the logs that should be cleaned now, the dirtiest first. waiting tells that there would be more of them if the active
-// file was sealed. A log that cannot be read is left out, and skipped is the first such error.
+// due returns the logs that should be cleaned now, the dirtiest first. waiting reports that sealing the active file
+// would make more data cleanable. Unreadable logs are omitted, and skipped is the first such error.
 func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error) {
 	now := c.e.env.Clock.Now()
 	unreadable := func(r run) bool { return c.e.compact.faults.isUnreadable(r.file, now) }
@@ -71,7 +71,7 @@ func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error
 		if d == nil || slices.ContainsFunc(d.runs, unreadable) {
 			continue
 		}
-		late, err := d.late(now)
+		late, err := d.exceedsMaxLag(now)
 		if err != nil {
 			skipped = cmp.Or(skipped, err)
 			continue
@@ -87,8 +87,9 @@ func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error
 	return due, waiting, skipped
 }
 
-// dirtyPart finds out how much of a log can be cleaned: closed segments (clean_segments.go), or else whole runs, below the last stable
-// offset that are older than min.compaction.lag.ms. It returns nil if the log is not compacted by key, or is paused.
+// dirtyPart determines the cleanable part of a log: the closed segments (clean_segments.go), or else the whole runs,
+// that are below the last stable offset and older than min.compaction.lag.ms. It returns nil if the log is not
+// compacted by key, or if its compaction is paused.
 func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	l.mu.Lock()
 	if !l.cfg.Compact || l.rare().cleanPauses > 0 {
@@ -100,7 +101,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	usable := l.dead == nil && !l.deleting && l.created && l.quarantined == 0 && len(l.rare().holes) == 0
 	high, sealed, end := l.high, l.sealed, l.written
 	if usable && len(l.unsealed.entries) > 0 {
-		d.waiting = l.rolled(now)
+		d.waiting = l.rolledBytes(now)
 		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	}
 	l.mu.Unlock()
@@ -133,10 +134,10 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		d.add(r, r.bytes, r.last+1)
 		return true, nil
 	})
-	return d, c.e.indexDamage(err)
+	return d, c.e.handleIndexError(err)
 }
 
-// add adds the part of the next run that lies below bound and has that many bytes.
+// add adds the part of the next run that lies below bound. bytes is the size of that part.
 func (d *dirtyPart) add(r *run, bytes int64, bound offset) {
 	switch {
 	case d.dirty > 0:
@@ -151,7 +152,7 @@ func (d *dirtyPart) add(r *run, bytes int64, bound offset) {
 	d.bound = bound
 }
 
-// CleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.
+// CleanedEnd returns the first offset in [from, upTo] that compaction by key has not cleaned.
 func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
 	err := l.e.index.runs(l.id, from, upTo, func(r *run) (bool, error) {
@@ -163,9 +164,9 @@ func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error
 	return end, err
 }
 
-// rolled returns the bytes that are not sealed, if Kafka would have begun a new segment since, because of their age or size. Otherwise
-// it returns 0: Kafka does not clean the active segment. The lock is held.
-func (l *Log) rolled(now time.Time) int64 {
+// rolledBytes returns the size of the unsealed records if their age or size would have made Kafka roll a segment.
+// Otherwise it returns 0, because Kafka does not clean the active segment. The lock is held.
+func (l *Log) rolledBytes(now time.Time) int64 {
 	age := l.cfg.segmentTime()
 	bytes := payloadBytes(l.unsealed.entries)
 	old := age > 0 && millis(l.unsealed.entries[0].maxTime) <= now.Add(-age).UnixMilli()
@@ -175,9 +176,10 @@ func (l *Log) rolled(now time.Time) int64 {
 	return 0
 }
 
-// late tells whether the first batch that is not cleaned is older than max.compaction.lag.ms. The time of its index entry is only an
-// upper bound, which rises when sorting joins the batch with newer ones.
-func (d *dirtyPart) late(now time.Time) (late bool, err error) {
+// exceedsMaxLag reports whether the first dirty batch is older than max.compaction.lag.ms. It may have to read the
+// batch: the timestamp of its index entry is only an upper bound, which rises when sorting merges the batch with newer
+// ones.
+func (d *dirtyPart) exceedsMaxLag(now time.Time) (late bool, err error) {
 	limit := now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	if d.cfg.MaxCompactionLag <= 0 || d.dirty == 0 || limit <= 0 {
 		return false, nil
@@ -194,24 +196,25 @@ func (d *dirtyPart) late(now time.Time) (late bool, err error) {
 		})
 	})
 	if errors.Is(err, errUnlinked) {
-		return false, nil // the batch was moved or deleted; the next round looks again
+		return false, nil // the batch was moved or deleted; the next iteration checks again
 	}
-	return late, e.indexDamage(err)
+	return late, e.handleIndexError(err)
 }
 
-// mapBytes is the size of the map for the keys of the dirty part.
+// mapBytes returns the size of the map for the keys of the dirty part.
 func (d *dirtyPart) mapBytes(e *Engine) int64 {
 	keys := min(int64(d.bound-d.from), d.dirty)
 	return min(keys*cleanSlotBytes*10/9+1024, max(e.compact.cleaner.mapBytes(), cleanSlotBytes*16))
 }
 
 // clean reads the keys of the dirty part, and returns the runs to copy, with the filter that removes records.
-func (j *job) clean(d *dirtyPart) ([]move, error) {
+func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 	aborted, err := d.l.Aborted(d.start, d.bound)
 	if err != nil {
 		return nil, err
 	}
-	// The log forgets aborted transactions below its start, which may have moved. So the start is read after them.
+	// The log drops aborted transactions below its start offset, which may have advanced. So the start offset is read
+	// after them.
 	d.start = d.l.Ends().Local
 	m, end, err := j.keys(d, aborted)
 	if err != nil {
@@ -243,7 +246,7 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 		}
 		return out, d.unlessOutdated(err)
 	}
-	return d.moves(end, filter), nil
+	return d.copyTasks(end, filter), nil
 }
 
 // cancelled reports whether compaction is paused, or the log was truncated since the pass began. The map may then have keys of records that
@@ -254,8 +257,8 @@ func (d *dirtyPart) cancelled() bool {
 	return d.l.truncations != d.truncations || d.l.rare().cleanPauses > 0
 }
 
-// unlessOutdated returns the error of a pass, or errStop if the log start has moved since the pass began. The pass may then have missed
-// markers, which is no corruption. The next round starts over.
+// unlessOutdated returns the error of a pass, or errStop if the log start offset has advanced since the pass began. The
+// pass may then have missed markers, which is not corruption. The next iteration starts over.
 func (d *dirtyPart) unlessOutdated(err error) error {
 	if errors.Is(err, errAbortNotListed) && d.l.Ends().Local != d.start {
 		return errStop
@@ -263,22 +266,22 @@ func (d *dirtyPart) unlessOutdated(err error) error {
 	return err
 }
 
-// keys fills a map with the keys of the dirty part up to end. If the map has no room for all keys, end is before the end of the dirty
-// part. There is room for at least one batch.
+// keys builds the offset map for the dirty part, and returns the offset at which the map ends. That is before the end
+// of the dirty part if not all keys fit. The map grows until at least one batch fits.
 func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset, err error) {
 	var salt [16]byte
 	j.e.env.Rand.Read(salt[:])
-	for room := d.mapBytes(j.e); ; room *= 2 {
-		m, end = newCleanMap(int(room)), d.bound
+	for mapBytes := d.mapBytes(j.e); ; mapBytes *= 2 {
+		m, end = newCleanMap(int(mapBytes)), d.bound
 		if err := m.begin(d.from, salt, aborted); err != nil {
 			return nil, 0, err
 		}
-		all := move{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
+		all := copyTask{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
 		for i := range d.runs {
 			all.sources = append(all.sources, &source{run: d.runs[i]})
 		}
 		full := false
-		err := j.read([]move{all}, func(_ *move, b kafkaproto.Batch, _ *frameHeader) (err error) {
+		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *frameHeader) (err error) {
 			if full, err = m.add(b); full {
 				end = b.BaseOffset()
 				return errStop
@@ -298,25 +301,25 @@ func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset,
 	}
 }
 
-// moves returns the runs to copy through filter. They are cleaned up to end. If end is inside an old run, the rest of that run is
-// copied too, to the same file, and is not marked as cleaned by this pass.
-func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.Batch, error)) []move {
-	var moves []move
+// copyTasks returns the runs to copy through filter, which are cleaned up to end. If end is inside an old run, the
+// remainder of that run is copied to the same file, but this pass does not mark it as cleaned.
+func (d *dirtyPart) copyTasks(end offset, filter func(kafkaproto.Batch) (kafkaproto.Batch, error)) []copyTask {
+	var tasks []copyTask
 	next := offset(0)
 	for i := range d.runs {
 		r := d.runs[i]
 		if r.base >= end {
 			break
 		}
-		n := len(moves)
-		if n == 0 || moves[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
-			moves = append(moves, move{
+		n := len(tasks)
+		if n == 0 || tasks[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
+			tasks = append(tasks, copyTask{
 				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
 				class:     d.cfg.class(), filter: filter, cancelled: d.cancelled, skipBelow: d.start,
 			})
 			n++
 		}
-		last := &moves[n-1]
+		last := &tasks[n-1]
 		last.extend(&r)
 		last.cleaned = true
 		next = r.last + 1
@@ -325,9 +328,9 @@ func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.
 			rest.first, rest.cleaned, rest.bytes, rest.sameFile = end, r.cleaned, 0, true
 			rest.sources = last.sources[len(last.sources)-1:]
 			last.last = end - 1
-			moves = append(moves, rest)
+			tasks = append(tasks, rest)
 			break
 		}
 	}
-	return moves
+	return tasks
 }

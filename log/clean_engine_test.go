@@ -93,9 +93,9 @@ func mustClean(t *testing.T, e *Engine) {
 	}
 }
 
-// A sorted file in which compaction by key left no record still says that the records in older files are void. They must not come back
-// when the index is rebuilt.
-func TestEmptySortedFileKeepsOldRecordsVoid(t *testing.T) {
+// A sorted file in which compaction by key left no record still invalidates the records in older files. An index
+// rebuild must not restore them.
+func TestEmptySortedFileInvalidatesOlderRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -163,7 +163,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 			}
 			w.advance(time.Hour / 3)
 		}
-		// The tombstones' time is over after an hour; something has to be written for a log to be looked at again.
+		// The tombstones expire after an hour, but the cleaner revisits a log only after an append.
 		w.advance(2 * time.Hour)
 		write(t, l, w.clock.Now(), "one", "more")
 		if err := e.sealActive(); err != nil {
@@ -225,7 +225,7 @@ func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
 	})
 }
 
-// If the map has no room for all keys, a pass compacts a part of the log, and the next pass continues there.
+// If not all keys fit into the map, a pass compacts a part of the log, and the next pass continues there.
 func TestManyKeysTakeSeveralPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -358,7 +358,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range 4 { // of the first two files nothing stays, and so of the sorted files that take their place
+		for i := range 4 { // no record of the first two files survives, so their sorted files are empty
 			write(t, l, w.clock.Now(), fmt.Sprint("key", i%2), fmt.Sprint(i))
 			if err := e.sealActive(); err != nil {
 				t.Fatal(err)
@@ -381,7 +381,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 			for _, lost := range []bool{false, true} {
 				after := w.crashed(lost)
 				for i, id := range gone {
-					if i != removed { // files go in any order; all but this one have
+					if i != removed { // files are unlinked in any order; only this one remains
 						_ = after.mem.Remove(e.filePath(e.seal.catalog.infos[id].kind, id))
 					}
 				}

@@ -12,19 +12,19 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// cleanMap stores, for each key in the dirty part of a log, the offset of the last record with it (Kafka's SkimpyOffsetMap). See the
-// top of clean_pass.go for how it is used.
+// cleanMap maps each key in the dirty part of a log to the offset of its last record (Kafka's SkimpyOffsetMap). The top
+// of clean_pass.go describes its use.
 //
-// It stores a hash of 128 bits in place of the key. Two keys with the same hash would lose a record. The hash depends on a secret salt,
-// so that no client can construct such keys.
+// It stores a 128-bit hash instead of the key, so a collision would lose a record. The hash depends on a secret salt,
+// which prevents clients from constructing collisions.
 type cleanMap struct {
 	slots []cleanSlot
 	used  int
-	limit int // of used
+	limit int // maximum of used
 
 	mac   cipher.AEAD
 	nonce [12]byte
-	sum   [16]byte
+	hash  [16]byte
 
 	from   offset // first offset of the dirty part
 	latest offset // last offset that is in the map
@@ -32,7 +32,7 @@ type cleanMap struct {
 	txns   cleanTxns
 }
 
-// cleanSlot is a key's hash and the offset after its last record, 0 in an empty slot.
+// cleanSlot holds a key's hash and the offset after its last record, which is 0 in an empty slot.
 type cleanSlot struct {
 	high, low uint64
 	next      offset
@@ -40,25 +40,26 @@ type cleanSlot struct {
 
 const (
 	cleanSlotBytes = 24
-	// cleanMapLoad is how full the map gets, as log.cleaner.io.buffer.load.factor.
+	// cleanMapLoad is the maximum load factor, like log.cleaner.io.buffer.load.factor.
 	cleanMapLoad = 0.9
 )
 
-// newCleanMap makes a map that takes so many bytes. It can be used for several passes, one after the other.
+// newCleanMap returns a map of the given size. It can be reused for successive passes.
 func newCleanMap(bytes int) *cleanMap {
 	n := max(bytes/cleanSlotBytes, 2)
 	return &cleanMap{slots: make([]cleanSlot, n), limit: int(float64(n) * cleanMapLoad)}
 }
 
-// begin empties the map for the dirty part that begins at from. The salt is random and secret. aborted are the aborted
-// transactions that end at from or above and begin below the first uncleanable offset, by First. It may contain others.
+// begin resets the map for the dirty part that starts at from. The salt must be random and secret. aborted must be
+// sorted by First, and must include the aborted transactions that end at or above from and start below the first
+// uncleanable offset.
 func (m *cleanMap) begin(from offset, salt [16]byte, aborted []AbortedTxn) error {
 	block, err := aes.NewCipher(salt[:])
 	if err != nil {
 		return err
 	}
 	// GCM computes a tag for data that it authenticates but does not encrypt. This tag is a keyed universal hash: two different keys of
-	// n blocks of 16 bytes have the same tag with a probability of n in 2^128, whoever chose them. It is faster than MD5.
+	// n blocks of 16 bytes have the same tag with a probability of n in 2^128, however they were chosen. It is faster than MD5.
 	if m.mac, err = cipher.NewGCM(block); err != nil {
 		return err
 	}
@@ -70,8 +71,9 @@ func (m *cleanMap) begin(from offset, salt [16]byte, aborted []AbortedTxn) error
 	return nil
 }
 
-// add adds the next batch of the dirty part. full tells that the map had no room for one of its records. The pass then ends before that
-// record, which may be in the middle of the batch, and the next pass begins there. After an error the map must not be used.
+// add adds the next batch of the dirty part. full reports that one of its records did not fit. The pass then ends
+// before that record, which may be in the middle of the batch, and the next pass starts there. After an error the map
+// must not be used.
 func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
 	if err := m.order.check(b); err != nil {
 		return false, err
@@ -92,7 +94,7 @@ func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
 	return full, nil
 }
 
-// addRecords adds the records of a batch up to the first for which the map has no room.
+// addRecords adds the records of a batch, up to the first that does not fit.
 func (m *cleanMap) addRecords(b kafkaproto.Batch) (full bool, err error) {
 	deltas := deltaOrder{last: b.LastOffsetDelta(), prev: -1}
 	err = kafkaproto.RecordsWithoutHeaders(b, func(r kafkaproto.Record) error {
@@ -108,16 +110,17 @@ func (m *cleanMap) addRecords(b kafkaproto.Batch) (full bool, err error) {
 	return full, err
 }
 
-// skipTo notes that there are no further records below next.
+// skipTo records that there are no further records below next.
 func (m *cleanMap) skipTo(next offset) { m.latest = max(m.latest, next-1) }
 
-// upTo is the end of the pass: the map has all keys from the first dirty offset up to, but not including, this one.
+// upTo returns the end of the pass. The map has all keys from the first dirty offset up to, but not including, this
+// offset.
 func (m *cleanMap) upTo() offset { return m.latest + 1 }
 
-// load is how full the map is, from 0 to 1.
+// load returns how full the map is, from 0 to 1.
 func (m *cleanMap) load() float64 { return float64(m.used) / float64(m.limit) }
 
-// put stores the offset of a key. It returns false if the key is new and there is no room.
+// put stores the offset of a key. It returns false if the key is new and the map is full.
 func (m *cleanMap) put(key []byte, o offset) bool {
 	s, high, low := m.find(key)
 	if s.next == 0 {
@@ -139,8 +142,8 @@ func (m *cleanMap) last(key []byte) offset {
 
 // find returns the key's slot, or the empty slot where it belongs. Some slots are always empty, so the loop ends.
 func (m *cleanMap) find(key []byte) (s *cleanSlot, high, low uint64) {
-	sum := m.mac.Seal(m.sum[:0], m.nonce[:], nil, key)
-	high, low = binary.LittleEndian.Uint64(sum), binary.LittleEndian.Uint64(sum[8:])
+	hash := m.mac.Seal(m.hash[:0], m.nonce[:], nil, key)
+	high, low = binary.LittleEndian.Uint64(hash), binary.LittleEndian.Uint64(hash[8:])
 	at, _ := bits.Mul64(high, uint64(len(m.slots)))
 	for i := int(at); ; {
 		s = &m.slots[i]
@@ -200,7 +203,7 @@ func (d *deltaOrder) check(delta int32) error {
 	return nil
 }
 
-// brokenBatch is the error of a batch that can't be cleaned.
+// brokenBatch returns the error for a corrupt batch that cannot be cleaned.
 func brokenBatch(b kafkaproto.Batch, err error) error {
 	return fmt.Errorf("%w: the batch at offset %d can't be cleaned: %w", ErrCorrupt, b.BaseOffset(), err)
 }

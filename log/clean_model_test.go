@@ -124,7 +124,7 @@ func (s *cleanStory) end(id kafkaproto.ProducerID) {
 	s.open[id] = false
 }
 
-// start deletes what is below a batch's end.
+// start deletes the records below the end of a batch.
 func (s *cleanStory) start(to offset) {
 	to = min(to, s.l.lastStable())
 	s.first = max(s.first, to)
@@ -183,7 +183,7 @@ func sizeOf(batches []kafkaproto.Batch) (n int64) {
 	return n
 }
 
-// checkBatches sees that the batches are sound and that their records are as they were written.
+// checkBatches checks that the batches are valid and that their records are unchanged.
 func (s *cleanStory) checkBatches() {
 	next := offset(0)
 	for _, b := range s.l.batches {
@@ -201,7 +201,7 @@ func (s *cleanStory) checkBatches() {
 	}
 }
 
-// recordsOf are the records of a sound batch, in memory of their own.
+// recordsOf returns copies of the records of a valid batch.
 func recordsOf(t *testing.T, b kafkaproto.Batch) (out []kafkaproto.Record) {
 	t.Helper()
 	if _, rest, err := kafkaproto.NextBatch(b); err != nil || len(rest) > 0 || b.CheckCRC() != nil {
@@ -222,8 +222,8 @@ func recordsOf(t *testing.T, b kafkaproto.Batch) (out []kafkaproto.Record) {
 	return out
 }
 
-// committed are the records that a consumer with isolation.level read_committed sees, found as such a consumer does: it
-// takes a producer for aborted from the first offset of a transaction on the list to the next abort marker.
+// committed returns the records that a read_committed consumer sees. Like such a consumer, it treats a producer as
+// aborted from the first offset of a listed transaction to the next abort marker.
 func (s *cleanStory) committed(l *cleanLog) (out []kafkaproto.Record) {
 	ahead := l.aborted
 	aborted := map[kafkaproto.ProducerID]bool{}
@@ -249,7 +249,8 @@ func (s *cleanStory) committed(l *cleanLog) (out []kafkaproto.Record) {
 	return out
 }
 
-// checkReader compares what a reader has who has read all, and sees that no tombstone went too early.
+// checkReader compares the state of a consumer that has read everything, and checks that no tombstone was removed too
+// early.
 func (s *cleanStory) checkReader() {
 	latest := func(records []kafkaproto.Record) map[string]kafkaproto.Record {
 		out := map[string]kafkaproto.Record{}
@@ -281,7 +282,7 @@ func (s *cleanStory) checkReader() {
 	}
 }
 
-// checkProducers makes the table of producers again from what is left.
+// checkProducers rebuilds the producer table from the remaining batches.
 func (s *cleanStory) checkProducers() {
 	var again cleanLog
 	for _, b := range s.l.batches {

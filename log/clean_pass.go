@@ -7,38 +7,40 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// How compaction by key decides what to remove. A log is cleaned in passes, and a pass has two steps:
+// How compaction by key decides which records to remove. A log is cleaned in passes, and a pass has two steps:
 //
-//  1. A cleanMap reads the dirty part: the records that no pass has cleaned yet. It stores the last offset of each key. The step ends
-//     at the first uncleanable offset, or earlier if the map is full.
-//  2. A cleanPass gets every batch of the log, from the log's start on, and returns what is left of it. The caller writes that to a
-//     sorted file.
+//  1. A cleanMap reads the dirty part, which is the records that no pass has cleaned yet, and stores the last offset of
+//     each key. This step ends at the first uncleanable offset, or earlier if the map is full.
+//  2. A cleanPass filters every batch from the log start offset on. The caller writes the result to a sorted file.
 //
-// Neither does any I/O. Step 2 can't begin at the dirty part: the older records with the same keys are below it, and for each
-// transaction marker the pass must know whether a batch of the transaction is left.
+// Neither does any I/O. Step 2 cannot start at the dirty part: the superseded records are below it, and for each
+// transaction marker the pass must know whether any batch of the transaction remains.
 //
-// What is removed, below the end of the map:
-//   - A record, if the map has a later offset for its key. Also a record without a key, which a compacted topic should not have.
+// Below the end of the map, the pass removes:
+//
+//   - A record whose key has a later offset in the map, and a record without a key, which a compacted topic should not
+//     have.
 //   - All records of aborted transactions.
-//   - A tombstone (a record without a value), when its delete horizon has passed. A consumer that reads the log from the start must
-//     have delete.retention.ms to see it. So the first pass that finds a tombstone only writes the horizon, now + delete.retention.ms,
-//     into the batch.
-//   - A transaction marker, in the same way, once its transaction has no batch left.
+//   - A tombstone whose delete horizon has passed. A consumer that reads the log from the start must have
+//     delete.retention.ms to see it. So the first pass that finds a tombstone only writes the horizon, now +
+//     delete.retention.ms, into the batch.
+//   - A transaction marker, in the same two stages, once its transaction has no batch left.
 //
-// What stays though its records are removed:
-//   - The header of each producer's last batch. Sequence numbers are checked against it after the table of producers was rebuilt from
+// It keeps an empty batch header for:
+//
+//   - The last batch of each producer. Sequence numbers are checked against it after the producer state is rebuilt from
 //     the log.
-//   - The header of the batch at the end of the part that can be cleaned, so that the log keeps its end offset if nothing follows.
+//   - The last batch of the cleanable part, so that the log keeps its end offset if nothing follows.
 
-// cleanRules is what a pass needs to know in addition to the map.
+// cleanRules holds the inputs of a pass other than the map.
 type cleanRules struct {
 	now             kafkaproto.Timestamp
 	deleteRetention time.Duration // delete.retention.ms
-	// aborted are the aborted transactions that begin below the end of the pass, by First.
+	// aborted lists the aborted transactions that start below the end of the pass, sorted by First.
 	aborted []AbortedTxn
-	// last are the producers that the log knows (producerTable.lastRecords).
+	// last has an element for each known producer (producerTable.lastRecords).
 	last map[kafkaproto.ProducerID]lastRecord
-	// bound is the first uncleanable offset. At least the header of the batch that ends there stays.
+	// bound is the first uncleanable offset. At least the header of the batch that ends there is retained.
 	bound offset
 	// replicaLags suspends the expiry of tombstones and markers: see ReplicaChecker.
 	replicaLags bool
@@ -50,9 +52,9 @@ func (r *cleanRules) expired(b kafkaproto.Batch) bool {
 	return set && horizon <= r.now && !r.replicaLags
 }
 
-// lastRecord is where the last batch of a producer is (Kafka's LastRecord).
+// lastRecord locates the last batch of a producer (Kafka's LastRecord).
 type lastRecord struct {
-	data  offset // last offset of it, -1 if the producer has only a marker
+	data  offset // its last offset; -1 if the producer has only a marker
 	epoch kafkaproto.ProducerEpoch
 }
 
@@ -73,26 +75,26 @@ func (t *producerTable) lastRecords() map[kafkaproto.ProducerID]lastRecord {
 	return out
 }
 
-// cleanCounts are what a pass has read so far and what is left of it.
+// cleanCounts counts the input and the output of a pass.
 type cleanCounts struct {
 	batchesRead, batchesKept int64
 	recordsRead, recordsKept int64
 	bytesRead, bytesKept     int64
 	rebuilt                  int64 // batches that were changed, not copied as they are
 	keyless                  int64 // records that were removed because they have no key
-	// horizon is the earliest delete horizon of the tombstones and markers that are left, NoTimestamp if there are none. After it
-	// another pass will find something to remove, even if nothing was written.
+	// horizon is the earliest delete horizon of the retained tombstones and markers, or NoTimestamp if there are none.
+	// After that time another pass has something to remove, even if nothing was appended.
 	horizon kafkaproto.Timestamp
 }
 
-// cleanPass decides what is left of each batch (Kafka's Cleaner.cleanInto).
+// cleanPass filters the batches of a log (Kafka's Cleaner.cleanInto).
 type cleanPass struct {
 	rules  cleanRules
 	m      *cleanMap
 	order  cleanOrder
 	txns   cleanTxns
 	counts cleanCounts
-	keep   []bool // for each record of the current batch, whether it stays
+	keep   []bool // for each record of the current batch, whether it is retained
 	out    []byte // the current batch, if it was changed
 }
 
@@ -102,14 +104,14 @@ func newCleanPass(m *cleanMap, rules cleanRules) *cleanPass {
 	return p
 }
 
-// abortedWithoutBatches returns the aborted transactions of which no batch is left below the end of the pass. The log must forget them
-// in the same step in which their markers are removed. Otherwise readers would take everything that the producer wrote later for
+// abortedWithoutBatches returns the aborted transactions that have no batch left below the end of the pass. The log
+// must drop them atomically with their markers. Otherwise consumers would treat all later records of the producer as
 // aborted.
 func (p *cleanPass) abortedWithoutBatches() []AbortedTxn { return p.txns.withoutBatches }
 
-// batch returns what is left of the next batch: nil if it is removed, b itself if it does not change, or a new batch, which is valid
-// until the next call. Batches from m.upTo on do not change. After an error, which wraps ErrCorrupt, the results of the whole pass must
-// not be used.
+// batch filters the next batch. It returns nil if the batch is removed, b itself if it is unchanged, or else a new
+// batch that is valid until the next call. Batches from m.upTo on are unchanged. After an error, which wraps
+// ErrCorrupt, the results of the whole pass must be discarded.
 func (p *cleanPass) batch(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 	if err := p.order.check(b); err != nil {
 		return nil, err
@@ -130,7 +132,7 @@ func (p *cleanPass) batch(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 	return out, nil
 }
 
-// decide returns what is left of a batch, and how many records that has.
+// decide returns the filtered batch and its number of records.
 func (p *cleanPass) decide(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
 	switch {
 	case b.BaseOffset() >= p.m.upTo():
@@ -143,8 +145,8 @@ func (p *cleanPass) decide(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, 
 	return p.data(b)
 }
 
-// marker decides about a transaction marker. While a batch of its transaction is left, it stays. After that, the first pass sets its
-// delete horizon, and a pass after the horizon removes it.
+// marker filters a transaction marker. It is retained while any batch of its transaction remains. After that, the first
+// pass sets its delete horizon, and a pass after the horizon removes it.
 func (p *cleanPass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
 	empty, err := p.txns.addMarker(b)
 	if err != nil {
@@ -194,12 +196,13 @@ func (p *cleanPass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, er
 	return p.filtered(b, kept, tombstones)
 }
 
-// filtered returns b with the records that p.keep selects; kept is their number. expires tells that there is a tombstone, or a marker
-// without a transaction, among them: these need a delete horizon.
+// filtered returns b with the kept records that p.keep selects. expires indicates that they need a delete horizon,
+// because they include a tombstone or a marker whose transaction has no batch left.
 func (p *cleanPass) filtered(b kafkaproto.Batch, kept int, expires bool) (kafkaproto.Batch, int, error) {
 	horizon, set := b.DeleteHorizon()
 	fresh := kafkaproto.NoTimestamp
-	// If the map ends inside this batch, the keys behind its end are not cleaned yet. So the next pass sets the horizon.
+	// If the map ends inside this batch, the keys after its end are not cleaned yet, so the horizon is left to the next
+	// pass.
 	if expires && !set && b.LastOffset() < p.m.upTo() {
 		fresh = p.rules.horizon()
 		horizon, set = fresh, fresh != kafkaproto.NoTimestamp
@@ -218,7 +221,7 @@ func (p *cleanPass) filtered(b kafkaproto.Batch, kept int, expires bool) (kafkap
 	return out, kept, nil
 }
 
-// horizon is the delete horizon that the pass sets, NoTimestamp if it is too large for a timestamp.
+// horizon returns the delete horizon that the pass sets, or NoTimestamp if it would overflow.
 func (r *cleanRules) horizon() kafkaproto.Timestamp {
 	wait := kafkaproto.Timestamp(r.deleteRetention.Milliseconds())
 	if r.now < 0 || wait < 0 || r.now > math.MaxInt64-wait {
@@ -227,8 +230,8 @@ func (r *cleanRules) horizon() kafkaproto.Timestamp {
 	return r.now + wait
 }
 
-// withoutRecords returns what is left of a batch of which no record stays: its header, if it is the producer's last batch or the last
-// one of the part that can be cleaned, otherwise nil.
+// withoutRecords handles a batch of which no record is retained. It returns an empty batch if b is the last one of its
+// producer or of the cleanable part, and nil otherwise.
 func (p *cleanPass) withoutRecords(b kafkaproto.Batch) kafkaproto.Batch {
 	if !p.isLast(b) && b.NextOffset() != p.rules.bound {
 		return nil
@@ -240,8 +243,8 @@ func (p *cleanPass) withoutRecords(b kafkaproto.Batch) kafkaproto.Batch {
 	return p.out
 }
 
-// isLast tells whether b is the last batch of its producer: the last one with data or, if the producer has only a marker, the marker of
-// its epoch.
+// isLast reports whether b is the last batch of its producer: the last data batch or, if the producer has only markers,
+// a marker with its current epoch.
 func (p *cleanPass) isLast(b kafkaproto.Batch) bool {
 	if b.ProducerID() < 0 {
 		return false

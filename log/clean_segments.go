@@ -5,19 +5,22 @@ import (
 	"time"
 )
 
-// Compaction by key cleans only segments that Kafka would have closed (segments.go). The active segment keeps every update of a key until
-// an append rolls it, or until its first batch is older than max.compaction.lag.ms. Sealing the shared WAL file does not close it.
+// Compaction by key cleans only segments that Kafka would have closed (segments.go). The active segment keeps every
+// update of a key until an append rolls it, or until its first batch is older than max.compaction.lag.ms. Sealing the
+// shared WAL file does not close it.
 //
-// Kafka compares segment.ms with record timestamps only, so it never compacts a partition that has gone idle or whose timestamps stand
-// still. Here the segment also closes once the cleaner has watched it for segment.ms, if its first batch is that old too. No consumer can
-// rely on the difference: in Kafka, any append with the current time would roll it then. The timestamp alone would not do, because a
-// backfill of old records would be compacted at once.
+// Kafka compares segment.ms only with record timestamps, so it never compacts a partition that is idle or whose
+// timestamps do not advance. This cleaner also closes a segment once it has observed it for segment.ms, if its first
+// batch is that old too. No consumer can rely on the difference, because in Kafka any append with the current time
+// would roll the segment then. The timestamp alone would not be enough, because a backfill of old records would be
+// compacted at once.
 //
-// Compaction removes the batches that segment boundaries follow from. So the search does not begin at the log start, but at the end of the
-// cleaned part, which was a boundary when it was cleaned.
+// Compaction removes the batches from which segment boundaries are derived. So the search starts not at the log start
+// offset, but at the end of the cleaned part, which was a boundary when it was cleaned.
 
-// keepsActiveSegment tells whether that rule applies. Internal topics are cleaned as soon as they are sealed: coordinators need only the
-// last value of a key, and a failover takes as long as reading the log.
+// keepsActiveSegment reports whether the active segment is excluded from compaction. Internal topics are cleaned as
+// soon as they are sealed, because coordinators need only the last value of a key, and a failover takes as long as
+// reading the log.
 func (c *LogConfig) keepsActiveSegment() bool {
 	return !c.Internal && (c.SegmentBytes > 0 || c.segmentTime() > 0)
 }
@@ -31,8 +34,8 @@ type cleanable struct {
 	pending     *pendingSegment // nil if the search has to begin at a boundary
 }
 
-// pendingSegment is what a search has seen of the first segment that is not cleanable, usually the active one. The next search resumes
-// there. Otherwise every round would read from disk for every compacted partition, even for idle ones.
+// pendingSegment holds the progress of a search in the first uncleanable segment, usually the active one. The next
+// search resumes there. Otherwise every check would read from disk for every compacted partition, even an idle one.
 type pendingSegment struct {
 	from, next offset // the offsets that were seen
 	segment    segment
@@ -49,7 +52,7 @@ func (p *pendingSegment) firstSeen(from offset, now time.Time) int64 {
 	return now.UnixMilli()
 }
 
-// resume continues a walk behind the offsets that were seen, if the walk is at their beginning.
+// resume moves a walk past the offsets that were seen, if the walk is at their start.
 func (p *pendingSegment) resume(w *segmentWalk) {
 	if p != nil && p.from == w.next {
 		w.next = p.next
@@ -71,7 +74,7 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 	l.mu.Unlock()
 	cleaned, err := l.CleanedEnd(w.next, w.sealed)
 	if err != nil {
-		return 0, l.e.indexDamage(err)
+		return 0, l.e.handleIndexError(err)
 	}
 	from := max(cleaned, known.end)
 	if from > w.next {
@@ -105,7 +108,7 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 	}
 	if known.end > cleaned || known.pending != nil {
 		l.mu.Lock()
-		l.ownRare().cleanable = known
+		l.mutableRare().cleanable = known
 		l.mu.Unlock()
 	}
 	if known.end <= cleaned {
@@ -114,7 +117,8 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 	return known.end, nil
 }
 
-// addClosedSegments fills in the dirty part of a log that keeps its active segment. The last run may reach beyond the bound.
+// addClosedSegments fills in the dirty part of a log whose active segment is excluded. The last run may extend beyond
+// the bound.
 func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
 	l := d.l
 	end, err := l.cleanableEnd(stable, now)
@@ -147,5 +151,5 @@ func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
 		d.add(r, bytes, end)
 		return false, err
 	})
-	return l.e.indexDamage(err)
+	return l.e.handleIndexError(err)
 }

@@ -124,7 +124,7 @@ func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 				}
 				search := func(known cleanable) (offset, cleanable) {
 					l.mu.Lock()
-					l.ownRare().cleanable = known
+					l.mutableRare().cleanable = known
 					l.mu.Unlock()
 					end, err := l.cleanableEnd(l.Ends().Written, w.clock.Now())
 					must(t, err)

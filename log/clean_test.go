@@ -101,7 +101,7 @@ func TestBrokenBatchesEndAPass(t *testing.T) {
 		"count":               set(keyed(t, 0, 0, 3), 57, 0, 0, 0, 2),
 		"many":                set(keyed(t, 0, 0, 3), 57, 0, 0, 0, 4),
 		"last delta":          set(keyed(t, 0, 0, 3), 23, 0, 0, 0, 1),
-		"record delta":        set(keyed(t, 0, 0, 3), kafkaproto.BatchHeaderLen+3, 4), // the first says 2
+		"record delta":        set(keyed(t, 0, 0, 3), kafkaproto.BatchHeaderLen+3, 4), // the first record has delta 2
 		"record length":       set(keyed(t, 0, 0, 3), kafkaproto.BatchHeaderLen, 100),
 		"codec":               set(keyed(t, 0, 0, 3), 22, 7),
 		"not gzip":            set(keyed(t, 0, 0, 3), 22, 1),
@@ -224,7 +224,7 @@ func FuzzClean(f *testing.F) {
 	})
 }
 
-// fuzzCleaned checks what is left of a batch. Batches beyond the pass are not looked into.
+// fuzzCleaned checks the filtered batch. It ignores batches beyond the end of the pass.
 func fuzzCleaned(t *testing.T, b, out kafkaproto.Batch, upTo offset) {
 	if _, rest, err := kafkaproto.NextBatch(out); err != nil || len(rest) > 0 || out.CheckCRC() != nil {
 		t.Fatalf("%d bytes left, %v", len(rest), err)
@@ -294,7 +294,7 @@ func BenchmarkCleanMap(b *testing.B) {
 
 func BenchmarkCleanPass(b *testing.B) {
 	for _, codec := range []kafkaproto.Codec{kafkaproto.CodecNone, kafkaproto.CodecLZ4} {
-		for _, keys := range []int{2000, 100_000_000} { // most records go, none goes
+		for _, keys := range []int{2000, 100_000_000} { // most records are removed, or none
 			b.Run(fmt.Sprintf("%v/%d keys", codec, keys), func(b *testing.B) {
 				batches := benchBatches(b, codec, keys)
 				m := begun(b, 1<<20, 0)

@@ -9,11 +9,11 @@ import (
 
 var errAbortNotListed = errors.New("abort marker without an entry in the aborted transaction index")
 
-// cleanTxns follows the transactions of a log while its batches are read in order (Kafka's CleanedTransactionMetadata).
-// Compaction ends at the last stable offset. Below that each transaction is committed or aborted, and the aborted ones are known before
-// their first batch is read.
+// cleanTxns tracks the transactions of a log while its batches are read in order (Kafka's CleanedTransactionMetadata).
+// Compaction ends at the last stable offset. Below it every transaction is committed or aborted, and the aborted ones
+// are known before their first batch is read.
 type cleanTxns struct {
-	upcoming []AbortedTxn // that begin behind the batches read so far, by First
+	upcoming []AbortedTxn // start after the batches read so far; sorted by First
 	aborted  map[kafkaproto.ProducerID]openAborted
 	// committed has the producers with a batch of a committed transaction whose marker has not been read yet.
 	committed      map[kafkaproto.ProducerID]struct{}
@@ -26,8 +26,8 @@ type openAborted struct {
 	hasBatch bool // a batch of it was read
 }
 
-// start begins with the first batch. aborted are the aborted transactions, by First; it may contain some that end before the first
-// batch.
+// start resets the state for the first batch. aborted is sorted by First, and may include transactions that end before
+// that batch.
 func (t *cleanTxns) start(aborted []AbortedTxn) {
 	*t = cleanTxns{
 		upcoming: aborted, aborted: map[kafkaproto.ProducerID]openAborted{}, committed: map[kafkaproto.ProducerID]struct{}{},
@@ -44,7 +44,8 @@ func (t *cleanTxns) beginUpTo(last offset) {
 	}
 }
 
-// endAborted ends the open aborted transaction of a producer, if there is one. It tells whether a batch of it was read.
+// endAborted ends the open aborted transaction of a producer, if there is one, and reports whether any of its batches
+// was read.
 func (t *cleanTxns) endAborted(id kafkaproto.ProducerID) bool {
 	a, ok := t.aborted[id]
 	delete(t.aborted, id)
@@ -54,8 +55,9 @@ func (t *cleanTxns) endAborted(id kafkaproto.ProducerID) bool {
 	return a.hasBatch
 }
 
-// addData adds a data batch and tells whether it belongs to an aborted transaction. If the marker of an aborted transaction is missing,
-// Kafka takes later transactions of the producer for aborted too. Here the end of the transaction is compared as well.
+// addData adds a data batch and reports whether it belongs to an aborted transaction. If the marker of an aborted
+// transaction is missing, Kafka treats later transactions of the producer as aborted too. addData avoids that by also
+// comparing the transaction's last offset.
 func (t *cleanTxns) addData(b kafkaproto.Batch) (aborted bool) {
 	t.beginUpTo(b.LastOffset())
 	if !b.IsTransactional() {
@@ -74,9 +76,9 @@ func (t *cleanTxns) addData(b kafkaproto.Batch) (aborted bool) {
 	return true
 }
 
-// addMarker adds a control batch. empty tells whether the marker may be removed, because no batch of its transaction is left or because
-// the marker has no record itself. An abort marker without an aborted transaction is an error: the records before it were kept as
-// committed.
+// addMarker adds a control batch. empty reports whether it may be removed, because no batch of its transaction remains
+// or because it has no record itself. An abort marker without an aborted transaction is an error, because the records
+// before it were treated as committed.
 func (t *cleanTxns) addMarker(b kafkaproto.Batch) (empty bool, err error) {
 	t.beginUpTo(b.LastOffset())
 	kind, _, err := b.ControlType()

@@ -11,11 +11,11 @@ import (
 
 // cleaner schedules compaction by key (clean.go) on up to log.cleaner.threads workers. Each works on different logs.
 type cleaner struct {
-	e       *Engine
-	started time.Time // when workers were last started; used by the compactor's goroutine
-	running atomic.Int64
-	backlog atomic.Int64 // dirty bytes of the logs that were due at the last check
-	rounds  sync.RWMutex // shared by the workers' rounds; Engine.Clean waits for them
+	e          *Engine
+	started    time.Time // when workers were last started; used by the compactor's goroutine
+	running    atomic.Int64
+	backlog    atomic.Int64 // dirty bytes of the logs that were due at the last check
+	iterations sync.RWMutex // read-locked during each iteration of a worker; Engine.Clean excludes them
 
 	mu      sync.Mutex
 	claimed map[tp]offset // logs that are being cleaned, and the end of the runs that the pass may copy
@@ -44,9 +44,9 @@ func (c *cleaner) startWorkers() {
 func (c *cleaner) work() {
 	defer c.running.Add(-1)
 	for c.e.usable() == nil && c.running.Load() <= c.threads() {
-		c.rounds.RLock()
-		more, err := c.round(true)
-		c.rounds.RUnlock()
+		c.iterations.RLock()
+		more, err := c.cleanOnce(true)
+		c.iterations.RUnlock()
 		if err != nil || !more {
 			c.e.compact.report("compact by key", err)
 			return
@@ -57,18 +57,18 @@ func (c *cleaner) work() {
 // Clean compacts by key all logs that are due. The engine also does this in the background, at every CleanInterval.
 func (e *Engine) Clean() error {
 	c := &e.compact.cleaner
-	c.rounds.Lock()
-	defer c.rounds.Unlock()
+	c.iterations.Lock()
+	defer c.iterations.Unlock()
 	for {
-		more, err := c.round(false)
+		more, err := c.cleanOnce(false)
 		if err != nil || !more {
 			return err
 		}
 	}
 }
 
-// round cleans the dirtiest logs that are due. more is false if there were none.
-func (c *cleaner) round(background bool) (more bool, err error) {
+// cleanOnce cleans the dirtiest logs that are due. more is false if there were none.
+func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 	if err := c.e.seal.retryPending(); err != nil {
 		return false, err
 	}
@@ -92,7 +92,7 @@ func (c *cleaner) round(background bool) (more bool, err error) {
 		return false, err
 	}
 	defer c.release(due)
-	var moves []move
+	var tasks []copyTask
 	for i := range due {
 		some, err := j.clean(&due[i])
 		if errors.Is(err, ErrCorrupt) {
@@ -102,10 +102,10 @@ func (c *cleaner) round(background bool) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		moves = append(moves, some...)
+		tasks = append(tasks, some...)
 	}
-	sortByClass(moves)
-	return len(moves) > 0, j.copy(moves)
+	sortByClass(tasks)
+	return len(tasks) > 0, j.copy(tasks)
 }
 
 // claim claims a worker's share of the logs that are due, as far as they fit into a sorted file and into its memory. It returns their

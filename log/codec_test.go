@@ -44,7 +44,7 @@ func FuzzDecodersOfStoredStateNeverPanic(f *testing.F) {
 	})
 }
 
-func TestWhatIsEncodedDecodesToItself(t *testing.T) {
+func TestEncodingsRoundTrip(t *testing.T) {
 	e, e2 := entry{base: 5, last: 9, maxTime: 1234567890123, file: 3, pos: 160, length: 999, epoch: 7}, entry{}
 	if err := e2.decode(9, e.encode(nil)); err != nil || e != e2 {
 		t.Errorf("entry %+v %v", e2, err)
@@ -83,7 +83,7 @@ func TestWhatIsEncodedDecodesToItself(t *testing.T) {
 		t.Errorf("key %v %d %v", id, o, err)
 	}
 	s, s2 := logState{epochs: epochTable{{1, 2}, {3, 4}}}, logState{}
-	p := s.ownProducers().get(kafkaproto.ProducerID(9))
+	p := s.mutableProducers().get(kafkaproto.ProducerID(9))
 	p.written = producerData{epoch: 2, n: 1, coordinatorEpoch: 3, lastTime: 4, txnStart: 5}
 	p.written.batches[0] = batchMeta{lastSeq: 1, delta: 0, last: 6, time: 7}
 	if err := s2.decode(s.encode()); err != nil || s2.producers().byID[9].assigned != p.written || len(s2.epochs) != 2 {

@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// Background copying. Files never change, so every reorganization copies records to new sorted files:
+// Background copying. Files are immutable, so every reorganization copies records to new sorted files:
 //
-//   - Reclamation copies the live records out of files with dead bytes, so that these can be unlinked.
-//   - Sorting makes the records of each log contiguous, so that a reader needs few reads.
+//   - Reclamation copies the live records out of files with dead bytes, so that those files can be unlinked.
+//   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads.
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
-// The compactor's goroutine does the first two in bounded steps: pick files (picker.go), find their runs (compact_plan.go), read them
-// (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), unlink the sources (unlink.go). Compaction by key has
-// workers of its own (cleaner.go), because a pass over a large log is long.
+// The compactor's goroutine performs the first two in bounded steps: pick files (picker.go), find their runs
+// (compact_plan.go), read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink
+// the sources (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes
+// long.
 //
-// If two jobs copy the same run, the second copy is discarded (copy_check.go). To avoid that waste, a cleaner claims the offsets of its
-// pass, between two steps of the compactor, and later steps leave the claimed runs alone.
+// If two jobs copy the same run, the second copy is discarded (copy_check.go). To avoid that waste, a cleaner claims
+// the offsets of its pass between two steps of the compactor, and later steps skip the claimed runs.
 
 const (
 	// A file that a step could not empty is picked again after retryDelay, or after lowSpaceRetryDelay if the disk is nearly full.
@@ -37,12 +38,12 @@ type compactor struct {
 
 	installing fifoLock // held while sorted files are checked and installed
 
-	planning fifoLock // held during a step, and while a cleaner claims logs; guards the next two fields
-	turn     int
-	wasLow   bool
+	planning  fifoLock // held during a step, and while a cleaner claims logs; guards the next two fields
+	stepCount int
+	wasLow    bool
 }
 
-// fifoLock is a mutex that is granted in the order of the requests, and may be held while waiting for the clock or the disk.
+// fifoLock is a mutex that is granted in request order, and may be held while waiting for the clock or the disk.
 type fifoLock chan struct{}
 
 func newFIFOLock() fifoLock { return make(fifoLock, 1) }
@@ -87,9 +88,9 @@ func (c *compactor) run() {
 }
 
 // report reports the failure of a background job. A full disk has its own event.
-func (c *compactor) report(what string, err error) {
+func (c *compactor) report(operation string, err error) {
 	if err != nil && !errors.Is(err, errStop) && !errors.Is(err, ErrFull) && c.e.usable() == nil {
-		c.e.reportRetriable(what, err)
+		c.e.reportRetriable(operation, err)
 	}
 }
 
@@ -103,7 +104,7 @@ func (e *Engine) Compact() error {
 		}
 	}
 	if e.Full() && e.Stats().CompactionBacklog > 0 {
-		return storage(ErrFull)
+		return asStorageError(ErrFull)
 	}
 	return nil
 }
@@ -126,7 +127,7 @@ func (c *compactor) picker() picker {
 // pick returns the next step, and the bytes that wait to be copied.
 func (c *compactor) pick() (s step, backlog int64) {
 	p := c.picker()
-	p.turn = c.turn
+	p.stepCount = c.stepCount
 	if p.lowSpace && !c.wasLow {
 		c.resumeAll()
 	}
@@ -139,7 +140,7 @@ func (c *compactor) pick() (s step, backlog int64) {
 	return p.pick(), reclaim + sort
 }
 
-// step does one step. more is false if there was nothing to do.
+// step performs one step of copying. more is false if there was nothing to do.
 func (c *compactor) step(background bool) (more bool, err error) {
 	c.planning.lock()
 	defer c.planning.unlock()
@@ -151,14 +152,14 @@ func (c *compactor) step(background bool) (more bool, err error) {
 	if s.kind == jobNone {
 		return false, nil
 	}
-	c.turn++
-	moves, err := c.plan(s)
+	c.stepCount++
+	tasks, err := c.plan(s)
 	if err != nil {
 		return false, err
 	}
 	j := newJob(c.e, s.kind, background)
 	j.backlog = backlog
-	if err := j.copy(moves); errors.Is(err, errSourcesChanged) {
+	if err := j.copy(tasks); errors.Is(err, errSourcesChanged) {
 		c.report("reclaim space or sort records", err) // a later step plans again
 	} else if err != nil {
 		return false, err
@@ -167,7 +168,7 @@ func (c *compactor) step(background bool) (more bool, err error) {
 	return true, nil
 }
 
-// postponeUnchanged keeps files from which nothing could be copied from blocking the other candidates.
+// postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
 func (c *compactor) postponeUnchanged(files []*fileInfo) {
 	delay := min(retryDelay, c.e.opts.DeletionDeadline/8)
 	if c.wasLow {

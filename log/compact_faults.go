@@ -11,8 +11,8 @@ import (
 // unreadableRetryDelay is how long jobs avoid a file that one of them could not read.
 const unreadableRetryDelay = 10 * time.Minute
 
-// readFaults remembers what jobs could not read. The picker and the cleaner would otherwise choose the same work again and again, and one
-// bad sector would keep the whole directory from freeing space.
+// readFaults remembers the files and logs that jobs could not read. The picker and the cleaner would otherwise choose
+// the same work repeatedly, and one bad sector would prevent the whole directory from freeing space.
 type readFaults struct {
 	e     *Engine
 	mu    sync.Mutex
@@ -20,7 +20,7 @@ type readFaults struct {
 	logs  map[tp]corruptLog    // excluded from compaction by key, which reads a log from its start
 }
 
-// corruptLog says that a log has a corrupt record somewhere below end.
+// corruptLog records that a log has a corrupt record somewhere below end.
 type corruptLog struct {
 	end         offset
 	incarnation uint64
@@ -62,13 +62,13 @@ func (r *readFaults) noteCorrupt(id tp, err error) error {
 		r.logs[id] = found
 		r.mu.Unlock()
 	}
-	var damage *CorruptionError
-	if errors.As(err, &damage) {
-		damage.Known, damage.Log = true, id
+	var corrupt *CorruptionError
+	if errors.As(err, &corrupt) {
+		corrupt.Known, corrupt.Log = true, id
 		if report := r.e.opts.Events.Corruption; report != nil {
-			report(damage)
+			report(corrupt)
 		}
-		err = damage
+		err = corrupt
 	}
 	return fmt.Errorf("log %s is excluded from compaction: %w", id, err)
 }

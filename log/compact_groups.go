@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// Copies are grouped by the time at which they expire, so that a sorted file dies as a whole.
+// Copies are grouped by the time at which they expire, so that all records of a sorted file become dead together.
 //
-// A retention class alone is not enough. Logs with equal retention roll their segments at different times, so a file that holds them
-// all is partly dead again soon after it was written, and its records would be copied once for each log that expires before them.
+// A retention class alone is not enough. Logs with equal retention roll their segments at different times, so a file
+// that holds them all is partly dead again soon after it was written, and its records would be copied once for each log
+// that expires before them.
 //
-// The time is an estimate. The exact end of a segment takes a walk over the log's runs, and for the active one it lies in the future.
-// A wrong estimate costs another copy, and nothing else.
+// The time is an estimate. Finding the exact end of a segment takes a walk over the log's runs, and for the active
+// segment it lies in the future. A wrong estimate only costs another copy.
 
 // maxExpiryGroups limits the number of files into which a step is divided by expiry.
 const maxExpiryGroups = 32
@@ -26,7 +27,7 @@ type expiryForecast struct {
 
 var neverExpires = expiryForecast{retained: math.Inf(1)}
 
-// newExpiryForecast takes the size of a log, and the time of its first batch.
+// newExpiryForecast returns the forecast for a log with the given size and time of its first batch.
 func newExpiryForecast(c *LogConfig, size, first, now int64) expiryForecast {
 	f := expiryForecast{first: float64(first), segment: math.Inf(1), retained: math.Inf(1)}
 	timePerByte := float64(max(now-first, 1)) / float64(max(size, 1))
@@ -45,7 +46,7 @@ func newExpiryForecast(c *LogConfig, size, first, now int64) expiryForecast {
 	return f
 }
 
-// remaining returns how long a record with the time t has left.
+// remaining returns the remaining lifetime of a record with the timestamp t.
 func (f expiryForecast) remaining(t, now int64) float64 {
 	end := float64(now)
 	if f.segment > 0 && !math.IsInf(f.segment, 1) {
@@ -56,23 +57,23 @@ func (f expiryForecast) remaining(t, now int64) float64 {
 
 func (c *compactor) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 	l.mu.Lock()
-	cfg, start, sealed, cut := l.cfg, l.start, l.sealed, l.rare().cutSegment
+	cfg, start, sealed, prefix := l.cfg, l.start, l.sealed, l.rare().deletedPrefix
 	l.mu.Unlock()
 	if cfg.class() < classBySize {
 		return neverExpires, nil
 	}
-	if cut != nil {
-		return newExpiryForecast(cfg, l.Size()+cut.bytes, millis(cut.first), now), nil
+	if prefix != nil {
+		return newExpiryForecast(cfg, l.Size()+prefix.bytes, millis(prefix.first), now), nil
 	}
 	first := now
 	err := c.e.index.entries(l.id, start, sealed, func(e *entry) (bool, error) {
 		first = millis(e.maxTime)
 		return false, nil
 	})
-	return newExpiryForecast(cfg, l.Size(), first, now), c.e.indexDamage(err)
+	return newExpiryForecast(cfg, l.Size(), first, now), c.e.handleIndexError(err)
 }
 
-// expiringRun is what grouping needs to know of a run. Times are in milliseconds.
+// expiringRun holds the properties by which a run is grouped. Times are in milliseconds.
 type expiringRun struct {
 	class     retentionClass
 	bytes     int64

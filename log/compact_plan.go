@@ -11,31 +11,32 @@ import (
 
 // Planning turns the files of a step into the runs to write.
 
-// move is a run to write to a sorted file, and the runs that it is copied from.
-type move struct {
+// copyTask is a run to write to a sorted file, together with the runs that it is copied from.
+type copyTask struct {
 	sortedRun
 	sources []*source // ordered by offset
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
 	class   retentionClass
 	group   int // within the class, by expiry (compact_groups.go)
-	// filter returns what is copied of a batch. If filter is nil, all batches are copied.
+	// filter returns the part of a batch to copy. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
 	cancelled func() bool // reports that the filter's result must not be installed; nil without a filter
 	skipBelow offset      // batches that end below it are not copied
-	sameFile  bool        // it has to be in the same file as the one before
+	sameFile  bool        // must be written to the same file as the previous task
 }
 
-func (m *move) extend(r *run) {
+func (m *copyTask) extend(r *run) {
 	m.last = r.last
 	m.runOrigin = r.runOrigin
 	m.sources = append(m.sources, &source{run: *r})
 	m.bytes += r.bytes
 }
 
-func (m *move) sharesFile(o *move) bool { return m.class == o.class && m.group == o.group }
+func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.group == o.group }
 
-// retentionClass groups logs whose records live for a similar time. A sorted file holds one class, so it tends to die as a whole.
+// retentionClass groups logs whose records have a similar lifetime. A sorted file holds one class, so its records
+// usually become dead together.
 type retentionClass int
 
 const (
@@ -60,8 +61,8 @@ func (c *LogConfig) class() retentionClass {
 	return classUnlimited
 }
 
-func sortByClass(moves []move) {
-	slices.SortStableFunc(moves, func(a, b move) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.group, b.group)) })
+func sortByClass(tasks []copyTask) {
+	slices.SortStableFunc(tasks, func(a, b copyTask) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.group, b.group)) })
 }
 
 // maxExpiryWait is how long reclamation waits for the remaining records of a file with deleted ones to expire. Without the wait, many
@@ -89,8 +90,8 @@ func (c *compactor) sourceLog(id tp) sourceLog {
 	return sourceLog{l, l.cfg, l.incarnation, l.written, l.dead == nil && l.created, holes}
 }
 
-// movable reports whether a run may be copied. Runs around a hole stay: their copy would claim its offsets, and a rebuild of the index
-// would take them for an ordinary gap.
+// movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,
+// and an index rebuild would mistake it for an ordinary gap.
 func (l *sourceLog) movable(r *sourceRun) bool {
 	return l.exists && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.last+1 >= r.after && h.first <= r.last+1 })
 }
@@ -104,8 +105,8 @@ func (l *sourceLog) expiresSoon(r *run, now time.Time) bool {
 	return l.cfg.Delete && (byTime || bySize)
 }
 
-// plan returns the runs to write for a step. It joins adjacent runs of a log. The caller holds compactor.planning.
-func (c *compactor) plan(s step) ([]move, error) {
+// plan returns the copy tasks of a step. It merges adjacent runs of a log. The caller holds compactor.planning.
+func (c *compactor) plan(s step) ([]copyTask, error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {
 		files[f.id] = f
@@ -113,7 +114,7 @@ func (c *compactor) plan(s step) ([]move, error) {
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
 	runs, err := c.e.index.runsIn(files)
 	if err != nil {
-		return nil, c.e.indexDamage(err)
+		return nil, c.e.handleIndexError(err)
 	}
 	now := c.e.env.Clock.Now()
 	logs := map[tp]sourceLog{}
@@ -150,7 +151,7 @@ func (c *compactor) plan(s step) ([]move, error) {
 		return waiting[f.id] || pinned[f.id] // copying the other runs of a pinned file would free nothing
 	})
 	groups := make([]int, len(runs))
-	if s.kind != jobMerge { // which must reduce the number of files
+	if s.kind != jobMerge { // a merge must reduce the number of files
 		if groups, err = c.expiryGroups(runs, logs); err != nil {
 			return nil, err
 		}
@@ -163,21 +164,21 @@ func worthWaiting(f *fileInfo, expiring int64, now time.Time) bool {
 	return expiring > f.live/2 && (f.onlyExpired() || f.live > f.end/16 && now.Sub(time.Unix(int64(f.deletedAt), 0)) < maxExpiryWait)
 }
 
-func joinRuns(runs []sourceRun, groups []int, logs map[tp]sourceLog, maxBytes int64) (moves []move) {
+func joinRuns(runs []sourceRun, groups []int, logs map[tp]sourceLog, maxBytes int64) (tasks []copyTask) {
 	for i := range runs {
 		r := &runs[i]
-		if n := len(moves); n > 0 {
-			m := &moves[n-1]
+		if n := len(tasks); n > 0 {
+			m := &tasks[n-1]
 			if m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.group == groups[i] && m.bytes+r.bytes <= maxBytes {
 				m.extend(&r.run)
 				continue
 			}
 		}
 		l := logs[r.log]
-		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class(), group: groups[i]}
+		m := copyTask{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class(), group: groups[i]}
 		m.extend(&r.run)
-		moves = append(moves, m)
+		tasks = append(tasks, m)
 	}
-	sortByClass(moves)
-	return moves
+	sortByClass(tasks)
+	return tasks
 }

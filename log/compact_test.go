@@ -21,13 +21,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// compacting are options under which little is much.
+// compacting sets thresholds at which little data triggers compaction.
 func compacting(o *Options) {
 	o.FileBytes, o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 16<<10, 3<<10, 1<<10, 24<<10
 	o.CompactBytesPerSecond = 1 << 62 // or the compactor would wait for the clock
 }
 
-// scattered fills six logs of which each file has a little, cuts one, moves the start of another and deletes a third.
+// scattered spreads six logs over many files, truncates one, advances the start offset of another and deletes a third.
 func scattered(t *testing.T, w *world, e *Engine) map[tp][]modelBatch {
 	t.Helper()
 	for i := range 60 {
@@ -101,7 +101,7 @@ func runsOf(t *testing.T, e *Engine, id tp) (n int) {
 	return n
 }
 
-func TestCompactionLaysALogsRecordsSideBySide(t *testing.T) {
+func TestSortingMakesLogsContiguous(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, d, err := w.tryOpen(func(o *Options) {
@@ -113,7 +113,7 @@ func TestCompactionLaysALogsRecordsSideBySide(t *testing.T) {
 			t.Fatal(err)
 		}
 		scattered(t, w, e)
-		for i := range 60 { // what is left for the next round is little of so much
+		for i := range 60 { // enough that the unsorted remainder is a small share
 			for n := 1; n <= 6; n++ {
 				mustAppend(t, mustLog(t, e, topic(n, 0)), spec{n: 1 + i%3, size: 100 + 10*n, text: fmt.Sprintf("%d more of %d", i, n)})
 			}
@@ -148,8 +148,8 @@ func TestCompactionLaysALogsRecordsSideBySide(t *testing.T) {
 	})
 }
 
-// Files of which most is dead are left by what is alive.
-func TestCompactionGivesDeadSpaceBack(t *testing.T) {
+// The live records are copied out of mostly dead files.
+func TestReclamationFreesDeadSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -165,7 +165,7 @@ func TestCompactionGivesDeadSpaceBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustCompact(t, e)
-		if err := e.sealActive(); err != nil { // with it the checkpoints are all that the older ones have
+		if err := e.sealActive(); err != nil { // the older files then hold nothing but checkpoints
 			t.Fatal(err)
 		}
 		mustCompact(t, e)
@@ -180,10 +180,10 @@ func TestCompactionGivesDeadSpaceBack(t *testing.T) {
 	})
 }
 
-// cloned are copies of the disk as a crash would leave it at any write or sync of f.
+// cloned returns copies of the disk as a crash would leave it at each write or sync of f.
 func cloned(w *world, f func()) []*env.MemFS {
 	var mu sync.Mutex
-	var clones []*env.MemFS // no result by name, which the caller would read without the lock
+	var clones []*env.MemFS // not a named result, which the caller would read without the lock
 	rng := rand.New(rand.NewPCG(1, 2))
 	clone := func(string) error {
 		mu.Lock()
@@ -197,7 +197,7 @@ func cloned(w *world, f func()) []*env.MemFS {
 	})
 	f()
 	w.fault.Set(env.FaultHooks{})
-	mu.Lock() // a hook that was called before may come still
+	mu.Lock() // an earlier call of the hook may still be running
 	defer mu.Unlock()
 	return slices.Clone(clones)
 }
@@ -242,8 +242,8 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 	})
 }
 
-// Those who read while their records move read on, and what they were lent stays as it is.
-func TestReadersDontNoticeACompaction(t *testing.T) {
+// Readers continue while their records are copied, and the bytes of their spans do not change.
+func TestReadsContinueDuringCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -293,19 +293,19 @@ func TestReadersDontNoticeACompaction(t *testing.T) {
 	})
 }
 
-// A damaged record must not get a new checksum: its log stays where it is.
-func TestCompactionLeavesDamageWhereItIs(t *testing.T) {
+// A corrupt record must not get a new checksum, so its run is not copied.
+func TestCompactionDoesNotCopyCorruptRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []*CorruptionError
+		var reported []*CorruptionError
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			compacting(o)
-			o.Events.Corruption = func(c *CorruptionError) { told = append(told, c) }
+			o.Events.Corruption = func(c *CorruptionError) { reported = append(reported, c) }
 		})
 		want := scattered(t, w, e)
 		flip(t, w.mem, "12 of 5", 3)
-		if err := e.Compact(); err == nil || len(told) != 1 || told[0].Log != topic(5, 0) {
-			t.Fatalf("%v, told %v", err, told)
+		if err := e.Compact(); err == nil || len(reported) != 1 || reported[0].Log != topic(5, 0) {
+			t.Fatalf("%v, told %v", err, reported)
 		}
 		runs := runsOf(t, e, topic(5, 0))
 		mustCompact(t, e)
@@ -325,8 +325,8 @@ func TestCompactionLeavesDamageWhereItIs(t *testing.T) {
 	})
 }
 
-// A disk that is full keeps compaction from going on, and nothing else. One that fails to write or to sync fails the directory.
-func TestADiskThatTakesNoSortedFile(t *testing.T) {
+// A full disk only stops compaction. Any other write or sync error fails the directory.
+func TestSortedFileWriteErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		hooks  env.FaultHooks
 		failed bool
@@ -368,8 +368,8 @@ func onSorted(f func(n int) (int, error)) func(string, int64, int) (int, error) 
 	}
 }
 
-// A sorted file is read when the index is made anew. What is damaged in it then is never skipped in silence.
-func TestDamageInASortedFileShowsWhereTheIndexIsLost(t *testing.T) {
+// An index rebuild reads sorted files, and must not silently skip corruption in them.
+func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -389,11 +389,11 @@ func TestDamageInASortedFileShowsWhereTheIndexIsLost(t *testing.T) {
 			again := c.open(accepting)
 			for other := range want {
 				l, _ := again.Log(other)
-				hole, damaged := l.FirstHole()
-				if damaged != (other == id) {
-					t.Errorf("%s: log %s has a hole: %v at %d", text, other, damaged, hole)
+				hole, corrupt := l.FirstHole()
+				if corrupt != (other == id) {
+					t.Errorf("%s: log %s has a hole: %v at %d", text, other, corrupt, hole)
 				}
-				if !damaged {
+				if !corrupt {
 					if got := readAll(t, l, l.Ends().Start, 1<<20); len(got) != len(want[other]) {
 						t.Errorf("%s: log %s: %d batches, want %d", text, other, len(got), len(want[other]))
 					}
@@ -434,9 +434,9 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 	})
 }
 
-// A WAL file may be begun between the record that sorted files go and their removal. It must not name them: when the file with that
-// record is sealed, and the index has forgotten them, nothing would say that they are not missing.
-func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
+// A WAL file may be started between the unlink record of sorted files and their removal. It must not list them: once
+// the file with that record is sealed and the index has dropped them, recovery would report them as missing.
+func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -458,14 +458,14 @@ func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
 		if err := checkpointDead(e, gone); err != nil {
 			t.Fatal(err)
 		}
-		record := position(e.write.at.Load()).file()
+		record := position(e.write.publishedEnd.Load()).file()
 		held, release := make(chan struct{}), make(chan struct{})
 		go func() {
 			_ = e.seal.runJob(func() error { close(held); <-release; return nil })
 		}()
 		<-held
 		e.write.rotateNow.Store(true)
-		if err := e.waitWritten(item{lazy: true}); err != nil {
+		if err := e.waitWritten(item{noSync: true}); err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range gone {
@@ -485,7 +485,7 @@ func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
 	})
 }
 
-func TestCompactionRestsLongerThanItWorks(t *testing.T) {
+func TestCompactionPausesLongerThanItWorks(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name           string

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// controlType is the kind of a record in a control frame; docs/format/control.md shows each.
+// controlType is the type of a record in a control frame. See docs/format/control.md.
 type controlType uint8
 
 const (
@@ -17,15 +17,15 @@ const (
 	ctlStart      controlType = 4  // i64: the log's new start; see appendStart
 	ctlEpoch      controlType = 5  // i32 epoch, i64 start
 	ctlCheckpoint controlType = 6  // all control state of the log
-	ctlEnd        controlType = 7  // where the WAL ended before this file
+	ctlEnd        controlType = 7  // where the WAL ended before this file; see walEnd
 	ctlHigh       controlType = 8  // i64: high watermark
-	ctlQuarantine controlType = 9  // i64: quarantined since, in ms since 1970, -1: not any more
+	ctlQuarantine controlType = 9  // i64: quarantined since, in ms since 1970; -1 lifts the quarantine
 	ctlRoster     controlType = 10 // all logs that exist
 	ctlUnlink     controlType = 11 // u32: a file that is about to be unlinked
 	ctlRun        controlType = 12 // records of the log in a sorted file
 	ctlSorted     controlType = 13 // u32 file, u32 end: a sorted file that is valid from here on
-	ctlLogStart   controlType = 14 // i64: log start offset of a log that an object store has, too
-	ctlTieredEnd  controlType = 15 // i64: up to where the store has it, -1: not any more
+	ctlLogStart   controlType = 14 // i64: log start offset of a tiered log
+	ctlTieredEnd  controlType = 15 // i64: end offset in the object store; -1: the log is no longer tiered
 	ctlState      controlType = 16 // epochs and producers that replace the log's own
 )
 
@@ -55,12 +55,12 @@ func appendControlInt(dst []byte, kind controlType, id tp, v int64) []byte {
 	return appendControl(dst, kind, id, b[:])
 }
 
-// appendStart appends a record with the log's new start. If the start lies inside a segment, cut describes the part below it. Older releases read
-// only the offset.
-func appendStart(dst []byte, id tp, to offset, cut *segment) []byte {
+// appendStart appends a record with the new log start offset. If that is inside a segment, prefix describes the part of
+// the segment below it. Older releases read only the offset.
+func appendStart(dst []byte, id tp, to offset, prefix *segment) []byte {
 	body := binary.BigEndian.AppendUint64(make([]byte, 0, 8+segmentLen), uint64(to))
-	if cut != nil {
-		body = cut.encode(body)
+	if prefix != nil {
+		body = prefix.encode(body)
 	}
 	return appendControl(dst, ctlStart, id, body)
 }
@@ -84,7 +84,7 @@ func decodeReopened(b []byte) (txns []AbortedTxn) {
 
 var errControl = errors.New("malformed control record")
 
-// nextControl returns the first record of a control frame's payload, and the rest.
+// nextControl returns the first record of a control frame's payload, and the remaining bytes.
 func nextControl(p []byte) (c control, rest []byte, err error) {
 	if len(p) < controlHeaderLen {
 		return c, nil, errControl
@@ -112,18 +112,18 @@ var controlBodyMin = map[controlType]int{
 
 func (c *control) int() int64 { return int64(binary.BigEndian.Uint64(c.body)) }
 
-// walEnd is the first record of each file. It says where the WAL ended before this file, which makes everything behind that end void, and which
-// WAL files there are.
+// walEnd is the first record of each WAL file. It lists the existing WAL files, and records where the WAL ended before
+// this file, which invalidates all bytes after that position.
 type walEnd struct {
 	prev     position // file 0: there was none
 	sequence uint64   // of the last frame before that end
 	reason   endReason
-	// files has all WAL files that exist at this moment, and where each ends. A start needs the ends here, because the file behind one, which
-	// also has its end, may be unlinked.
+	// files lists all WAL files that exist at this moment, with their ends. Each end is also in the first record of the
+	// following file, but that file may have been unlinked by the time of a recovery.
 	files []fileEnd
 }
 
-// fileEnd says where the last valid frame of a file ends.
+// fileEnd records where the last valid frame of a file ends.
 type fileEnd struct{ id, end uint32 }
 
 func appendSorted(dst []byte, f fileEnd) []byte {
@@ -143,7 +143,7 @@ type endReason uint8
 const (
 	endFull      endReason = 1 // the file was full, or sealed on demand
 	endRecovered endReason = 2 // found by a recovery
-	endWrite     endReason = 3 // a write failed there for want of space
+	endWrite     endReason = 3 // a write failed there because the disk was full
 	endFirst     endReason = 4 // the directory's first file
 )
 
@@ -176,7 +176,7 @@ func (w *walEnd) decode(b []byte) error {
 	return nil
 }
 
-// rosterEntryLen is a log's id and incarnation in a roster.
+// rosterEntryLen is the size of a log's ID in a roster.
 const rosterEntryLen = 16 + 4
 
 func appendRoster(dst []byte, id tp) []byte {

@@ -10,7 +10,8 @@ import (
 // maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
 const maxSorted = 3 << 30
 
-// job copies runs to sorted files. It belongs to one goroutine and lasts for one step or one round of cleaning.
+// job copies runs to sorted files. It belongs to one goroutine, and lasts for one step of the compactor or one
+// iteration of a cleaner.
 type job struct {
 	e          *Engine
 	kind       jobKind
@@ -44,13 +45,13 @@ func (j *job) floor(class retentionClass) int64 {
 	return disk.floor(reclaimFloor)
 }
 
-// copy writes the runs to sorted files and installs these. Whenever it has written a full file's worth it installs that, so a pass over
-// a large log frees its sources as it proceeds.
-func (j *job) copy(moves []move) error {
+// copy writes the tasks to sorted files and installs them. A cleaner job installs its output whenever it has written a
+// full file's worth, so that a pass over a large log frees its sources as it proceeds.
+func (j *job) copy(tasks []copyTask) error {
 	var files []*sortedFile
 	written := int64(0)
-	for len(moves) > 0 {
-		n, bytes := nextFile(moves, j.e.opts.SortedFileBytes)
+	for len(tasks) > 0 {
+		n, bytes := nextFile(tasks, j.e.opts.SortedFileBytes)
 		if j.kind == jobClean && len(files) > 0 && written+bytes > j.e.opts.SortedFileBytes {
 			err := j.install(files)
 			if err == nil && j.background {
@@ -62,14 +63,14 @@ func (j *job) copy(moves []move) error {
 			files = nil
 			written = 0
 		}
-		f, err := j.write(moves[:n], bytes)
+		f, err := j.write(tasks[:n], bytes)
 		if err != nil {
 			return errors.Join(err, j.install(files))
 		}
-		moves = moves[n:]
-		if j.kind == jobClean && len(moves) > 0 {
-			moves[0].claimRemoved(f)
-			if moves[0].absorb(f) {
+		tasks = tasks[n:]
+		if j.kind == jobClean && len(tasks) > 0 {
+			tasks[0].claimRemoved(f)
+			if tasks[0].absorb(f) {
 				j.e.compact.report("remove an empty sorted file", j.e.files.unlink(f.id))
 				continue
 			}
@@ -80,18 +81,19 @@ func (j *job) copy(moves []move) error {
 	return j.install(files)
 }
 
-// nextFile returns how many moves go into the next file, and their size.
-func nextFile(moves []move, maxBytes int64) (n int, bytes int64) {
-	for n < len(moves) && (n == 0 || moves[n].sameFile || moves[n].sharesFile(&moves[0]) && bytes+moves[n].bytes <= maxBytes) {
-		bytes += moves[n].bytes
+// nextFile returns how many tasks go into the next file, and their size.
+func nextFile(tasks []copyTask, maxBytes int64) (n int, bytes int64) {
+	for n < len(tasks) && (n == 0 || tasks[n].sameFile || tasks[n].sharesFile(&tasks[0]) && bytes+tasks[n].bytes <= maxBytes) {
+		bytes += tasks[n].bytes
 		n++
 	}
 	return n, bytes
 }
 
-// claimRemoved extends a run down over the offsets that cleaning has removed at the end of the previous file. That file's claim to them
-// ends when it is reclaimed, and a rebuild of the index could then find the removed records in an old WAL file.
-func (m *move) claimRemoved(previous *sortedFile) {
+// claimRemoved extends a run downwards over the offsets that cleaning has removed at the end of the previous file. That
+// file's claim to them ends when it is reclaimed, and an index rebuild could then restore the removed records from an
+// old WAL file.
+func (m *copyTask) claimRemoved(previous *sortedFile) {
 	m.skipBelow = max(m.skipBelow, m.first)
 	for i := len(previous.table) - 1; i >= 0 && previous.table[i].log == m.log; i-- {
 		if entries := previous.entries[i]; len(entries) > 0 {
@@ -102,37 +104,38 @@ func (m *move) claimRemoved(previous *sortedFile) {
 	}
 }
 
-// absorb takes over the sources of the previous file if cleaning has left nothing in it, and claimRemoved has claimed all its offsets.
-// That file is then not installed: it would have to stay for as long as any older file (sealer.removable).
-func (m *move) absorb(previous *sortedFile) bool {
+// absorb takes over the sources of the previous file if cleaning has left it empty, after claimRemoved has claimed all
+// its offsets. That file is then not installed, because it would have to be kept for as long as any older file
+// (sealer.removable).
+func (m *copyTask) absorb(previous *sortedFile) bool {
 	if previous.bytes() > 0 || previous.table[0].log != m.log {
 		return false
 	}
 	var sources []*source
-	for i := range previous.moves {
-		sources = append(sources, previous.moves[i].sources...)
+	for i := range previous.tasks {
+		sources = append(sources, previous.tasks[i].sources...)
 	}
 	m.sources = append(sources, m.sources...)
 	return true
 }
 
 // write writes one sorted file of about the given size.
-func (j *job) write(moves []move, bytes int64) (*sortedFile, error) {
-	floor := j.floor(moves[0].class)
+func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
+	floor := j.floor(tasks[0].class)
 	if err := j.e.disk.allocate(bytes, floor); err != nil {
 		return nil, err
 	}
 	defer j.e.disk.release(bytes)
-	table := make([]sortedRun, len(moves))
-	for i := range moves {
-		table[i] = moves[i].sortedRun
+	table := make([]sortedRun, len(tasks))
+	for i := range tasks {
+		table[i] = tasks[i].sortedRun
 	}
 	w, err := createSorted(j.e, table, floor)
 	if w == nil {
 		return nil, err
 	}
 	if err == nil {
-		err = j.fill(w, moves)
+		err = j.fill(w, tasks)
 	}
 	var f *sortedFile
 	if err == nil {
@@ -141,14 +144,14 @@ func (j *job) write(moves []move, bytes int64) (*sortedFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, w.remove())
 	}
-	f.moves = moves
+	f.tasks = tasks
 	j.e.counts.compacted.Add(f.bytes())
 	return f, nil
 }
 
-func (j *job) fill(w *sortedWriter, moves []move) error {
-	err := j.read(moves, func(m *move, b kafkaproto.Batch, from *frameHeader) (err error) {
-		for m != &moves[w.run] {
+func (j *job) fill(w *sortedWriter, tasks []copyTask) error {
+	err := j.read(tasks, func(m *copyTask, b kafkaproto.Batch, from *frameHeader) (err error) {
+		for m != &tasks[w.run] {
 			if err := w.endRun(); err != nil {
 				return err
 			}
@@ -170,10 +173,12 @@ func (j *job) fill(w *sortedWriter, moves []move) error {
 	return w.endRun()
 }
 
-// install makes the files valid, or removes them if that fails. It begins a new WAL file before, for two reasons. All earlier changes
-// of the logs are then in the index, where sealer.commit finds them. And the WAL file that names the sorted files has a higher number
-// than they have. This keeps the file numbers in a log's memory index in order: if a truncation shortens an entry in a sorted file, the
-// rest of the entry goes to memory with the sorted file's number, and newer entries follow it (memory_index.go).
+// install makes the files valid, or removes them if that fails. It first seals the active WAL file, for two reasons:
+//
+//   - All earlier changes of the logs are then in the index, where sealer.commit finds them.
+//   - The WAL file that names the sorted files gets a higher number than they have, which keeps the file numbers in a
+//     log's memory index in order. If a truncation shortens an entry in a sorted file, the remainder is kept in memory
+//     with the sorted file's number, and newer entries follow it (memory_index.go).
 func (j *job) install(files []*sortedFile) error {
 	if len(files) == 0 {
 		return nil

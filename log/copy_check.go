@@ -6,19 +6,22 @@ import (
 	"sort"
 )
 
-// How a copy is checked before it replaces its sources.
+// How a copy is checked before it replaces its sources
 //
-// Installing a sorted file is destructive: the index forgets the runs that it replaces, and their files are unlinked. Jobs are scheduled
-// so that no two copy the same run (compact.go), but no record depends on that. Each job lists the runs that it plans to read, and counts
-// what becomes of their batches. checkCopies then compares this with the index:
+// Installing a sorted file is destructive: the index drops the runs that it replaces, and their files are unlinked.
+// Jobs are scheduled so that no two copy the same run (compact.go), but correctness does not depend on that. Each job
+// lists the runs that it plans to read, and accounts for all their batches. checkCopies then compares this with the
+// index:
 //
-//   - Compare-and-swap: every run that the copy would replace is one that the job has read. Since then a source may only have lost
-//     records at either end of its log, by a new log start offset, a truncation or the log's deletion. The commit leaves those out.
-//   - Completeness: every byte that the index still has of a source was written to the copy, removed by compaction by key, or is below
-//     the log start offset.
+//   - Compare-and-swap: every run that the copy would replace is one that the job has read. Since then a source may
+//     only have lost records at either end of its log, through a new log start offset, a truncation or the log's
+//     deletion. The commit omits those records.
+//   - Completeness: every byte of a source that is still in the index was written to the copy, removed by compaction by
+//     key, or is below the log start offset.
 //
-// The check must precede the WAL record that makes the file valid, because recovery trusts that record. It runs on the sealer's
-// goroutine, and nothing else changes the runs before the commit, even if that fails and is repeated (commitPending).
+// The check must precede the WAL record that makes the file valid, because recovery trusts that record. It runs on the
+// sealer's goroutine, and nothing else changes the runs before the commit, even if that fails and is retried
+// (commitPending).
 
 var (
 	// errSourcesChanged aborts a job whose plan is outdated. That is normal if a log was truncated and written again meanwhile.
@@ -27,7 +30,7 @@ var (
 	errIncompleteCopy = errors.New("the copy was discarded because it is incomplete")
 )
 
-// source is a run that a job reads, as the index had it at the time of planning.
+// source is a run that a job reads, as it was in the index at the time of planning.
 type source struct {
 	run
 	handled      int64  // bytes of its batches that were passed to the writer or the filter, or skipped as deleted
@@ -46,7 +49,7 @@ func findSource(sources []*source, file uint32, base, last offset) *source {
 // logCopy is the part of one installation that belongs to one log.
 type logCopy struct {
 	log     tp
-	moves   []*move
+	tasks   []*copyTask
 	sources []*source
 }
 
@@ -54,8 +57,8 @@ type logCopy struct {
 func (s *sealer) checkCopies(files []*sortedFile) error {
 	var copies []*logCopy
 	for _, f := range files {
-		for i := range f.moves {
-			m := &f.moves[i]
+		for i := range f.tasks {
+			m := &f.tasks[i]
 			if m.cancelled != nil && m.cancelled() {
 				return errStop
 			}
@@ -67,7 +70,7 @@ func (s *sealer) checkCopies(files []*sortedFile) error {
 			}
 			copies[len(copies)-1].add(m)
 		}
-		f.moves = nil // frees the filters
+		f.tasks = nil // frees the filters
 	}
 	for _, c := range copies {
 		if err := c.check(s.e); err != nil {
@@ -77,25 +80,28 @@ func (s *sealer) checkCopies(files []*sortedFile) error {
 	return nil
 }
 
-func (c *logCopy) add(m *move) {
-	c.moves = append(c.moves, m)
+func (c *logCopy) add(m *copyTask) {
+	c.tasks = append(c.tasks, m)
 	for _, s := range m.sources {
-		if n := len(c.sources); n == 0 || c.sources[n-1] != s { // two moves share the run in which a pass of the cleaner ends
+		if n := len(c.sources); n == 0 || c.sources[n-1] != s { // two tasks share the run in which a cleaner pass ends
 			c.sources = append(c.sources, s)
 		}
 	}
 }
 
+// check applies both rules to one log. A source may have lost its head only if the log start offset has passed it, and
+// its tail only if no later source is left. The job must have handled at least the bytes that remain, and may have
+// skipped batches as deleted only below the log start offset that the index has.
 func (c *logCopy) check(e *Engine) error {
 	start, err := e.index.logStart(c.log)
 	if err != nil {
-		return e.indexDamage(err)
+		return e.handleIndexError(err)
 	}
 	current, err := c.currentRuns(e.index)
 	if err != nil {
-		return e.indexDamage(err)
+		return e.handleIndexError(err)
 	}
-	truncated := false // an earlier source has lost its end, so nothing may be left of later ones
+	truncated := false // an earlier source has lost its tail, so later ones must be gone entirely
 	for _, s := range c.sources {
 		r, exists := current[s]
 		if !exists {
@@ -115,13 +121,14 @@ func (c *logCopy) check(e *Engine) error {
 	return nil
 }
 
-// currentRuns returns what the index has left of each source. It fails if the copy would replace any other run.
+// currentRuns returns the part of each source that is still in the index. It fails if the copy would replace any other
+// run.
 func (c *logCopy) currentRuns(x *index) (map[*source]run, error) {
 	current := map[*source]run{}
-	for _, m := range c.moves {
+	for _, m := range c.tasks {
 		err := x.runs(c.log, m.first, m.last+1, func(r *run) (bool, error) {
 			s := findSource(c.sources, r.file, r.base, r.last)
-			if s == nil && r.place > m.place {
+			if s == nil && r.sourceWAL > m.sourceWAL {
 				return true, nil // written after a truncation; the commit keeps it
 			}
 			if other, seen := current[s]; s == nil || seen && other != *r {

@@ -13,19 +13,19 @@ import (
 )
 
 // planStep plans the step that is due, as the compactor would.
-func planStep(t *testing.T, e *Engine) (*job, []move) {
+func planStep(t *testing.T, e *Engine) (*job, []copyTask) {
 	t.Helper()
 	s, _ := e.compact.pick()
-	moves, err := e.compact.plan(s)
-	if err != nil || len(moves) == 0 {
-		t.Fatalf("%d moves, %v", len(moves), err)
+	tasks, err := e.compact.plan(s)
+	if err != nil || len(tasks) == 0 {
+		t.Fatalf("%d moves, %v", len(tasks), err)
 	}
-	return newJob(e, s.kind, false), moves
+	return newJob(e, s.kind, false), tasks
 }
 
-func writeCopy(t *testing.T, j *job, moves []move) []*sortedFile {
+func writeCopy(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
 	t.Helper()
-	f, err := j.write(moves, 0)
+	f, err := j.write(tasks, 0)
 	must(t, err)
 	return []*sortedFile{f}
 }
@@ -47,13 +47,13 @@ func TestSecondCopyOfARunIsDiscarded(t *testing.T) {
 			e := w.open(manual)
 			want := scattered(t, w, e)
 			first, firstMoves := planStep(t, e)
-			second, moves := planStep(t, e)
+			second, tasks := planStep(t, e)
 			var err error
 			if overtaken == "before reading" {
 				must(t, first.copy(firstMoves))
-				err = second.copy(moves)
+				err = second.copy(tasks)
 			} else {
-				files := writeCopy(t, second, moves)
+				files := writeCopy(t, second, tasks)
 				must(t, first.copy(firstMoves))
 				err = second.install(files)
 			}
@@ -67,20 +67,20 @@ func TestSecondCopyOfARunIsDiscarded(t *testing.T) {
 
 func TestIncompleteCopyIsDiscarded(t *testing.T) {
 	t.Parallel()
-	for name, spoil := range map[string]func(t *testing.T, j *job, moves []move) []*sortedFile{
-		"a source is not read": func(t *testing.T, j *job, moves []move) []*sortedFile {
-			id := moves[0].sources[0].file
+	for name, spoil := range map[string]func(t *testing.T, j *job, tasks []copyTask) []*sortedFile{
+		"a source is not read": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
+			id := tasks[0].sources[0].file
 			j.e.files.forget(id) // reading now reports it as unlinked, which the job takes for dead records
 			defer j.e.files.add(id, fileWAL)
-			return writeCopy(t, j, moves)
+			return writeCopy(t, j, tasks)
 		},
-		"live batches are skipped as deleted": func(t *testing.T, j *job, moves []move) []*sortedFile {
+		"live batches are skipped as deleted": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
 			j.kind = jobClean
-			moves[0].skipBelow = moves[0].sources[0].base + 1
-			return writeCopy(t, j, moves)
+			tasks[0].skipBelow = tasks[0].sources[0].base + 1
+			return writeCopy(t, j, tasks)
 		},
-		"a frame is not written": func(t *testing.T, j *job, moves []move) []*sortedFile {
-			files := writeCopy(t, j, moves)
+		"a frame is not written": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
+			files := writeCopy(t, j, tasks)
 			files[0].entries[0] = nil
 			return files
 		},
@@ -89,8 +89,8 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			want := scattered(t, w, e)
-			j, moves := planStep(t, e)
-			if err := j.install(spoil(t, j, moves)); !errors.Is(err, errIncompleteCopy) {
+			j, tasks := planStep(t, e)
+			if err := j.install(spoil(t, j, tasks)); !errors.Is(err, errIncompleteCopy) {
 				t.Errorf("the job returned %v", err)
 			}
 			must(t, e.unlink.run())
@@ -105,8 +105,8 @@ func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)
-		j, moves := planStep(t, e)
-		files := writeCopy(t, j, moves)
+		j, tasks := planStep(t, e)
+		files := writeCopy(t, j, tasks)
 		must(t, e.sealActive())
 		w.fault.Set(env.FaultHooks{Create: func(path string) error {
 			if strings.HasSuffix(path, "index.seal") {
@@ -135,8 +135,8 @@ func TestCrashAfterAPartlyWrittenInstallation(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)
-		j, moves := planStep(t, e)
-		files := writeCopy(t, j, moves)
+		j, tasks := planStep(t, e)
+		files := writeCopy(t, j, tasks)
 		must(t, e.sealActive())
 		id := files[0].id
 		w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) {

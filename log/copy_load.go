@@ -8,22 +8,24 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// How the frames of a window (copy_read.go) get from their files into memory.
+// How the frames of a window (copy_read.go) are loaded from their files.
 //
-// A window holds the frames of a few logs, and these are spread over all source files. Two obvious ways to read them fail:
+// A window holds the frames of a few logs, which are spread over all source files. Two obvious ways to read them fail:
 //
-//   - Large reads that span the gaps between the frames. The gaps are the frames of the other windows, so every window reads most of the
-//     input again: 24 times for a sorting step of 3,000 logs.
-//   - One read for each frame. After direct writes the files are not in the page cache, so the disk's IOPS would limit the job.
+//   - Large reads that span the gaps between the frames. The gaps are the frames of the other windows, so every window
+//     reads most of the input again: 24 times for a sorting step of 3,000 logs.
+//   - One read for each frame. After direct writes the files are not in the page cache, so the disk's IOPS would limit
+//     the job.
 //
-// So the two concerns are separated. Reads span only as many gaps as a budget allows, the smallest first, which bounds the bytes read. And
-// where the job is going to make many small reads, it first has the kernel prefetch that block of the file, once for all windows. The disk
-// then sees each block once, as a large read, provided that the page cache can hold the input (Options.PageCacheBytes).
+// So the two concerns are separated. Reads span only as many gaps as a budget allows, the smallest first, which bounds
+// the bytes read. And where the job is going to make many small reads, it first has the kernel prefetch that block of
+// the file, once for all windows. The disk then sees each block once, as a large read, provided that the page cache can
+// hold the input (Options.PageCacheBytes).
 
 const (
 	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
 	maxReadGap = 32 << 10
-	// Gaps below freeReadGap are sync marks or padding, and have no room for a batch. No other window reads them.
+	// Gaps below freeReadGap are sync marks or padding, and are too small for a batch. No other window reads them.
 	freeReadGap = 128
 	// A job's budget for reading other gaps is initialGapBudget plus one byte for each bytesPerGapByte bytes of its frames.
 	initialGapBudget = 1 << 20
@@ -40,12 +42,12 @@ type frameLoader struct {
 	scratch    []byte
 }
 
-// begin prepares for the windows of some moves.
-func (l *frameLoader) begin(moves []move) {
+// begin prepares for the windows of some tasks.
+func (l *frameLoader) begin(tasks []copyTask) {
 	l.planned = map[uint32]int64{}
 	l.prefetched = map[position]bool{}
-	for i := range moves {
-		for _, s := range moves[i].sources {
+	for i := range tasks {
+		for _, s := range tasks[i].sources {
 			l.planned[s.file] += s.bytes
 		}
 	}
@@ -54,7 +56,7 @@ func (l *frameLoader) begin(moves []move) {
 // load loads the frames of the job's window.
 func (j *job) load() error {
 	w := &j.window
-	slices.SortFunc(w.order, func(a, b framePlace) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(w.order, func(a, b frameLocation) int { return cmp.Compare(a.at, b.at) })
 	gapLimit := j.loader.chooseGapLimit(w)
 	for rest := w.order; len(rest) > 0; {
 		n := 1
@@ -91,16 +93,16 @@ func (l *frameLoader) chooseGapLimit(w *readWindow) position {
 }
 
 // loadFile loads the frames of one file. Those that cannot be read stay unloaded, and job.verified finds the frame at fault.
-func (j *job) loadFile(places []framePlace, gapLimit position) error {
-	source, err := j.e.files.acquire(places[0].at.file())
+func (j *job) loadFile(locations []frameLocation, gapLimit position) error {
+	source, err := j.e.files.acquire(locations[0].at.file())
 	if err != nil {
 		return nil // job.verified reports it
 	}
 	defer j.e.files.release(source)
-	scattered := j.isScattered(places, gapLimit)
-	for len(places) > 0 {
-		r := j.window.nextRead(places, gapLimit)
-		places = places[len(r.places):]
+	scattered := j.isScattered(locations, gapLimit)
+	for len(locations) > 0 {
+		r := j.window.nextRead(locations, gapLimit)
+		locations = locations[len(r.locations):]
 		if scattered {
 			j.loader.prefetch(source.handle, &r)
 		}
@@ -112,14 +114,14 @@ func (j *job) loadFile(places []framePlace, gapLimit position) error {
 	return nil
 }
 
-// isScattered reports whether the job reads a file in so many pieces that reading all of it is cheaper for the disk. It extrapolates from
-// the places of one window.
-func (j *job) isScattered(places []framePlace, gapLimit position) bool {
-	id := places[0].at.file()
+// isScattered reports whether the job needs so many small reads of a file that reading all of it is cheaper for the
+// disk. It extrapolates from the frames of one window.
+func (j *job) isScattered(locations []frameLocation, gapLimit position) bool {
+	id := locations[0].at.file()
 	var reads, bytes int64
-	for len(places) > 0 {
-		r := j.window.nextRead(places, gapLimit)
-		places = places[len(r.places):]
+	for len(locations) > 0 {
+		r := j.window.nextRead(locations, gapLimit)
+		locations = locations[len(r.locations):]
 		reads++
 		bytes += r.bytes
 	}
@@ -132,27 +134,27 @@ func (j *job) isScattered(places []framePlace, gapLimit position) bool {
 
 // frameRead is one read of a file.
 type frameRead struct {
-	places     []framePlace
+	locations  []frameLocation
 	begin, end position
 	bytes      int64 // of the frames, without the gaps
 }
 
-// nextRead returns the read that begins with the first of the places, which are all in one file.
-func (w *readWindow) nextRead(places []framePlace, gapLimit position) frameRead {
-	r := frameRead{begin: places[0].at, end: places[0].at}
-	for i, p := range places {
+// nextRead returns the read that starts with the first of the locations, which are all in one file.
+func (w *readWindow) nextRead(locations []frameLocation, gapLimit position) frameRead {
+	r := frameRead{begin: locations[0].at, end: locations[0].at}
+	for i, p := range locations {
 		end := w.end(p)
 		if i > 0 && (p.at >= r.end+gapLimit || end > r.begin+scanWindow) {
 			break
 		}
-		r.places = places[:i+1]
+		r.locations = locations[:i+1]
 		r.end = max(r.end, end)
 		r.bytes += int64(end - p.at)
 	}
 	return r
 }
 
-func (w *readWindow) end(p framePlace) position { return p.at + position(w.frames[p.index].size()) }
+func (w *readWindow) end(p frameLocation) position { return p.at + position(w.frames[p.index].size()) }
 
 func (l *frameLoader) prefetch(file env.File, r *frameRead) {
 	for block := r.begin &^ (prefetchBytes - 1); block < r.end; block += prefetchBytes {
@@ -164,8 +166,8 @@ func (l *frameLoader) prefetch(file env.File, r *frameRead) {
 }
 
 func (l *frameLoader) read(file env.File, r *frameRead, w *readWindow) {
-	if len(r.places) == 1 {
-		f := &w.frames[r.places[0].index]
+	if len(r.locations) == 1 {
+		f := &w.frames[r.locations[0].index]
 		f.loaded = readFull(file, w.data[f.at:][:f.size()], r.begin.off()) == nil
 		return
 	}
@@ -173,7 +175,7 @@ func (l *frameLoader) read(file env.File, r *frameRead, w *readWindow) {
 	if readFull(file, l.scratch, r.begin.off()) != nil {
 		return
 	}
-	for _, p := range r.places {
+	for _, p := range r.locations {
 		f := &w.frames[p.index]
 		copy(w.data[f.at:][:f.size()], l.scratch[p.at-r.begin:])
 		f.loaded = true

@@ -14,43 +14,44 @@ import (
 // windowFrameBytes is the bookkeeping memory for one frame of a window.
 const windowFrameBytes = 80
 
-// batchFunc receives a batch of a move and the header of its frame. Both are valid during the call.
-type batchFunc func(m *move, b kafkaproto.Batch, from *frameHeader) error
+// batchFunc receives a batch of a task and the header of its frame. Both are valid only during the call.
+type batchFunc func(m *copyTask, b kafkaproto.Batch, from *frameHeader) error
 
 type readWindow struct {
 	limit  int64
-	frames []windowFrame // in log order
-	bytes  int           // of the frames
-	order  []framePlace  // in file order
+	frames []windowFrame   // in log order
+	bytes  int             // of the frames
+	order  []frameLocation // in file order
 	data   []byte
 }
 
 type windowFrame struct {
 	entry
-	move   *move
+	task   *copyTask
 	at     int // in readWindow.data
 	loaded bool
 }
 
-type framePlace struct {
+type frameLocation struct {
 	at    position
 	index int
 }
 
 func (f *windowFrame) size() int { return frameHeaderLen + int(f.length) }
 
-// read calls each with the batches of the moves, in order.
-func (j *job) read(moves []move, each batchFunc) error {
+// read calls each with the batches of the tasks, in order.
+func (j *job) read(tasks []copyTask, each batchFunc) error {
 	w := &j.window
 	w.reset()
-	j.loader.begin(moves)
-	for i := range moves {
-		m := &moves[i]
+	j.loader.begin(tasks)
+	for i := range tasks {
+		m := &tasks[i]
 		if j.kind != jobClean { // the cleaner has set it
-			// By the index, not by the log: a crash may take back a start that is not sealed.
+			// The start offset comes from the index instead of the log, because a crash may undo one that is not
+			// sealed.
 			start, err := j.e.index.logStart(m.log)
 			if err != nil {
-				return j.e.indexDamage(err)
+				return j.e.handleIndexError(err)
 			}
 			m.skipBelow = start
 		}
@@ -60,7 +61,7 @@ func (j *job) read(moves []move, each batchFunc) error {
 			return failed == nil, nil
 		})
 		if err != nil || failed != nil {
-			return cmp.Or(failed, j.e.indexDamage(err))
+			return cmp.Or(failed, j.e.handleIndexError(err))
 		}
 	}
 	return j.flush(each)
@@ -72,7 +73,7 @@ func (w *readWindow) reset() {
 	w.bytes = 0
 }
 
-func (j *job) addEntry(m *move, e *entry, each batchFunc) error {
+func (j *job) addEntry(m *copyTask, e *entry, each batchFunc) error {
 	w := &j.window
 	if m.sourceOf(e) == nil {
 		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.base, e.last, e.file)
@@ -86,8 +87,8 @@ func (j *job) addEntry(m *move, e *entry, each batchFunc) error {
 	if linked {
 		return j.linkedEntry(m, e, each)
 	}
-	f := windowFrame{entry: *e, move: m, at: w.bytes}
-	w.order = append(w.order, framePlace{at(e.file, int64(e.pos)-frameHeaderLen), len(w.frames)})
+	f := windowFrame{entry: *e, task: m, at: w.bytes}
+	w.order = append(w.order, frameLocation{at(e.file, int64(e.pos)-frameHeaderLen), len(w.frames)})
 	w.frames = append(w.frames, f)
 	w.bytes += f.size()
 	return nil
@@ -111,12 +112,12 @@ func (j *job) flush(each batchFunc) error {
 			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
-			return j.e.compact.faults.noteUnreadable(f.move.log, f.file, err)
+			return j.e.compact.faults.noteUnreadable(f.task.log, f.file, err)
 		}
-		if h.maxTime, err = j.e.files.timeIn(f.file, h.maxTime); err != nil {
-			h.maxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than it was, so nothing expires too early
+		if h.maxTime, err = j.e.files.resolveTime(f.file, h.maxTime); err != nil {
+			h.maxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
 		}
-		if err := f.move.eachBatch(&f.entry, payload, &h, each); err != nil {
+		if err := f.task.eachBatch(&f.entry, payload, &h, each); err != nil {
 			return err
 		}
 		if err := j.pace(int64(f.length) / 2); err != nil {
@@ -144,19 +145,20 @@ func (j *job) verified(f *windowFrame, h *frameHeader) (payload []byte, err erro
 }
 
 // sourceOf returns the source that an entry belongs to, nil if the entry is not part of the plan.
-func (m *move) sourceOf(e *entry) *source { return findSource(m.sources, e.file, e.base, e.last) }
+func (m *copyTask) sourceOf(e *entry) *source { return findSource(m.sources, e.file, e.base, e.last) }
 
-// eachBatch calls each with those batches of a verified payload that belong to the entry and to the move, and counts them for checkCopies.
-func (m *move) eachBatch(of *entry, payload []byte, h *frameHeader, each batchFunc) error {
-	s := m.sourceOf(of)
+// eachBatch calls each with those batches of a verified payload that belong to the entry and to the task, and counts
+// them for checkCopies.
+func (m *copyTask) eachBatch(ent *entry, payload []byte, h *frameHeader, each batchFunc) error {
+	s := m.sourceOf(ent)
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil {
 			return err
 		}
 		rest = tail
-		if b.BaseOffset() < max(of.base, m.first) || b.LastOffset() > of.last || b.BaseOffset() > m.last {
-			continue // truncated, or part of another move
+		if b.BaseOffset() < max(ent.base, m.first) || b.LastOffset() > ent.last || b.BaseOffset() > m.last {
+			continue // truncated, or part of another task
 		}
 		if b.LastOffset() < m.skipBelow {
 			s.deletedBelow = b.NextOffset()
@@ -169,27 +171,27 @@ func (m *move) eachBatch(of *entry, payload []byte, h *frameHeader, each batchFu
 }
 
 // frame reads the whole frame that an entry points into. A truncated entry is shorter than its frame.
-func (f *file) frame(of *entry) (h frameHeader, payload []byte, err error) {
-	pos := int64(of.pos) - frameHeaderLen
-	raw := make([]byte, frameHeaderLen+int(of.length))
+func (f *file) frame(ent *entry) (h frameHeader, payload []byte, err error) {
+	pos := int64(ent.pos) - frameHeaderLen
+	raw := make([]byte, frameHeaderLen+int(ent.length))
 	if err := readFull(f.handle, raw, pos); err != nil {
-		return h, nil, failedEntry(f, of, pos, err)
+		return h, nil, failedEntry(f, ent, pos, err)
 	}
 	if err := h.decode(raw); err != nil {
-		return h, nil, failedEntry(f, of, pos, err)
+		return h, nil, failedEntry(f, ent, pos, err)
 	}
-	if h.at != at(f.id, pos) || h.length < of.length {
-		return h, nil, failedEntry(f, of, pos, errFramePlace)
+	if h.at != at(f.id, pos) || h.length < ent.length {
+		return h, nil, failedEntry(f, ent, pos, errFramePosition)
 	}
-	if h.length > of.length {
-		raw = append(raw, make([]byte, h.length-of.length)...)
-		if err := readFull(f.handle, raw[frameHeaderLen+of.length:], int64(of.pos)+int64(of.length)); err != nil {
-			return h, nil, failedEntry(f, of, pos, err)
+	if h.length > ent.length {
+		raw = append(raw, make([]byte, h.length-ent.length)...)
+		if err := readFull(f.handle, raw[frameHeaderLen+ent.length:], int64(ent.pos)+int64(ent.length)); err != nil {
+			return h, nil, failedEntry(f, ent, pos, err)
 		}
 	}
 	payload = raw[frameHeaderLen:]
 	if err := checkFrame(&h, raw[:frameHeaderLen], payload, saltOf(f.table.directory, f.id)); err != nil {
-		return h, nil, failedEntry(f, of, pos, err)
+		return h, nil, failedEntry(f, ent, pos, err)
 	}
 	return h, payload, nil
 }

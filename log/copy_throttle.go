@@ -40,7 +40,7 @@ func (j *job) pace(bytes int64) error {
 		return nil
 	}
 	clock := j.e.env.Clock
-	// A low rate makes long pauses. They are divided, so that a full disk or a new rate takes effect soon.
+	// A low rate causes long pauses. They are taken in parts, so that a full disk or a new rate takes effect soon.
 	took := clock.Now().Sub(j.burst.began)
 	if d := j.pause(j.burst.bytes, took); d > 0 && d < minPause {
 		return nil // the burst continues

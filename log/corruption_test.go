@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// damagedThird is what a crash leaves of the world, with a flipped bit or more in the log's third entry, and that entry.
-func (w *world) damagedThird(l *Log) (*world, entry) {
+// corruptThirdEntry returns the world after a crash, with flipped bits in the log's third entry, and that entry.
+func (w *world) corruptThirdEntry(l *Log) (*world, entry) {
 	w.t.Helper()
 	l.mu.Lock()
 	third := l.unsealed.entries[2]
@@ -28,7 +28,7 @@ func (w *world) damagedThird(l *Log) (*world, entry) {
 	return w.on(crashed), third
 }
 
-func TestDamageBelowWhatWasSyncedStopsTheStartUntilItIsAccepted(t *testing.T) {
+func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
@@ -38,7 +38,7 @@ func TestDamageBelowWhatWasSyncedStopsTheStartUntilItIsAccepted(t *testing.T) {
 			mustAppend(t, other, spec{n: 1, size: 100})
 			flush(t, e)
 		}
-		w2, third := w.damagedThird(l)
+		w2, third := w.corruptThirdEntry(l)
 		_, _, err := w2.tryOpen(nil)
 		var c *CorruptionError
 		if !errors.As(err, &c) || !errors.Is(err, ErrCorrupt) || !c.Known || c.Log != l.ID() || c.First != 4 || c.Last != 5 ||
@@ -68,8 +68,8 @@ func TestDamageBelowWhatWasSyncedStopsTheStartUntilItIsAccepted(t *testing.T) {
 	})
 }
 
-// A replica whose log was damaged is cut below the damage and filled up from another one.
-func TestWhatIsCutBelowDamageCanBeWrittenAnew(t *testing.T) {
+// A corrupt replica is truncated below the corruption and refetched from another one.
+func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
@@ -78,7 +78,7 @@ func TestWhatIsCutBelowDamageCanBeWrittenAnew(t *testing.T) {
 			mustAppend(t, l, spec{n: 2, size: 500})
 			flush(t, e)
 		}
-		w2, _ := w.damagedThird(l)
+		w2, _ := w.corruptThirdEntry(l)
 		_, _, err := w2.tryOpen(nil)
 		if logs, all := Damaged(err); all || len(logs) != 1 || logs[0] != l.ID() {
 			t.Fatalf("damaged: %v %v of %v", logs, all, err)
@@ -109,7 +109,7 @@ func TestWhatIsCutBelowDamageCanBeWrittenAnew(t *testing.T) {
 	})
 }
 
-func TestDamageOfWhichTheLogIsNotKnownMayBeAny(t *testing.T) {
+func TestUnattributedCorruptionAffectsAllLogs(t *testing.T) {
 	known := &CorruptionError{Known: true, Log: topic(1, 0)}
 	if _, all := Damaged(errors.Join(known, &CorruptionError{})); !all {
 		t.Error("a place without a log")
@@ -135,7 +135,7 @@ func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 		mustCompact(t, e)
 		want := contents(t, e)
 		flush(t, e)
-		end := position(e.write.at.Load())
+		end := position(e.write.publishedEnd.Load())
 		w = w.crashed(true)
 		f, err := w.mem.OpenReadWrite(e.filePath(fileWAL, end.file()))
 		must(t, err)

@@ -21,18 +21,21 @@ var (
 	flagCrashSeed = flag.Uint64("log.crash-seed", 1, "first seed of the crash points")
 )
 
-// A round takes as many crash points as memory has room for, of one load on one disk.
-const crashesPerRound = 20
+// crashesPerTrial is the number of crash points of one workload on one disk. It is limited by memory.
+const crashesPerTrial = 20
 
-// TestACrashAtAnyPointLeavesWhatWasPromised cuts the power at counted points, each before a write, a sync, a creation or a removal
-// of a file while several logs are appended to, cut, trimmed, deleted, compacted and compacted by key at once. Whatever subset of
-// what was not synced survives: of each log there is what it was after some of its operations, with all that counted as flushed;
-// what there is of all logs together is the beginning of what was written, without a hole; and the directory is in order.
+// TestCrashAtAnyPointKeepsDurableData simulates a power failure at counted points, each before a write, a sync, or the
+// creation or removal of a file. Meanwhile several logs are concurrently appended to, truncated, trimmed, deleted,
+// rewritten and compacted by key. Whichever unsynced data survives, the following must hold:
 //
-// With -log.crashes=1000 it does so 1,000 times under each policy.
+//   - Each log has its state after some prefix of its operations, including all that counted as flushed.
+//   - All logs together hold a prefix of what was written, without a hole.
+//   - The directory passes verification.
+//
+// With -log.crashes=1000 it tests 1,000 crashes under each policy.
 //
 // No synctest bubble: its time passes only when all goroutines are blocked, and timers must interrupt work in progress.
-func TestACrashAtAnyPointLeavesWhatWasPromised(t *testing.T) {
+func TestCrashAtAnyPointKeepsDurableData(t *testing.T) {
 	for name, policy := range map[string]FlushPolicy{
 		"always": FlushAlways, "interval": FlushInterval, "never": FlushNever, "direct": FlushAlways, "switching": FlushAlways,
 	} {
@@ -40,7 +43,7 @@ func TestACrashAtAnyPointLeavesWhatWasPromised(t *testing.T) {
 			t.Parallel()
 			var total crashCounts
 			for seed := *flagCrashSeed; total.points < *flagCrashes && !t.Failed(); seed++ {
-				r := newCrashRound(t, seed, policy, min(crashesPerRound, *flagCrashes-total.points))
+				r := newCrashRound(t, seed, policy, min(crashesPerTrial, *flagCrashes-total.points))
 				if r.switchesIO = name == "switching"; r.switchesIO || name == "direct" {
 					r.useDirectIO()
 				}
@@ -51,16 +54,17 @@ func TestACrashAtAnyPointLeavesWhatWasPromised(t *testing.T) {
 	}
 }
 
-// crashCounts says what was tried.
+// crashCounts counts the cases that were tested.
 type crashCounts struct {
 	points     int // crashes
-	passed     int // places at which there could have been one
+	passed     int // candidate crash points
 	recoveries int // crashes in the middle of a recovery
-	rebuilt    int // crashes that took the index too
-	ended      int // crashes after which records went on, and one more
+	rebuilt    int // crashes that also lost the index
+	ended      int // crashes that were followed by more appends and another crash
 	operations int
 	compacted  int64 // bytes
-	// Operations that had begun, over all crashes: promised to be there, there without a promise, gone.
+	// Started operations over all crashes: those that had to survive, those that survived without a guarantee, and
+	// those that were lost.
 	promised, survived, gone int
 }
 
@@ -77,49 +81,49 @@ func (c *crashCounts) add(o crashCounts) {
 	c.gone += o.gone
 }
 
-// crashRound is one load on one disk.
-type crashRound struct {
+// crashTrial is one workload on one disk.
+type crashTrial struct {
 	switchesIO bool // between direct and buffered files
 
-	t       *testing.T
-	seed    uint64
-	w       *world
-	options func(*Options)
-	e       *Engine
-	rng     *rand.Rand
-	logs    []*crashLog
-	ticket  atomic.Uint64 // orders the beginnings and ends of operations of all logs
+	t            *testing.T
+	seed         uint64
+	w            *world
+	options      func(*Options)
+	e            *Engine
+	rng          *rand.Rand
+	logs         []*crashLog
+	logicalClock atomic.Uint64 // orders the beginnings and ends of operations of all logs
 
 	mu     sync.Mutex // guards the rest; taken in hooks, so never held while the engine is called
 	dice   *rand.Rand
 	want   int
-	gap    int // places until the next crash
+	gap    int // candidate points until the next crash
 	passed int
 	taken  []crashPoint
 	enough chan struct{}
 }
 
-// crashPoint is a disk after a crash, with what must be on it and what may be.
+// crashPoint is a disk after a crash, with the range of states that each log may have.
 type crashPoint struct {
-	fs    *env.MemFS
-	least []int // for each log, of its states
-	most  []int
+	fs       *env.MemFS
+	minState []int // for each log, an index into its states
+	maxState []int
 }
 
-// crashLog is a log of the load and all it has been. One goroutine changes it, one operation after the other.
+// crashLog is a log of the workload and the history of its states. One goroutine changes it, one operation at a time.
 type crashLog struct {
 	id    tp
 	index int
 	kind  crashKind
 	cfg   LogConfig
 
-	promised atomic.Int64 // of states: flushed
-	begun    atomic.Int64 // of states: may be there
+	promised atomic.Int64 // index of the last flushed state
+	begun    atomic.Int64 // index of the last state that may exist
 
 	mu      sync.Mutex
 	l       *Log
 	states  []crashState
-	control int // the last state that an append has not brought about
+	control int // the last state that did not result from an append
 }
 
 type crashKind int
@@ -130,14 +134,14 @@ const (
 	crashByKey              // is compacted by key
 )
 
-// crashState is what a log is after an operation.
+// crashState is the state of a log after an operation.
 type crashState struct {
 	there bool
 	model modelLog
 	last  map[kafkaproto.ProducerID]crashBatch // each producer's last batch, as far as the test knows
 	pairs []crashRecord                        // of crashByKey
 	what  string
-	// When the operation began and ended, by crashRound.ticket; ended is 0 as long as it has not.
+	// When the operation began and ended, by crashTrial.logicalClock. ended is 0 while it is running.
 	began, ended uint64
 }
 
@@ -151,9 +155,9 @@ type crashRecord struct {
 	key, value string
 }
 
-func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *crashRound {
+func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *crashTrial {
 	rng := rand.New(rand.NewPCG(seed, uint64(policy)))
-	r := &crashRound{
+	r := &crashTrial{
 		t: t, seed: seed, w: newWorld(t), rng: rng, dice: rand.New(rand.NewPCG(seed, 77)), want: want, enough: make(chan struct{}),
 	}
 	fileBytes := []int64{4 << 10, 16 << 10, 64 << 10}[rng.IntN(3)]
@@ -179,7 +183,7 @@ func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *cra
 }
 
 // useDirectIO gives all logs FlushAlways for odd seeds, because the other policies keep flushing the ring.
-func (r *crashRound) useDirectIO() {
+func (r *crashTrial) useDirectIO() {
 	others := r.options
 	r.options = func(o *Options) {
 		others(o)
@@ -192,7 +196,7 @@ func (r *crashRound) useDirectIO() {
 	}
 }
 
-func (r *crashRound) run() crashCounts {
+func (r *crashTrial) run() crashCounts {
 	r.e = r.w.open(r.options)
 	r.nextGap()
 	r.w.fault.Set(r.hooks(r.pass))
@@ -223,7 +227,7 @@ func (r *crashRound) run() crashCounts {
 }
 
 // hooks call f at each place at which a crash makes a difference.
-func (r *crashRound) hooks(f func()) env.FaultHooks {
+func (r *crashTrial) hooks(f func()) env.FaultHooks {
 	pass := func(string) error { f(); return nil }
 	return env.FaultHooks{
 		SyncData: pass, SyncDir: pass, Create: pass, VFSSync: pass, VFSWrite: pass, Preallocate: pass,
@@ -231,10 +235,10 @@ func (r *crashRound) hooks(f func()) env.FaultHooks {
 	}
 }
 
-func (r *crashRound) nextGap() { r.gap = 1 + r.dice.IntN(60) }
+func (r *crashTrial) nextGap() { r.gap = 1 + r.dice.IntN(60) }
 
-// pass is a place at which the power may go.
-func (r *crashRound) pass() {
+// pass is called at each point at which the power may fail.
+func (r *crashTrial) pass() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.passed++
@@ -244,11 +248,11 @@ func (r *crashRound) pass() {
 	r.nextGap()
 	var p crashPoint
 	for _, g := range r.logs {
-		p.least = append(p.least, int(g.promised.Load()))
+		p.minState = append(p.minState, int(g.promised.Load()))
 	}
 	p.fs = r.w.mem.Crash(survives(r.dice), r.dice)
 	for _, g := range r.logs {
-		p.most = append(p.most, int(g.begun.Load()))
+		p.maxState = append(p.maxState, int(g.begun.Load()))
 	}
 	r.taken = append(r.taken, p)
 	if len(r.taken) == r.want {
@@ -256,10 +260,10 @@ func (r *crashRound) pass() {
 	}
 }
 
-// survives is how much in a hundred of what was not synced survives: nothing, all, or something.
+// survives returns the percentage of unsynced data that survives: none, all, or a random share.
 func survives(rng *rand.Rand) int { return []int{0, 100, rng.IntN(101), rng.IntN(101)}[rng.IntN(4)] }
 
-func (r *crashRound) over() bool {
+func (r *crashTrial) over() bool {
 	select {
 	case <-r.enough:
 		return true
@@ -268,9 +272,9 @@ func (r *crashRound) over() bool {
 	}
 }
 
-// passTime lets the clock go on until the function it returns is called. Nobody who waits for the engine can do so: the engine may
-// wait for time to pass.
-func (r *crashRound) passTime(rng *rand.Rand) (stop func()) {
+// passTime advances the clock until the returned function is called. It needs its own goroutine, because the engine may
+// be waiting for time to pass while the test waits for the engine.
+func (r *crashTrial) passTime(rng *rand.Rand) (stop func()) {
 	ended, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -286,8 +290,8 @@ func (r *crashRound) passTime(rng *rand.Rand) (stop func()) {
 	return func() { close(ended); <-done }
 }
 
-// keep does what maintenance does.
-func (r *crashRound) keep(rng *rand.Rand) {
+// keep performs the periodic maintenance.
+func (r *crashTrial) keep(rng *rand.Rand) {
 	for !r.over() {
 		if r.switchesIO {
 			must(r.t, setWALIO(r.e, []WALIO{WALBuffered, WALDirect}[rng.IntN(2)]))
@@ -303,7 +307,7 @@ func (r *crashRound) keep(rng *rand.Rand) {
 		case 3:
 			err = r.e.Retain()
 		default:
-			time.Sleep(time.Duration(rng.IntN(2000)) * time.Microsecond) // let the load go on
+			time.Sleep(time.Duration(rng.IntN(2000)) * time.Microsecond) // let the workload continue
 		}
 		if err != nil {
 			r.t.Errorf("seed %d: maintenance: %v", r.seed, err)
@@ -312,7 +316,7 @@ func (r *crashRound) keep(rng *rand.Rand) {
 }
 
 // change runs operations on a log until there are enough crashes.
-func (r *crashRound) change(g *crashLog, rng *rand.Rand) {
+func (r *crashTrial) change(g *crashLog, rng *rand.Rand) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
 	for n := 0; !r.over(); n++ {
@@ -329,7 +333,7 @@ func (r *crashRound) change(g *crashLog, rng *rand.Rand) {
 		case g.kind != crashPlain || pick < 80 || m.next == m.start:
 			r.append(g, rng, &inFlight)
 		case pick < 88:
-			r.cut(g, m.start+offset(rng.Int64N(int64(m.next-m.start)))) // at the end there would be nothing to do, and to promise
+			r.truncate(g, m.start+offset(rng.Int64N(int64(m.next-m.start)))) // a truncation at the end would change and guarantee nothing
 		case pick < 97:
 			to := m.start + 1 + offset(rng.Int64N(int64(m.next-m.start)+1))
 			r.operation(g, fmt.Sprint("start at ", to), func(s *crashState) { s.model.advance(to) }, func() error { return g.log().AdvanceStart(to) })
@@ -352,15 +356,15 @@ func (g *crashLog) log() *Log {
 	return g.l
 }
 
-// begin notes what the log will be after an operation that is about to begin.
-func (r *crashRound) begin(g *crashLog, control bool, what string, change func(*crashState)) (state int) {
+// begin records the state that the log will have after the next operation.
+func (r *crashTrial) begin(g *crashLog, control bool, what string, change func(*crashState)) (state int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	state = len(g.states)
 	s := g.states[state-1]
 	s.last = maps.Clone(s.last)
 	change(&s)
-	s.what, s.began, s.ended = what, r.ticket.Add(1), 0
+	s.what, s.began, s.ended = what, r.logicalClock.Add(1), 0
 	g.states = append(g.states, s)
 	if control {
 		g.control = state
@@ -370,21 +374,21 @@ func (r *crashRound) begin(g *crashLog, control bool, what string, change func(*
 }
 
 // ended notes that the operation is written.
-func (r *crashRound) ended(g *crashLog, state int) {
+func (r *crashTrial) ended(g *crashLog, state int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.states[state].ended = r.ticket.Add(1)
+	g.states[state].ended = r.logicalClock.Add(1)
 }
 
-// operation is one that is no append: under `always` it is durable when it returns.
-func (r *crashRound) operation(g *crashLog, what string, change func(*crashState), do func() error) {
+// operation runs an operation other than an append. Under FlushAlways it is durable when it returns.
+func (r *crashTrial) operation(g *crashLog, what string, change func(*crashState), do func() error) {
 	state := r.begin(g, true, what, change)
 	if err := do(); err != nil {
 		r.t.Errorf("seed %d, log %s: %s: %v", r.seed, g.id, what, err)
 	}
 	r.ended(g, state)
 	policy := g.cfg.Policy
-	if policy == FlushDefault || !g.now().there || what == "create" { // all logs' business
+	if policy == FlushDefault || !g.now().there || what == "create" { // the engine's policy applies
 		policy = r.e.opts.FlushPolicy
 	}
 	if policy == FlushAlways {
@@ -392,7 +396,7 @@ func (r *crashRound) operation(g *crashLog, what string, change func(*crashState
 	}
 }
 
-func (r *crashRound) create(g *crashLog) {
+func (r *crashTrial) create(g *crashLog) {
 	r.operation(g, "create", func(s *crashState) { s.there, s.last = true, map[kafkaproto.ProducerID]crashBatch{} }, func() error {
 		l, err := r.e.CreateLog(g.id, g.cfg)
 		if err != nil {
@@ -424,14 +428,14 @@ func (g *crashLog) moved(l *Log) {
 	}
 }
 
-func (r *crashRound) cut(g *crashLog, to offset) {
+func (r *crashTrial) truncate(g *crashLog, to offset) {
 	r.operation(g, fmt.Sprint("cut at ", to), func(s *crashState) {
-		s.model.cut(to)
-		clear(s.last) // which sequences count then is the affair of other tests, until the producers write again
+		s.model.truncate(to)
+		clear(s.last) // other tests cover the sequence numbers until the producers write again
 	}, func() error { return g.log().Truncate(to) })
 }
 
-func (r *crashRound) append(g *crashLog, rng *rand.Rand, inFlight *sync.WaitGroup) {
+func (r *crashTrial) append(g *crashLog, rng *rand.Rand, inFlight *sync.WaitGroup) {
 	s := g.now()
 	b, records := g.batch(r, rng, &s)
 	a := Append{Data: b, Origin: OriginCoordinator}
@@ -471,8 +475,8 @@ func (r *crashRound) append(g *crashLog, rng *rand.Rand, inFlight *sync.WaitGrou
 	}
 }
 
-// batch makes one up.
-func (g *crashLog) batch(r *crashRound, rng *rand.Rand, s *crashState) (kafkaproto.Batch, []crashRecord) {
+// batch generates a random batch.
+func (g *crashLog) batch(r *crashTrial, rng *rand.Rand, s *crashState) (kafkaproto.Batch, []crashRecord) {
 	if g.kind != crashByKey {
 		sp := spec{n: 1 + rng.IntN(5), size: rng.IntN(400), time: testTime.UnixMilli(), text: fmt.Sprint(rng.IntN(1e9))}
 		sp.key = "k" // it may follow a gap, which Verify accepts only if compaction can have made it
@@ -505,7 +509,7 @@ func (g *crashLog) batch(r *crashRound, rng *rand.Rand, s *crashState) (kafkapro
 }
 
 // check recovers the disk of a crash, perhaps without its index, perhaps after one more crash in the middle of a recovery.
-func (r *crashRound) check(i int, p crashPoint, counts *crashCounts) {
+func (r *crashTrial) check(i int, p crashPoint, counts *crashCounts) {
 	t := r.t
 	t.Helper()
 	rng := rand.New(rand.NewPCG(r.seed, uint64(1000+i)))
@@ -530,9 +534,9 @@ func (r *crashRound) check(i int, p crashPoint, counts *crashCounts) {
 		t.Fatalf("%s: %v", place, err)
 	}
 	r.compare(place, e, p, counts)
-	goesOn := rng.IntN(3) == 0
-	if goesOn {
-		w = r.goOn(place, w, e, rng)
+	sequential := rng.IntN(3) == 0
+	if sequential {
+		w = r.appendAndCrash(place, w, e, rng)
 		counts.ended++
 	} else {
 		closeEngine(t, e)
@@ -547,8 +551,8 @@ func inOrder(t *testing.T, place string, w *world) {
 	}
 }
 
-// crashInRecovery is the disk after a crash somewhere in a recovery, nil if that was over before.
-func (r *crashRound) crashInRecovery(place string, w *world, rng *rand.Rand) (again *world) {
+// crashInRecovery returns the disk after a crash during a recovery, or nil if the recovery finished first.
+func (r *crashTrial) crashInRecovery(place string, w *world, rng *rand.Rand) (again *world) {
 	left := 1 + rng.IntN(40)
 	var mu sync.Mutex
 	w.fault.Set(r.hooks(func() {
@@ -569,8 +573,8 @@ func (r *crashRound) crashInRecovery(place string, w *world, rng *rand.Rand) (ag
 	return again
 }
 
-// goOn appends to each log after a recovery, and has the power fail once more.
-func (r *crashRound) goOn(place string, w *world, e *Engine, rng *rand.Rand) *world {
+// appendAndCrash appends to each log after a recovery, and simulates another power failure.
+func (r *crashTrial) appendAndCrash(place string, w *world, e *Engine, rng *rand.Rand) *world {
 	for _, id := range e.Logs() {
 		l, _ := e.Log(id)
 		mustAppend(r.t, l, spec{n: 2, size: 50, text: "after the crash"})
@@ -585,7 +589,7 @@ func (r *crashRound) goOn(place string, w *world, e *Engine, rng *rand.Rand) *wo
 	}
 	got := contents(r.t, again)
 	for _, g := range r.logs {
-		if g.kind == crashRetained { // retention may have gone on
+		if g.kind == crashRetained { // retention may have advanced the start offset
 			delete(got, g.id)
 			delete(want, g.id)
 		}
@@ -595,16 +599,16 @@ func (r *crashRound) goOn(place string, w *world, e *Engine, rng *rand.Rand) *wo
 	return left
 }
 
-// compare holds what was recovered against what the logs may be.
-func (r *crashRound) compare(place string, e *Engine, p crashPoint, counts *crashCounts) {
+// compare checks the recovered logs against their possible states.
+func (r *crashTrial) compare(place string, e *Engine, p crashPoint, counts *crashCounts) {
 	t := r.t
 	t.Helper()
 	newest, of := uint64(0), ""
-	most := make([]int, len(r.logs))
+	lastMatch := make([]int, len(r.logs))
 	for i, g := range r.logs {
 		first, last := -1, -1
 		why := ""
-		for k := p.least[i]; k <= p.most[i]; k++ {
+		for k := p.minState[i]; k <= p.maxState[i]; k++ {
 			if w := g.differs(t, e, &g.states[k]); w != "" {
 				why = fmt.Sprintf("%s\n%d: %s: %s", why, k, g.states[k].what, w)
 				continue
@@ -614,18 +618,18 @@ func (r *crashRound) compare(place string, e *Engine, p crashPoint, counts *cras
 			}
 		}
 		if first < 0 {
-			t.Fatalf("%s: log %s (%+v) is none of what it was after %d to %d operations:%s", place, g.id, g.cfg, p.least[i], p.most[i], why)
+			t.Fatalf("%s: log %s (%+v) is none of what it was after %d to %d operations:%s", place, g.id, g.cfg, p.minState[i], p.maxState[i], why)
 		}
 		if began := g.states[first].began; began > newest {
 			newest, of = began, fmt.Sprintf("%q of log %s", g.states[first].what, g.id)
 		}
-		most[i] = last
-		counts.promised += p.least[i]
-		counts.survived += last - p.least[i]
-		counts.gone += p.most[i] - last
+		lastMatch[i] = last
+		counts.promised += p.minState[i]
+		counts.survived += last - p.minState[i]
+		counts.gone += p.maxState[i] - last
 	}
 	for i, g := range r.logs {
-		for k := most[i] + 1; k <= p.most[i]; k++ {
+		for k := lastMatch[i] + 1; k <= p.maxState[i]; k++ {
 			if s := &g.states[k]; s.ended < newest {
 				t.Fatalf("%s: there is %s, but not %q of log %s, which was written before that began", place, of, s.what, g.id)
 			}
@@ -633,7 +637,7 @@ func (r *crashRound) compare(place string, e *Engine, p crashPoint, counts *cras
 	}
 }
 
-// differs says in what a log is not in a state, or nothing.
+// differs describes how a log differs from a state, or returns the empty string.
 func (g *crashLog) differs(t *testing.T, e *Engine, s *crashState) string {
 	l, there := e.Log(g.id)
 	if !there || !s.there {
@@ -673,7 +677,8 @@ func (g *crashLog) differs(t *testing.T, e *Engine, s *crashState) string {
 	return ""
 }
 
-// differsByKey is about what compaction by key has perhaps left a part of: the last value of each key, and nothing made up.
+// differsByKey is differs for a log that may be partly compacted. It must have the last value of each key, and no
+// record that was never written.
 func (g *crashLog) differsByKey(t *testing.T, l *Log, s *crashState) string {
 	written, want := map[offset]crashRecord{}, map[string]string{}
 	for _, c := range s.pairs {

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// manyBatches appends frames of several small batches each, and returns the offset behind them.
+// manyBatches appends frames of several small batches each, and returns the next offset.
 func manyBatches(t *testing.T, l *Log, frames, batches int) offset {
 	next := offset(0)
 	for range frames {
@@ -36,15 +36,15 @@ func manyBatches(t *testing.T, l *Log, frames, batches int) offset {
 	return next
 }
 
-// awaitSeals returns when all full files are in the index. Each change of that makes cursors begin anew.
+// awaitSeals returns when all full files are in the index. Each change of the index invalidates cursors.
 func awaitSeals(t *testing.T, e *Engine) {
 	flush(t, e)
-	if err := e.seal.wait(position(e.write.at.Load()).file() - 1); err != nil {
+	if err := e.seal.wait(position(e.write.publishedEnd.Load()).file() - 1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// countReads counts reads of WAL files, and has one in so many fail if that is not 0.
+// countReads counts reads of WAL files. If *failing is not 0, it fails one in that many.
 func countReads(w *world, reads *int, failing *int) {
 	w.fault.Change(func(h *env.FaultHooks) {
 		h.ReadAt = func(string, int64) error {
@@ -57,8 +57,8 @@ func countReads(w *world, reads *int, failing *int) {
 	})
 }
 
-// A reader with a cursor gets what one without gets, whatever it asks for, and also when a read in between has failed.
-func TestACursorChangesNothing(t *testing.T) {
+// Every read returns the same result with and without a cursor, even after a failed read.
+func TestCursorDoesNotChangeReadResults(t *testing.T) {
 	testwait.Run(t, "in memory", func(t *testing.T) { compareWithCursor(t, nil, 30, 12) })
 	testwait.Run(t, "in the index", func(t *testing.T) { compareWithCursor(t, compacting, 400, 3) })
 }
@@ -124,8 +124,8 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 	}
 }
 
-// What compaction by key has removed must not be read with a cursor from before, though its file is still there: of an aborted transaction,
-// the log forgets that it was aborted.
+// An old cursor must not read records that compaction by key has removed, although their file still exists. The log no
+// longer lists their transaction as aborted.
 func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -159,7 +159,7 @@ func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
 	})
 }
 
-// placesOf is where a read's bytes lie, with spans that follow one another as one.
+// placesOf returns the spans of a read, with adjacent ones merged.
 func placesOf(r *Read) []env.Span {
 	var out []env.Span
 	for _, s := range r.Spans {
@@ -172,8 +172,8 @@ func placesOf(r *Read) []env.Span {
 	return out
 }
 
-// Who reads small batches one by one costs a read of the file for a good many of them, not for each.
-func TestACursorSparesReadsOfTheFile(t *testing.T) {
+// A reader of single small batches needs one file read for many of them.
+func TestCursorSavesFileReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -196,8 +196,8 @@ func TestACursorSparesReadsOfTheFile(t *testing.T) {
 		if got != frames*batches {
 			t.Fatalf("%d reads gave one batch each, of %d", got, frames*batches)
 		}
-		if most := frames * (1 + batches/maxFollowing); reads > most {
-			t.Errorf("%d batches took %d reads of the file, %d at most were to be", got, reads, most)
+		if limit := frames * (1 + batches/maxFollowing); reads > limit {
+			t.Errorf("%d batches took %d reads of the file, %d at most were to be", got, reads, limit)
 		}
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// describeWAL tells what is in the WAL files, for failures.
+// describeWAL lists the contents of the WAL files, for failure messages.
 func describeWAL(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
 	ids, _ := listFiles(w.mem, dir, fileWAL)
@@ -31,7 +31,7 @@ func describeWAL(w *world) (out []string) {
 	return out
 }
 
-// describeControls tells the control records of the WAL files.
+// describeControls lists the control records of the WAL files.
 func describeControls(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
 	ids, _ := listFiles(w.mem, dir, fileWAL)

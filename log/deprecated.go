@@ -48,7 +48,7 @@ func ImportedEnd(l *Log) (kafkaproto.Offset, bool) { return l.ImportedEnd() }
 func CheckLinked(e *Engine, progress func(bytes int64)) error { return e.CheckLinked(progress) }
 
 // Deprecated: Use [Engine.Linked].
-func Linked(e *Engine) (_ LinkedStats, kafkaHoldsRoom bool) { return e.Linked() }
+func Linked(e *Engine) (_ LinkedStats, kafkaHoldsSpace bool) { return e.Linked() }
 
 // Repair is RepairOnce that also reads the transaction markers that have been checked before.
 //

@@ -29,14 +29,14 @@ type Directory struct {
 	meta metaProperties
 }
 
-// metaProperties is the content of meta.properties, a file that Kafka has too, with the same keys; see docs/format/meta.md.
+// metaProperties is the content of meta.properties, which has the same keys as Kafka's file. See docs/format/meta.md.
 type metaProperties struct {
 	node      int32
 	directory [16]byte
 	cluster   string
 	imported  bool     // it has linked files
 	forked    bool     // see MarkForked
-	extra     []string // lines this version does not know are kept
+	extra     []string // lines that this version does not interpret, which are preserved
 }
 
 const (
@@ -45,18 +45,19 @@ const (
 	walDir      = "wal"
 	indexDir    = "index"
 
-	// importedMetaVersion is that of a directory with linked files. Releases that don't know them would take its logs for empty.
+	// importedMetaVersion is the version of a directory with linked files. Releases without linked files would see its
+	// logs as empty.
 	importedMetaVersion = 2
 	// These replace the two versions above after MarkForked.
 	forkedMetaVersion         = 3
 	forkedImportedMetaVersion = 4
 )
 
-// OpenDirectory locks a data directory. It creates the directory if it does not exist.
+// OpenDirectory locks a data directory, and creates it if it does not exist.
 //
-// An empty directory gets a meta.properties with a new random id. OpenDirectory refuses a directory that has files but no
-// meta.properties, that belongs to another node, or that has a newer format. Errors wrap ErrLocked, ErrNoMeta, ErrOtherNode or
-// ErrNewerFormat.
+// An empty directory gets a meta.properties with a new random ID. OpenDirectory rejects a directory that has files but
+// no meta.properties, that belongs to another node, or that has a newer format. Errors wrap ErrLocked, ErrNoMeta,
+// ErrOtherNode or ErrNewerFormat.
 func OpenDirectory(e env.Env, path string, nodeID int32) (*Directory, error) {
 	if err := makeDir(e.FS, path); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
@@ -72,7 +73,8 @@ func OpenDirectory(e env.Env, path string, nodeID int32) (*Directory, error) {
 	return d, nil
 }
 
-// CreateDirectory makes a new data directory with a given id, which belongs to a cluster, and locks it. The directory must not have a meta.properties.
+// CreateDirectory creates and locks a data directory with the given directory ID and cluster ID. The directory must not
+// have a meta.properties.
 func CreateDirectory(e env.Env, path string, nodeID int32, id [16]byte, cluster string) (*Directory, error) {
 	name := filepath.Join(path, metaFile)
 	if _, err := e.FS.Size(name); !errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +98,7 @@ func makeDir(f env.FS, path string) error {
 	for p := filepath.Clean(path); ; {
 		parent := filepath.Dir(p)
 		if err := f.SyncDir(parent); err != nil {
-			// A parent that can't be opened was not made here.
+			// A parent that cannot be opened was not created by this call.
 			if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) {
 				return nil
 			}
@@ -146,15 +148,15 @@ func (d *Directory) load(nodeID int32) error {
 	return nil
 }
 
-// newDirectoryID returns a random id whose text does not begin with '-': Kafka's tools would take it for an option.
+// newDirectoryID returns a random ID whose text does not start with '-', which Kafka's tools would parse as an option.
 func newDirectoryID(r env.Rand) (id [16]byte) {
 	r.Read(id[:])
 	id[0] &= 0x7f
 	return id
 }
 
-// mustBeNew refuses a directory that has files but no meta.properties. With a new id all checksums in them would be wrong, and recovery
-// would remove the files.
+// mustBeNew rejects a directory that has files but no meta.properties. With a new directory ID all their checksums
+// would be wrong, and recovery would remove them.
 func (d *Directory) mustBeNew() error {
 	for _, sub := range []string{walDir, indexDir, linkedDir} {
 		names, err := d.env.FS.List(filepath.Join(d.path, sub))
@@ -191,7 +193,8 @@ func (d *Directory) ClusterID() string {
 	return d.meta.cluster
 }
 
-// SetClusterID stores the cluster that the directory belongs to. It can't be changed later: then the error is ErrOtherCluster.
+// SetClusterID stores the ID of the cluster that the directory belongs to. An attempt to change it later fails with
+// ErrOtherCluster.
 func (d *Directory) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -206,7 +209,7 @@ func (d *Directory) SetClusterID(id string) error {
 	return d.store(m)
 }
 
-// Imported tells whether Import has filled the directory, or has begun to.
+// Imported reports whether Import has filled the directory, or has started to.
 func (d *Directory) Imported() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -221,8 +224,8 @@ func (d *Directory) markImported() error {
 	return d.store(m)
 }
 
-// MarkForked raises the directory's version, so that releases without timelines refuse it. They would read and overwrite the objects of the
-// cluster's initial timeline.
+// MarkForked raises the directory's version, so that releases without timelines reject it. They would read and
+// overwrite the objects of the cluster's initial timeline.
 func (d *Directory) MarkForked() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -245,7 +248,7 @@ func (d *Directory) indexVersion() uint64 {
 // Path returns the path of the directory.
 func (d *Directory) Path() string { return d.path }
 
-// Close unlocks the directory. The engine that uses it must be closed before.
+// Close unlocks the directory. The engine that uses it must be closed first.
 func (d *Directory) Close() error { return d.lock.Close() }
 
 func (m *metaProperties) encode() string {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Entries that a node with several data directories stores in their meta.properties (docs/format/meta.md): which of them belong together, and
-// which have failed.
+// Notes are additional keys in meta.properties (docs/format/meta.md). They record, for example, which data directories
+// belong to a node, and which of them have failed.
 
 // Note returns the value that SetNote stored under a key, empty if there is none.
 func (d *Directory) Note(key string) string {
@@ -20,8 +20,8 @@ func (d *Directory) Note(key string) string {
 	return ""
 }
 
-// SetNote stores a value of one line in the directory's meta.properties, and makes it durable. An empty value removes the key. The key
-// must not be one of those that the file has by itself.
+// SetNote durably stores a single-line value in the directory's meta.properties. An empty value removes the key. The
+// key must not be one of the file's standard keys.
 func (d *Directory) SetNote(key, value string) error {
 	if d.Note(key) == value {
 		return nil

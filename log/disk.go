@@ -13,12 +13,12 @@ import (
 //	free space below    stops
 //	the reserve         producers, replication of their records, sorting
 //	5/8 of it           compaction by key of user topics
-//	1/2                 internal topics and transaction markers
+//	1/2                 internal topics (offset commits, group changes, transactions) and transaction markers
 //	1/8                 reclamation, compaction by key of internal topics
 //
-// The rest is for control records, the index and the cluster metadata. A file takes at most 1/4 of the reserve, so reclamation can copy
-// the live records of any file even after the coordinators have used their share. If the reserve is larger than the default, the
-// fractions refer to the default.
+// The remainder is for control records, the index and the cluster metadata. A file takes at most 1/4 of the reserve, so
+// reclamation can copy the live records of any file even after the coordinators have used their share. If the reserve
+// is larger than the default, the fractions refer to the default.
 
 // The limits above, in eighths of the reserve.
 const (
@@ -120,7 +120,7 @@ func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 	}
 }
 
-// limit lowers the size of a preallocation, or of the writes between two checks, so that they reach little into the reserve.
+// limit caps the size of a preallocation, or of the writes between two checks, so that they use little of the reserve.
 func (d *diskMonitor) limit(bytes int64) int64 {
 	return min(bytes, max(d.headroom.Load()/2, firstReserve))
 }
@@ -135,17 +135,17 @@ func (d *diskMonitor) allocate(bytes, floor int64) error {
 	d.check()
 	if d.free.Load()-d.allocated.Add(bytes) < floor {
 		d.release(bytes)
-		return storage(ErrFull)
+		return asStorageError(ErrFull)
 	}
 	return nil
 }
 
 func (d *diskMonitor) release(bytes int64) { d.allocated.Add(-bytes) }
 
-// admits returns why an append is not possible, or nil. privileged is the result of usesReserve.
+// admits returns the error that prevents an append, or nil. privileged is the result of usesReserve.
 func (d *diskMonitor) admits(privileged bool) error {
 	if d.full.Load() && (!privileged || d.exhausted.Load()) {
-		return storage(ErrFull)
+		return asStorageError(ErrFull)
 	}
 	return d.e.usable()
 }

@@ -1,54 +1,71 @@
-// Package log is the storage engine of one data directory. It has three parts:
+// Package log is the storage engine of one data directory. Unlike Kafka, it has no files per partition. It has three
+// parts:
 //
-//   - a write-ahead log (WAL) that all partitions share,
-//   - an index from offsets to places in the WAL: in memory for files that are not sealed yet, in Pebble for sealed ones,
-//   - the state of each partition's log: producers, leader epochs, aborted transactions.
+//   - A write-ahead log (WAL) that all partitions share. Records are served from it in place.
+//   - An index from offsets to file positions: in memory for the newest WAL files, and in Pebble for the others.
+//   - The state of each partition's log: producers, leader epochs and aborted transactions.
 //
-// Batches are never decompressed, encoded again or copied when they are written or read. The index is computed from the sealed files alone, so
-// it can be rebuilt if it is lost.
+// Batches are never decompressed or re-encoded when they are written or read. The index is derived from the files
+// alone, so it can be rebuilt if it is lost.
 //
-// The package does not know who leads a partition or what is committed, opens no socket and reads no configuration: package partition calls
-// it, and package node maps the configuration to Options.
+// The package does not know which broker leads a partition or what is committed, opens no socket and reads no
+// configuration. Package partition calls it, and package node maps the configuration to Options.
 //
-// Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), recover.go (a start after a crash) and compact.go
-// (background jobs). The formats on disk are described in docs/format.
+// Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), replay.go (crash recovery) and
+// compact.go (background jobs). The on-disk formats are described in docs/format.
+//
+// # Terms
+//
+//	frame           The checksummed unit of a file: batches of one log, or control records.
+//	control record  A change other than an append, such as a truncation. It is not a Kafka control batch.
+//	write group     The queued items that one goroutine writes together.
+//	sync mark       An empty frame that records how far the WAL is durable.
+//	entry           The index record of one data frame: offsets, file and position.
+//	run             The consecutive entries of one log in one file.
+//	seal            To add a full, durable WAL file to the Pebble index.
+//	live, dead      Bytes that are still, or no longer, part of a log. A dead file has no live bytes.
+//	sorted file     A file that a background job has written, in which each log is contiguous.
+//	linked file     A segment file that was imported from Apache Kafka by a hard link.
+//	segment         A range of offsets that Kafka would keep in one file. It is computed, not stored.
+//	checkpoint      A control record with the whole state of one log, written before older files are unlinked.
+//	roster          A control record that lists all existing logs, for the same purpose.
+//	incarnation     Distinguishes a log from a deleted one with the same ID.
+//	hole            Offsets whose records were lost to corruption. A gap is offsets without records, as after compaction.
 //
 // # Map of the files
 //
 // Names that are easy to confuse:
 //
 //	compact*     schedules reclamation, sorting and merging. They move records between files and remove no live one.
-//	clean*       is Kafka's log compaction (cleanup.policy=compact), here "compaction by key". It removes records.
+//	clean*       is Kafka's log compaction (cleanup.policy=compact), called "compaction by key". It removes records.
 //	copy*        is the rewrite that both use: read runs, write a sorted file, check the copy.
-//	carry        is a log's interface for tiered storage and backup. It rewrites nothing.
-//	moves        marks a replica that moves between log directories. The type move in compact_plan.go is a run to copy.
-//	positions    says how far a log is queued, in the file and durable. The type position in position.go is a place in the WAL.
-//	recover      is the startup as a whole; replay* is its part that applies unsealed files.
-//	repair*      corrects transaction state that older releases stored.
-//	check        checks a range of a running log; scrub checks all its files in the background; verify* checks a stopped directory.
-//	read_errors  turns failed reads, inside the engine or through spans, into holes if they persist.
-//	damage       handles a corrupt index; holes are offsets whose records were lost to corruption.
+//	positions    reports how far a log is queued, in the file and durable. The type in position.go is a byte in the WAL.
+//	recover      is the startup as a whole; replay* is the part that applies unsealed files.
+//	repair*      corrects transaction state that contradicts the records.
+//	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
+//	read_errors  turns persistently failing reads into holes.
 //
 // All files, by purpose:
 //
 //	API             engine, log, admin, types, errors, tune, deprecated
-//	Directory       directory*, moves, disk (free space and the reserve)
-//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), positions, truncate*
-//	Reading         read*, batches (verified), recent (from memory), find (by timestamp), walk (the batches of an index entry)
+//	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
+//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
+//	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       state, epochs, producers*, transactions, repair*
-//	Files           frame, control, position (formats), scan, span (the table of open files), file_list, recycle
+//	Files           frame, control, position (formats), scan, file_table, file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
-//	Deleting        retain, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
-//	Startup         recover, replay*, incarnations, damage, doubt
+//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
+//	Startup         recover, replay*, incarnations, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump
-//	Tiered storage  carry, tiered, store_check
+//	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //
-// Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered files.
+// Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered
+// files.
 //
 // # Tests of the whole engine
 //
-// metamorphic_test.go compares random operations with a model, crash_points_test.go cuts the power, and io_error_test.go fails each
-// file operation in turn. Their flags make them run longer.
+// metamorphic_test.go compares random operations with a model, crash_points_test.go simulates power failures, and
+// io_error_test.go fails each file operation in turn. Their flags make them run longer.
 package log

@@ -7,13 +7,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Accepting corruption destroys the evidence: once the file is sealed, the next start finds nothing wrong, and a log that has lost its
-// last records looks complete. So the consequences are stored in meta.properties before the first loss is accepted, and stay there until
-// the caller has dealt with them.
+// Accepting corruption destroys the evidence: once the file is sealed, the next startup finds nothing wrong, and a log
+// that has lost its last records looks complete. So the consequences are stored in meta.properties before the first
+// loss is accepted, and stay there until the caller has dealt with them.
+//
+// An only replica is a log without a copy on another broker (Options.OnlyReplicas). It is in doubt if it may have lost
+// records.
 const (
 	// noteLostRecords is set until the controller knows that this broker's replicas may be incomplete.
 	noteLostRecords = "streambus.lost.records"
-	// noteInDoubt lists the only replicas that may have lost records.
+	// noteInDoubt lists the logs that are in doubt.
 	noteInDoubt = "streambus.logs.in.doubt"
 )
 
@@ -43,8 +46,8 @@ func (d *Directory) SetInDoubt(ids []kafkaproto.TopicPartition) error {
 	return d.SetNote(noteInDoubt, strings.Join(slices.Compact(names), ","))
 }
 
-// record stores that records are lost. Which logs are complete is known only at the end of the replay, so until then all only replicas
-// are in doubt.
+// record durably stores that records are lost. Which logs are complete is known only at the end of the replay, so until
+// then every only replica is in doubt.
 func (a *acceptedLoss) record() error {
 	if a.recorded {
 		return nil
@@ -58,9 +61,9 @@ func (a *acceptedLoss) record() error {
 	return d.SetNote(noteLostRecords, "true")
 }
 
-// narrowDoubt clears the only replicas that the replay has proven complete. A log is complete if it has no hole, and a data frame after
-// the last range of unknown logs: had it lost a frame in such a range, the offsets of its next one would show a gap, which is a hole.
-// Nothing proves the same of a log that was idle since.
+// narrowDoubt clears the doubt about the only replicas that the replay has proven complete. A log is complete if it has
+// no hole, and has a data frame after the last skipped range of unknown logs. Had it lost a frame in such a range, its
+// next frame would show an offset gap, which becomes a hole. There is no such proof for a log that has been idle since.
 func (a *acceptedLoss) narrowDoubt() error {
 	if !a.recorded {
 		return nil

@@ -71,7 +71,7 @@ func TestOneCorruptBatchConcernsOnlyItsLog(t *testing.T) {
 	})
 }
 
-func TestMissingFileOfAnOnlyReplicaCanStillBePutBack(t *testing.T) {
+func TestMissingFileOfAnOnlyReplicaCanBeRestored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, sealed := range []bool{false, true} {
@@ -130,7 +130,7 @@ func newMixedDirectory(t *testing.T) mixedDirectory {
 	must(t, e.sealActive())
 	must(t, e.seal.runJob(func() error { // which keeps the sealer busy
 		m.unsealed = write(70)
-		// Corruption of the last frames cannot be told from a torn tail, so they belong to another log.
+		// Corruption of the last frames is indistinguishable from a torn tail, so they belong to another log.
 		last := mustLog(t, e, topic(9, 0))
 		appendDurably(t, last, 5000)
 		appendDurably(t, last, 5000)

@@ -23,10 +23,10 @@ type WALDump struct {
 	Header    string      `json:"headerProblem,omitempty"`
 	Frames    []WALFrame  `json:"frames"`
 	Damage    []WALDamage `json:"damage,omitempty"`
-	End       int64       `json:"end"` // behind the last frame; the rest was never written
+	End       int64       `json:"end"` // end of the last frame; nothing was written after it
 }
 
-// WALFrame is an intact frame; docs/format/frame.md says what its fields mean.
+// WALFrame is an intact frame. docs/format/frame.md describes its fields.
 type WALFrame struct {
 	Position  int64        `json:"position"`
 	Length    int64        `json:"length"` // with header and padding
@@ -62,17 +62,17 @@ type WALControl struct {
 	Value     string `json:"value,omitempty"`
 }
 
-// WALDamage is a range of bytes without an intact frame. At the end of the newest file this is what a crash leaves.
+// WALDamage is a range of bytes without an intact frame: corruption or, at the end of the newest file, a torn tail.
 type WALDamage struct {
 	Position int64  `json:"position"`
 	Length   int64  `json:"length"`
 	Problem  string `json:"problem"`
 }
 
-// DumpWAL reads a WAL file or a sorted file and changes nothing. It begins with the first frame at from or behind (0: the start of the
-// file), and returns at most so many frames (0: all). The directory may be in use, and the file may be a copy without its directory.
-// Damage is part of the dump; the error is about what could not be read.
-func DumpWAL(fs env.FS, path string, from int64, most int) (*WALDump, error) {
+// DumpWAL reads a WAL file or a sorted file without modifying it. It starts with the first frame at or after from, and
+// returns at most limit frames (0: all). The directory may be in use, and the file may be a copy outside its directory.
+// Corruption is part of the dump; an error means that the file could not be read.
+func DumpWAL(fs env.FS, path string, from int64, limit int) (*WALDump, error) {
 	if _, _, ok := parseFileName(filepath.Base(path)); !ok {
 		return nil, fmt.Errorf("%s is not a log data file: expected its original name, ten digits followed by .wal or .sorted", path)
 	}
@@ -89,7 +89,7 @@ func DumpWAL(fs env.FS, path string, from int64, most int) (*WALDump, error) {
 	if s.firstErr != nil {
 		d.Header = s.firstErr.Error()
 	}
-	return d, d.read(s, max(alignUp(from), fileHeaderLen), most)
+	return d, d.read(s, max(alignUp(from), fileHeaderLen), limit)
 }
 
 // directoryOf finds the directory id that the frames' checksums depend on. It looks in the directory's meta.properties, then in the
@@ -109,9 +109,9 @@ func directoryOf(fs env.FS, path string) (directory [16]byte, err error) {
 	return s.header.directory, nil
 }
 
-func (d *WALDump) read(s *scanner, off int64, most int) error {
+func (d *WALDump) read(s *scanner, off int64, limit int) error {
 	d.End = off
-	for off < s.size && (most == 0 || len(d.Frames) < most) {
+	for off < s.size && (limit == 0 || len(d.Frames) < limit) {
 		h, payload, err := s.frame(off)
 		if isIO(err) {
 			return err
@@ -143,8 +143,8 @@ func (d *WALDump) read(s *scanner, off int64, most int) error {
 	return nil
 }
 
-// empty tells whether the file ends at off, if no frame follows: there are zeros. In a reused file, older bytes may follow the zeros
-// from the next block on.
+// empty reports whether the file has zeros from off to the end of that block, which marks its end if no frame follows.
+// In a recycled file, stale bytes may follow from the next block on.
 func (s *scanner) empty(off int64) (bool, error) {
 	b, err := s.bytes(off, int(min(env.BlockSize-off%env.BlockSize, s.size-off)))
 	return err == nil && bytes.Equal(b, zeros[:len(b)]), err
@@ -268,8 +268,9 @@ var indexKinds = map[byte]string{
 	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
 }
 
-// DumpIndex reads at most so many keys (0: all) from the index of a data directory that no broker uses. It changes nothing.
-func DumpIndex(fs env.FS, dir string, most int) ([]IndexKey, error) {
+// DumpIndex reads at most limit keys (0: all) from the index of a data directory that no broker is using. It modifies
+// nothing.
+func DumpIndex(fs env.FS, dir string, limit int) ([]IndexKey, error) {
 	if _, err := fs.List(filepath.Join(dir, indexDir)); err != nil {
 		return nil, err
 	}
@@ -285,7 +286,7 @@ func DumpIndex(fs env.FS, dir string, most int) ([]IndexKey, error) {
 	keys := []IndexKey{}
 	err = x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {
 		keys = append(keys, dumpKey(k, val))
-		return most == 0 || len(keys) < most, nil
+		return limit == 0 || len(keys) < limit, nil
 	})
 	return keys, errors.Join(err, x.close(), lock.Close())
 }
@@ -328,7 +329,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyRun:
 		var r run
 		err := r.decode(last, val)
-		return fmt.Sprintf("from %d, %d bytes in file %d, place %d, cleaned %v, %s", r.base, r.bytes, r.file, r.place, r.cleaned, dumpTime(r.maxTime)), err
+		return fmt.Sprintf("from %d, %d bytes in file %d, place %d, cleaned %v, %s", r.base, r.bytes, r.file, r.sourceWAL, r.cleaned, dumpTime(r.maxTime)), err
 	case keyAborted:
 		a, err := decodeAborted(last, val)
 		return fmt.Sprintf("producer %d from %d, last stable offset %d", a.Producer, a.First, a.LastStable), err
@@ -376,7 +377,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyFile:
 		var f fileInfo
 		err := f.decode(k, val)
-		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.name(), f.end, f.sequence, f.live, f.runs, f.place, f.deletions), err
+		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.name(), f.end, f.sequence, f.live, f.runs, f.sourceWAL, f.deletions), err
 	default:
 		var s engineState
 		err := s.decode(val)

@@ -9,9 +9,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-func dumped(t *testing.T, fs env.FS, from int64, most int) *WALDump {
+func dumped(t *testing.T, fs env.FS, from int64, limit int) *WALDump {
 	t.Helper()
-	d, err := DumpWAL(fs, filepath.Join(testDir, walDir, fileName(1)), from, most)
+	d, err := DumpWAL(fs, filepath.Join(testDir, walDir, fileName(1)), from, limit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func controls(d *WALDump) (kinds []string) {
 	return kinds
 }
 
-func TestADumpTellsWhatLiesInAFile(t *testing.T) {
+func TestDumpListsFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -65,7 +65,7 @@ func TestADumpTellsWhatLiesInAFile(t *testing.T) {
 	})
 }
 
-func TestADumpNamesDamageAndGoesOn(t *testing.T) {
+func TestDumpReportsCorruptionAndContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -97,7 +97,7 @@ func TestADumpNamesDamageAndGoesOn(t *testing.T) {
 		if len(d.Frames) != len(whole.Frames)-1 || d.End != whole.End {
 			t.Errorf("%d frames of %d, end %d of %d", len(d.Frames), len(whole.Frames), d.End, whole.End)
 		}
-		// A file that was copied away alone tells the directory's id itself.
+		// For a file outside its directory, the directory ID comes from the file header.
 		copied := env.NewMem()
 		if err := copied.MkdirAll(filepath.Join(testDir, walDir)); err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ func knowsEpochs(t *testing.T, when string, l *Log, latest, ofRecord kafkaproto.
 	}
 }
 
-func TestAnEpochWithoutRecordsGoesWithATruncationAtTheEnd(t *testing.T) {
+func TestTruncationAtLogEndRemovesEmptyEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -74,7 +74,8 @@ func TestATruncationOfAnEmptyEpochIsFoundByARecovery(t *testing.T) {
 	})
 }
 
-// A leader that wrote nothing follows another one, which has records of an earlier epoch where its own was to begin. Nothing has to be truncated.
+// A leader that wrote nothing becomes a follower, and receives records of an earlier epoch at its own epoch's start
+// offset. No truncation is needed.
 func TestRecordsOfAnEarlierEpochReplaceAnEpochWithoutRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {

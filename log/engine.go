@@ -14,27 +14,28 @@ import (
 )
 
 // Engine is the storage engine of one data directory. It has six goroutines, whatever the number of logs: the writer
-// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go), the checker of read errors
-// (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key (cleaner.go) run only while
-// there is work.
+// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go), the read checker
+// (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key (cleaner.go)
+// run only while there is work.
 //
-// Locks, in the order in which they may be taken: Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of
-// queue.mu, flow.mu and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of them.
+// The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
+// and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
+// these locks.
 type Engine struct {
 	Syncs SyncMeter
 
-	opts  Options
-	env   env.Env
-	fs    env.FS
-	dir   string
-	files *fileTable
-	index *index
-	queue *queue
-	flow  flow
-	write writer
-	sync  syncer
-	seal  sealer
-	keep  maintenance
+	opts        Options
+	env         env.Env
+	fs          env.FS
+	dir         string
+	files       *fileTable
+	index       *index
+	queue       *queue
+	flow        flow
+	write       writer
+	sync        syncer
+	seal        sealer
+	maintenance maintenance
 
 	compact compactor
 	unlink  unlinker
@@ -46,16 +47,16 @@ type Engine struct {
 	logs   map[tp]*Log
 	sorted sortedLogs
 
-	high highNotes
+	highWatermarks highWatermarkQueue
 
-	failure   atomic.Pointer[error]
-	failedNow chan struct{} // closed when the engine has failed
-	closed    atomic.Bool
-	recovery  Recovery
-	fresh     bool // in a recovery: the index is being rebuilt
-	counts    counters
-	tuned     tuning
-	wg        sync.WaitGroup
+	failure    atomic.Pointer[error]
+	failedNow  chan struct{} // closed when the engine has failed
+	closed     atomic.Bool
+	recovery   Recovery
+	emptyIndex bool // recovery started with an index that has no sealed file
+	counts     counters
+	tuned      tuning
+	wg         sync.WaitGroup
 }
 
 type counters struct {
@@ -97,7 +98,7 @@ func (o *Options) setDefaults() error {
 	}
 	setDefault(&o.UnsealedMaxBytes, unsealed)
 	o.FileBytes = min(max(o.FileBytes, 4<<10), 1<<30)
-	// There must be room for the active file and for a full one that waits to be sealed.
+	// The limit must allow for the active file and for a full one that waits to be sealed.
 	o.UnsealedMaxBytes = max(o.UnsealedMaxBytes, 2*o.FileBytes)
 	return nil
 }
@@ -117,8 +118,8 @@ func DefaultReserve(total uint64) int64 {
 	return max(64<<20, min(1<<30, int64(total/20)))
 }
 
-// Open opens the engine of a directory, and recovers it after an unclean stop. Damage in records that were synced is an error that names every
-// place, unless Options.AcceptCorruption is set. A damaged index is rebuilt.
+// Open opens the engine of a directory, and recovers it after an unclean shutdown. Corruption of synced records is an
+// error that lists the corrupt ranges, unless Options.AcceptCorruption is set. A corrupt index is rebuilt.
 func Open(o Options) (*Engine, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
@@ -130,7 +131,7 @@ func Open(o Options) (*Engine, error) {
 	e.files = newFileTable(e.fs, filepath.Join(e.dir, walDir), o.Directory.ID())
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.flow.init(o.UnsealedMaxBytes)
-	e.write.e, e.sync.e, e.seal.e, e.keep.e, e.compact.e = e, e, e, e, e
+	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.compact.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
 	e.files.recent = newRecentData(&o)
@@ -139,7 +140,7 @@ func Open(o Options) (*Engine, error) {
 	e.compact.init()
 	e.sync.init()
 	e.seal.init()
-	e.keep.init()
+	e.maintenance.init()
 	if err := e.recover(); err != nil {
 		e.files.closeAll()
 		if e.index != nil {
@@ -154,9 +155,9 @@ func Open(o Options) (*Engine, error) {
 }
 
 func (e *Engine) start() {
-	e.keep.retained = e.env.Clock.Now()
-	e.keep.pushed = e.keep.retained
-	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run, e.keep.reads.run} {
+	e.maintenance.retained = e.env.Clock.Now()
+	e.maintenance.pushed = e.maintenance.retained
+	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.maintenance.run, e.maintenance.reads.run} {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()
@@ -166,16 +167,17 @@ func (e *Engine) start() {
 	e.compact.workers.Go(e.compact.run)
 }
 
-// Close stops cleanly: it writes, syncs and seals everything, so that the next start reads no WAL file. From now on appends fail with
-// ErrClosed. An error says why the stop was not clean. The directory can be opened again in any case.
+// Close shuts the engine down cleanly. It writes, syncs and seals everything, so that the next startup replays no WAL
+// file. Later appends fail with ErrClosed. An error means that the shutdown was not clean. The directory can be
+// reopened in either case.
 func (e *Engine) Close() error {
 	if e.closed.Swap(true) {
 		return nil
 	}
 	e.compact.close()
-	e.keep.close()
+	e.maintenance.close()
 	e.pushHighWatermarks()
-	e.queue.close(storage(ErrClosed))
+	e.queue.close(asStorageError(ErrClosed))
 	e.flow.wakeAll()
 	<-e.write.stopped
 	e.write.finish()
@@ -223,15 +225,16 @@ func (e *Engine) closeLogs() {
 	}
 }
 
-// fail makes the engine unusable until a restart. It is called when a write or a sync has failed: what is on the disk is unknown then.
+// fail makes the engine unusable until a restart. It is called when a write or a sync has failed, which leaves the
+// contents of the disk unknown.
 func (e *Engine) fail(cause error) {
-	err := storage(fmt.Errorf("%w: %s: %w", ErrFailed, e.dir, cause))
+	err := asStorageError(fmt.Errorf("%w: %s: %w", ErrFailed, e.dir, cause))
 	if !e.failure.CompareAndSwap(nil, &err) {
 		return
 	}
 	close(e.failedNow)
 	e.flow.wakeAll()
-	// On another goroutine, because the caller may hold a log's lock.
+	// This runs on another goroutine, because the caller may hold a log's lock.
 	go func() {
 		e.sync.wakeWaiters()
 		e.seal.wake()
@@ -252,27 +255,28 @@ func (e *Engine) Failed() error {
 	return nil
 }
 
-// Full tells whether the disk's free room is below the reserve. Then producers are rejected; see DiskState.
+// Full reports whether the free disk space is below the reserve, in which case producers are rejected. See DiskState.
 func (e *Engine) Full() bool { return e.disk.full.Load() }
 
-// Free returns how many bytes the disk had left a moment ago.
+// Free returns the free disk space in bytes, as of the last check.
 func (e *Engine) Free() uint64 { return uint64(e.disk.free.Load()) }
 
-// Recovery returns what Open found.
+// Recovery returns the result of the recovery that Open performed.
 func (e *Engine) Recovery() Recovery { return e.recovery }
 
-// usable returns why neither reads nor writes are possible, or nil.
+// usable returns an error if the engine is closed or has failed.
 func (e *Engine) usable() error {
 	if err := e.Failed(); err != nil {
 		return err
 	}
 	if e.closed.Load() {
-		return storage(ErrClosed)
+		return asStorageError(ErrClosed)
 	}
 	return nil
 }
 
-// all returns the logs in the order of their ids, so that what is written for several of them is the same in each run. Callers share the slice.
+// all returns the logs sorted by ID, so that control records for several logs are written in a deterministic order.
+// Callers share the slice.
 func (e *Engine) all() []*Log {
 	e.mu.RLock()
 	out, version := e.sorted.logs, e.sorted.version
@@ -280,7 +284,7 @@ func (e *Engine) all() []*Log {
 		e.mu.RUnlock()
 		return out
 	}
-	type withID struct { // so that sorting need not look into the logs, which are all over the heap
+	type withID struct { // sorting copies of the IDs avoids a cache miss for each comparison
 		id  tp
 		log *Log
 	}
@@ -302,14 +306,14 @@ func (e *Engine) all() []*Log {
 	return out
 }
 
-// sortedLogs keeps the result of Engine.all, because there may be 100,000 logs to sort.
+// sortedLogs caches the result of Engine.all, because there may be 100,000 logs to sort.
 type sortedLogs struct {
-	logs    []*Log // nil: it has to be made anew
+	logs    []*Log // nil if it must be recomputed
 	version uint64
 }
 
-// outdate is called with each change of Engine.logs.
-func (s *sortedLogs) outdate() { s.logs, s.version = nil, s.version+1 }
+// invalidate must be called with each change of Engine.logs.
+func (s *sortedLogs) invalidate() { s.logs, s.version = nil, s.version+1 }
 
 // lookup returns a log, or nil if it does not exist.
 func (e *Engine) lookup(id tp) *Log {
@@ -345,7 +349,7 @@ func (e *Engine) Logs() []kafkaproto.TopicPartition {
 	return ids
 }
 
-// HasData tells whether any log exists, quarantined ones too.
+// HasData reports whether any log exists, including quarantined ones.
 func (e *Engine) HasData() bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -358,7 +362,7 @@ func (e *Engine) Stats() Stats {
 	s.OpenFiles, s.WALFiles = e.files.counts()
 	s.WALFiles -= e.files.count(fileLinked)
 	e.mu.RLock()
-	logs := slices.Collect(maps.Values(e.logs)) // in any order: to sort them would take most of the time
+	logs := slices.Collect(maps.Values(e.logs)) // unsorted, because sorting would dominate the cost
 	e.mu.RUnlock()
 	for _, l := range logs {
 		l.mu.Lock()
@@ -389,8 +393,8 @@ func (e *Engine) Stats() Stats {
 }
 
 // reportRetriable reports an error after which the operation is retried.
-func (e *Engine) reportRetriable(what string, err error) {
+func (e *Engine) reportRetriable(operation string, err error) {
 	if e.opts.Events.Trouble != nil {
-		e.opts.Events.Trouble(what, err)
+		e.opts.Events.Trouble(operation, err)
 	}
 }

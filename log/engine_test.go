@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-func TestWhatIsAppendedIsReadBackAlsoAfterRestart(t *testing.T) {
+func TestAppendsAreReadableAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -46,8 +46,8 @@ func TestWhatIsAppendedIsReadBackAlsoAfterRestart(t *testing.T) {
 	})
 }
 
-// Who deletes records wants room, perhaps because the disk is full: nothing more may be written by then that would seal a file.
-func TestDeletedRecordsGiveTheirRoomBackThoughNothingIsWritten(t *testing.T) {
+// A deletion must free space without further writes that would seal a file, because the disk may be full.
+func TestDeletionFreesSpaceWithoutFurtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -74,7 +74,7 @@ func TestDeletedRecordsGiveTheirRoomBackThoughNothingIsWritten(t *testing.T) {
 }
 
 // Every file keeps records of another log, so none can be unlinked. The size of the directory must fall all the same, and compaction must know.
-func TestADeletedLogCountsNoMoreThoughNothingIsWritten(t *testing.T) {
+func TestDeletedLogLowersSizeWithoutFurtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		gone, stays := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -92,8 +92,8 @@ func TestADeletedLogCountsNoMoreThoughNothingIsWritten(t *testing.T) {
 	})
 }
 
-// Between the record that files are about to go and their removal many others may be begun: those name them still.
-func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
+// Many WAL files may be started between an unlink record and the removal of its files, and these still list them.
+func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(compacting)
@@ -105,7 +105,7 @@ func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		mustCompact(t, e) // one file more that goes is a sorted one
+		mustCompact(t, e) // so that a sorted file is unlinked too
 		for _, dying := range []*Log{l, beside} {
 			mustAppend(t, dying, spec{size: 10})
 			if err := dying.AdvanceStart(dying.Ends().Next); err != nil {

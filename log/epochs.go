@@ -12,15 +12,16 @@ type epochEntry struct {
 	start offset
 }
 
-// epochTable lists the leader epochs of a log. Epochs and offsets rise. The entries never change; each change makes a new table.
+// epochTable lists the leader epochs of a log (Kafka's LeaderEpochFileCache). Both epochs and start offsets increase. A
+// table is immutable; each change returns a new one.
 type epochTable []epochEntry
 
-// assign adds an epoch. It removes the entries that contradict it: those with the same or a later epoch, and those that begin at its
-// start or behind.
+// assign adds an epoch. It removes the conflicting entries: those with the same or a later epoch, and those with the
+// same or a higher start offset.
 func (t epochTable) assign(epoch kafkaproto.LeaderEpoch, start offset) epochTable {
 	n := len(t)
 	if n > 0 && t[n-1].epoch == epoch {
-		// Kafka: an epoch begins once; a later assignment of the same epoch changes nothing.
+		// As in Kafka, a later assignment of the same epoch changes nothing.
 		if t[n-1].start <= start {
 			return t
 		}
@@ -44,20 +45,20 @@ func (t epochTable) at(o offset) kafkaproto.LeaderEpoch {
 	return epoch
 }
 
-// end returns the largest epoch that is not above asked, and the offset where it ended.
-func (t epochTable) end(asked kafkaproto.LeaderEpoch, logEnd offset) (kafkaproto.LeaderEpoch, offset) {
-	if asked < 0 || len(t) == 0 {
+// end returns the largest epoch that is not above requested, and its end offset.
+func (t epochTable) end(requested kafkaproto.LeaderEpoch, logEnd offset) (kafkaproto.LeaderEpoch, offset) {
+	if requested < 0 || len(t) == 0 {
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	}
-	if t[len(t)-1].epoch == asked {
-		return asked, logEnd
+	if t[len(t)-1].epoch == requested {
+		return requested, logEnd
 	}
-	i := sort.Search(len(t), func(i int) bool { return t[i].epoch > asked })
+	i := sort.Search(len(t), func(i int) bool { return t[i].epoch > requested })
 	switch {
 	case i == len(t):
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	case i == 0:
-		return asked, t[0].start
+		return requested, t[0].start
 	}
 	return t[i-1].epoch, t[i].start
 }
@@ -70,7 +71,7 @@ func (t epochTable) truncate(to offset) epochTable {
 	return t[:n:n]
 }
 
-// advance removes the epochs that ended below start. The epoch that start belongs to then begins at start.
+// advance removes the epochs that ended below start, and raises the start offset of the epoch that contains it.
 func (t epochTable) advance(start offset) epochTable {
 	i := sort.Search(len(t), func(i int) bool { return t[i].start > start })
 	if i == 0 {

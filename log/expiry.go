@@ -14,30 +14,33 @@ import (
 
 // Expiry and deletion: when the bytes of a removed record must leave the disk.
 //
-// A file is shared by many logs, and their segments expire at different times. If each expiry started the deletion deadline, the rest
-// of the file would be copied shortly before it expires too. But a record is gone at most retention.ms + segment.ms after it was
-// written, as in Kafka, and with it the whole file if no neighbour has longer limits. So there are two rules:
+// A file is shared by many logs, whose segments expire at different times. If each expiry started the deletion
+// deadline, the file's other records would be copied shortly before they expire too. But a record expires at most
+// retention.ms + segment.ms after it was written, as in Kafka, and so does the whole file unless one of its logs has
+// longer limits. So there are two rules:
 //
-//   - A record that has merely expired starts the deadline after Options.ExpiryDelay. The default is the sum of Kafka's default
-//     limits, so by then the file is usually dead, and nothing is copied.
-//   - Every other removal starts the deadline at once: a deleted log, AdvanceStart, truncation, compaction by key, and the expiry of
-//     records that the log had when its retention was lowered, which is how operators purge a topic.
+//   - A record that has merely expired starts the deadline after Options.ExpiryDelay. The default is the sum of Kafka's
+//     default limits, so by then the file is usually dead, and nothing is copied.
+//   - Every other removal starts the deadline at once: a deleted log, AdvanceStart, truncation, compaction by key, and
+//     the expiry of records that the log had when its retention was lowered, which is how operators purge a topic.
 //
-// An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for days. The index
-// no longer knows where those are, so each file remembers their topics (fileStats.expiredTopics).
+// An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for
+// days. The index no longer has their locations, so each file records their topics (fileStats.expiredTopics).
 //
-// In a tiered log, expiry removes only the local copy of a record. The record itself goes when the log start offset passes it, and a
-// follower cannot tell why. So every such move ends the delay, but only of the files that held those very offsets. After ordinary
-// retention there are rarely any, because local retention is shorter. The files keep the disk budget of expired ones. If both
-// retentions are equal (LogConfig.SameLimits), the local expiry was that of the record, and the delay stays.
+// In a tiered log, expiry removes only the local copy of a record. The record itself is deleted when the log start
+// offset passes it, and a follower does not know the reason for that. So every such advance ends the delay, but only
+// for the files that held those very offsets. After ordinary retention there are rarely any, because local retention is
+// shorter. These files keep the disk budget of expired ones. If both retentions are equal (LogConfig.SameLimits), the
+// local expiry was that of the record itself, and the delay still applies.
 //
-// A new start counts as expiry only if this process has found it to be one. The WAL does not store the reason, so whatever is replayed
-// after a crash or for a rebuild of the index counts as deleted. Each doubt thus costs a copy, and never the deadline.
+// An advance of the log start offset counts as an expiry only if this process has classified it as one. The WAL does
+// not store the reason, so everything that is replayed after a crash or in an index rebuild counts as deleted.
+// Uncertainty thus costs a copy, but never violates the deadline.
 
-// expiryState tells a log's expired records from its deleted ones. Log.mu guards it.
+// expiryState distinguishes a log's expired records from its deleted ones. Log.mu guards it.
 type expiryState struct {
-	stored unique.Handle[storedRetention] // most logs have equal ones
-	upTo   offset                         // a move of the start up to here is an expiry
+	stored unique.Handle[storedRetention] // interned, because most logs have equal values
+	upTo   offset                         // advancing the log start offset up to this offset is an expiry
 }
 
 // storedRetention is kept in the index, to notice a retention that was lowered around a restart. Without the key, as in the data of
@@ -49,7 +52,7 @@ type storedRetention struct {
 
 var unlimitedRetention = unique.Make(storedRetention{time: math.MaxInt64, bytes: math.MaxInt64})
 
-// configure notes the limits of a new configuration. end is the end of the log.
+// configure records the limits of a new configuration. end is the log end offset.
 func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 	last, next := x.stored.Value(), unlimitedRetention.Value()
 	if c.Delete && c.RetentionTime >= 0 {
@@ -69,7 +72,7 @@ func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 	return next != last
 }
 
-// covers reports whether a move of the log's start is an ordinary expiry.
+// covers reports whether an advance of the log start offset is an ordinary expiry.
 func (x *expiryState) covers(from, to offset) bool {
 	return from >= x.stored.Value().loweredAt && to <= x.upTo
 }
@@ -114,8 +117,9 @@ func defaultExpiryDelay(deadline time.Duration) time.Duration {
 	return min(deadline, math.MaxInt64/expiryDelayDeadlines) * expiryDelayDeadlines
 }
 
-// FollowStart is AdvanceStart for a log that takes its start from another one, such as the leader's. The reason for the move is not
-// known then. It counts as an expiry if the log's own retention is about to delete exactly the same segments.
+// FollowStart is AdvanceStart for a log that copies its start offset from another one, such as the leader's. The reason
+// for the advance is then unknown. It counts as an expiry if the log's own retention is about to delete exactly the
+// same segments.
 func (l *Log) FollowStart(to kafkaproto.Offset) error { return l.moveLogStart(to, l.expiresUpTo(to)) }
 
 // The leader's retention may be this far ahead of a follower's, because their clocks differ and the leader has more records.
@@ -124,7 +128,8 @@ const (
 	expiryLeadDivisor = 64 // of the limit
 )
 
-// expiresUpTo reports whether a segment ends at the offset to, and is due for retention with all before it. In doubt it returns false.
+// expiresUpTo reports whether a segment ends at the offset to, and whether it and all earlier segments are due for
+// retention. If that is uncertain, it returns false.
 func (l *Log) expiresUpTo(to offset) (expires bool) {
 	l.mu.Lock()
 	if !l.cfg.Delete || to <= l.start || to > l.next || l.usable() != nil {
@@ -177,7 +182,7 @@ func (b *indexChange) exempt(id tp) bool {
 	return l != nil && l.isInternal()
 }
 
-// markRemoved notes that a file keeps bytes of records which a captured change has removed.
+// markRemoved records that a file still holds the bytes of records that a captured change has removed.
 func (b *indexChange) markRemoved(c *capture, file uint32) {
 	if c.changes.deleted || c.changes.erased || c.changes.truncated >= 0 {
 		b.markDeleted(c.log.id, file)
@@ -186,7 +191,7 @@ func (b *indexChange) markRemoved(c *capture, file uint32) {
 	}
 }
 
-// markDeleted starts the deletion deadline of a file that keeps bytes of a log which the index no longer points to.
+// markDeleted starts the deletion deadline of a file that holds bytes of a log to which the index no longer points.
 func (b *indexChange) markDeleted(id tp, file uint32) {
 	if info := b.info(file); info != nil && (info.deletedAt == 0 || info.onlyExpired()) && !b.exempt(id) {
 		b.startDeadline(info)
@@ -232,7 +237,7 @@ func (b *indexChange) endDelays() {
 	}
 }
 
-// noteTiered collects what endTieredDelays needs of a capture.
+// noteTiered collects the inputs of endTieredDelays from a capture.
 func (b *indexChange) noteTiered(c *capture) error {
 	id := c.log.id
 	if c.changes.untiered {
@@ -298,14 +303,15 @@ func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 	return held, err
 }
 
-// noteSkipped notes that a rebuild of the index has skipped records in a file, because they belong to an earlier incarnation of their log.
+// noteSkipped records that an index rebuild has skipped records in a file, because they belong to an earlier
+// incarnation of their log.
 func (s *sealer) noteSkipped(file uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.skipped[file] = true
 }
 
-// markSkipped starts the deletion deadline of such a file.
+// markSkipped starts the deletion deadline of a file for which noteSkipped was called.
 func (b *indexChange) markSkipped(file uint32) {
 	b.s.mu.Lock()
 	skipped := b.s.skipped[file]

@@ -48,7 +48,7 @@ func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
 	})
 }
 
-func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
+func TestFullDiskRejectsAppendsAndRecovers(t *testing.T) {
 	for name, arm := range map[string]func(*env.FaultHooks, *atomic.Bool){
 		"write": func(h *env.FaultHooks, full *atomic.Bool) {
 			h.WriteVAt = func(_ string, _ int64, n int) (int, error) {
@@ -89,7 +89,7 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 			}
 			failed := 0
 			for i := range 4 {
-				// Large enough to need more room than was reserved for the file.
+				// Large enough to need more space than was preallocated for the file.
 				if _, err := append1(t, l, spec{n: 3, size: 400 << 10, pid: 9, seq: 3}); err != nil {
 					failed++
 					if kafkaproto.Code(err) != kafkaproto.ErrKafkaStorageError.Num || !errors.Is(err, ErrFull) {
@@ -143,7 +143,7 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 			l := mustLog(t, e, topic(1, 0))
 			mustAppend(t, l, spec{n: 1, size: 10})
 			flush(t, e)
-			// The mark behind the flush goes out by itself; let it, so that the fault meets the append.
+			// Let the sync mark be written first, so that the fault hits the append.
 			synctest.Wait()
 			w.fault.Change(arm)
 			_, _ = append1(t, l, spec{n: 1, size: 10})
@@ -166,8 +166,8 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 	}
 }
 
-// damageFiles lists what is on a stopped disk.
-func damageFiles(t *testing.T, m *env.MemFS) (out []string) {
+// filesToCorrupt lists the files of a stopped disk.
+func filesToCorrupt(t *testing.T, m *env.MemFS) (out []string) {
 	for _, dir := range []string{testDir, filepath.Join(testDir, walDir), filepath.Join(testDir, indexDir)} {
 		names, err := m.List(dir)
 		if err != nil {
@@ -202,7 +202,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		}
 		flush(t, e)
 		synced := e.sync.position()
-		testwait.Idle(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
+		testwait.Idle(t, "the mark", func() bool { return position(e.write.publishedEnd.Load()) > synced })
 		flush(t, e)
 		testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 3 })
 		if e.Stats().SortedFiles == 0 {
@@ -211,7 +211,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		crashed := w.mem.CrashClone(vfs.CrashCloneCfg{})
 		want := readAll(t, l, 0, 1<<20)
 		kinds := map[string]bool{}
-		files := damageFiles(t, crashed)
+		files := filesToCorrupt(t, crashed)
 		for _, path := range files {
 			size, _ := crashed.Size(path)
 			for i := range int64(*flagFlips/len(files) + 1) {
@@ -229,8 +229,9 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 	})
 }
 
-// A frame that is written during a sync can't tell of that sync. If it needs none itself, no other frame may ever follow.
-func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T) {
+// A frame that is written during a sync cannot record that sync. If it needs no sync itself, no other frame may ever
+// follow.
+func TestCorruptLastRecordIsDetectedAfterWriteDuringSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -241,19 +242,19 @@ func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T)
 		w.fault.Change(func(h *env.FaultHooks) {
 			h.SyncData = func(string) (err error) {
 				once.Do(func() {
-					err = e.waitWritten(item{lazy: true})
-					during <- e.write.at.Load()
+					err = e.waitWritten(item{noSync: true})
+					during <- e.write.publishedEnd.Load()
 				})
 				return err
 			}
 		})
 		mustAppend(t, l, spec{n: 1, size: 1000})
 		end := <-during
-		testwait.Idle(t, "the mark", func() bool { return e.write.at.Load() > end })
+		testwait.Idle(t, "the mark", func() bool { return e.write.publishedEnd.Load() > end })
 		want := readAll(t, l, 0, 1<<20)
 		flush(t, e)
 		crashed := w.crashed(false)
-		paths := slices.DeleteFunc(damageFiles(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
+		paths := slices.DeleteFunc(filesToCorrupt(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
 		flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
 		if how := noticed(t, crashed, want); how == "" || how == "harmless" {
 			t.Errorf("the damage was %q", how)
@@ -261,7 +262,7 @@ func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T)
 	})
 }
 
-// noticed tells by what a flipped bit shows, or that it changed nothing.
+// noticed describes how a flipped bit was detected, or that it changed nothing.
 func noticed(t *testing.T, w *world, want []kafkaproto.Batch) string {
 	report, verr := Verify(w.mem, testDir)
 	e, d, err := w.tryOpen(nil)
@@ -349,8 +350,8 @@ func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 	if _, _, err := full.tryOpen(rebuilt); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("without room: %v, want ENOSPC", err)
 	}
-	room := full.crashed(false) // the process ended
-	e = room.open(rebuilt)
+	withSpace := full.crashed(false) // the process ended
+	e = withSpace.open(rebuilt)
 	l, _ = e.Log(topic(1, 0))
 	if got := len(readAll(t, l, 0, 1<<20)); got != 8 || e.Recovery().Rebuilt {
 		t.Errorf("with room again: %d batches of 8, %+v", got, e.Recovery())

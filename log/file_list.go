@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// fileLists holds what the first frame of the next WAL file says about the other files. Appends wait while that frame is built, so the
-// lists are kept in their encoded form. fileTable.mu guards them.
+// fileLists holds the lists of files for the first frame of the next WAL file. Appends wait while that frame is built,
+// so the lists are kept in encoded form. fileTable.mu guards them.
 type fileLists struct {
 	encoded [fileSorted + 1][]byte // by kind: records of equal size that end with a fileEnd, ordered by file number
 	removed []uint32               // files that the active WAL file may list, and that were removed since
@@ -32,7 +32,7 @@ func (l *fileLists) replace(f *file, record []byte) {
 	l.encoded[f.kind] = slices.Replace(list, from, to, record...)
 }
 
-// list makes the next WAL files list a full WAL file or a valid sorted file.
+// list adds a full WAL file or a valid sorted file to the lists in future WAL files.
 func (t *fileTable) list(id, end uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,7 +60,7 @@ func (t *fileTable) unlist(ids []uint32) {
 	}
 }
 
-// remove takes a file out of the table. The lock is held.
+// remove removes a file from the table. The lock is held.
 func (t *fileTable) remove(f *file) {
 	f.releaseMemory()
 	delete(t.byID, f.id)
@@ -87,7 +87,7 @@ func (t *fileTable) dropRemoved(n int) {
 	t.lists.removed = t.lists.removed[n:]
 }
 
-// withRemoved returns ids, followed by the files that the active WAL file may list though they are gone.
+// withRemoved returns ids, followed by the removed files that the active WAL file may still list.
 func (t *fileTable) withRemoved(ids []uint32) []uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

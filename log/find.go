@@ -25,7 +25,7 @@ func (l *Log) FindMaxTimestamp(upTo kafkaproto.Offset) (TimestampOffset, bool, e
 	return s.run(l)
 }
 
-// timeSearch is one search by time.
+// timeSearch is the state of one search by timestamp.
 type timeSearch struct {
 	min  int64
 	upTo offset
@@ -33,7 +33,7 @@ type timeSearch struct {
 	from, end offset  // the log's start and the end of the search
 	bound     offset  // Log.sealed
 	entries   []entry // of Log.unsealed
-	retries   int     // how often the search began again
+	retries   int     // number of restarts
 }
 
 func (s *timeSearch) begin(l *Log) error {
@@ -67,8 +67,8 @@ func (s *timeSearch) run(l *Log) (TimestampOffset, bool, error) {
 	return found, ok, err
 }
 
-// retry tells whether the search should begin again after an error, because the log has changed meanwhile: it was deleted, its start
-// moved, or compaction moved the records to another file.
+// retry reports whether the search should restart after an error, because the log has changed meanwhile: it was
+// deleted, its start offset advanced, or compaction moved the records to another file.
 func (s *timeSearch) retry(l *Log, err error) bool {
 	if err == nil {
 		return false
@@ -82,7 +82,8 @@ func (s *timeSearch) retry(l *Log, err error) bool {
 	return l.start > s.from || l.dead != nil
 }
 
-// candidates calls fn with the entries that may hold a record of time min or later, in order, until it returns false.
+// candidates calls fn, in offset order, with the entries that may hold a record with a timestamp of min or later, until
+// fn returns false.
 func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, error)) error {
 	x := l.e.index
 	sealed := s.end
@@ -115,7 +116,7 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 		return more, err
 	})
 	if err != nil || !more {
-		return l.e.indexDamage(err)
+		return l.e.handleIndexError(err)
 	}
 	for i := search(s.entries, s.from); i < len(s.entries) && s.entries[i].base < s.end; i++ {
 		if s.entries[i].maxTime < min {
@@ -130,24 +131,24 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 
 // inEntry looks for the record in the batches of one entry.
 func (s *timeSearch) inEntry(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
-	type place struct {
+	type location struct {
 		pos  int64
 		size int
 	}
-	var places []place
+	var locations []location
 	err = l.e.walk(e, func(b kafkaproto.Batch, pos int64) (bool, error) {
 		if b.BaseOffset() >= s.end {
 			return false, nil
 		}
 		if b.LastOffset() >= s.from && int64(b.MaxTimestamp()) >= s.min {
-			places = append(places, place{pos, 12 + int(b.Length())})
+			locations = append(locations, location{pos, 12 + int(b.Length())})
 		}
 		return true, nil
 	})
 	if err != nil {
 		return found, false, err
 	}
-	for _, p := range places {
+	for _, p := range locations {
 		b, err := l.e.readBatch(e, p.pos, p.size)
 		if err != nil {
 			return found, false, err

@@ -13,8 +13,9 @@ type BatchSearch struct {
 	Match      func(header kafkaproto.Batch) bool
 }
 
-// YoungBatches selects the data batches that were appended at most age ago. A batch with CreateTime has no append time, so its timestamp
-// stands in. A CreateTime in the future is certainly wrong, and could stay young for years: such a batch is not selected.
+// YoungBatches selects the data batches that were appended at most age ago. A batch with CreateTime has no append time,
+// so its timestamp is used instead. A batch with a CreateTime in the future is not selected, because that time is
+// certainly wrong and could keep it young for years.
 func YoungBatches(from, upTo kafkaproto.Offset, now kafkaproto.Timestamp, age time.Duration) BatchSearch {
 	return BatchSearch{From: from, UpTo: upTo, Since: max(now-kafkaproto.Timestamp(age.Milliseconds()), 0), Match: func(b kafkaproto.Batch) bool {
 		return !b.IsControl() && (b.TimestampType() == kafkaproto.LogAppendTime || b.MaxTimestamp() <= now)
@@ -59,13 +60,13 @@ func (q BatchSearch) inEntry(l *Log, e *entry) (found TimestampOffset, ok bool, 
 }
 
 func (q BatchSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
-	pieces, err := l.e.linked.pieces(e.file)
-	for _, p := range overlapping(pieces, q.From, min(e.last, q.UpTo-1)) {
+	chunks, err := l.e.linked.chunks(e.file)
+	for _, p := range overlapping(chunks, q.From, min(e.last, q.UpTo-1)) {
 		if !p.within(e) || p.maxTime < int64(q.Since) {
 			continue
 		}
 		if p.corruption != corruptionNone {
-			return found, false, l.e.linked.damage(&p)
+			return found, false, l.e.linked.corruptionError(&p)
 		}
 		if found, ok, err = q.inEntry(l, &p.entry); ok || err != nil {
 			break

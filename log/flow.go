@@ -11,7 +11,7 @@ const maxInFlight = 64 << 20
 // minQueued is how many bytes may be admitted and not yet written when the disk is nearly full.
 const minQueued = 2 << 20
 
-// flow is the engine's back-pressure. Appends wait here for room before they take a lock.
+// flow is the engine's back-pressure. Appends wait for its capacity before they take any lock.
 type flow struct {
 	maxUnsealed int64
 	maxQueued   atomic.Int64 // limit of inFlight
@@ -32,16 +32,16 @@ func (f *flow) init(maxUnsealed int64) {
 // limitQueued keeps admitted appends from reaching far into the reserve. headroom is the free space above it.
 func (f *flow) limitQueued(headroom int64) { f.maxQueued.Store(max(headroom/2, minQueued)) }
 
-// hasRoom tells whether an append is admitted. Its size does not matter, so a request that is larger than a limit passes when the engine is
-// idle.
-func (f *flow) hasRoom() bool {
+// hasCapacity reports whether another append may be admitted. It ignores the size of that append, so a request that is
+// larger than a limit is still admitted when the engine is idle.
+func (f *flow) hasCapacity() bool {
 	queued := f.inFlight.Load()
 	return queued < f.maxQueued.Load() && queued+f.unsynced.Load() < maxInFlight && f.unsealed.Load() < f.maxUnsealed
 }
 
-// admit waits for room, and counts n bytes as in flight. It gives up when usable returns an error.
+// admit waits for capacity, and counts n bytes as in flight. It stops waiting when usable returns an error.
 func (f *flow) admit(n int, usable func() error) error {
-	if !f.hasRoom() {
+	if !f.hasCapacity() {
 		if err := f.wait(usable); err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func (f *flow) wait(usable func() error) error {
 	defer f.waiters.Add(-1)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for !f.hasRoom() {
+	for !f.hasCapacity() {
 		if err := usable(); err != nil {
 			return err
 		}
@@ -76,15 +76,15 @@ func (f *flow) wakeAll() {
 	f.mu.Unlock()
 }
 
-// written ends what admit began, for n bytes that are written or have failed.
-func (f *flow) written(n int64) {
+// release releases n admitted bytes that are written or have failed.
+func (f *flow) release(n int64) {
 	f.inFlight.Add(-n)
 	f.wake()
 }
 
 func (f *flow) addUnsealed(n int64) { f.unsealed.Add(n) }
 
-// sealed notes that n bytes of unsealed files are sealed now.
+// sealed records that n bytes of WAL files have been sealed.
 func (f *flow) sealed(n int64) {
 	f.unsealed.Add(-n)
 	f.wake()

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Sizes and constants of the WAL's format; docs/format/wal.md and docs/format/frame.md show the bytes.
+// Sizes and constants of the WAL format. See docs/format/wal.md and docs/format/frame.md.
 const (
 	fileMagic     = "SBUSWAL1"
 	sortedMagic   = "SBUSSRT1"
@@ -24,8 +24,8 @@ const (
 	frameAlign     = 8
 	crcOffset      = 92
 
-	// mergeBytes is the largest payload to which neighbouring appends to a log are merged into one frame. A larger append is divided
-	// into several frames, between two batches.
+	// mergeBytes is the payload size up to which consecutive appends to a log are merged into one frame. A larger
+	// append is split into several frames at batch boundaries.
 	mergeBytes = 256 << 10
 	// maxPayload is the largest length that is accepted from a frame header.
 	maxPayload = 1 << 30
@@ -40,12 +40,12 @@ const (
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// frameHeader is the fixed part of a frame. In control frames the fields of the log are zero, because their records may be about many
-// logs.
+// frameHeader is the fixed part of a frame. In control frames the log's fields are unused, because their records may
+// concern many logs.
 type frameHeader struct {
 	kind        frameKind
 	flags       uint16
-	at          position // where the frame is; bytes that were copied from another place are not a valid frame
+	at          position // the frame's own position; a frame that is found elsewhere is invalid
 	sequence    uint64
 	synced      position // all bytes below were durable when the frame was written
 	log         tp
@@ -54,11 +54,11 @@ type frameHeader struct {
 	maxTime     int64
 	batches     uint32
 	length      uint32
-	gap         uint32 // offsets between the log's end and first that belong to no record
+	gap         uint32 // number of offsets without a record between the log end offset and first
 	crc         uint32
 }
 
-// span is how many bytes the frame takes in the file, including the padding after it.
+// span returns the size of the frame in the file, including its padding.
 func (h *frameHeader) span() int64 { return alignUp(frameHeaderLen + int64(h.length)) }
 
 func alignUp(n int64) int64 { return (n + frameAlign - 1) &^ (frameAlign - 1) }
@@ -87,7 +87,7 @@ func (h *frameHeader) encode(b []byte) {
 
 var errNoFrame = errors.New("no frame header")
 
-// decode reads a header. It does not check the CRC, so nothing in the header can be trusted until checkFrame was called.
+// decode parses a header. It does not verify the CRC, so no field can be trusted until checkFrame has succeeded.
 func (h *frameHeader) decode(b []byte) error {
 	be := binary.BigEndian
 	if len(b) < frameHeaderLen || be.Uint32(b) != frameMagic || b[4] != formatVersion {
@@ -114,26 +114,26 @@ func (h *frameHeader) decode(b []byte) error {
 	return nil
 }
 
-// frameSum begins the CRC of a frame with the file's salt (see saltOf) and the header.
-func frameSum(salt uint64, header []byte) uint32 {
+// frameChecksum starts the CRC of a frame with the file's salt (see saltOf) and the header.
+func frameChecksum(salt uint64, header []byte) uint32 {
 	var s [8]byte
 	binary.BigEndian.PutUint64(s[:], salt)
 	return crc32.Update(crc32.Update(0, crcTable, s[:]), crcTable, header[:crcOffset])
 }
 
 var (
-	errFrameSum   = errors.New("frame checksum mismatch")
-	errFramePlace = errors.New("frame position mismatch")
-	errFrameShape = errors.New("batches do not fill the frame")
+	errFrameChecksum = errors.New("frame checksum mismatch")
+	errFramePosition = errors.New("frame position mismatch")
+	errFrameShape    = errors.New("batches do not fill the frame")
 )
 
-// checkFrame checks that a frame is intact: the header, the prefixes of the batches and each batch's own CRC. payload must have the
-// length that the header says.
+// checkFrame verifies a frame: the checksum of its header and batch prefixes, and each batch's own CRC. payload must
+// have the length that the header specifies.
 func checkFrame(h *frameHeader, header, payload []byte, salt uint64) error {
-	sum := frameSum(salt, header)
+	crc := frameChecksum(salt, header)
 	if h.kind == frameControl {
-		if crc32.Update(sum, crcTable, payload) != h.crc {
-			return errFrameSum
+		if crc32.Update(crc, crcTable, payload) != h.crc {
+			return errFrameChecksum
 		}
 		return nil
 	}
@@ -143,14 +143,14 @@ func checkFrame(h *frameHeader, header, payload []byte, salt uint64) error {
 		if err != nil {
 			return errFrameShape
 		}
-		sum = crc32.Update(sum, crcTable, b[:kafkaproto.PrefixLen])
+		crc = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen])
 		rest, n = tail, n+1
 	}
 	if n != h.batches {
 		return errFrameShape
 	}
-	if sum != h.crc {
-		return errFrameSum
+	if crc != h.crc {
+		return errFrameChecksum
 	}
 	if err := checkBatches(payload); err != nil {
 		return &badBatchError{err, h.span()}
@@ -180,9 +180,9 @@ func checkBatches(payload []byte) error {
 	return nil
 }
 
-// saltOf returns the value with which the CRCs of a file's frames begin. It depends on the directory's random id, which no producer
-// knows. So a producer can't send a payload that looks like a frame. It does not depend on the bytes of the file's header, so the
-// frames stay readable if the header is damaged.
+// saltOf returns the value that seeds the CRCs of a file's frames. It depends on the directory's random ID, which no
+// producer knows, so a producer cannot send a payload that passes for a frame. It does not depend on the file header,
+// so the frames stay readable if that is corrupt.
 func saltOf(directory [16]byte, file uint32) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write(directory[:])
@@ -190,7 +190,7 @@ func saltOf(directory [16]byte, file uint32) uint64 {
 	return h.Sum64()
 }
 
-// fileHeader is at the beginning of every file. docs/format/wal.md shows the bytes.
+// fileHeader is at the start of every WAL file and sorted file. See docs/format/wal.md.
 type fileHeader struct {
 	kind      fileKind
 	id        uint32

@@ -37,7 +37,7 @@ func (r *testRand) Read(p []byte) {
 	}
 }
 
-// world is a machine for tests: a clock that stands still, a disk in memory with faults above it.
+// world is a simulated machine: a manual clock, and an in-memory disk with fault injection.
 type world struct {
 	t     testing.TB
 	clock *env.FakeClock
@@ -53,12 +53,12 @@ func newWorld(t testing.TB) *world {
 	return &world{t: t, clock: env.NewFakeClock(testTime), mem: mem, fault: env.NewFaultFS(mem), rand: &testRand{s: 1}}
 }
 
-// on is the same machine with another disk.
+// on returns the same machine with another disk.
 func (w *world) on(mem *env.MemFS) *world {
 	return &world{t: w.t, clock: w.clock, mem: mem, fault: env.NewFaultFS(mem), rand: w.rand}
 }
 
-// crashed is the machine after a loss of power that took nothing but what was not synced, and the index too if it is to be lost.
+// crashed returns the machine after a power failure that lost all unsynced data and, with loseIndex, the index.
 func (w *world) crashed(loseIndex bool) *world {
 	w.t.Helper()
 	clone := w.on(w.mem.CrashClone(vfs.CrashCloneCfg{}))
@@ -137,7 +137,7 @@ func mustLog(t testing.TB, e *Engine, id tp) *Log {
 	return l
 }
 
-// spec is a batch to be.
+// spec describes a batch to build.
 type spec struct {
 	n        int // records
 	size     int // bytes of each value
@@ -211,7 +211,7 @@ func mustAppend(t testing.TB, l *Log, s spec) Appended {
 // flush waits until everything written so far is durable.
 func flush(t testing.TB, e *Engine) {
 	t.Helper()
-	if err := e.sync.wait(position(e.write.at.Load())); err != nil {
+	if err := e.sync.wait(position(e.write.publishedEnd.Load())); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -279,7 +279,7 @@ func needsPlainBuild(t *testing.T) {
 // skipsCrashPoint reports whether to leave out crash point i. Under -short a test tries every fourth.
 func skipsCrashPoint(i int) bool { return testing.Short() && i%4 != 0 }
 
-// scaled returns the number of seeds, rounds or crash points to try: a sixth under -short.
+// scaled returns the number of seeds, iterations or crash points to try: a sixth under -short.
 func scaled(n int) int {
 	if testing.Short() {
 		return max(n/6, 1)

@@ -26,7 +26,7 @@ func (c *LogConfig) heldFrom(l *Log) offset {
 	return from
 }
 
-// compactionHold returns the first offset that compaction must leave to the reader.
+// compactionHold returns the first offset that compaction must preserve for the reader.
 func (c *LogConfig) compactionHold(l *Log) offset {
 	from := c.heldFrom(l)
 	if from != notHeld && Carry(l).SizeFrom(from) > c.HoldBytes {

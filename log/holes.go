@@ -9,14 +9,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// hole is a range of offsets whose records were lost to corruption: a start has accepted that (Options.AcceptCorruption), or the running
-// engine has found it. Reading there fails, so that no consumer skips lost records without notice.
+// hole is a range of offsets whose records were lost to corruption, either accepted at startup
+// (Options.AcceptCorruption) or found by the running engine. Reads fail there, so that no consumer silently skips lost
+// records.
 type hole struct {
 	first, last offset
 	file        uint32
 	pos         int64
-	kind        fileKind // for the name in errors; it is not stored
-	entry       entry    // that has failed verification; zero for other holes. It is not stored
+	kind        fileKind // for the file name in errors; not stored
+	entry       entry    // the entry that failed verification, or zero; not stored
 }
 
 func (h *hole) err(id tp) error {
@@ -43,9 +44,9 @@ func (l *Log) FirstHole() (kafkaproto.Offset, bool) {
 	return max(first, l.start), found
 }
 
-// cutHoles removes the holes at to and above, when the log is truncated there: new records will use these offsets. It makes a new list,
-// because readers may still use the old one. The lock is held.
-func (l *Log) cutHoles(to offset) {
+// truncateHoles removes the holes at or above a truncation offset, because new records will use these offsets. It
+// allocates a new list, because readers may still use the old one. The lock is held.
+func (l *Log) truncateHoles(to offset) {
 	var kept []hole
 	for _, h := range l.rare().holes {
 		if h.first >= to {
@@ -55,19 +56,19 @@ func (l *Log) cutHoles(to offset) {
 		kept = append(kept, h)
 	}
 	if len(l.rare().holes) > 0 {
-		l.ownRare().holes = kept
+		l.mutableRare().holes = kept
 	}
 }
 
-// addHole adds a hole. It makes a new list, because readers may still use the old one. The lock is held.
+// addHole adds a hole. It allocates a new list, because readers may still use the old one. The lock is held.
 func (l *Log) addHole(h hole) {
-	r := l.ownRare()
+	r := l.mutableRare()
 	r.holes = append(slices.Clone(r.holes), h)
 }
 
-// Damaged returns the logs that an error of Open reports as damaged (ErrCorrupt). all is set if the error does not tell which logs:
-// then any log of the directory may have lost records. Open does not find all corruption before it fails, so a caller that goes on to
-// accept it must set Options.OnlyReplicas.
+// Damaged returns the logs that an error of Open reports as corrupt (ErrCorrupt). all is set if the error does not
+// identify the logs, in which case any log of the directory may have lost records. Open does not find all corruption
+// before it fails, so a caller that then accepts it must set Options.OnlyReplicas.
 func Damaged(err error) (logs []kafkaproto.TopicPartition, all bool) {
 	places := 0
 	var walk func(error)
@@ -91,7 +92,7 @@ func Damaged(err error) (logs []kafkaproto.TopicPartition, all bool) {
 		}
 	}
 	walk(err)
-	return logs, all || places == 0 || places >= maxDamage
+	return logs, all || places == 0 || places >= maxReportedCorruptions
 }
 
 func (h *hole) encode() []byte {

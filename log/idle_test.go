@@ -12,19 +12,20 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 )
 
-// A log that nobody uses costs its struct: no goroutine, no file, no buffer.
+// An idle log costs only its struct: no goroutine, no file, no buffer.
 const (
 	idleLogs     = 100_000
 	idleLogBytes = 500 // of heap, its place in the engine's map included
 )
 
-// costs are what a process has; heap without the cache of the index, which is as large whatever the number of logs.
+// costs holds the resources of the process. heap excludes the index cache, whose size does not depend on the number of
+// logs.
 type costs struct{ goroutines, files, heap int }
 
 func costsNow(t *testing.T, e *Engine) costs {
 	t.Helper()
 	runtime.GC()
-	runtime.GC() // what pools held goes with the second
+	runtime.GC() // the second collection empties the pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	c := costs{goroutines: runtime.NumGoroutine(), heap: int(m.HeapAlloc) - int(pebbledb.DB(e.index.db).Metrics().BlockCache.Size)}
@@ -36,7 +37,7 @@ func costsNow(t *testing.T, e *Engine) costs {
 
 func (c costs) each(before costs) int { return (c.heap - before.heap) / idleLogs }
 
-// checkIdle compares what the process had without logs with what it has with them.
+// checkIdle compares the resources of the process with and without logs.
 func checkIdle(t *testing.T, e *Engine, when string, before costs) {
 	t.Helper()
 	flush(t, e)
@@ -57,9 +58,9 @@ func checkIdle(t *testing.T, e *Engine, when string, before costs) {
 	}
 }
 
-// TestAnIdleLogCostsLittle makes 100,000 logs, writes to every hundredth, and looks at what the rest cost: when they are new, when the
-// file that tells of them is sealed, after a start, and when partitions lead them after it.
-func TestAnIdleLogCostsLittle(t *testing.T) {
+// TestIdleLogMemory creates 100,000 logs, writes to every hundredth, and measures the cost of the others: when they are
+// new, when the file with their creation is sealed, after a restart, and when they then become leaders.
+func TestIdleLogMemory(t *testing.T) {
 	if testing.Short() || invariants.Instrumented {
 		t.Skip("creates 100,000 logs, and needs a build without the memory overhead of assertions or the race detector")
 	}

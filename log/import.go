@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ImportedLog is a log as Apache Kafka has left it.
+// ImportedLog describes a partition in an Apache Kafka log directory.
 type ImportedLog struct {
 	ID            kafkaproto.TopicPartition
 	Start, End    kafkaproto.Offset // log start offset and log end offset
@@ -22,19 +22,20 @@ type ImportedLog struct {
 	Cleaned       kafkaproto.Offset // below it the log is compacted by key
 	Segments      []ImportedSegment // in ascending order
 	Epochs        []EpochStart
-	// Producers are as of End. One that comes several times, its oldest batch first, is remembered with these batches.
+	// Producers is the producer state at End. A producer may be listed once for each retained batch, oldest first.
 	Producers []ProducerState
 	Aborted   []AbortedTxn
 }
 
-// ImportedSegment is a file of whole record batches v2. Its offsets reach up to the next segment, or to the end of the log.
+// ImportedSegment is a file of whole v2 record batches. Its offsets extend to the next segment, or to the log end
+// offset.
 type ImportedSegment struct {
 	Path string
-	// Index is the absolute path of the segment's .index, beside which its .timeindex lies. Both only make the first reads faster, and
-	// may be missing.
+	// Index is the absolute path of the segment's .index file, next to which its .timeindex is expected. Both only
+	// speed up the first reads, and may be missing.
 	Index        string
 	Base         kafkaproto.Offset
-	Bytes        int64                // what lies behind them is ignored
+	Bytes        int64                // any further bytes are ignored
 	MaxTimestamp kafkaproto.Timestamp // -1: no record has one
 }
 
@@ -44,10 +45,12 @@ type ImportOptions struct {
 	Progress func(segments int, bytes int64) // called with the totals after each segment; may be nil
 }
 
-// Import fills a directory, on which no engine was ever opened, with logs whose records stay in their segments (see linked.go). It reads
-// no batch and changes no segment. When it returns nil, the logs are as durable as the segments.
+// Import fills a directory, on which no engine was ever opened, with logs whose records stay in their segment files
+// (see linked.go). It reads no batch and modifies no segment. When it returns nil, the logs are as durable as the
+// segments.
 //
-// After an error or a crash the directory has all logs or none. Remove it and begin anew: Open may fail with ErrImportUnfinished.
+// After an error or a crash the directory has all logs or none. Remove it and import again, because Open may fail with
+// ErrImportUnfinished.
 func Import(d *Directory, logs []ImportedLog, o ImportOptions) error {
 	f, dir := d.env.FS, filepath.Join(d.path, linkedDir)
 	if d.Imported() || d.mustBeNew() != nil {
@@ -131,7 +134,7 @@ func (s *ImportedSegment) maxTime(f env.FS) (int64, error) {
 	return writtenAt(info.ModTime().UnixMilli()), nil
 }
 
-// checkpoint returns the state with which the log begins here.
+// checkpoint returns the initial state of the imported log.
 func (l *ImportedLog) checkpoint() checkpoint {
 	var s logState
 	for _, e := range l.Epochs {
@@ -141,10 +144,10 @@ func (l *ImportedLog) checkpoint() checkpoint {
 	}
 	s.epochs = s.epochs.advance(l.Start)
 	for i := range l.Producers {
-		known, next := &s.ownProducers().get(l.Producers[i].ID).written, l.Producers[i].data()
+		known, next := &s.mutableProducers().get(l.Producers[i].ID).written, l.Producers[i].data()
 		if known.epoch == next.epoch {
 			all := slices.Concat(known.batches[:known.n], next.batches[:next.n])
-			next.n = uint8(copy(next.batches[:], all[max(0, len(all)-keptBatches):]))
+			next.n = uint8(copy(next.batches[:], all[max(0, len(all)-retainedBatches):]))
 		}
 		*known = next
 	}
@@ -198,12 +201,12 @@ func copySegment(f env.FS, from, to string, length int64) (err error) {
 	return out.SyncData()
 }
 
-// closeInto closes a file, and stores the error of that unless there is one already.
+// closeInto closes a file, and stores any error in *err unless that is already set.
 func closeInto(c io.Closer, err *error) { *err = cmp.Or(*err, c.Close()) }
 
-// ImportedEnd returns up to where a log has the same records as its segments, as far as it has any: where it ended when it was imported,
-// or less if a truncation has removed or replaced some. Leader epochs tell that, as between replicas. It returns false if the log was not
-// imported into this directory.
+// ImportedEnd returns the offset up to which the log's records are those of the imported segments. That is the log end
+// offset at the time of the import, or less if a truncation has removed or replaced records since. Leader epochs reveal
+// this, as they do between replicas. It returns false if the log was not imported into this directory.
 func (l *Log) ImportedEnd() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -220,7 +223,8 @@ func (l *Log) ImportedEnd() (kafkaproto.Offset, bool) {
 	return end, true
 }
 
-// FinishImport notes that the segments have lost the names that Kafka gave them. The directory may be in use, and its disk full.
+// FinishImport records that Kafka's own links to the segments have been removed. The directory may be in use, and its
+// disk may be full.
 func FinishImport(f env.FS, dir string) error {
 	if err := f.Remove(filepath.Join(dir, linkedDir, sharedMarker)); err != nil {
 		return ignoreMissing(err)
@@ -228,15 +232,15 @@ func FinishImport(f env.FS, dir string) error {
 	return f.SyncDir(filepath.Join(dir, linkedDir))
 }
 
-// KafkaHoldsRoom tells whether the directory was imported and FinishImport was not called yet. So long, Kafka's files keep the room of
-// the imported records that are deleted here.
+// KafkaHoldsRoom reports whether the directory was imported and FinishImport has not been called yet. Until then,
+// deleting imported records frees no disk space, because Kafka's hard links still refer to them.
 func (d *Directory) KafkaHoldsRoom() bool {
 	_, err := d.env.FS.Size(filepath.Join(d.path, linkedDir, sharedMarker))
 	return err == nil
 }
 
-// Unchecked returns the linked files of a directory that have not passed their first check: those that wait for it, and those in which
-// it found damaged records that a log still has. The directory may be in use.
+// Unchecked returns the number and size of the linked files that have not passed their first check: those that are not
+// checked yet, and those with corrupt records that are still part of a log. The directory may be in use.
 func Unchecked(f env.FS, dir string) (files int, bytes int64, err error) {
 	data, err := f.ReadFile(filepath.Join(dir, metaFile))
 	var m metaProperties
@@ -254,8 +258,8 @@ func Unchecked(f env.FS, dir string) (files int, bytes int64, err error) {
 	return s.UncheckedFiles, s.UncheckedBytes, nil
 }
 
-// CheckLinked does the first check of all linked files that have not passed it, without a limit of its rate. progress is called with the
-// bytes that were read so far, and may be nil. The error has a *CorruptionError for each damaged place.
+// CheckLinked performs the first check of all linked files that have not passed it, without a rate limit. progress,
+// unless nil, is called with the bytes read so far. The error has a *CorruptionError for each corrupt range.
 func (e *Engine) CheckLinked(progress func(bytes int64)) error {
 	read := int64(0)
 	pace := func(n int64) error {
@@ -265,12 +269,12 @@ func (e *Engine) CheckLinked(progress func(bytes int64)) error {
 		return e.usable()
 	}
 	var found []error
-	for _, id := range e.linked.inState(linkDamaged, linkUnchecked) {
-		damage, err := linkCheck{e, pace}.first(id)
+	for _, id := range e.linked.inState(linkCorrupt, linkUnchecked) {
+		corrupt, err := linkCheck{e, pace}.firstCheck(id)
 		if err != nil {
 			return err
 		}
-		for _, c := range damage[:min(len(damage), maxDamage-len(found))] {
+		for _, c := range corrupt[:min(len(corrupt), maxReportedCorruptions-len(found))] {
 			found = append(found, c)
 		}
 	}

@@ -2,16 +2,16 @@ package log
 
 import "slices"
 
-// A log that was deleted and created again under the same name has a new incarnation: the sequence number of the frame that created it.
-// Frames of an earlier incarnation must not be applied.
+// A log that is deleted and created again with the same ID gets a new incarnation: the sequence number of the frame
+// that created it. Frames of an earlier incarnation must not be applied.
 //
-// Normally the records of deletion and creation take care of this when the replay reaches them. When the index is rebuilt, the file
-// with these records may have been unlinked, because nothing in it was live, while an older file still has frames of the earlier
-// incarnation. The log's next checkpoint also says which incarnation is current, but it may stand behind frames of the new one. So the
-// replay first reads all creation records and checkpoints, and then skips the frames that are older than the last incarnation of their
-// log.
+// Normally the deletion and creation records ensure this when the replay reaches them. But when the index is rebuilt,
+// the file with these records may have been unlinked because it had no live data, while an older file still has frames
+// of the earlier incarnation. The log's next checkpoint also names the current incarnation, but it may follow frames of
+// the new one. So the replay first reads all creation records and checkpoints, and then skips the frames that are older
+// than the latest incarnation of their log.
 
-// findIncarnations finds the last incarnation of each log, if files are missing.
+// findIncarnations finds the latest incarnation of each log, if files have been unlinked.
 func (r *replay) findIncarnations() error {
 	if !r.rebuild {
 		return nil
@@ -20,12 +20,12 @@ func (r *replay) findIncarnations() error {
 	return r.readAhead(r.noteIncarnation)
 }
 
-// readAhead calls each with the control records that the replay is going to apply, and no others. So it ends where the replay will end:
-// at the valid end of each file, or at the first damage or missing file that is not accepted. Behind that are records that an
-// earlier recovery cut off.
+// readAhead calls each with exactly the control records that the replay is going to apply. So it stops where the replay
+// will stop: at the valid end of each file, and at the first invalid data or missing file that is not accepted. Records
+// beyond those points have been or will be discarded.
 func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
-	damage, stopped, passed := slices.Clone(r.damage), r.stopped, r.missingChecked
-	defer func() { r.damage, r.stopped, r.missingChecked = damage, stopped, passed }()
+	invalid, stopped, passed := slices.Clone(r.invalid), r.stopped, r.missingChecked
+	defer func() { r.invalid, r.stopped, r.missingChecked = invalid, stopped, passed }()
 	for _, s := range r.chain {
 		if err := r.checkMissingBefore(s.id); err != nil || r.stopped {
 			return err
@@ -51,13 +51,13 @@ func (r *replay) noteIncarnation(h *frameHeader, c *control) error {
 	return nil
 }
 
-// ofEarlierIncarnation tells whether a frame was written for an earlier incarnation of the log.
+// ofEarlierIncarnation reports whether a frame was written for an earlier incarnation of the log.
 func (r *replay) ofEarlierIncarnation(h *frameHeader, id tp) bool {
 	return h.sequence < r.incarnations[id]
 }
 
-// controls calls each with the control records in the valid part of a file, and skips accepted corruption as replayFrames does. A record
-// is valid during the call. more is false if the replay will stop in this file.
+// controls calls each with the control records in the valid part of a file, and skips accepted corruption as
+// replayFrames does. A record is valid only during the call. more is false if the replay will stop in this file.
 func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (more bool, err error) {
 	s, err = s.reopen()
 	if err != nil {
@@ -71,7 +71,7 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 			if isIO(err) {
 				return false, err
 			}
-			if skip, err := r.skips(at(s.id, off)); err != nil || !skip {
+			if skip, err := r.shouldSkip(at(s.id, off)); err != nil || !skip {
 				return false, err
 			}
 			if off, err = s.resync(off, limit); err != nil {
@@ -94,5 +94,5 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 	if s.size >= r.validEnd(s) {
 		return true, nil
 	}
-	return r.skips(at(s.id, s.size))
+	return r.shouldSkip(at(s.id, s.size))
 }

@@ -19,15 +19,15 @@ import (
 
 // index is the Pebble instance of a directory.
 //
-// It changes only by ingesting whole sstables: one for each WAL file that is sealed, with all new keys and all deletions, and one for
-// each sorted file that is installed. Pebble's own WAL is off. So the index has nothing that the files don't have, and a start can
-// rebuild it from them. Any other write to Pebble would break that.
+// It changes only by ingesting sstables: one atomic change for each sealed WAL file, with all its new keys and
+// deletions, and one for each installed sorted file. Pebble's own WAL is disabled. So the index holds nothing that
+// cannot be derived from the files, and recovery can rebuild it from them. Any other write to Pebble would break that.
 type index struct {
 	db    pebbledb.Handle
 	fs    vfs.FS
 	dir   string
 	table string // path of the first sstable that is ingested next
-	// changes rises before and after each change, so it is odd during one.
+	// changes is incremented before and after each change, so it is odd during one, like a seqlock.
 	changes   atomic.Uint32
 	sizes     sizeCache
 	garbage   indexGarbage
@@ -37,12 +37,12 @@ type index struct {
 	readers   indexReaders
 }
 
-// errIndexLost says that the index can't be used and has to be rebuilt.
+// errIndexLost means that the index is unusable and must be rebuilt.
 var errIndexLost = errors.New("the index is corrupt")
 
-// indexLogger drops Pebble's messages and handles its fatal errors. Fatalf must not return, because Pebble would continue as if the
-// operation had succeeded. So it makes the engine fail and blocks the goroutine forever. Others that wait for this goroutine wait for
-// the engine's failure too.
+// indexLogger discards Pebble's messages and handles its fatal errors. Fatalf must not return, because Pebble would
+// continue as if the operation had succeeded. So it fails the engine and blocks the goroutine forever. Code that waits
+// for such a goroutine also waits for the engine's failure.
 type indexLogger struct {
 	fatal func(error)
 	open  *atomic.Bool // set when the index is open; before that, a fatal error only makes openIndex fail
@@ -62,8 +62,8 @@ func (l indexLogger) Fatalf(format string, args ...any) {
 	select {}
 }
 
-// indexFatal is a fatal error of Pebble. Pebble formats the cause with %v, so errors.Is would not find it in the text. It is stored
-// separately: otherwise a start on a full disk would take the index for damaged and delete it.
+// indexFatal is a fatal error of Pebble. Pebble formats the cause with %v, so it is stored separately for errors.Is.
+// Otherwise a startup on a full disk would consider the index corrupt and delete it.
 type indexFatal struct {
 	text  string
 	cause error
@@ -100,7 +100,7 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 	o.DisableTableStats = true
 	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
 	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}
-	// By default Pebble calls Fatalf when a read finds damage. With this listener the read only returns an error.
+	// By default Pebble calls Fatalf when a read finds corruption. With this listener the read only returns an error.
 	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
 	o.EnsureDefaults()
 	return o
@@ -130,7 +130,8 @@ func openPebble(dir string, o *pebble.Options) (db *pebble.DB, err error) {
 	return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 }
 
-// tryPebble opens the instance on a new goroutine, because Fatalf blocks that goroutine forever if Pebble finds its files damaged.
+// tryPebble opens the instance on a new goroutine, because Fatalf blocks that goroutine forever if Pebble finds its
+// files corrupt.
 func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	type opened struct {
 		db  *pebble.DB
@@ -149,7 +150,7 @@ func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	}, nil}
 	go func() {
 		defer func() {
-			// Some parts of Pebble's files have no checksum, so damage there can cause a panic.
+			// Some parts of Pebble's files have no checksum, so corruption there can cause a panic.
 			if r := recover(); r != nil {
 				done <- opened{nil, fmt.Errorf("%w: %v", errIndexLost, r)}
 			}
@@ -164,8 +165,8 @@ func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	return r.db, r.err
 }
 
-// isDisk tells whether an error comes from the disk, the network behind it, permissions, or a lack of descriptors or memory. Rebuilding the
-// index would not help then.
+// isDisk reports whether an error comes from the disk or its network, from permissions, or from a lack of descriptors
+// or memory. Rebuilding the index would not help in those cases.
 func isDisk(err error) bool {
 	causes := []error{
 		fs.ErrPermission, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
@@ -181,7 +182,8 @@ func (x *index) close() error {
 	})
 }
 
-// unlessFatal makes a call of Pebble that never returns after a fatal error (indexLogger), and returns that error instead of waiting.
+// unlessFatal runs a Pebble call that would never return after a fatal error (indexLogger), and returns that error
+// instead of blocking.
 func (x *index) unlessFatal(call func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()
@@ -248,7 +250,8 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 	return nil
 }
 
-// entries calls fn with the entries of a log that hold offsets at from and above, below upTo. Each is valid during the call.
+// entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
+// only during the call.
 func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error)) error {
 	if from >= upTo {
 		return nil
@@ -270,10 +273,11 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 	})
 }
 
-// before returns the last entry of a log that begins below o.
+// before returns the last entry of a log that starts below o.
 //
-// It uses a single iterator, which sees the index at one moment. With two lookups, one for the entry at o and one for the entry before
-// it, compaction could replace the entries in between, and both would find nothing. Truncate would then cut the log down to its start.
+// It uses a single iterator, which sees a snapshot of the index. With two lookups, one for the entry at o and one for
+// the entry before it, compaction could replace the entries in between, and both would find nothing. Truncate would
+// then remove the whole log.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
 	if err := x.readers.enter(); err != nil {
 		return e, false, err
@@ -308,7 +312,7 @@ func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
 	return e, ok, nil
 }
 
-// runs calls fn with the runs of a log that hold offsets at from and above, below upTo.
+// runs calls fn with the runs of a log that overlap [from, upTo), until fn returns false.
 func (x *index) runs(id tp, from, upTo offset, fn func(r *run) (bool, error)) error {
 	if from >= upTo {
 		return nil

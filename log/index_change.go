@@ -49,7 +49,7 @@ func (b *indexChange) info(id uint32) *fileInfo {
 	return b.infos[id]
 }
 
-// updateCatalog is called when the index has the change. sealer.mu is held.
+// updateCatalog applies the change to the catalog after the index has ingested it. sealer.mu is held.
 func (b *indexChange) updateCatalog() {
 	for _, id := range slices.Sorted(maps.Keys(b.infos)) {
 		b.s.catalog.put(b.infos[id])
@@ -76,7 +76,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	deletions, holes := s.deletes[f.id], s.holes[f.id]
 	b.unlinked = slices.Collect(maps.Keys(s.catalog.unlinked))
 	s.mu.Unlock()
-	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, place: f.id}
+	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, sourceWAL: f.id}
 	for i := range captures {
 		if err := b.addCapture(captures[i]); err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.setFiles()
 	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
-	if newest := max(s.e.sync.position().file(), s.newestNamed); newest > f.id {
+	if newest := max(s.e.sync.position().file(), s.storedNewest); newest > f.id {
 		state.newest = newest
 	}
 	kv := s.engineKey(state)
@@ -102,9 +102,9 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	return b, nil
 }
 
-// nameNewest stores the number of the newest WAL file in the index.
-func (s *sealer) nameNewest(state engineState, newest uint32) error {
-	state.newest, s.newestNamed = newest, newest
+// storeNewestFile stores the number of the newest WAL file in the index.
+func (s *sealer) storeNewestFile(state engineState, newest uint32) error {
+	state.newest, s.storedNewest = newest, newest
 	return s.e.index.ingest(&indexWrite{sets: []keyValue{s.engineKey(state)}})
 }
 
@@ -143,10 +143,10 @@ func (b *indexChange) setFiles() {
 	}
 }
 
-// addCapture turns what the file did to a log into keys.
+// addCapture converts the file's changes to one log into index keys.
 func (b *indexChange) addCapture(c *capture) error {
 	id := c.log.id
-	if err := b.removeVoid(c); err != nil {
+	if err := b.removeObsoleteKeys(c); err != nil {
 		return err
 	}
 	if c.changes.dropped {
@@ -164,8 +164,8 @@ func (b *indexChange) addCapture(c *capture) error {
 	}
 	if c.changes.started {
 		b.set(logKey(nil, keySegment, id), nil)
-		if c.cut != nil {
-			b.set(logKey(nil, keySegment, id), c.cut.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
+		if c.prefix != nil {
+			b.set(logKey(nil, keySegment, id), c.prefix.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
 		}
 	}
 	if c.changes.tiered {
@@ -181,9 +181,9 @@ func (b *indexChange) addCapture(c *capture) error {
 		a := &c.aborted[i]
 		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
 	}
-	// Entries in older files are in the index already. If a truncation shortened one, trimRun looks it up in the index again,
-	// because compaction may have copied it to another file meanwhile. Entries below the start are dead. They must not get into the
-	// index: a later truncation would remove their run and not them.
+	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
+	// because compaction may have copied it to another file meanwhile. Entries below the log start offset are dead.
+	// They must not enter the index, because a later truncation would remove their run but not the entries.
 	entries := c.entries
 	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
 		entries = entries[1:]
@@ -203,8 +203,8 @@ func (b *indexChange) addCapture(c *capture) error {
 }
 
 func (b *indexChange) setEntry(id tp, e *entry) {
-	key := b.arena.keep(offsetKey(b.arena.room(logKeyLen+8), keyEntry, id, e.last))
-	b.set(key, b.arena.keep(e.encode(b.arena.room(maxEntryLen))))
+	key := b.arena.keep(offsetKey(b.arena.reserve(logKeyLen+8), keyEntry, id, e.last))
+	b.set(key, b.arena.keep(e.encode(b.arena.reserve(maxEntryLen))))
 }
 
 func (b *indexChange) addRun(id tp, r *run) {
@@ -215,11 +215,12 @@ func (b *indexChange) addRun(id tp, r *run) {
 	b.countRun(id, r, +1)
 }
 
-// removeVoid removes what the file made void: everything of a deleted log, what is below a log's new start, and what was truncated.
-func (b *indexChange) removeVoid(c *capture) error {
+// removeObsoleteKeys removes the keys that the sealed file has invalidated: all keys of a deleted log, those below a
+// new log start offset, and those of truncated offsets.
+func (b *indexChange) removeObsoleteKeys(c *capture) error {
 	ch, id := &c.changes, c.log.id
 	if !ch.deleted && !ch.started && ch.truncated < 0 || b.deleted[id] {
-		return nil // nothing is void, or the capture of the log's deletion has removed everything already
+		return nil // nothing is obsolete, or the capture of the log's deletion has removed everything already
 	}
 	oldStart, err := b.s.e.index.logStart(id)
 	if err != nil {
@@ -233,16 +234,16 @@ func (b *indexChange) removeVoid(c *capture) error {
 		upTo = c.start
 	}
 	err = b.s.e.index.runs(id, 0, upTo, func(r *run) (bool, error) {
-		cutOff := ch.truncated >= 0 && r.last >= ch.truncated
+		truncated := ch.truncated >= 0 && r.last >= ch.truncated
 		below := ch.started && r.base < c.start
-		if !ch.deleted && !below && !cutOff {
+		if !ch.deleted && !below && !truncated {
 			return true, nil
 		}
 		b.countRun(id, r, -1)
-		if ch.deleted || cutOff || c.start != oldStart {
+		if ch.deleted || truncated || c.start != oldStart {
 			b.markRemoved(c, r.file)
 		}
-		if ch.deleted || cutOff && r.base >= ch.truncated || below && r.last < c.start {
+		if ch.deleted || truncated && r.base >= ch.truncated || below && r.last < c.start {
 			return true, nil
 		}
 		return true, b.trimRun(c, r)
@@ -274,7 +275,7 @@ func (b *indexChange) removeVoid(c *capture) error {
 	return nil
 }
 
-// trimRun writes what a truncation or a new start left of a run in an older file.
+// trimRun stores the part of a run in an older file that remains after a truncation or a new log start offset.
 func (b *indexChange) trimRun(c *capture, r *run) error {
 	upTo := r.last + 1
 	if c.changes.truncated >= 0 {
@@ -287,7 +288,7 @@ func (b *indexChange) trimRun(c *capture, r *run) error {
 			return true, nil
 		}
 		if e.last >= upTo {
-			k, err := b.cutEntry(c, e, upTo)
+			k, err := b.truncatedEntry(c, e, upTo)
 			if err != nil || k.length == 0 || k.last < from {
 				return false, err
 			}
@@ -302,9 +303,9 @@ func (b *indexChange) trimRun(c *capture, r *run) error {
 	return err
 }
 
-// cutEntry returns the part of an entry below to. The log has computed it already, but if compaction has copied the entry to another
-// file since, it is computed again.
-func (b *indexChange) cutEntry(c *capture, e *entry, to offset) (*entry, error) {
+// truncatedEntry returns the part of an entry below to. The log has computed it already, but it is recomputed if
+// compaction has copied the entry to another file since.
+func (b *indexChange) truncatedEntry(c *capture, e *entry, to offset) (*entry, error) {
 	for i := range c.entries {
 		if k := &c.entries[i]; k.file == e.file && k.pos == e.pos && k.last < to {
 			return k, nil
@@ -314,7 +315,8 @@ func (b *indexChange) cutEntry(c *capture, e *entry, to offset) (*entry, error) 
 	return &k.entry, err
 }
 
-// write sorts the keys and joins ranges that overlap, as an sstable requires. If a key was set twice, the later value wins.
+// write sorts the keys and merges overlapping ranges, as an sstable requires. If a key was set twice, the later value
+// wins.
 func (b *indexChange) write() *indexWrite {
 	n := 0
 	for _, sets := range b.sets {
@@ -351,15 +353,15 @@ func (b *indexChange) write() *indexWrite {
 // arena stores many small byte slices in large blocks, to save an allocation for each.
 type arena struct{ free []byte }
 
-// room returns an empty slice with a capacity of n bytes. The next keep stores it.
-func (a *arena) room(n int) []byte {
+// reserve returns an empty slice with a capacity of n bytes, to be filled and passed to keep.
+func (a *arena) reserve(n int) []byte {
 	if cap(a.free) < n {
 		a.free = make([]byte, 0, max(64<<10, n))
 	}
 	return a.free[:0:n]
 }
 
-// keep stores b, which was appended to the slice that room returned last.
+// keep retains b, which was appended to the slice that reserve returned last.
 func (a *arena) keep(b []byte) []byte {
 	a.free = a.free[len(b):cap(a.free)][:0]
 	return b[:len(b):len(b)]

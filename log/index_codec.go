@@ -8,20 +8,20 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Keys of the index consist of a kind, then the log, then an offset; docs/format/index.md shows them.
+// An index key consists of a kind, a log and an offset. See docs/format/index.md.
 //
-// The offset is the last one of an entry, not its base. So everything from an offset on is a single range of keys, and the same holds
-// for everything below it: truncation and a new log start delete one range for each kind.
+// The offset is the last one of an entry, not its base offset. So all entries from an offset on form a single key
+// range, and so do all entries below it. A truncation or a new log start offset deletes one range for each kind.
 const (
-	keyEntry     = 'e' // log, last offset -> where the frame's batches are
-	keyRun       = 'r' // log, last offset -> what a log has in one file
+	keyEntry     = 'e' // log, last offset -> entry
+	keyRun       = 'r' // log, last offset -> run
 	keyAborted   = 'a' // log, offset of the marker -> aborted transaction
 	keyChecked   = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
 	keyMeta      = 'm' // log -> meta
 	keyState     = 'p' // log -> epochs and producers
-	keyHole      = 'h' // log, last offset -> range of offsets that was lost to damage
-	keySegment   = 'g' // log -> the segment that its start lies in
-	keyTiered    = 't' // log -> what an object store has of it
+	keyHole      = 'h' // log, last offset -> hole
+	keySegment   = 'g' // log -> the deleted prefix of its first segment
+	keyTiered    = 't' // log -> Tiered
 	keyRetention = 'k' // log -> storedRetention
 	keyFile      = 'f' // file -> fileInfo
 	keyDelta     = 'q' // log -> epochs, and the producers that changed since keyState
@@ -42,12 +42,13 @@ func logKey(dst []byte, kind byte, id tp) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(id.Partition))
 }
 
-// offsetKey is the key of a log at an offset. Offsets are never negative, so their bytes are in order.
+// offsetKey returns the key of a log at an offset. Offsets are never negative, so their big-endian bytes sort
+// correctly.
 func offsetKey(dst []byte, kind byte, id tp, o offset) []byte {
 	return binary.BigEndian.AppendUint64(logKey(dst, kind, id), uint64(o))
 }
 
-// afterLog is the first key behind all of a log's keys of that kind.
+// afterLog returns the first key after all of a log's keys of that kind.
 func afterLog(dst []byte, kind byte, id tp) []byte {
 	return append(offsetKey(dst, kind, id, -1), 0xff)
 }
@@ -91,8 +92,9 @@ const (
 	fileLinked fileKind = 2 // a segment of Apache Kafka; see linked.go
 )
 
-// entry tells where the batches with the offsets from base to last are: the payload of one frame, or the beginning of it if the log was
-// truncated inside it. Readers use slices of entries without a lock, so an entry in such a slice must never change.
+// entry locates the batches with the offsets from base to last: the payload of one frame, or a prefix of it if the log
+// was truncated inside the frame. Readers use slices of entries without a lock, so an entry in such a slice must never
+// change.
 type entry struct {
 	base, last offset
 	maxTime    int64
@@ -102,7 +104,7 @@ type entry struct {
 	epoch      int32
 }
 
-// maxEntryLen bounds what encode appends.
+// maxEntryLen is the maximum size of an encoded entry.
 const maxEntryLen = 1 + 5*6 + 2*10
 
 func (e *entry) encode(b []byte) []byte {
@@ -140,8 +142,9 @@ func (r *reader) uint() uint64 {
 	return v
 }
 
-// run sums up neighbouring entries of a log in one file. Retention, compaction, the count of live bytes and searches by time use runs,
-// because there are far fewer of them than entries. The run must always equal the sum of its entries in the index.
+// run summarizes consecutive entries of a log in one file. Retention, compaction, live byte counts and timestamp
+// searches use runs, because there are far fewer of them than entries. A run must always equal the sum of its entries
+// in the index.
 type run struct {
 	base, last offset
 	file       uint32
@@ -150,17 +153,17 @@ type run struct {
 	runOrigin
 }
 
-// runOrigin tells how old the records of a run are.
+// runOrigin describes where the records of a run come from.
 type runOrigin struct {
-	// place is the newest WAL file that the records were copied from; for a run in a WAL file, that file; in a linked file, 0. The run has everything that
-	// the log had at these offsets at the end of that file. So of two runs with the same offsets, the one with the larger place is
-	// right.
-	place   uint32
-	cleaned bool // compaction by key has removed the records with a later one for the same key in the cleaned runs
+	// sourceWAL is the newest WAL file that the records were copied from. For a run in a WAL file it is that file, and
+	// for a linked file it is 0. The run has all records that the log had at these offsets at the end of that file. So
+	// of two runs with the same offsets, the one with the larger sourceWAL is current. Dumps call it "place".
+	sourceWAL uint32
+	cleaned   bool // compaction by key has removed the records that others in cleaned runs supersede
 }
 
 const (
-	runWAL     = 0 // place is the file
+	runWAL     = 0 // sourceWAL is the run's own file
 	runSorted  = 1
 	runCleaned = 2
 )
@@ -169,7 +172,7 @@ func (r *run) encode(b []byte) []byte {
 	kind := byte(runWAL)
 	if r.cleaned {
 		kind = runCleaned
-	} else if r.place != r.file {
+	} else if r.sourceWAL != r.file {
 		kind = runSorted
 	}
 	b = append(b, kind)
@@ -178,7 +181,7 @@ func (r *run) encode(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(r.bytes))
 	b = binary.AppendVarint(b, r.maxTime)
 	if kind != runWAL {
-		b = binary.AppendUvarint(b, uint64(r.place))
+		b = binary.AppendUvarint(b, uint64(r.sourceWAL))
 	}
 	return b
 }
@@ -191,7 +194,7 @@ func (r *run) decode(last offset, v []byte) error {
 	r.bytes, r.maxTime = int64(d.uint()), d.int()
 	r.runOrigin = runOrigin{r.file, kind == runCleaned}
 	if kind != runWAL {
-		r.place = uint32(d.uint())
+		r.sourceWAL = uint32(d.uint())
 	}
 	if kind > runCleaned || d.bad || len(d.b) > 0 || r.base < 0 || r.base > r.last {
 		return errIndex
@@ -202,7 +205,7 @@ func (r *run) decode(last offset, v []byte) error {
 // add adds the next entry to the run.
 func (r *run) add(e *entry) {
 	if r.bytes == 0 {
-		*r = run{base: e.base, file: e.file, maxTime: e.maxTime, runOrigin: runOrigin{place: e.file}}
+		*r = run{base: e.base, file: e.file, maxTime: e.maxTime, runOrigin: runOrigin{sourceWAL: e.file}}
 	}
 	r.last = e.last
 	r.bytes += int64(e.length)
@@ -224,7 +227,7 @@ func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
 	return a, nil
 }
 
-// fileInfo is what the index has about a sealed WAL file, a sorted file or a linked file.
+// fileInfo is the index's record of a sealed WAL file, a sorted file or a linked file.
 type fileInfo struct {
 	id        uint32
 	kind      fileKind
@@ -233,7 +236,7 @@ type fileInfo struct {
 	live      int64  // bytes of batches that are still part of a log: the sum of the file's runs
 	runs      int    // number of the file's runs
 	deletions bool   // the file has control records that delete logs
-	place     uint32 // the file itself; for a sorted file, the newest place of its runs when it was written
+	sourceWAL uint32 // a WAL file's own number; for a sorted file, the newest sourceWAL in its table
 	total     int64  // bytes of batches when a sorted file was written
 	fileStats        // stored under a key of its own
 }
@@ -248,18 +251,18 @@ func (f *fileInfo) encode(b []byte) []byte {
 	if f.deletions {
 		deletions = 1
 	}
-	b = binary.AppendUvarint(append(b, deletions), uint64(f.place))
+	b = binary.AppendUvarint(append(b, deletions), uint64(f.sourceWAL))
 	return binary.AppendUvarint(b, uint64(f.total))
 }
 
-// among tells whether the file is in the list of its kind.
-func (f *fileInfo) among(wal, sorted []uint32) bool {
+// existsIn reports whether the file is in the list of its kind.
+func (f *fileInfo) existsIn(wal, sorted []uint32) bool {
 	ids := wal
 	if f.kind == fileSorted {
 		ids = sorted
 	}
-	_, there := slices.BinarySearch(ids, f.id)
-	return there
+	_, found := slices.BinarySearch(ids, f.id)
+	return found
 }
 
 func (f *fileInfo) name() string { return f.kind.name(f.id) }
@@ -272,7 +275,7 @@ func (f *fileInfo) decode(key, v []byte) error {
 	r := reader{b: v}
 	f.kind = fileKind(r.byte())
 	f.end, f.sequence, f.live, f.runs = int64(r.uint()), r.uint(), int64(r.uint()), int(r.uint())
-	f.deletions, f.place = r.byte() == 1, uint32(r.uint())
+	f.deletions, f.sourceWAL = r.byte() == 1, uint32(r.uint())
 	f.total = int64(r.uint())
 	if f.kind > fileLinked || r.bad || len(r.b) > 0 {
 		return errIndex
@@ -280,17 +283,17 @@ func (f *fileInfo) decode(key, v []byte) error {
 	return nil
 }
 
-// engineState tells how much the index has: everything up to and including the file sealed.
+// engineState records how far the index covers the WAL: up to and including the file sealed.
 type engineState struct {
 	version   uint64
 	directory [16]byte
 	sealed    uint32
 	end       int64
 	sequence  uint64
-	// newest is the newest WAL file whose directory entry was durable, 0 after a clean stop. WAL files list only older ones, so without
-	// this a start would not notice that the newest one is missing.
+	// newest is the newest WAL file whose directory entry was durable, or 0 after a clean shutdown. WAL files list only
+	// older ones, so without this field recovery would not notice that the newest one is missing.
 	newest uint32
-	// hasDeltas says that keyDelta may be in use; see index_producers.go.
+	// hasDeltas indicates that keyDelta may be in use; see index_producers.go.
 	hasDeltas bool
 }
 

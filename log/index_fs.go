@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// indexFS makes a failed sync of a directory a fatal error (indexLogger). Pebble would panic if it has just moved a marker file, which
-// ends the whole process.
+// indexFS turns a failed directory sync into a fatal error (indexLogger). Otherwise Pebble would panic if it has just
+// moved a marker file, which would end the whole process.
 type indexFS struct {
 	vfs.FS
 	fatal func(error) // does not return

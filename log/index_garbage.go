@@ -13,13 +13,15 @@ import (
 
 // How deleted keys leave the index.
 //
-// Pebble's table statistics are off (indexOptions), so it does not know what a deletion frees. It compacts the tables that overlap the
-// fewest bytes of the next level. A small table whose range deletion covers many bytes is the worst such choice, and is never compacted
-// unless new keys arrive in that range. After a topic's deletion, or behind the start of a large log, none do.
+// Pebble's table statistics are disabled (indexOptions), so it does not know how much a deletion frees. It compacts the
+// tables that overlap the fewest bytes of the next level. A small table whose range deletion covers many bytes is the
+// worst such choice, and is never compacted unless new keys arrive in that range. None do after a topic's deletion, or
+// below the start offset of a large log.
 //
-// So the index counts the bytes that it deletes, and is compacted as a whole when they reach a third of its size. That writes at most
-// three bytes for each deleted one, and nothing while nothing is deleted. The count is stored with each change, or a node that restarts
-// often would never get there. It includes what Pebble has dropped by itself, which only makes the compaction come early.
+// So the index counts the bytes that it deletes, and is compacted as a whole when they reach a third of its size. That
+// writes at most three bytes for each deleted one, and nothing while nothing is deleted. The count is stored with each
+// change, or a node that restarts often would never reach the threshold. It includes bytes that Pebble has dropped by
+// itself, which only makes the compaction come early.
 
 const (
 	minIndexGarbage     = 1 << 20
@@ -53,7 +55,8 @@ func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) 
 	return &w, deleted, total
 }
 
-// deletedBytes estimates what a change deletes. It ignores read errors: they must not keep the change from deleting a corrupt range.
+// deletedBytes estimates the bytes that a change deletes. It ignores read errors, which must not prevent the deletion
+// of a corrupt range.
 func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	for _, kv := range w.sets {
 		if kv.value == nil && kv.key[0] == keyContents { // the only large values that are deleted by key
@@ -87,7 +90,7 @@ func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	return n
 }
 
-// dropGarbage compacts the whole index if that is due, and if space is enough for the result. A closed stop ends the wait for it.
+// dropGarbage compacts the whole index if that is due and the result fits into space. Closing stop cancels the wait.
 func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 	garbage := x.garbage.bytes.Load()
 	if garbage < minIndexGarbage {
@@ -112,12 +115,13 @@ func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 		if err != nil || garbage < int64(size)/indexGarbageDivisor || space < int64(size) {
 			return err
 		}
-		// A failure also resets the count. Otherwise a corrupt table would be compacted without end, and keep other jobs from running.
+		// A failure also resets the count. Otherwise the compaction of a corrupt table would be retried forever, and
+		// would starve other jobs.
 		defer x.garbage.bytes.Add(-garbage)
 		return db.Compact(ctx, first, last, true)
 	})
 	if ctx.Err() != nil {
-		x.garbage.bytes.Store(max(garbage, x.garbage.bytes.Load())) // for the next start
+		x.garbage.bytes.Store(max(garbage, x.garbage.bytes.Load())) // for the next startup
 		return errStop
 	}
 	return err

@@ -18,12 +18,12 @@ type garbageCase struct {
 }
 
 const (
-	garbageKeys       = 400 // of a round
+	garbageKeys       = 400 // per step
 	garbageRoundBytes = garbageKeys * 512
 )
 
-// round adds the entries of round n, and deletes those of the rounds below keep.
-func (c *garbageCase) round(n, keep int) {
+// step adds the entries of step n, and deletes those of the steps below keep.
+func (c *garbageCase) step(n, keep int) {
 	id := topic(1, 0)
 	b := c.e.seal.newChange()
 	for i := range garbageKeys {
@@ -52,10 +52,10 @@ func (c *garbageCase) checkSize(rounds int) {
 func TestDeletedKeysLeaveTheIndex(t *testing.T) {
 	needsPlainBuild(t)
 	t.Parallel()
-	const window = 40 // rounds
+	const window = 40 // steps
 	for name, run := range map[string]func(*garbageCase){
 		"a deleted topic": func(c *garbageCase) {
-			c.round(window, window)
+			c.step(window, window)
 			c.checkSize(1)
 		},
 		"retention, with restarts": func(c *garbageCase) {
@@ -66,7 +66,7 @@ func TestDeletedKeysLeaveTheIndex(t *testing.T) {
 					closeEngine(c.t, c.e)
 					c.e = c.w.open(manual)
 				}
-				c.round(n, keep)
+				c.step(n, keep)
 				c.checkSize(window)
 			}
 		},
@@ -76,7 +76,7 @@ func TestDeletedKeysLeaveTheIndex(t *testing.T) {
 			c.e = c.w.open(manual)
 			must(t, c.e.sealActive())
 			for n := range window {
-				c.round(n, 0)
+				c.step(n, 0)
 			}
 			run(c)
 		})

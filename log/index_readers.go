@@ -15,7 +15,7 @@ func (r *indexReaders) enter() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
-		return storage(ErrClosed)
+		return asStorageError(ErrClosed)
 	}
 	r.active.Add(1)
 	return nil

@@ -20,11 +20,12 @@ import (
 // keysPerPause is how many keys are written between two pauses: about a quarter of a millisecond of work.
 const keysPerPause = 1024
 
-// maxTableDeletions is the most range deletions in an ingested table. Pebble stores all those of a table in one block, which every lookup
-// in the table needs. If that is too large for the cache, it is read again each time.
+// maxTableDeletions is the maximum number of range deletions in an ingested table. Pebble stores them in one block,
+// which every lookup in the table needs. If that block is too large for the cache, it is read again each time.
 const maxTableDeletions = 4096
 
-// indexWrite is one change of the index: ranges to delete, and keys to set, both sorted. Keys in a deleted range are set all the same.
+// indexWrite is one change of the index: ranges to delete and keys to set, both sorted. The deletions do not affect the
+// keys that are set.
 type indexWrite struct {
 	dels []keyRange
 	sets []keyValue
@@ -43,7 +44,7 @@ type logEntries struct {
 type keyRange struct{ start, end []byte }
 type keyValue struct{ key, value []byte } // a nil value deletes
 
-// ingest applies the change. It is durable when ingest returns, and after a crash the index has all of it or nothing.
+// ingest applies the change atomically. It is durable when ingest returns.
 func (x *index) ingest(w *indexWrite) error {
 	w, deleted, garbage := x.withGarbage(*w)
 	tables := make([]string, max((len(w.dels)+maxTableDeletions-1)/maxTableDeletions, 1))
@@ -85,7 +86,7 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, closeTable()) }()
-	dels := w.dels // of the tables that are not begun
+	dels := w.dels // of the tables that are not started yet
 	nextTable := func() error {
 		if err := closeTable(); err != nil {
 			return err

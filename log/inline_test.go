@@ -152,7 +152,7 @@ func TestAppendsAreNotLeftForTheNextSyncBeyondMaxInline(t *testing.T) {
 			left = append(left, appendForSync(t, l, spec{size: MaxInline / 3}))
 		}
 		for _, done := range left {
-			if err := <-done; err != nil { // the sync still goes on
+			if err := <-done; err != nil { // the sync is still running
 				t.Fatal(err)
 			}
 		}
@@ -232,7 +232,7 @@ func TestInlineAndOtherAppendsMix(t *testing.T) {
 	})
 }
 
-func TestDataThatNobodyWaitsForIsFlushedAMomentLaterOrWithOtherData(t *testing.T) {
+func TestUnawaitedAppendIsSyncedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)

@@ -16,7 +16,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// The file system of the I/O error test (io_error_test.go). Every operation, including Pebble's, first asks an injector.
+// The file system of the I/O error test (io_error_test.go). Every operation, including Pebble's, first consults an
+// injector.
 
 // ioFault is a way in which file operations fail.
 type ioFault struct {
@@ -142,7 +143,7 @@ func (f ioErrorFS) VFS() vfs.FS {
 		}
 		err := f.before(name, op.Path)
 		if err == io.EOF && op.Kind == errorfs.OpFileRead {
-			return io.ErrNoProgress // a sequential reader can't tell an early EOF from the end of the file
+			return io.ErrNoProgress // a sequential reader cannot distinguish an early EOF from the end of the file
 		}
 		return err
 	}))

@@ -74,8 +74,8 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	}
 }
 
-// ioSelection tells which cases to run. The sample has one in 200 (800 under -short), and a momentary lack of space at each file that a
-// rewrite creates.
+// ioSelection selects the cases to run. The sample has one in 200 (800 under -short), and a momentary lack of space at
+// each file that a rewrite creates.
 func ioSelection(t *testing.T) func(*ioInjector) bool {
 	sample := "1/200"
 	if testing.Short() {
@@ -254,8 +254,8 @@ func (r *ioRun) note(activity string, err error) {
 func (r *ioRun) tick() {
 	defer r.in.setActivity(r.in.setActivity("maintain"))
 	r.w.clock.Advance(time.Second)
-	r.e.keep.tick()
-	r.e.keep.reads.step()
+	r.e.maintenance.tick()
+	r.e.maintenance.reads.step()
 }
 
 // change is a step that changes a log. prepare returns the call, and applies its effect to a copy of the model.
@@ -311,7 +311,7 @@ func (r *ioRun) append(log int) {
 		r.create(log)
 	}
 	if g.kind == crashByKey {
-		b, records := g.batch(&crashRound{t: r.t}, r.rng, nil)
+		b, records := g.batch(&crashTrial{t: r.t}, r.rng, nil)
 		r.appendBatch(g, b, records)
 		return
 	}
@@ -362,7 +362,7 @@ func (r *ioRun) truncate(log int) {
 			return nil
 		}
 		to := s.model.start + (s.model.next-s.model.start)/2
-		s.model.cut(to)
+		s.model.truncate(to)
 		return func() error { return l.Truncate(to) }
 	})
 }
@@ -479,10 +479,10 @@ func readBatches(l *Log) (batches []modelBatch, err error) {
 // compare compares a running engine with the model, without faults.
 func (r *ioRun) compare() {
 	defer r.in.setActivity(r.in.setActivity(""))
-	for i := range r.e.keep.reads.failing { // without faults, the next check must remove every hole
-		r.e.keep.reads.failing[i].due = time.Time{}
+	for i := range r.e.maintenance.reads.failing { // without faults, the next check must remove every hole
+		r.e.maintenance.reads.failing[i].due = time.Time{}
 	}
-	r.e.keep.reads.step()
+	r.e.maintenance.reads.step()
 	for i := range r.logs {
 		g := &r.logs[i]
 		if r.e.Failed() != nil {

@@ -13,16 +13,17 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// Linked files: segments of Apache Kafka that a directory has taken over by hard links (import.go). They are read-only.
+// Linked files are segments of Apache Kafka that a directory has adopted through hard links (import.go). They are
+// read-only.
 //
-//   - They have the file numbers from 1 on, below those of all WAL files. Their table (linked_table.go) says with which logs the
-//     directory began. An empty index is filled from it, and the WAL is replayed on top (replay_linked.go).
-//   - The index has one entry and one run for each. Truncation, a new log start offset, compaction by key and unlinking treat them like any
-//     other.
-//   - Such an entry is too large to walk through. A read splits it into pieces (linked_divide.go, linked_read.go). These are not in the
-//     index, so a read writes nothing and works on a full disk.
-//   - Kafka has no checksum for the first 21 bytes of a batch. The first check (linked_check.go) tests what can be tested, and stores
-//     pieces with a checksum of those bytes. Until then a file is served as Kafka served it.
+//   - They have the file numbers from 1 on, below those of all WAL files. Their table (linked_table.go) records the
+//     directory's initial logs. An empty index is filled from it, and the WAL is replayed on top (replay_linked.go).
+//   - The index has one entry and one run for each. Truncation, a new log start offset, compaction by key and unlinking
+//     treat them like any other.
+//   - Such an entry is too large to scan, so a read splits it into chunks (linked_divide.go, linked_read.go). Chunks
+//     are not in the index, so a read writes nothing and works on a full disk.
+//   - Kafka has no checksum for the first 21 bytes of a batch. The first check (linked_check.go) validates them as far
+//     as possible, and stores chunks with a checksum of those bytes. Until then a file is served as Kafka served it.
 
 const (
 	linkedDir    = "linked"
@@ -35,17 +36,18 @@ const (
 	importedIncarnation = 1
 )
 
-// linkState is a file's byte in the file of checks. Any two differ in four bits, and an unknown one counts as linkUnchecked.
+// linkState is a file's byte in the checks file. Any two values differ in four bits, and an unknown value counts as
+// linkUnchecked.
 type linkState byte
 
 const (
 	linkUnchecked linkState = 0x00
 	linkChecked   linkState = 0x0f
-	linkDamaged   linkState = 0x33 // the first check found damaged records that the log still has
+	linkCorrupt   linkState = 0x33 // the first check found corrupt records that are still part of the log
 	linkDead      linkState = 0x55 // no log needs it, so it may be missing
 )
 
-// linkedFiles are those of a directory. The zero value has none. No other lock is taken while mu is held.
+// linkedFiles holds the linked files of a directory. The zero value has none. No other lock is taken while mu is held.
 type linkedFiles struct {
 	fs      env.FS
 	dir     string
@@ -53,20 +55,20 @@ type linkedFiles struct {
 	origins map[tp]logOrigin
 
 	dividing [16]sync.Mutex // by file number, so that readers of the same file wait for one division
-	writing  sync.Mutex     // held while the file of checks changes
+	writing  sync.Mutex     // held while the checks file is modified
 
 	mu     sync.Mutex
 	states []linkState
 	cache  divisionCache
 }
 
-// logOrigin is what ImportedEnd needs of the table.
+// logOrigin is the log end offset and the leader epochs of a log at the time of the import.
 type logOrigin struct {
 	end    offset
 	epochs epochTable
 }
 
-// LinkedStats count the segments of Apache Kafka that are in use. Damaged files count as unchecked, too.
+// LinkedStats counts the imported Kafka segments that are in use. Corrupt files (DamagedFiles) also count as unchecked.
 type LinkedStats struct {
 	Files, UncheckedFiles, DamagedFiles int
 	Bytes, UncheckedBytes               int64
@@ -76,8 +78,8 @@ func (s LinkedStats) plus(o LinkedStats) LinkedStats {
 	return LinkedStats{s.Files + o.Files, s.UncheckedFiles + o.UncheckedFiles, s.DamagedFiles + o.DamagedFiles, s.Bytes + o.Bytes, s.UncheckedBytes + o.UncheckedBytes}
 }
 
-// Linked returns Stats.Linked alone, which costs less, and Directory.KafkaHoldsRoom.
-func (e *Engine) Linked() (_ LinkedStats, kafkaHoldsRoom bool) {
+// Linked returns Stats.Linked, at a lower cost than Stats, and Directory.KafkaHoldsRoom.
+func (e *Engine) Linked() (_ LinkedStats, kafkaHoldsSpace bool) {
 	return e.linked.stats(), e.opts.Directory.KafkaHoldsRoom()
 }
 
@@ -101,14 +103,14 @@ func (k *linkedFiles) load(f env.FS, dir string, directory [16]byte) (*linkTable
 	for i := range k.files {
 		k.files[i].slot = slot
 		slot += int64(k.files[i].slotLen())
-		if s := linkState(stored[i]); s == linkChecked || s == linkDamaged || s == linkDead {
+		if s := linkState(stored[i]); s == linkChecked || s == linkCorrupt || s == linkDead {
 			k.states[i] = s
 		}
 	}
 	return t, err
 }
 
-// has tells whether a file is a linked one.
+// has reports whether a file number belongs to a linked file.
 func (k *linkedFiles) has(id uint32) bool { return id-1 < uint32(len(k.files)) }
 
 func (k *linkedFiles) file(id uint32) *linkedFile { return &k.files[id-1] }
@@ -121,7 +123,7 @@ func (k *linkedFiles) state(id uint32) linkState {
 	return k.states[id-1]
 }
 
-// inState returns the files that have one of the states, in the order of these.
+// inState returns the files that have one of the states, grouped in the order of the arguments.
 func (k *linkedFiles) inState(states ...linkState) (ids []uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -147,14 +149,14 @@ func (k *linkedFiles) stats() (s LinkedStats) {
 		if state != linkChecked {
 			s.UncheckedFiles, s.UncheckedBytes = s.UncheckedFiles+1, s.UncheckedBytes+bytes
 		}
-		if state == linkDamaged {
+		if state == linkCorrupt {
 			s.DamagedFiles++
 		}
 	}
 	return s
 }
 
-// readChecks reads from the file of checks. What was never written is zeros.
+// readChecks reads from the checks file. Bytes that were never written read as zeros.
 func (k *linkedFiles) readChecks(pos int64, n int) (b []byte, err error) {
 	b = make([]byte, n)
 	h, err := k.fs.Open(filepath.Join(k.dir, checksFile))
@@ -185,7 +187,7 @@ func (k *linkedFiles) changeChecks(change func(env.File) error) (err error) {
 	return change(h)
 }
 
-// setState stores the state of files, but does not sync it. It needs no room on the disk. Dead files stay dead.
+// setState stores the state of files without syncing it. It needs no disk space. Dead files stay dead.
 func (k *linkedFiles) setState(state linkState, ids ...uint32) error {
 	return k.changeChecks(func(h env.File) error {
 		for _, id := range ids {
@@ -210,8 +212,8 @@ func (k *linkedFiles) syncChecks() error {
 	return k.changeChecks(env.File.SyncData)
 }
 
-// markDead makes it durable that the linked ones among some files may be missing from now on. The WAL can't say that for long: the table
-// outlives its files.
+// markDead durably records that the linked files among ids may be missing from now on. An unlink record in the WAL
+// would not be enough, because the table outlives the WAL file with that record.
 func (k *linkedFiles) markDead(ids []uint32) error {
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id uint32) bool { return !k.has(id) })
 	if len(ids) == 0 {
@@ -225,26 +227,27 @@ func (k *linkedFiles) markDead(ids []uint32) error {
 
 const (
 	slotHeaderLen = 4 + 4
-	slotPieceLen  = 8 + 8 + 4 + 4 + 1
-	// sparePieces is the room in a slot for the file's rest, and for four damaged places, of which each makes two more pieces.
-	sparePieces = 1 + 4*2
+	slotChunkLen  = 8 + 8 + 4 + 4 + 1
+	// spareChunks is the extra capacity of a slot: one chunk for the file's remainder, and two for each of up to four
+	// corrupt ranges.
+	spareChunks = 1 + 4*2
 )
 
 func (f *linkedFile) slotLen() int {
-	return slotHeaderLen + (int(f.length/f.pieceBytes())+sparePieces)*slotPieceLen
+	return slotHeaderLen + (int(f.length/f.chunkBytes())+spareChunks)*slotChunkLen
 }
 
-func (f *linkedFile) slotSum(b []byte) uint32 { return crc32.Update(f.file, crcTable, b) }
+func (f *linkedFile) slotChecksum(b []byte) uint32 { return crc32.Update(f.file, crcTable, b) }
 
-// storePieces writes what the first check has found into the file's slot. If they don't fit, it empties the slot.
-func (k *linkedFiles) storePieces(f *linkedFile, pieces []linkPiece) error {
+// storeChunks writes the result of the first check to the file's slot. If the chunks do not fit, it empties the slot.
+func (k *linkedFiles) storeChunks(f *linkedFile, chunks []linkedChunk) error {
 	be := binary.BigEndian
-	b := be.AppendUint32(make([]byte, 4, f.slotLen()), uint32(len(pieces)))
-	for _, p := range pieces {
+	b := be.AppendUint32(make([]byte, 4, f.slotLen()), uint32(len(chunks)))
+	for _, p := range chunks {
 		b = be.AppendUint64(be.AppendUint64(b, uint64(p.base)), uint64(p.maxTime))
-		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.sum), byte(p.corruption))
+		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.crc), byte(p.corruption))
 	}
-	be.PutUint32(b, f.slotSum(b[4:]))
+	be.PutUint32(b, f.slotChecksum(b[4:]))
 	if len(b) > f.slotLen() {
 		b = zeros[:slotHeaderLen]
 	}
@@ -254,18 +257,18 @@ func (k *linkedFiles) storePieces(f *linkedFile, pieces []linkPiece) error {
 	})
 }
 
-// storedPieces returns what storePieces has written, nil if that is not intact.
-func (k *linkedFiles) storedPieces(f *linkedFile) ([]linkPiece, error) {
+// storedChunks returns the chunks that storeChunks has written, or nil if the slot is empty or corrupt.
+func (k *linkedFiles) storedChunks(f *linkedFile) ([]linkedChunk, error) {
 	be := binary.BigEndian
 	b, err := k.readChecks(f.slot, f.slotLen())
-	end := slotHeaderLen + int64(be.Uint32(b[4:]))*slotPieceLen
-	if err != nil || end > int64(len(b)) || f.slotSum(b[4:end]) != be.Uint32(b) {
+	end := slotHeaderLen + int64(be.Uint32(b[4:]))*slotChunkLen
+	if err != nil || end > int64(len(b)) || f.slotChecksum(b[4:end]) != be.Uint32(b) {
 		return nil, err
 	}
-	var pieces []linkPiece
-	for p := range slices.Chunk(b[slotHeaderLen:end], slotPieceLen) {
+	var chunks []linkedChunk
+	for p := range slices.Chunk(b[slotHeaderLen:end], slotChunkLen) {
 		e := entry{base: offset(be.Uint64(p)), maxTime: int64(be.Uint64(p[8:])), pos: be.Uint32(p[16:])}
-		pieces = append(pieces, linkPiece{entry: e, sum: be.Uint32(p[20:]), corruption: corruption(p[24]), checked: true})
+		chunks = append(chunks, linkedChunk{entry: e, crc: be.Uint32(p[20:]), corruption: corruptionKind(p[24]), checked: true})
 	}
-	return f.complete(pieces), nil
+	return f.complete(chunks), nil
 }

@@ -18,67 +18,70 @@ type linkCheck struct {
 	pace func(int64) error
 }
 
-// first does the first check of a file. It returns the damage to records that the log still has, which it has reported and made holes.
-func (c linkCheck) first(id uint32) ([]*CorruptionError, error) {
-	_, damage, err := c.firstPieces(id)
+// firstCheck performs the first check of a file. It reports corruption of records that are still part of the log, turns
+// it into holes, and returns it.
+func (c linkCheck) firstCheck(id uint32) ([]*CorruptionError, error) {
+	_, corrupt, err := c.runFirstCheck(id)
 	if errors.Is(err, errUnlinked) {
 		return nil, nil
 	}
-	return damage, err
+	return corrupt, err
 }
 
-func (c linkCheck) firstPieces(id uint32) ([]linkPiece, []*CorruptionError, error) {
+func (c linkCheck) runFirstCheck(id uint32) ([]linkedChunk, []*CorruptionError, error) {
 	k := &c.e.linked
 	f := k.file(id)
-	pieces, err := k.scan(f, c.pace)
+	chunks, err := k.scan(f, c.pace)
 	if err != nil {
 		return nil, nil, err
 	}
-	// On a full disk the file passes all the same, or nobody could finish the import to get room. A later pass stores the pieces.
-	if err := k.storePieces(f, pieces); err != nil && !isNoSpace(err) {
+	// The file passes even on a full disk, or the operator could not finish the import to free space. A later pass
+	// stores the chunks.
+	if err := k.storeChunks(f, chunks); err != nil && !isNoSpace(err) {
 		return nil, nil, err
 	}
-	damage, err := c.makeHoles(pieces)
+	corrupt, err := c.makeHoles(chunks)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.report(damage)
+	c.report(corrupt)
 	state := linkChecked
-	if len(damage) > 0 {
-		state = linkDamaged
+	if len(corrupt) > 0 {
+		state = linkCorrupt
 	}
 	defer k.lockDivision(id)()
-	if k.cached(id) != nil || state == linkDamaged {
-		k.remember(id, pieces)
+	if k.cached(id) != nil || state == linkCorrupt {
+		k.remember(id, chunks)
 	}
-	return pieces, damage, k.setState(state, id)
+	return chunks, corrupt, k.setState(state, id)
 }
 
-// checkedPieces returns the pieces of a file after its first check, which it does if necessary.
-func (c linkCheck) checkedPieces(id uint32) ([]linkPiece, error) {
+// checkedChunks returns the chunks of a file after its first check, which it performs if necessary.
+func (c linkCheck) checkedChunks(id uint32) ([]linkedChunk, error) {
 	k := &c.e.linked
 	if k.state(id) != linkUnchecked {
-		if pieces, err := k.storedPieces(k.file(id)); pieces != nil || err != nil {
-			return pieces, err
+		if chunks, err := k.storedChunks(k.file(id)); chunks != nil || err != nil {
+			return chunks, err
 		}
 	}
-	pieces, _, err := c.firstPieces(id)
-	return pieces, err
+	chunks, _, err := c.runFirstCheck(id)
+	return chunks, err
 }
 
-// again compares about so many bytes of a file, from an offset on, with what its first check found. It returns damage like first.
-func (c linkCheck) again(id uint32, from offset, bytes int) ([]*CorruptionError, error) {
-	pieces, err := c.checkedPieces(id)
+// recheck compares about the given number of bytes, from an offset on, with the result of the file's first check. It
+// handles corruption like firstCheck.
+func (c linkCheck) recheck(id uint32, from offset, bytes int) ([]*CorruptionError, error) {
+	chunks, err := c.checkedChunks(id)
 	if err != nil {
 		return nil, err
 	}
-	pieces = overlapping(pieces, from, c.e.linked.file(id).last)
+	chunks = overlapping(chunks, from, c.e.linked.file(id).last)
 	n := 0
-	for ; n < len(pieces) && bytes > 0; n++ {
-		bytes -= int(pieces[n].length)
+	for ; n < len(chunks) && bytes > 0; n++ {
+		bytes -= int(chunks[n].length)
 	}
-	var corrupted []linkPiece
-	err = c.e.linked.readPieces(pieces[:n], func(p *linkPiece, _ []byte) error {
+	var corrupted []linkedChunk
+	err = c.e.linked.readChunks(chunks[:n], func(p *linkedChunk, _ []byte) error {
 		if p.corruption != corruptionNone {
 			corrupted = append(corrupted, *p)
 		}
@@ -87,29 +90,29 @@ func (c linkCheck) again(id uint32, from offset, bytes int) ([]*CorruptionError,
 	if err != nil {
 		return nil, err
 	}
-	damage, err := c.makeHoles(corrupted)
-	c.report(damage)
-	return damage, err
+	corrupt, err := c.makeHoles(corrupted)
+	c.report(corrupt)
+	return corrupt, err
 }
 
-// readPieces reads checked pieces of one file from the disk. each gets a piece with its batches, which are valid during the call, or
-// with a corruption.
-func (k *linkedFiles) readPieces(pieces []linkPiece, each func(p *linkPiece, batches []byte) error) (err error) {
-	if len(pieces) == 0 {
+// readChunks reads checked chunks of one file from the disk. It calls each with every chunk and, unless that is
+// corrupt, its batches, which are valid only during the call.
+func (k *linkedFiles) readChunks(chunks []linkedChunk, each func(p *linkedChunk, batches []byte) error) (err error) {
+	if len(chunks) == 0 {
 		return nil
 	}
-	h, err := k.fs.OpenDisk(k.path(pieces[0].file))
+	h, err := k.fs.OpenDisk(k.path(chunks[0].file))
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err == nil:
 		defer closeInto(h, &err)
 	case !missing:
-		return storage(err)
-	case k.state(pieces[0].file) == linkDead:
+		return asStorageError(err)
+	case k.state(chunks[0].file) == linkDead:
 		return errUnlinked
 	}
 	var buf []byte
-	for _, p := range pieces {
+	for _, p := range chunks {
 		if missing {
 			p.corruption = corruptionMissing
 		}
@@ -119,7 +122,7 @@ func (k *linkedFiles) readPieces(pieces []linkPiece, each func(p *linkPiece, bat
 			case errors.Is(err, io.ErrUnexpectedEOF):
 				p.corruption = corruptionMissing
 			case err != nil:
-				return storage(err)
+				return asStorageError(err)
 			case !p.matches(buf):
 				p.corruption = corruptionChanged
 			}
@@ -131,28 +134,28 @@ func (k *linkedFiles) readPieces(pieces []linkPiece, each func(p *linkPiece, bat
 	return nil
 }
 
-func (p *linkPiece) matches(batches []byte) bool {
-	sum := uint32(0)
+func (p *linkedChunk) matches(batches []byte) bool {
+	crc := uint32(0)
 	for len(batches) > 0 {
 		b, rest, err := kafkaproto.NextBatch(batches)
 		if err != nil || b.CheckCRC() != nil {
 			return false
 		}
-		sum, batches = crc32.Update(sum, crcTable, b[:kafkaproto.PrefixLen]), rest
+		crc, batches = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen]), rest
 	}
-	return sum == p.sum
+	return crc == p.crc
 }
 
-// damage describes a piece with a corruption.
-func (k *linkedFiles) damage(p *linkPiece) *CorruptionError {
+// corruptionError describes a corrupt chunk.
+func (k *linkedFiles) corruptionError(p *linkedChunk) *CorruptionError {
 	return &CorruptionError{
 		File: k.path(p.file), Position: int64(p.pos), Known: true, Log: k.file(p.file).log, First: p.base, Last: p.last, Detail: p.corruption.String(),
 	}
 }
 
-// makeHoles gives the log a hole for each piece with a corruption whose records it still has, and returns these.
-func (c linkCheck) makeHoles(pieces []linkPiece) (damage []*CorruptionError, err error) {
-	for _, p := range pieces {
+// makeHoles adds a hole for each corrupt chunk whose records are still part of the log, and returns their errors.
+func (c linkCheck) makeHoles(chunks []linkedChunk) (corrupt []*CorruptionError, err error) {
+	for _, p := range chunks {
 		if p.corruption == corruptionNone {
 			continue
 		}
@@ -161,14 +164,15 @@ func (c linkCheck) makeHoles(pieces []linkPiece) (damage []*CorruptionError, err
 			return nil, err
 		}
 		if live {
-			damage = append(damage, c.e.linked.damage(&p))
+			corrupt = append(corrupt, c.e.linked.corruptionError(&p))
 		}
 	}
-	return damage, nil
+	return corrupt, nil
 }
 
-// makeHole narrows a piece to the offsets that the log has in it, and returns false if there are none.
-func (c linkCheck) makeHole(p *linkPiece) (bool, error) {
+// makeHole narrows a chunk to the offsets that are still part of the log, and adds a hole for them. It returns false if
+// there are none.
+func (c linkCheck) makeHole(p *linkedChunk) (bool, error) {
 	l := c.e.lookup(c.e.linked.file(p.file).log)
 	if l == nil {
 		return false, nil
@@ -189,51 +193,52 @@ func (c linkCheck) makeHole(p *linkPiece) (bool, error) {
 	return true, nil
 }
 
-func (c linkCheck) report(damage []*CorruptionError) {
+func (c linkCheck) report(corrupt []*CorruptionError) {
 	if f := c.e.opts.Events.Corruption; f != nil {
-		for _, d := range damage[:min(len(damage), maxDamage)] {
+		for _, d := range corrupt[:min(len(corrupt), maxReportedCorruptions)] {
 			f(d)
 		}
 	}
 }
 
-// passIfHealed lets a damaged file pass if its damaged records were fetched from a replica since, or deleted. Else it returns them.
-func (c linkCheck) passIfHealed(id uint32) ([]*CorruptionError, error) {
-	pieces, err := c.e.linked.pieces(id)
+// passIfRepaired marks a corrupt file as checked if its corrupt records have since been fetched from a replica or
+// deleted. Otherwise it returns the remaining corruption.
+func (c linkCheck) passIfRepaired(id uint32) ([]*CorruptionError, error) {
+	chunks, err := c.e.linked.chunks(id)
 	if err != nil {
 		return nil, err
 	}
-	damage, err := c.makeHoles(pieces)
-	if err != nil || len(damage) > 0 {
-		return damage, err
+	corrupt, err := c.makeHoles(chunks)
+	if err != nil || len(corrupt) > 0 {
+		return corrupt, err
 	}
 	return nil, c.e.linked.setState(linkChecked, id)
 }
 
-// watchDamagedLinks tells of damaged files again, at intervals that double, until they are healed. A first check may find damage before the
-// cluster has a leader for the partition, or another replica in sync, and the next pass is days away.
-func (s *scrubber) watchDamagedLinks() {
-	seconds := map[uint32]uint{} // for which each was damaged
+// watchCorruptLinks reports corrupt linked files again, at doubling intervals, until they are repaired. A first check
+// may find corruption before the partition has a leader or another in-sync replica, and the next pass is days away.
+func (s *scrubber) watchCorruptLinks() {
+	seconds := map[uint32]uint{} // how long each file has been corrupt
 	for s.wait(time.Second) {
-		for _, id := range s.e.linked.inState(linkDamaged) {
-			damage, err := linkCheck{s.e, unpaced}.passIfHealed(id)
+		for _, id := range s.e.linked.inState(linkCorrupt) {
+			corrupt, err := linkCheck{s.e, unpaced}.passIfRepaired(id)
 			if seconds[id]++; bits.OnesCount(seconds[id]) > 1 {
 				continue
 			}
 			if err != nil {
 				s.e.reportRetriable("check "+fileLinked.name(id), err)
-			} else if len(damage) > 0 {
-				s.o.Damaged(damage[0].Log, damage[0].First)
+			} else if len(corrupt) > 0 {
+				s.o.Damaged(corrupt[0].Log, corrupt[0].First)
 			}
 		}
 	}
 }
 
-// firstChecks does the first check of all linked files that have not passed it. It returns these, and false if the engine is closed or
-// fails meanwhile.
+// firstChecks performs the first check of all linked files that have not passed it, and returns those files. more is
+// false if the engine is closed or fails meanwhile.
 func (s *scrubber) firstChecks() (read map[uint32]bool, more bool) {
 	read = map[uint32]bool{}
-	for _, id := range s.e.linked.inState(linkDamaged, linkUnchecked) {
+	for _, id := range s.e.linked.inState(linkCorrupt, linkUnchecked) {
 		read[id] = true
 		more, err := s.linkedFile(id)
 		if !more {
@@ -249,7 +254,7 @@ func (s *scrubber) firstChecks() (read map[uint32]bool, more bool) {
 	return read, true
 }
 
-// linkedFile is scrubber.file for a linked one.
+// linkedFile is scrubber.file for a linked file.
 func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 	c := linkCheck{s.e, func(n int64) error {
 		if !s.keepPace(n) {
@@ -257,18 +262,18 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 		}
 		return nil
 	}}
-	var damage []*CorruptionError
+	var corrupt []*CorruptionError
 	switch s.e.linked.state(id) {
 	case linkDead:
 		return true, nil
 	case linkChecked:
-		damage, err = c.again(id, 0, int(s.e.linked.file(id).length))
+		corrupt, err = c.recheck(id, 0, int(s.e.linked.file(id).length))
 	default:
-		damage, err = c.first(id)
+		corrupt, err = c.firstCheck(id)
 	}
 	s.files++
-	if len(damage) > 0 {
-		s.o.Damaged(damage[0].Log, damage[0].First)
+	if len(corrupt) > 0 {
+		s.o.Damaged(corrupt[0].Log, corrupt[0].First)
 	}
 	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, errUnlinked) {
 		return !stopped, nil
@@ -278,17 +283,17 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 
 // checkLinkedAt is Log.CheckAt within one linked file. It also returns how many bytes count as checked.
 func (e *Engine) checkLinkedAt(id uint32, from offset, bytes int) (int, error) {
-	damage, err := linkCheck{e, func(int64) error { return e.usable() }}.again(id, from, bytes)
+	corrupt, err := linkCheck{e, func(int64) error { return e.usable() }}.recheck(id, from, bytes)
 	if err != nil {
 		return 0, err
 	}
-	if len(damage) > 0 {
-		return 0, damage[0]
+	if len(corrupt) > 0 {
+		return 0, corrupt[0]
 	}
-	pieces, err := e.linked.pieces(id)
+	chunks, err := e.linked.chunks(id)
 	f := e.linked.file(id)
-	if pieces = overlapping(pieces, from, f.last); len(pieces) == 0 {
+	if chunks = overlapping(chunks, from, f.last); len(chunks) == 0 {
 		return 0, err
 	}
-	return int(f.length - pieces[0].pos), nil
+	return int(f.length - chunks[0].pos), nil
 }

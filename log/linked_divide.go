@@ -13,72 +13,73 @@ import (
 )
 
 const (
-	// maxUncheckedPieces bounds the pieces of a file that is not checked yet: its first reader waits for a read of the disk for each.
-	maxUncheckedPieces = 128
-	// maxCachedPieces bounds the pieces in memory to 24 MiB, which describe 128 GiB of checked files.
-	maxCachedPieces = 512 << 10
-	// maxHintBytes is how much is read of an index of Kafka, whose default limit is 10 MiB.
+	// maxUncheckedChunks limits the chunks of an unchecked file, because its first reader waits for one disk read per
+	// chunk.
+	maxUncheckedChunks = 128
+	// maxCachedChunks limits the chunks in memory to 24 MiB, which describe 128 GiB of checked files.
+	maxCachedChunks = 512 << 10
+	// maxHintBytes is the size of the largest Kafka index file that is read. Kafka's default limit is 10 MiB.
 	maxHintBytes = 24 << 20
 
 	offsetHintLen = 4 + 4 // in a .index: offset above the segment's base, position
 	timeHintLen   = 8 + 4 // in a .timeindex: the largest timestamp so far, offset above the segment's base
 )
 
-// linkPiece is a row of batches in a linked file. The pieces of a file have all its bytes and all its offsets, so base and last may
-// belong to no record. maxTime may be too high.
-type linkPiece struct {
+// linkedChunk is a sequence of batches in a linked file. The chunks of a file cover all its bytes and offsets, so base
+// and last may belong to no record. maxTime is an upper bound.
+type linkedChunk struct {
 	entry
-	checked    bool       // the first check made it, so it has the next two fields
-	corruption corruption // why it can't be read
-	sum        uint32     // CRC32C of the prefixes of its batches
+	checked    bool           // it comes from the first check, so the next two fields are valid
+	corruption corruptionKind // why it cannot be read
+	crc        uint32         // CRC32C of the prefixes of its batches
 }
 
-// pieceBytes is the size at which a checked piece ends: that of a frame of the WAL, but less in a small file.
-func (f *linkedFile) pieceBytes() uint32 { return min(mergeBytes, f.length/4+1) }
+// chunkBytes returns the size at which a checked chunk ends: that of a WAL frame, or less in a small file.
+func (f *linkedFile) chunkBytes() uint32 { return min(mergeBytes, f.length/4+1) }
 
-// complete sets where each piece ends, given where they begin.
-func (f *linkedFile) complete(pieces []linkPiece) []linkPiece {
+// complete derives the end of each chunk from the start of the next.
+func (f *linkedFile) complete(chunks []linkedChunk) []linkedChunk {
 	last, end := f.last, f.length
-	for i := range slices.Backward(pieces) {
-		p := &pieces[i]
+	for i := range slices.Backward(chunks) {
+		p := &chunks[i]
 		p.file, p.epoch, p.last, p.length = f.file, -1, last, end-p.pos
 		last, end = p.base-1, p.pos
 	}
-	return pieces
+	return chunks
 }
 
-// divisionCache has the pieces of the files that were divided last. A slice of pieces never changes.
+// divisionCache holds the chunks of the most recently divided files. A slice of chunks is immutable.
 type divisionCache struct {
-	byFile map[uint32][]linkPiece
+	byFile map[uint32][]linkedChunk
 	order  []uint32
-	pieces int
+	chunks int
 }
 
-func (c *divisionCache) put(id uint32, pieces []linkPiece) {
+func (c *divisionCache) put(id uint32, chunks []linkedChunk) {
 	if c.byFile == nil {
-		c.byFile = map[uint32][]linkPiece{}
+		c.byFile = map[uint32][]linkedChunk{}
 	}
 	if c.byFile[id] == nil {
 		c.order = append(c.order, id)
 	}
-	c.pieces += len(pieces) - len(c.byFile[id])
-	c.byFile[id] = pieces
-	for ; c.pieces > maxCachedPieces; c.order = c.order[1:] {
-		c.pieces -= len(c.byFile[c.order[0]])
+	c.chunks += len(chunks) - len(c.byFile[id])
+	c.byFile[id] = chunks
+	for ; c.chunks > maxCachedChunks; c.order = c.order[1:] {
+		c.chunks -= len(c.byFile[c.order[0]])
 		delete(c.byFile, c.order[0])
 	}
 }
 
-func (k *linkedFiles) cached(id uint32) []linkPiece {
+func (k *linkedFiles) cached(id uint32) []linkedChunk {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.cache.byFile[id]
 }
 
-func (k *linkedFiles) remember(id uint32, pieces []linkPiece) {
+func (k *linkedFiles) remember(id uint32, chunks []linkedChunk) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.cache.put(id, pieces)
+	k.cache.put(id, chunks)
 }
 
 func (k *linkedFiles) lockDivision(id uint32) (unlock func()) {
@@ -87,31 +88,33 @@ func (k *linkedFiles) lockDivision(id uint32) (unlock func()) {
 	return mu.Unlock
 }
 
-// pieces returns the pieces of a file, of which there is at least one. It divides the file if it is not checked and nobody has read it.
-func (k *linkedFiles) pieces(id uint32) ([]linkPiece, error) {
-	if pieces := k.cached(id); pieces != nil {
-		return pieces, nil
+// chunks returns the chunks of a file, of which there is at least one. It divides the file if they are neither cached
+// nor stored.
+func (k *linkedFiles) chunks(id uint32) ([]linkedChunk, error) {
+	if chunks := k.cached(id); chunks != nil {
+		return chunks, nil
 	}
 	defer k.lockDivision(id)()
-	pieces, err := k.cached(id), error(nil)
-	if pieces == nil && k.state(id) != linkUnchecked {
-		pieces, err = k.storedPieces(k.file(id))
+	chunks, err := k.cached(id), error(nil)
+	if chunks == nil && k.state(id) != linkUnchecked {
+		chunks, err = k.storedChunks(k.file(id))
 	}
-	if pieces == nil && err == nil {
-		pieces, err = k.divide(k.file(id))
+	if chunks == nil && err == nil {
+		chunks, err = k.divide(k.file(id))
 	}
 	if err != nil {
-		return nil, storage(err)
+		return nil, asStorageError(err)
 	}
-	k.remember(id, pieces)
-	return pieces, nil
+	k.remember(id, chunks)
+	return chunks, nil
 }
 
-// divide finds pieces with few reads. Kafka's .index says where batches begin, and their headers confirm it. Where the index is missing
-// or wrong, all headers are read. A file that is known to be damaged is read as a whole.
-func (k *linkedFiles) divide(f *linkedFile) (pieces []linkPiece, err error) {
+// divide finds chunk boundaries with few reads. Kafka's .index file suggests batch positions, and the batch headers
+// confirm them. Where the index is missing or wrong, all headers are read. A file that is known to be corrupt is
+// scanned in full.
+func (k *linkedFiles) divide(f *linkedFile) (chunks []linkedChunk, err error) {
 	size, err := k.fs.Size(k.path(f.file))
-	if err != nil || size < int64(f.length) || k.state(f.file) == linkDamaged {
+	if err != nil || size < int64(f.length) || k.state(f.file) == linkCorrupt {
 		return k.scan(f, unpaced)
 	}
 	h, err := k.fs.Open(k.path(f.file))
@@ -124,19 +127,20 @@ func (k *linkedFiles) divide(f *linkedFile) (pieces []linkPiece, err error) {
 	defer closeInto(h, &err)
 	d := divider{f: f, walker: newWalker(&file{handle: h}, &f.entry), hints: readHints(k.fs, f.index, offsetHintLen)}
 	defer d.free()
-	step := max(f.pieceBytes(), f.length/maxUncheckedPieces)
+	step := max(f.chunkBytes(), f.length/maxUncheckedChunks)
 	for p, more := f.entry, true; more; {
-		pieces = append(pieces, linkPiece{entry: p})
+		chunks = append(chunks, linkedChunk{entry: p})
 		more = p.pos+step < f.length && (d.jump(&p, p.pos+step) || d.walk(&p, p.pos+step))
 	}
-	f.complete(pieces)
+	f.complete(chunks)
 	if name, ok := strings.CutSuffix(f.index, ".index"); ok {
-		f.lowerTimes(pieces, readHints(k.fs, name+".timeindex", timeHintLen))
+		f.applyTimeIndex(chunks, readHints(k.fs, name+".timeindex", timeHintLen))
 	}
-	return pieces, nil
+	return chunks, nil
 }
 
-// readHints returns the entries of an index of Kafka, without the zeros that follow them after a crash. An index that can't be read has none.
+// readHints returns the entries of a Kafka index file, without the zeros that follow them after a crash. It returns
+// none if the file is unreadable.
 func readHints(f env.FS, path string, entryLen int) []byte {
 	if size, err := f.Size(path); path == "" || err != nil || size > maxHintBytes {
 		return nil
@@ -146,7 +150,7 @@ func readHints(f env.FS, path string, entryLen int) []byte {
 	return b[:n*entryLen]
 }
 
-// divider finds where the next piece begins. jump and walk move p there, to a batch at or behind a position, or return false.
+// divider finds where the next chunk starts. jump and walk move p to a batch at or after a position, or return false.
 type divider struct {
 	walker
 	f     *linkedFile
@@ -179,7 +183,7 @@ func (d *divider) walk(p *entry, to uint32) bool {
 	for from, pos := p.base, int64(p.pos); ; {
 		base, last, next, ok := d.batch(pos)
 		if !ok || base < from {
-			return false // the file ends, or is damaged: whoever reads there finds out
+			return false // the file ends or is corrupt, which a read of that position detects
 		}
 		if pos >= int64(to) {
 			p.base, p.pos = from, uint32(pos)
@@ -189,26 +193,26 @@ func (d *divider) walk(p *entry, to uint32) bool {
 	}
 }
 
-// batch returns the offsets of the batch at a position and where it ends, or false if the file can't have such a batch.
+// batch returns the offsets and the end of the batch at a position, or false if the file cannot contain such a batch.
 func (d *divider) batch(pos int64) (base, last offset, end int64, ok bool) {
 	if pos >= d.end {
 		return 0, 0, 0, false
 	}
 	b, err := d.header(pos)
-	if err != nil || !d.f.mayHave(b) {
+	if err != nil || !d.f.containsOffsets(b) {
 		return 0, 0, 0, false
 	}
 	return b.BaseOffset(), b.LastOffset(), pos + batchSize(b), true
 }
 
-// mayHave tells whether the offsets of a batch are among the file's.
-func (f *linkedFile) mayHave(b kafkaproto.Batch) bool {
+// containsOffsets reports whether the offsets of a batch are within those of the file.
+func (f *linkedFile) containsOffsets(b kafkaproto.Batch) bool {
 	return b.BaseOffset() >= f.base && b.BaseOffset() <= b.LastOffset() && b.LastOffset() <= f.last
 }
 
-// lowerTimes gives pieces the largest timestamp that Kafka's .timeindex allows them, so that a search by time skips most. It ignores an
-// index that does not rise to the file's largest timestamp.
-func (f *linkedFile) lowerTimes(pieces []linkPiece, hints []byte) {
+// applyTimeIndex lowers each chunk's maxTime to the bound that Kafka's .timeindex gives, so that a timestamp search
+// skips most chunks. It ignores an index that does not increase monotonically to the file's largest timestamp.
+func (f *linkedFile) applyTimeIndex(chunks []linkedChunk, hints []byte) {
 	timeOf := func(h []byte) int64 { return int64(binary.BigEndian.Uint64(h)) }
 	offsetOf := func(h []byte) offset { return f.base + offset(binary.BigEndian.Uint32(h[8:])) }
 	newest, last := int64(-1), f.base
@@ -222,8 +226,8 @@ func (f *linkedFile) lowerTimes(pieces []linkPiece, hints []byte) {
 		return
 	}
 	for h := range slices.Chunk(hints, timeHintLen) {
-		for ; len(pieces) > 0 && pieces[0].last <= offsetOf(h); pieces = pieces[1:] {
-			pieces[0].maxTime = timeOf(h)
+		for ; len(chunks) > 0 && chunks[0].last <= offsetOf(h); chunks = chunks[1:] {
+			chunks[0].maxTime = timeOf(h)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type kafkaLog struct {
 	w       *world
 	epoch   kafkaproto.LeaderEpoch
 	batches []kafkaproto.Batch
-	places  []place // of each batch: the number of its segment from 1 on, and its position
+	places  []filePos // of each batch: the number of its segment from 1 on, and its position
 
 	// Of the active segment.
 	base               offset
@@ -57,7 +57,7 @@ func (k *kafkaLog) add(b kafkaproto.Batch) kafkaproto.Batch {
 	if b.MaxTimestamp() > k.newest {
 		k.newest, k.times = b.MaxTimestamp(), be.AppendUint32(be.AppendUint64(k.times, uint64(b.MaxTimestamp())), relative)
 	}
-	k.batches, k.places = append(k.batches, b), append(k.places, place{uint32(len(k.Segments) + 1), int64(len(k.data))})
+	k.batches, k.places = append(k.batches, b), append(k.places, filePos{uint32(len(k.Segments) + 1), int64(len(k.data))})
 	k.data, k.End, k.HighWatermark = append(k.data, b...), b.NextOffset(), b.NextOffset()
 	return b
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What reads, searches, truncation, retention and compaction do with the entry of a linked file.
+// How reads, searches, truncation, retention and compaction handle the entry of a linked file.
 
-// overlapping returns the pieces that have offsets from first to last.
-func overlapping(pieces []linkPiece, first, last offset) []linkPiece {
-	pieces = pieces[sort.Search(len(pieces), func(i int) bool { return pieces[i].last >= first }):]
-	return pieces[:sort.Search(len(pieces), func(i int) bool { return pieces[i].base > last })]
+// overlapping returns the chunks that overlap the offsets from first to last.
+func overlapping(chunks []linkedChunk, first, last offset) []linkedChunk {
+	chunks = chunks[sort.Search(len(chunks), func(i int) bool { return chunks[i].last >= first }):]
+	return chunks[:sort.Search(len(chunks), func(i int) bool { return chunks[i].base > last })]
 }
 
-// within cuts a piece where the file's entry ends, which may be truncated. It returns false if nothing is left.
-func (p *linkPiece) within(of *entry) bool {
-	if p.pos >= of.length {
+// within clips a chunk to the file's entry, which may be truncated. It returns false if nothing is left.
+func (p *linkedChunk) within(ent *entry) bool {
+	if p.pos >= ent.length {
 		return false
 	}
-	p.last, p.length = min(p.last, of.last), min(p.length, of.length-p.pos)
+	p.last, p.length = min(p.last, ent.last), min(p.length, ent.length-p.pos)
 	return p.base <= p.last
 }
 
-// addWhole adds the batches that the read asks for of an entry of the log.
+// addWhole adds the requested batches of an entry, searching from the entry's start.
 func (c *collector) addWhole(e *entry) error {
 	if c.l.e.linked.has(e.file) {
 		return c.addLinked(e)
@@ -33,13 +33,14 @@ func (c *collector) addWhole(e *entry) error {
 	return c.addEntry(e, int64(e.pos))
 }
 
-// addLinked ends the read before damage, or fails if it begins there.
+// addLinked adds the requested batches of a linked file. It ends the read before corruption, or fails if the read
+// starts there.
 func (c *collector) addLinked(e *entry) error {
-	pieces, err := c.l.e.linked.pieces(e.file)
+	chunks, err := c.l.e.linked.chunks(e.file)
 	if err != nil {
 		return err
 	}
-	for _, p := range overlapping(pieces, c.out.Next, min(e.last, c.upTo-1)) {
+	for _, p := range overlapping(chunks, c.out.Next, min(e.last, c.upTo-1)) {
 		if !p.within(e) {
 			continue
 		}
@@ -51,7 +52,7 @@ func (c *collector) addLinked(e *entry) error {
 			if c.full = true; len(c.out.Spans) > 0 {
 				return nil
 			}
-			return c.l.e.linked.damage(&p)
+			return c.l.e.linked.corruptionError(&p)
 		}
 		if err := c.addEntry(&p.entry, int64(p.pos)); err != nil || c.full {
 			return err
@@ -62,13 +63,13 @@ func (c *collector) addLinked(e *entry) error {
 
 // inLinked is inEntry for a linked file.
 func (s *timeSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
-	pieces, err := l.e.linked.pieces(e.file)
-	for _, p := range overlapping(pieces, s.from, min(e.last, s.end-1)) {
+	chunks, err := l.e.linked.chunks(e.file)
+	for _, p := range overlapping(chunks, s.from, min(e.last, s.end-1)) {
 		if !p.within(e) || p.maxTime < s.min {
 			continue
 		}
 		if p.corruption != corruptionNone {
-			return found, false, l.e.linked.damage(&p)
+			return found, false, l.e.linked.corruptionError(&p)
 		}
 		if found, ok, err = s.inEntry(l, &p.entry); ok || err != nil {
 			break
@@ -77,14 +78,14 @@ func (s *timeSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool,
 	return found, ok, err
 }
 
-// largestInLinked is largestIn for a linked file. It goes backwards, because timestamps mostly rise.
+// largestInLinked is largestIn for a linked file. It searches backwards, because timestamps usually increase.
 func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
 	if e.base >= s.from && e.last < s.end && e.length == l.e.linked.file(e.file).length {
 		return e.maxTime, nil
 	}
 	best := int64(-1)
-	pieces, err := l.e.linked.pieces(e.file)
-	for _, p := range slices.Backward(overlapping(pieces, s.from, min(e.last, s.end-1))) {
+	chunks, err := l.e.linked.chunks(e.file)
+	for _, p := range slices.Backward(overlapping(chunks, s.from, min(e.last, s.end-1))) {
 		if !p.within(e) || p.maxTime <= best || p.corruption != corruptionNone {
 			continue
 		}
@@ -97,14 +98,14 @@ func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
 	return best, err
 }
 
-// shortenLinked is Engine.shorten for a linked file. maxTime stays that of the whole file, which would have to be read to lower it. It
-// reads no batch from to on, because a log is truncated where damage begins.
-func (e *Engine) shortenLinked(of *entry, to offset) (kept, error) {
-	k := kept{entry: *of}
-	k.length, k.last = 0, of.base-1
-	pieces, err := e.linked.pieces(of.file)
-	for _, p := range slices.Backward(overlapping(pieces, of.base, min(of.last, to-1))) {
-		if !p.within(of) {
+// shortenLinked is Engine.shorten for a linked file. It keeps the maxTime of the whole file, which it would have to
+// read to lower it. It reads no batch at or above to, because a repair truncates a log exactly where corruption starts.
+func (e *Engine) shortenLinked(ent *entry, to offset) (shortenedEntry, error) {
+	k := shortenedEntry{entry: *ent}
+	k.length, k.last = 0, ent.base-1
+	chunks, err := e.linked.chunks(ent.file)
+	for _, p := range slices.Backward(overlapping(chunks, ent.base, min(ent.last, to-1))) {
+		if !p.within(ent) {
 			continue
 		}
 		if p.corruption != corruptionNone {
@@ -124,7 +125,8 @@ func (e *Engine) shortenLinked(of *entry, to offset) (kept, error) {
 	return k, err
 }
 
-// addLinked adds a linked file as the segment that it was in Kafka, without reading it. What follows begins another one.
+// addLinked adds a linked file as the segment that it was in Kafka, without reading it. The next batch starts a new
+// segment.
 func (w *segmentWalk) addLinked(e *entry) error {
 	w.closed = true
 	err := w.addBatch(max(e.base, w.next), e.last, int64(e.length), e.maxTime)
@@ -132,36 +134,37 @@ func (w *segmentWalk) addLinked(e *entry) error {
 	return err
 }
 
-// linkedEntry reads the batches of a move from a linked file. It does the file's first check, unless that is done.
-func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
+// linkedEntry reads the batches of a task from a linked file. It performs the file's first check if necessary.
+func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
 	check := linkCheck{j.e, j.pace}
-	pieces, err := check.checkedPieces(of.file)
+	chunks, err := check.checkedChunks(ent.file)
 	if err == nil {
-		err = j.e.linked.readPieces(overlapping(pieces, m.first, min(of.last, m.last)), func(p *linkPiece, batches []byte) error {
+		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.last, m.last)), func(p *linkedChunk, batches []byte) error {
 			if p.corruption == corruptionNone {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err
 				}
-				return m.eachBatch(of, batches, &frameHeader{maxTime: of.maxTime}, each)
+				return m.eachBatch(ent, batches, &frameHeader{maxTime: ent.maxTime}, each)
 			}
-			// By the index, not by the log: a crash may take back a start that is not sealed.
+			// The start offset comes from the index instead of the log, because a crash may undo one that is not
+			// sealed.
 			start, err := j.e.index.logStart(m.log)
 			if err != nil {
 				return err
 			}
 			if p.last < max(start, p.base) {
-				m.sourceOf(of).handled += int64(p.length) // it has no offsets that are still part of the log
+				m.sourceOf(ent).handled += int64(p.length) // it has no offsets that are still part of the log
 				return nil
 			}
-			return j.e.compact.faults.noteCorrupt(m.log, j.e.linked.damage(p))
+			return j.e.compact.faults.noteCorrupt(m.log, j.e.linked.corruptionError(p))
 		})
 	}
 	if errors.Is(err, errUnlinked) {
 		return nil // its records are dead
 	}
 	if isIO(err) {
-		j.e.files.reportLoss(of.file, 0, int64(of.length), err)
-		return j.e.compact.faults.noteUnreadable(m.log, of.file, err)
+		j.e.files.reportLoss(ent.file, 0, int64(ent.length), err)
+		return j.e.compact.faults.noteUnreadable(m.log, ent.file, err)
 	}
 	return err
 }

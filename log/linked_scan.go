@@ -8,11 +8,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// corruption is what is wrong with a piece of a linked file. The numbers are stored.
-type corruption byte
+// corruptionKind is the reason why a chunk of a linked file is corrupt. The values are stored on disk.
+type corruptionKind byte
 
 const (
-	corruptionNone corruption = iota
+	corruptionNone corruptionKind = iota
 	corruptionShape
 	corruptionCRC
 	corruptionOffset
@@ -21,7 +21,7 @@ const (
 	corruptionChanged
 )
 
-func (f corruption) String() string {
+func (f corruptionKind) String() string {
 	switch f {
 	case corruptionShape:
 		return "no record batch begins here, or one in the format from before Kafka 0.11"
@@ -39,18 +39,19 @@ func (f corruption) String() string {
 
 func unpaced(int64) error { return nil }
 
-// linkScan reads a whole linked file from the disk and makes checked pieces of it. Damaged batches get pieces of their own.
+// linkScan reads a whole linked file from the disk and divides it into checked chunks. Corrupt batches get chunks of
+// their own.
 //
-// No checksum covers a batch's base offset and leader epoch, so they are held against those of its neighbours. One that is too high shows
-// only in the next batch. So each batch is held back until the next one was read.
+// No checksum covers a batch's base offset and leader epoch, so they are compared with those of its neighbours. A value
+// that is too high shows only in the next batch, so each batch is held back until the next one has been read.
 type linkScan struct {
 	f      *linkedFile
 	in     scanner
 	epochs epochTable // of the log
 
-	pieces   []linkPiece
-	next     offset // behind the last intact batch in pieces
-	oddEpoch bool   // that batch has not the epoch that the log has there
+	chunks   []linkedChunk
+	next     offset // the offset after the last intact batch in chunks
+	oddEpoch bool   // that batch has an unexpected leader epoch
 	held     scannedBatch
 }
 
@@ -62,8 +63,8 @@ type scannedBatch struct {
 
 func (b *scannedBatch) header() kafkaproto.Batch { return b.raw[:] }
 
-// scan returns the checked pieces of a file. pace is called with the bytes that were read, and its error ends the scan.
-func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkPiece, err error) {
+// scan returns the checked chunks of a file. pace is called with the bytes that were read, and its error ends the scan.
+func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkedChunk, err error) {
 	s := &linkScan{f: f, epochs: k.origins[f.log].epochs, next: f.base}
 	h, err := k.fs.OpenDisk(k.path(f.file))
 	switch {
@@ -93,37 +94,38 @@ func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkPiece
 	if s.in.size < int64(f.length) {
 		s.addCorruption(s.in.size, corruptionMissing)
 	}
-	return f.complete(s.pieces), nil
+	return f.complete(s.chunks), nil
 }
 
-// step takes the batch at pos, and returns where the next one begins.
+// step processes the batch at pos, and returns the position of the next one.
 func (s *linkScan) step(pos int64) (int64, error) {
-	b, corruption, err := s.read(pos)
+	b, kind, err := s.read(pos)
 	if err != nil {
 		return 0, err
 	}
-	if corruption == corruptionNone {
+	if kind == corruptionNone {
 		s.follow(&b)
 		return b.end, nil
 	}
 	s.acceptHeld()
-	s.addCorruption(pos, corruption)
-	// The batch's length is tried first: a search may find a batch that is the value of a record.
-	if corruption != corruptionShape {
+	s.addCorruption(pos, kind)
+	// The batch's length is tried first, because a byte-wise search may find a batch inside a record's value.
+	if kind != corruptionShape {
 		if _, following, err := s.read(b.end); err != nil || following != corruptionShape || b.end == s.in.size {
 			return b.end, err
 		}
 	}
 	for pos++; pos < s.in.size; pos++ {
-		if _, corruption, err := s.read(pos); err != nil || corruption == corruptionNone {
+		if _, kind, err := s.read(pos); err != nil || kind == corruptionNone {
 			return pos, err
 		}
 	}
 	return pos, nil
 }
 
-// read checks the batch at pos by itself. It reads in small parts, because a damaged length may be as large as the file.
-func (s *linkScan) read(pos int64) (b scannedBatch, _ corruption, _ error) {
+// read checks the batch at pos in isolation. It reads in small parts, because a corrupt length may be as large as the
+// file.
+func (s *linkScan) read(pos int64) (b scannedBatch, _ corruptionKind, _ error) {
 	if pos+kafkaproto.BatchHeaderLen > s.in.size {
 		return b, corruptionShape, nil
 	}
@@ -136,25 +138,25 @@ func (s *linkScan) read(pos int64) (b scannedBatch, _ corruption, _ error) {
 	if b.pos, b.end = pos, pos+batchSize(h); h.Magic() != 2 || b.end < pos+kafkaproto.BatchHeaderLen || b.end > s.in.size {
 		return b, corruptionShape, nil
 	}
-	if !s.f.mayHave(h) || h.BaseOffset() < s.next {
+	if !s.f.containsOffsets(h) || h.BaseOffset() < s.next {
 		return b, corruptionOffset, nil
 	}
-	sum := uint32(0)
+	crc := uint32(0)
 	for pos += kafkaproto.PrefixLen; pos < b.end; pos += int64(len(raw)) {
 		if raw, err = s.in.bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
 			return b, corruptionNone, err
 		}
-		sum = crc32.Update(sum, crcTable, raw)
+		crc = crc32.Update(crc, crcTable, raw)
 	}
-	if sum != h.CRC() {
+	if crc != h.CRC() {
 		return b, corruptionCRC, nil
 	}
 	return b, corruptionNone, nil
 }
 
-// follow decides about the batch that is held back, and holds back the next one.
+// follow accepts or rejects the batch that is held back, and holds back b instead.
 func (s *linkScan) follow(b *scannedBatch) {
-	var ofHeld, ofNext corruption
+	var ofHeld, ofNext corruptionKind
 	if s.held.end > 0 {
 		ofHeld, ofNext = s.blame(s.held.header(), b.header())
 	}
@@ -170,8 +172,8 @@ func (s *linkScan) follow(b *scannedBatch) {
 	s.held = *b
 }
 
-// blame says which of two neighbours is damaged, if they are out of order.
-func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruption) {
+// blame determines which of two adjacent batches is corrupt, if they are out of order.
+func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruptionKind) {
 	if b.BaseOffset() <= a.LastOffset() {
 		switch {
 		case a.BaseOffset() == s.next:
@@ -181,9 +183,10 @@ func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruption) {
 		}
 		return corruptionOffset, corruptionOffset
 	}
-	// Old logs have epochs that fall, or that Kafka's list lacks. Only a batch of which both is true, and not of its neighbours, is damaged.
+	// Old logs can have epochs that decrease, or that are missing from Kafka's epoch list. A batch counts as corrupt
+	// only if both apply to it, and its neighbours match the list.
 	if b.PartitionLeaderEpoch() < a.PartitionLeaderEpoch() {
-		switch oddA, oddB := s.odd(a), s.odd(b); {
+		switch oddA, oddB := s.hasUnexpectedEpoch(a), s.hasUnexpectedEpoch(b); {
 		case oddA && !oddB && !s.oddEpoch:
 			return corruptionEpoch, corruptionNone
 		case oddB && !oddA:
@@ -193,8 +196,8 @@ func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruption) {
 	return corruptionNone, corruptionNone
 }
 
-// odd tells whether a batch has another leader epoch than the log has at its offset.
-func (s *linkScan) odd(b kafkaproto.Batch) bool {
+// hasUnexpectedEpoch reports whether a batch's leader epoch differs from the log's epoch at its offset.
+func (s *linkScan) hasUnexpectedEpoch(b kafkaproto.Batch) bool {
 	want, got := s.epochs.at(b.BaseOffset()), b.PartitionLeaderEpoch()
 	return want != got && want != kafkaproto.NoLeaderEpoch && got != kafkaproto.NoLeaderEpoch
 }
@@ -204,27 +207,27 @@ func (s *linkScan) acceptHeld() {
 	if s.held.end == 0 {
 		return
 	}
-	b, pos, n := s.held.header(), uint32(s.held.pos), len(s.pieces)
+	b, pos, n := s.held.header(), uint32(s.held.pos), len(s.chunks)
 	switch {
 	case n == 0:
 		s.begin(s.f.base, pos, corruptionNone)
-	case s.pieces[n-1].corruption != corruptionNone || pos-s.pieces[n-1].pos >= s.f.pieceBytes():
+	case s.chunks[n-1].corruption != corruptionNone || pos-s.chunks[n-1].pos >= s.f.chunkBytes():
 		s.begin(b.BaseOffset(), pos, corruptionNone)
 	}
-	p := &s.pieces[len(s.pieces)-1]
-	p.maxTime, p.sum = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.sum, crcTable, b[:kafkaproto.PrefixLen])
-	s.next, s.oddEpoch = b.NextOffset(), s.odd(b)
+	p := &s.chunks[len(s.chunks)-1]
+	p.maxTime, p.crc = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.crc, crcTable, b[:kafkaproto.PrefixLen])
+	s.next, s.oddEpoch = b.NextOffset(), s.hasUnexpectedEpoch(b)
 	s.held = scannedBatch{}
 }
 
-// addCorruption notes damage from pos on, up to the next intact batch.
-func (s *linkScan) addCorruption(pos int64, f corruption) {
-	if n := len(s.pieces); n == 0 || s.pieces[n-1].corruption == corruptionNone {
+// addCorruption records corruption from pos up to the next intact batch.
+func (s *linkScan) addCorruption(pos int64, f corruptionKind) {
+	if n := len(s.chunks); n == 0 || s.chunks[n-1].corruption == corruptionNone {
 		s.begin(s.next, uint32(pos), f)
-		s.pieces[n].maxTime = s.f.maxTime
+		s.chunks[n].maxTime = s.f.maxTime
 	}
 }
 
-func (s *linkScan) begin(base offset, pos uint32, f corruption) {
-	s.pieces = append(s.pieces, linkPiece{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, corruption: f})
+func (s *linkScan) begin(base offset, pos uint32, f corruptionKind) {
+	s.chunks = append(s.chunks, linkedChunk{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, corruption: f})
 }

@@ -15,7 +15,7 @@ import (
 
 const tableMagic = "SBUSLNK1"
 
-// linkTable says what an import has brought. It never changes. docs/format/linked.md shows the bytes.
+// linkTable lists the logs and files of an import. It is immutable. See docs/format/linked.md.
 type linkTable struct {
 	logs  []tableLog
 	files []linkedFile // in the order of the logs and their offsets, with the numbers from 1 on
@@ -28,13 +28,14 @@ type tableLog struct {
 	files int
 }
 
-// linkedFile is a segment of Kafka. Its entry has all offsets up to the next segment, also those of no record.
+// linkedFile is an imported Kafka segment. Its entry covers all offsets up to the next segment, including those without
+// a record.
 type linkedFile struct {
 	entry
 	log     tp
 	cleaned bool   // see runOrigin
 	index   string // ImportedSegment.Index
-	slot    int64  // where the file of checks has its pieces
+	slot    int64  // position of its chunks in the checks file
 }
 
 func appendSized(dst, b []byte) []byte {
@@ -108,7 +109,7 @@ func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 	return t, nil
 }
 
-// readLinkTable reads the table in the directory of linked files, or its copy if it is damaged.
+// readLinkTable reads the table in the directory of linked files, or its copy if the table is corrupt.
 func readLinkTable(f env.FS, dir string, directory [16]byte) (*linkTable, error) {
 	failure := fmt.Errorf("%w: %s is missing: remove %s and import again, which deletes any records written since the import", ErrImportUnfinished, filepath.Join(dir, tableFile), filepath.Dir(dir))
 	for _, name := range []string{tableFile, tableCopy} {

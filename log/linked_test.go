@@ -88,7 +88,7 @@ func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
 	})
 }
 
-func TestImportedProducersAndTransactionsGoOn(t *testing.T) {
+func TestImportKeepsProducersAndTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 1, 10, 10)
@@ -125,7 +125,7 @@ func TestImportedProducersAndTransactionsGoOn(t *testing.T) {
 	})
 }
 
-func TestImportRefusesWhatNoLogCanBe(t *testing.T) {
+func TestImportRejectsInvalidLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, spoil := range map[string]func(*kafkaLog){
 			"start behind end":   func(k *kafkaLog) { k.Start = k.End + 1 },
@@ -241,7 +241,7 @@ func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
 	})
 }
 
-func TestWhatKafkaWouldNotCompactStays(t *testing.T) {
+func TestImportedActiveSegmentIsNotCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
 		k.Cleaned = k.Segments[3].Base
@@ -253,7 +253,7 @@ func TestWhatKafkaWouldNotCompactStays(t *testing.T) {
 }
 
 // A reader's cursor has an entry that may be replaced by entries with other bounds.
-func TestReaderRepeatsNothingWhenAFileIsDividedAnew(t *testing.T) {
+func TestReaderRepeatsNothingAfterChunksChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 1, 42, 10)
 		e, l := k.open()
@@ -282,9 +282,9 @@ func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
 					continue // an epoch needs both neighbours
 				}
 				k.flip(i, bit)
-				pieces, err := e.linked.scan(e.linked.file(1), unpaced)
+				chunks, err := e.linked.scan(e.linked.file(1), unpaced)
 				must(t, err)
-				bad := slices.DeleteFunc(pieces, func(p linkPiece) bool { return p.corruption == corruptionNone })
+				bad := slices.DeleteFunc(chunks, func(p linkedChunk) bool { return p.corruption == corruptionNone })
 				if len(bad) != 1 || bad[0].base != b.BaseOffset() || bad[0].last != b.LastOffset() {
 					t.Errorf("batch %d, bit %d: %+v", i, bit, bad)
 				}
@@ -313,7 +313,7 @@ func wantUnchecked(w *world, want int) {
 	}
 }
 
-// wantHole reads up to a hole, and at it.
+// wantHole checks that reads succeed up to a hole, and fail at it.
 func wantHole(t *testing.T, l *Log, before []kafkaproto.Batch) {
 	t.Helper()
 	r, err := l.Read(ReadRequest{UpTo: 1 << 60, MaxBytes: 1 << 20})
@@ -325,7 +325,7 @@ func wantHole(t *testing.T, l *Log, before []kafkaproto.Batch) {
 	}
 }
 
-func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
+func TestCorruptLinkedFileIsNotServedAndCanBeRepaired(t *testing.T) {
 	for name, bit := range map[string]int{"record": 70 * 8, "base offset": 61, "length": 8*8 + 3} {
 		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
@@ -333,8 +333,8 @@ func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 			k.flip(27, bit)
 			e, _ := k.open()
 			wantUnchecked(w, 3)
-			if damage, _ := scrubbed(t, w, e); !slices.Equal(slices.Compact(damage), []found{{k.ID, 81}}) {
-				t.Fatalf("the scrubber found %v", damage)
+			if corrupt, _ := scrubbed(t, w, e); !slices.Equal(slices.Compact(corrupt), []found{{k.ID, 81}}) {
+				t.Fatalf("the scrubber found %v", corrupt)
 			}
 			wantUnchecked(w, 1)
 			closeEngine(t, e)
@@ -351,7 +351,7 @@ func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 			must(t, l.Truncate(hole))
 			_, err := l.Append(Append{Data: slices.Concat(k.batches[27:]...), Follower: true, Origin: OriginReplication})
 			must(t, errors.Join(err, e.sealActive()))
-			_, err = linkCheck{e, unpaced}.passIfHealed(2)
+			_, err = linkCheck{e, unpaced}.passIfRepaired(2)
 			must(t, err)
 			wantUnchecked(w, 0)
 			closeEngine(t, e)
@@ -374,14 +374,14 @@ func TestAfterItsFirstCheckEachByteOfALinkedFileHasAChecksum(t *testing.T) {
 		closeEngine(t, e)
 		k.flip(19, 15*8) // a higher epoch at the end, which breaks no order
 		e, l := k.openOn(w)
-		if damage, _ := scrubbed(t, w, e); !slices.Equal(damage, []found{{k.ID, 54}}) {
-			t.Fatalf("the scrubber found %v", damage)
+		if corrupt, _ := scrubbed(t, w, e); !slices.Equal(corrupt, []found{{k.ID, 54}}) {
+			t.Fatalf("the scrubber found %v", corrupt)
 		}
 		wantHole(t, l, k.batches[:18])
 	})
 }
 
-func TestCompactionDoesNotCopyDamageFromALinkedFile(t *testing.T) {
+func TestCompactionDoesNotCopyCorruptLinkedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
 		k.flip(7, 62)
@@ -392,7 +392,7 @@ func TestCompactionDoesNotCopyDamageFromALinkedFile(t *testing.T) {
 	})
 }
 
-func TestMissingLinkedFileIsDamage(t *testing.T) {
+func TestMissingLinkedFileIsCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, lost := range []bool{false, true} {
 			k := plainKafkaLog(newWorld(t), 3, 5, 10)
@@ -413,7 +413,7 @@ func TestMissingLinkedFileIsDamage(t *testing.T) {
 	})
 }
 
-func TestLinkedFileThatWasCutIsServedUpToThere(t *testing.T) {
+func TestTruncatedLinkedFileIsServedUpToItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 1, 9, 10)
 		_, l := k.open()
@@ -422,7 +422,7 @@ func TestLinkedFileThatWasCutIsServedUpToThere(t *testing.T) {
 	})
 }
 
-func TestDamageToTableOrChecksLosesNothing(t *testing.T) {
+func TestCorruptTableOrChecksFileLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, rng := plainKafkaLog(newWorld(t), 2, 9, 10), rand.New(rand.NewPCG(1, 2))
 		e, _ := k.open()
@@ -489,8 +489,8 @@ func TestLinkedFilesAreReadWhileTheyAreCheckedAndUnlinked(t *testing.T) {
 	}
 }
 
-// Whatever a segment and its index have, its pieces cover it in order.
-func FuzzPiecesOfALinkedFile(f *testing.F) {
+// The chunks of a segment cover it in order, whatever it and its index contain.
+func FuzzLinkedFileChunks(f *testing.F) {
 	k := plainKafkaLog(newWorld(f), 1, 9, 1)
 	f.Add([]byte(slices.Concat(k.batches...)), mustRead(k.w, k.Segments[0].Index))
 	f.Fuzz(func(t *testing.T, data, index []byte) {
@@ -500,16 +500,16 @@ func FuzzPiecesOfALinkedFile(f *testing.F) {
 		divided, err := k.divide(&file)
 		checked, err2 := k.scan(&file, unpaced)
 		must(t, errors.Join(err, err2))
-		for _, pieces := range [][]linkPiece{divided, checked} {
+		for _, chunks := range [][]linkedChunk{divided, checked} {
 			next, pos := offset(0), int64(0)
-			for _, p := range pieces {
+			for _, p := range chunks {
 				if p.base != next || int64(p.pos) != pos || p.length == 0 || p.last < p.base-1 {
-					t.Fatalf("%+v", pieces)
+					t.Fatalf("%+v", chunks)
 				}
 				next, pos = p.last+1, pos+int64(p.length)
 			}
 			if next != 41 || pos != int64(file.length) {
-				t.Fatalf("%+v", pieces)
+				t.Fatalf("%+v", chunks)
 			}
 		}
 	})

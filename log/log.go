@@ -8,67 +8,70 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Log is the log of one partition. It has no goroutine and no file descriptor of its own. So an idle log costs only the memory of its struct and
-// its state, which TestAnIdleLogCostsLittle limits.
+// Log is the log of one partition, comparable to Kafka's UnifiedLog. It has no goroutine and no file descriptor of its
+// own, so an idle log costs only the memory of its struct and its state, which TestIdleLogMemory limits.
 type Log struct {
 	e  *Engine
 	id tp
 
-	mu         sync.Mutex
-	policy     FlushPolicy // of cfg, or of the engine
-	highNoted  bool        // the log is in Engine.high
-	created    bool        // the record of its creation is written
-	deleting   bool        // the record of its deletion is queued
-	checkpoint uint32      // file with the last checkpoint; without one, with the record of the creation
-	since      sinceCheckpoint
-	cutIn      uint32     // file with the last truncation; until it is sealed, the index is wrong above Log.sealed
-	cfg        *LogConfig // shared by logs with equal ones, so it never changes
-	listener   func()     // see SetListener
+	mu          sync.Mutex
+	policy      FlushPolicy // of cfg, or of the engine
+	highQueued  bool        // the log is in Engine.highWatermarks
+	created     bool        // its creation record is written
+	deleting    bool        // its deletion record is queued
+	checkpoint  uint32      // WAL file with the last checkpoint, or else with the creation record
+	since       sinceCheckpoint
+	truncatedIn uint32     // WAL file with the last truncation; until it is sealed, the index is stale from Log.sealed on
+	cfg         *LogConfig // immutable, because logs with equal configurations share it
+	listener    func()     // see SetListener
 
 	offsets
 
 	incarnation uint64
-	quarantined int64 // since when, in ms since 1970; 0: it is not
-	dead        error // why the log can't be used any more: it is deleted or closed
+	quarantined int64 // since when, in ms since 1970; 0 if not quarantined
+	dead        error // set once the log is deleted or closed
 
-	// unsealed has the entries of files that are not sealed, and the index those below sealed. The first entry of unsealed does not tell where
-	// the index ends: after a truncation and an offset gap it is higher, and the index still has the truncated entry.
+	// Offsets below sealed are looked up in the index, and the others in unsealed. The first entry of unsealed cannot
+	// replace sealed as that boundary: after a truncation and an offset gap it is higher, and the index still has the
+	// truncated entry.
 	unsealed      unsealed
 	sealed        offset
 	state         *logState
-	pending       epochEntry // epoch that was assigned, and whose record is not written yet; epoch -1: none
-	truncations   uint32     // how many there were
-	touched       uint32     // file with changes of this log that are in no capture yet; 0: none
+	pending       epochEntry // assigned, but its record is not written yet; epoch -1 if there is none
+	truncations   uint32     // incremented by each truncation, so that code without the lock can detect one
+	touched       uint32     // WAL file whose changes to this log are not captured yet; 0 if there is none
 	changes       changes
 	retentionSkip retentionSkip
 	expiry        expiryState
-	rareState     *rareState // nil: none of it, as nearly always
+	rareState     *rareState // nil for nearly all logs
 
-	// Used by the syncer, guarded by its lock.
-	dirtyRound uint64
-	dirtyIndex int32
-	// Used by the goroutine that writes.
+	// If dirtyListID equals syncer.dirtyListID, the log is at dirtyIndex in syncer.logs. The syncer's lock guards both.
+	dirtyListID uint64
+	dirtyIndex  int32
+	// If planID equals writer.planID, the log's last frame is at planIndex in writer.plans. notifiedPlanID avoids
+	// calling the listener for each frame. Only the goroutine that is writing uses these fields.
 	planIndex              int32
-	planRound, notifyRound uint64
+	planID, notifiedPlanID uint64
 }
 
-// offsets are the ends of what is on this disk. start <= flushed <= written <= next, except right after start was moved beyond the others.
+// offsets holds the boundaries of the local log; see Ends. start <= flushed <= written <= next, except right after
+// start was advanced beyond the others.
 type offsets struct {
 	start, next, written, flushed offset
-	ringStart                     offset // records from here on may be only in the ring, unless they are flushed; see positions.go
+	ringStart                     offset // unflushed records from this offset on may be only in the ring; see positions.go
 	high                          offset // high watermark, see NoteHighWatermark
 	highLogged                    offset // high watermark in the WAL
 }
 
-// rareState is state that only few logs have. The others need no memory for it.
+// rareState is state that few logs have. It is allocated on demand, so that the others need no memory for it.
 type rareState struct {
-	holes       []hole                              // offsets that were lost to damage. The slice is replaced, never changed, so readers may keep it
-	refused     map[kafkaproto.ProducerID]batchInfo // the first refused batches of unknown producers, see Refused
-	drained     chan struct{}                       // closed when written has reached next
-	cutSegment  *segment                            // the part below the start of the segment that the log starts in; see segments.go
-	cleanable   cleanable                           // see clean_segments.go
-	cleanPauses int                                 // see PauseCompaction
-	tiered      *Tiered                             // nil: no object store has anything of the log. It is replaced, never changed
+	holes         []hole                              // replaced, never modified, so readers may keep the slice
+	firstRejected map[kafkaproto.ProducerID]batchInfo // the first rejected batch of each unknown producer; see Log.Refused
+	drained       chan struct{}                       // closed when written has reached next
+	deletedPrefix *segment                            // the part of the first segment that is below the log start offset; see segments.go
+	cleanable     cleanable                           // see clean_segments.go
+	cleanPauses   int                                 // see PauseCompaction
+	tiered        *Tiered                             // nil unless an object store has part of the log; replaced, never modified
 }
 
 var noRareState rareState
@@ -81,8 +84,8 @@ func (l *Log) rare() *rareState {
 	return l.rareState
 }
 
-// ownRare returns the log's rare state for changing. The lock is held.
-func (l *Log) ownRare() *rareState {
+// mutableRare returns the log's rare state for modification. The lock is held.
+func (l *Log) mutableRare() *rareState {
 	if l.rareState == nil {
 		l.rareState = &rareState{}
 	}
@@ -113,13 +116,14 @@ func (l *Log) SetConfig(c LogConfig) {
 	if planted.Is(planted.LeaderCountsQueued) {
 		_ = l.e.waitWritten(item{})
 	}
-	l.RequestSync() // records that are published from now on get the sync of the new policy
+	l.RequestSync() // the new policy's syncs cover only records that are published from now on
 }
 
 // noConfig is the configuration of a log until it is opened.
 var noConfig LogConfig
 
-// config returns a configuration for logs to share. Often many logs are given equal ones, one after the other.
+// config returns a configuration that logs can share. It caches the last one, because many logs are usually given the
+// same configuration in succession.
 func (e *Engine) config(c LogConfig) *LogConfig {
 	if last := e.tuned.lastConfig.Load(); last != nil && *last == c {
 		return last
@@ -136,9 +140,9 @@ func (l *Log) setConfig(c *LogConfig) {
 	}
 }
 
-// SetListener sets a function that is called after a position or the start of the log has moved, and when the engine has
-// failed. It is called without locks, by the engine's goroutines or by a goroutine that calls the log. It must not block. Several calls may run
-// at the same time, and there may be calls though nothing has moved.
+// SetListener sets a function that is called after a position or the log start offset has changed, and when the engine
+// has failed. It is called without locks, on a goroutine of the engine or of one of the log's callers, and must not
+// block. Calls may be concurrent or spurious.
 func (l *Log) SetListener(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,36 +158,38 @@ func (l *Log) notify() {
 	}
 }
 
-// Ends returns the log's ends.
+// Ends returns the log's start and end offsets.
 func (l *Log) Ends() Ends {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return Ends{Start: l.rare().logStart(l.start), Local: l.start, Next: l.next, Written: l.written, Flushed: l.flushed}
 }
 
-// HighWatermark returns the value of the last NoteHighWatermark. After a start it is the last one in the WAL.
+// HighWatermark returns the value of the last NoteHighWatermark or, after a restart, the last one in the WAL.
 func (l *Log) HighWatermark() kafkaproto.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.high
 }
 
-// NoteHighWatermark remembers a high watermark. It is written to the WAL every few seconds, when the next file begins, and at a clean stop.
+// NoteHighWatermark records the high watermark. It is written to the WAL every few seconds, at each file rotation, and
+// at a clean shutdown.
 func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	l.mu.Lock()
 	l.high = hw
 	if l.state != nil {
-		l.state.table.forgetClosed(hw)
+		l.state.table.dropReplicated(hw)
 	}
-	note := !l.highNoted && l.dead == nil
-	l.highNoted = true
+	note := !l.highQueued && l.dead == nil
+	l.highQueued = true
 	l.mu.Unlock()
 	if note {
-		l.e.high.add(l)
+		l.e.highWatermarks.add(l)
 	}
 }
 
-// Size returns how many bytes of batches the log has. If the log start lies inside a run of the index, the whole run counts.
+// Size returns the total size of the log's local batches. If the log start offset is inside a run of the index, the
+// whole run counts.
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	start, bound, entries := l.start, l.sealed, l.unsealed.entries
@@ -195,16 +201,16 @@ func (l *Log) Size() int64 {
 	return sealed + payloadBytes(entries[search(entries, start):])
 }
 
-// usable returns why the log can't be used, or nil. The lock is held.
+// usable returns an error if the log is closed or deleted, or if the engine has failed. The lock is held.
 func (l *Log) usable() error {
 	if err := l.e.Failed(); err != nil {
 		return err
 	}
 	if l.dead != nil {
-		return storage(fmt.Errorf("log %s: %w", l.id, l.dead))
+		return asStorageError(fmt.Errorf("log %s: %w", l.id, l.dead))
 	}
 	if l.deleting {
-		return storage(fmt.Errorf("log %s: %w: it is being deleted", l.id, ErrClosed))
+		return asStorageError(fmt.Errorf("log %s: %w: it is being deleted", l.id, ErrClosed))
 	}
 	return nil
 }
@@ -216,29 +222,29 @@ func (l *Log) load() error {
 	}
 	s, err := l.e.index.state(l.id)
 	if err != nil {
-		// Many callers have no error result. Their answer "no epoch" or "no producer" would be taken for the truth: a follower would
-		// skip its divergence check, for example.
-		l.e.fail(l.e.indexDamage(fmt.Errorf("state of log %s: %w", l.id, err)))
+		// The engine must fail, because many callers return no error. Their result "no epoch" or "no producer" would be
+		// believed: a follower would skip its divergence check, for example.
+		l.e.fail(l.e.handleIndexError(fmt.Errorf("state of log %s: %w", l.id, err)))
 		return l.e.Failed()
 	}
 	l.state = s
 	return nil
 }
 
-// highNotes lists the logs whose high watermark has moved since it was last written to the WAL.
-type highNotes struct {
+// highWatermarkQueue lists the logs whose high watermark has changed since it was last written to the WAL.
+type highWatermarkQueue struct {
 	mu   sync.Mutex
 	logs []*Log
 }
 
-func (h *highNotes) add(l *Log) {
+func (h *highWatermarkQueue) add(l *Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.logs = append(h.logs, l)
 }
 
 // take empties the list, and appends a control record for each log to dst.
-func (h *highNotes) take(dst []byte) []byte {
+func (h *highWatermarkQueue) take(dst []byte) []byte {
 	h.mu.Lock()
 	logs := h.logs
 	h.logs = nil
@@ -246,7 +252,7 @@ func (h *highNotes) take(dst []byte) []byte {
 	for _, l := range logs {
 		l.mu.Lock()
 		hw, known := l.high, l.dead == nil && !l.deleting && l.created
-		l.highNoted = false
+		l.highQueued = false
 		l.mu.Unlock()
 		if known {
 			dst = appendControlInt(dst, ctlHigh, l.id, int64(hw))
@@ -257,7 +263,7 @@ func (h *highNotes) take(dst []byte) []byte {
 
 // pushHighWatermarks queues the high watermarks that have moved.
 func (e *Engine) pushHighWatermarks() {
-	if b := e.high.take(nil); len(b) > 0 {
-		_ = e.queue.push(item{data: b, lazy: true})
+	if b := e.highWatermarks.take(nil); len(b) > 0 {
+		_ = e.queue.push(item{data: b, noSync: true})
 	}
 }

@@ -106,7 +106,7 @@ func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
 	})
 }
 
-func TestLeaderEpochsAnswerWhereEachEnded(t *testing.T) {
+func TestEndOfEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -117,11 +117,11 @@ func TestLeaderEpochsAnswerWhereEachEnded(t *testing.T) {
 		check := func(l *Log) {
 			t.Helper()
 			for _, c := range []struct {
-				ask, epoch kafkaproto.LeaderEpoch
-				end        offset
+				requested, epoch kafkaproto.LeaderEpoch
+				end              offset
 			}{{0, 0, 0}, {1, 1, 3}, {3, 1, 3}, {4, 4, 5}, {5, 4, 5}, {6, 6, 5}, {7, -1, -1}} {
-				if epoch, end := l.EndOfEpoch(c.ask); epoch != c.epoch || end != c.end {
-					t.Errorf("end of %d: %d at %d, want %d at %d", c.ask, epoch, end, c.epoch, c.end)
+				if epoch, end := l.EndOfEpoch(c.requested); epoch != c.epoch || end != c.end {
+					t.Errorf("end of %d: %d at %d, want %d at %d", c.requested, epoch, end, c.epoch, c.end)
 				}
 			}
 		}
@@ -132,7 +132,7 @@ func TestLeaderEpochsAnswerWhereEachEnded(t *testing.T) {
 	})
 }
 
-func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
+func TestRetentionByTimeFreesDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 4 << 10 })
@@ -162,7 +162,7 @@ func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
 	})
 }
 
-func TestTheHighWatermarkOfAQuietLogSurvivesACrash(t *testing.T) {
+func TestHighWatermarkOfIdleLogSurvivesCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -278,9 +278,9 @@ func TestADirectoryIsForOneNodeOneClusterAndOneProcess(t *testing.T) {
 	})
 }
 
-// The batch that began the transaction is not the producer's any more for duplicates (it was cut off with the rest), and yet
-// the transaction is open again, also when the state was written and read in between.
-func TestTransactionThatLostItsMarkerToACutIsOpenAfterARestart(t *testing.T) {
+// The batch that began the transaction is no longer retained for duplicate detection. The transaction must be reopened
+// all the same, even if the state is stored and reloaded in between.
+func TestTruncatedMarkerReopensTransactionAcrossRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -295,7 +295,7 @@ func TestTransactionThatLostItsMarkerToACutIsOpenAfterARestart(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		for seq := range int32(keptBatches) { // so that the batch at 0 is remembered for duplicates no more
+		for seq := range int32(retainedBatches) { // so that the batch at offset 0 is no longer retained
 			mustAppend(t, l, spec{n: 1, pid: 1, seq: 6 + seq})
 		}
 		if err := l.Truncate(7); err != nil {
@@ -313,8 +313,9 @@ func TestTransactionThatLostItsMarkerToACutIsOpenAfterARestart(t *testing.T) {
 	})
 }
 
-// What was sent behind a batch that a full disk refused has to wait for it, though the producer is new to the log.
-func TestNoBatchOvertakesARefusedFirstOne(t *testing.T) {
+// A batch that follows one that a full disk rejected must wait for its retry, even if the producer is unknown to the
+// log.
+func TestNoBatchOvertakesRejectedFirstBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)

@@ -2,25 +2,26 @@ package log
 
 import "sort"
 
-// unsealed holds the entries of a log that the index does not have yet, in the order of their offsets. Readers keep the slice and use
-// it without the lock, so its elements never change.
+// unsealed holds the entries of a log that are not in the index yet, in offset order. Readers keep the slice and use it
+// without the lock, so its elements never change.
 //
-// Log.sealed separates the two: below it the index is right, from it on unsealed is. The offset of the first entry here must not be
-// used for that. After a truncation and a gap in the offsets it is higher than Log.sealed, and the index still has the truncated
-// entries in between.
+// Log.sealed is the boundary: the index is valid below it, and unsealed from it on. The offset of the first entry must
+// not be used instead. After a truncation and an offset gap it is higher than Log.sealed, and the index still has the
+// truncated entries in between.
 //
-// The file numbers of the entries rise, so that sealing a file removes entries from the front. The exception is a shortened entry: if a
-// truncation ends inside an entry of the index, the part that stays is put here, as the first element. If the index was rebuilt, that
-// entry may be in a sorted file with a higher number than the WAL files of later entries.
+// The file numbers of the entries increase, so that sealing a file removes entries from the front. The exception is a
+// shortened entry: if a truncation ends inside an entry of the index, the remainder becomes the first element. If the
+// index was rebuilt, that entry may be in a sorted file with a higher number than the WAL files of later entries.
 type unsealed struct {
 	entries   []entry
 	shortened bool // the first entry is a shortened one from the index; it is removed when the file with the truncation is sealed
 }
 
-// add appends the entry of a frame that was written.
+// add appends the entry of a written frame.
 //
-// The partitions of a topic fill at the same rate. If all grew by the same steps, the writer would copy the entries of all of them in one
-// moment. So a step is from half the length to all of it, by the frame's position, which is as good as chance.
+// The partitions of a topic fill at the same rate. If all slices grew by the same steps, the writer would reallocate
+// all of them at the same moment. So the capacity grows by 50% to 100%, using the frame's position as a source of
+// randomness.
 func (u *unsealed) add(x entry) {
 	if n := len(u.entries); n == cap(u.entries) && n >= minLenForRandomGrowth {
 		u.entries = append(make([]entry, 0, n+n/2+int(x.pos/frameAlign)%(n/2)), u.entries...)
@@ -30,7 +31,8 @@ func (u *unsealed) add(x entry) {
 
 const minLenForRandomGrowth = 32
 
-// upTo returns the entries that the index has when a file is sealed: those of that file and of older ones, and the shortened one.
+// upTo returns the entries that are in the index once a file is sealed: those of that file and of older ones, and the
+// shortened one.
 func (u *unsealed) upTo(file uint32) []entry {
 	first := 0
 	if u.shortened {
@@ -41,7 +43,8 @@ func (u *unsealed) upTo(file uint32) []entry {
 	return u.entries[:n:n]
 }
 
-// indexedUpTo returns below which offset the index has the markers of aborted transactions. That includes those in a shortened entry.
+// indexedUpTo returns the offset below which aborted transactions are looked up in the index. That range includes a
+// shortened entry.
 func (u *unsealed) indexedUpTo(sealed offset) offset {
 	if u.shortened {
 		return max(sealed, u.entries[0].last+1)
@@ -49,10 +52,10 @@ func (u *unsealed) indexedUpTo(sealed offset) offset {
 	return sealed
 }
 
-// cut removes the entries with offsets at or above to. left is the part of the first of them that stays, nil if there is none. If left
-// begins below sealed, it comes from the index, and then it is the only entry. The result is appended to a slice without spare
-// capacity, so it does not overwrite entries that somebody may be reading.
-func (u *unsealed) cut(to offset, left *entry, sealed offset) {
+// truncate removes the entries that end at or above to. left is the remainder of the first of them, or nil if there is
+// none. If left starts below sealed, it comes from the index, and becomes the only entry. The slice's capacity is
+// clipped, so that later appends do not overwrite entries that readers may be using.
+func (u *unsealed) truncate(to offset, left *entry, sealed offset) {
 	n := search(u.entries, to)
 	u.entries = u.entries[:n:n]
 	if left != nil {

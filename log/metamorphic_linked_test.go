@@ -41,8 +41,8 @@ func (l *modelLog) segmentLast(n int) offset {
 	return l.batches[n-1].last
 }
 
-// cutLinks ends the imported segments with the log's last batch, after a truncation.
-func (l *modelLog) cutLinks() {
+// truncateLinks ends the imported segments at the log's last batch, after a truncation.
+func (l *modelLog) truncateLinks() {
 	last := offset(-1)
 	if n := len(l.batches); n > 0 {
 		last = l.batches[n-1].last
@@ -115,7 +115,7 @@ func (s *simulation) checkLink() {
 	}
 	id := ids[s.rng.IntN(len(ids))]
 	s.note("check linked file %d", id)
-	if damage, err := (linkCheck{s.e, unpaced}).again(id, 0, 1<<30); err != nil || len(damage) > 0 {
-		s.t.Fatalf("linked file %d: %v, %v", id, damage, err)
+	if corrupt, err := (linkCheck{s.e, unpaced}).recheck(id, 0, 1<<30); err != nil || len(corrupt) > 0 {
+		s.t.Fatalf("linked file %d: %v, %v", id, corrupt, err)
 	}
 }

@@ -26,7 +26,7 @@ var (
 	flagOps   = flag.Int("log.ops", 120, "operations per seed")
 )
 
-// The model: what logs there are, and of each its start, its end and its batches.
+// The model has the set of logs, and the start offset, end offset and batches of each.
 type modelBatch struct {
 	base, last offset
 	crc        uint32
@@ -67,7 +67,7 @@ func (l *modelLog) visible() []modelBatch {
 	return l.batches[i:]
 }
 
-// append adds a batch that has its place.
+// append adds a batch that already has its offsets.
 func (l *modelLog) append(b kafkaproto.Batch) {
 	l.batches = append(l.batches, modelBatchOf(b))
 	l.next = b.NextOffset()
@@ -77,8 +77,8 @@ func modelBatchOf(b kafkaproto.Batch) modelBatch {
 	return modelBatch{b.BaseOffset(), b.LastOffset(), b.CRC(), int64(b.MaxTimestamp()), int64(len(b))}
 }
 
-// cut is a truncation: whole batches go.
-func (l *modelLog) cut(to offset) {
+// truncate removes whole batches.
+func (l *modelLog) truncate(to offset) {
 	if to >= l.next {
 		return
 	}
@@ -86,13 +86,13 @@ func (l *modelLog) cut(to offset) {
 	for n > 0 && l.batches[n-1].last >= to {
 		n--
 	}
-	l.batches = l.batches[:n:n] // what is appended later lies elsewhere
+	l.batches = l.batches[:n:n] // later appends must not overwrite the shared array
 	l.next = l.start
 	if n > 0 {
 		l.next = max(l.next, l.batches[n-1].last+1)
 	}
-	l.cutTiered()
-	l.cutLinks()
+	l.truncateTiered()
+	l.truncateLinks()
 }
 
 // advance moves the start up. The batches below stay: they are still part of a segment.
@@ -200,7 +200,7 @@ type simulation struct {
 	trace []string
 }
 
-func TestOperationsLeaveWhatThePlainModelHas(t *testing.T) {
+func TestRandomOperationsMatchModel(t *testing.T) {
 	optionSets := map[string]func(*Options){
 		"always": func(o *Options) { o.FlushPolicy = FlushAlways },
 		"direct": directIO,
@@ -281,7 +281,7 @@ func (s *simulation) reopen() {
 	}
 }
 
-// durable says that everything so far survives a crash.
+// durable records that everything so far survives a crash.
 func (s *simulation) durable() { s.maybe = []model{s.now.clone()} }
 
 // did notes an operation that is written.
@@ -366,7 +366,7 @@ func (s *simulation) append() {
 		sp.txn = s.rng.IntN(3) == 0
 		if p, ok := l.Producer(kafkaproto.ProducerID(sp.pid)); ok {
 			sp.epoch, sp.seq = int16(p.Epoch), p.LastSequence+1
-			sp.txn = sp.txn || p.TxnStart >= 0 // else the log refuses it
+			sp.txn = sp.txn || p.TxnStart >= 0 // otherwise the log rejects it
 		}
 	}
 	var b kafkaproto.Batch
@@ -452,7 +452,7 @@ func (s *simulation) truncate() {
 	if err := l.Truncate(to); err != nil {
 		s.t.Fatalf("truncate %s to %d: %v", id, to, err)
 	}
-	m.cut(to)
+	m.truncate(to)
 	s.note("truncate %s to %d", id, to)
 	if ends := l.Ends(); ends.Next != m.next || ends.Written != m.next {
 		s.t.Fatalf("truncated to %d: ends %+v", m.next, ends)
@@ -606,7 +606,7 @@ func (s *simulation) crash() {
 	s.t.Fatalf("after a crash: none of the %d states that may be:\n got %v\nlast %v", len(s.maybe), got, s.maybe[len(s.maybe)-1])
 }
 
-// loseIndex removes the index of a stopped engine and compares the one that is made anew.
+// loseIndex removes the index of a stopped engine, and compares it with the rebuilt one.
 func (s *simulation) loseIndex() {
 	s.note("lose the index")
 	s.stop()
@@ -616,10 +616,10 @@ func (s *simulation) loseIndex() {
 	if err := s.w.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
 		s.t.Fatal(err)
 	}
-	// The second stop sealed one file more, which holds nothing but its beginning.
+	// The second shutdown has sealed one more file, which holds only its first frame.
 	s.reopen()
-	// What a start removes (deleteUncreated) is in the index with the file after it.
-	if err := s.e.waitWritten(item{lazy: true}); err != nil {
+	// The deletions of a recovery (deleteUncreated) reach the index with the next file.
+	if err := s.e.waitWritten(item{noSync: true}); err != nil {
 		s.t.Fatal(err)
 	}
 	if err := s.e.sealActive(); err != nil {
@@ -641,9 +641,9 @@ func (s *simulation) loseIndex() {
 	s.compare(s.now)
 }
 
-// wholeWAL tells whether every file since the first is still there. If not, what is left says where records are and how
-// logs stand exactly, but the way there (how much of a run died before it was cut, transactions whose marker was
-// truncated in a file that is gone) is told by checkpoints only.
+// wholeWAL reports whether every file since the first still exists. If not, the remaining files determine the locations
+// of records and the state of logs exactly, but their history (how much of a run was dead before it was truncated,
+// transactions whose marker was truncated in an unlinked file) is known only from checkpoints.
 func (s *simulation) wholeWAL() bool {
 	dir := filepath.Join(testDir, walDir)
 	ids, err := listFiles(s.w.mem, dir, fileWAL)
@@ -687,7 +687,7 @@ func (s *simulation) dump() map[string][]byte {
 	return out
 }
 
-// state is what the engine has, as a model.
+// state returns the engine's contents as a model.
 func (s *simulation) state() model {
 	out := model{}
 	for _, id := range s.e.Logs() {

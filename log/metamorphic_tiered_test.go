@@ -4,7 +4,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// logStart is where the log begins, whether that part is on this disk or not.
+// logStart returns the log start offset, whether or not that part is local.
 func (l *modelLog) logStart() offset {
 	if l.tiered != nil {
 		return l.tiered.Start
@@ -12,8 +12,8 @@ func (l *modelLog) logStart() offset {
 	return l.start
 }
 
-// cutTiered is what a truncation leaves of the tiered end.
-func (l *modelLog) cutTiered() {
+// truncateTiered lowers the tiered end after a truncation.
+func (l *modelLog) truncateTiered() {
 	if l.tiered != nil && l.tiered.End > l.next {
 		l.tiered = &Tiered{l.tiered.Start, l.next}
 	}
@@ -26,7 +26,7 @@ func sameTiered(a, b *Tiered) bool {
 	return *a == *b
 }
 
-// tier notes how far an object store has a log, or that it has nothing more of it.
+// tier sets or clears the tiered end of a log.
 func (s *simulation) tier() {
 	id, l := s.pick()
 	m := s.now[id]

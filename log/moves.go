@@ -11,16 +11,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Move is the state of a log that is moved into a directory from another one of the same node. It is stored as an empty file in
-// DIR/moves (docs/format/meta.md), so that a start can tell which of the two logs is valid.
+// Move is the state of a log that is being moved into a directory from another one of the same node. It is stored as an
+// empty file in DIR/moves (docs/format/meta.md), so that a startup can determine which of the two logs is valid.
 type Move int8
 
 const (
-	// MoveNone: the log in this directory is like any other.
+	// MoveNone means that the log is not being moved.
 	MoveNone Move = iota
-	// MoveFuture: the log in this directory is a copy that is not complete. The one in the other directory is valid.
+	// MoveFuture means that the log in this directory is an incomplete copy, like Kafka's future replica. The other one
+	// is valid.
 	MoveFuture
-	// MoveTaken: the log in this directory is valid. The one in the other directory is not any more, and will be deleted.
+	// MoveTaken means that the log in this directory has taken over. The other one is obsolete and will be deleted.
 	MoveTaken
 )
 
@@ -41,32 +42,31 @@ func (d *Directory) Moves() (map[kafkaproto.TopicPartition]Move, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the moves into %s: %w", d.path, err)
 	}
-	moves := map[tp]Move{}
+	states := map[tp]Move{}
 	for _, name := range names {
 		for m, suffix := range moveSuffix {
 			if text, ok := strings.CutSuffix(name, suffix); ok {
 				if id, ok := parseLogID(text); ok {
-					moves[id] = max(moves[id], m)
+					states[id] = max(states[id], m)
 				}
 			}
 		}
 	}
-	return moves, nil
+	return states, nil
 }
 
-// parseLogID reads what kafkaproto.TopicPartition.String prints.
+// parseLogID parses the result of kafkaproto.TopicPartition.String.
 func parseLogID(text string) (id tp, ok bool) {
 	at := strings.LastIndexByte(text, '-')
 	if at < 0 {
 		return id, false
 	}
 	topic, err := kafkaproto.ParseTopicID(text[:at])
-	n, also := strconv.ParseInt(text[at+1:], 10, 32)
-	return tp{Topic: topic, Partition: kafkaproto.PartitionID(n)}, err == nil && also == nil && n >= 0
+	n, parseErr := strconv.ParseInt(text[at+1:], 10, 32)
+	return tp{Topic: topic, Partition: kafkaproto.PartitionID(n)}, err == nil && parseErr == nil && n >= 0
 }
 
-// BeginMove notes that a log which will be created in this directory is a copy that is not valid yet (MoveFuture). The note is durable
-// when it returns.
+// BeginMove durably records that the log that will be created in this directory is an incomplete copy (MoveFuture).
 func (d *Directory) BeginMove(id kafkaproto.TopicPartition) error {
 	dir := filepath.Join(d.path, movesDir)
 	if err := d.env.FS.MkdirAll(dir); err != nil {
@@ -84,8 +84,9 @@ func (d *Directory) BeginMove(id kafkaproto.TopicPartition) error {
 	return errors.Join(d.env.FS.SyncDir(dir), d.env.FS.SyncDir(d.path))
 }
 
-// TakeOver makes the log in this directory the valid one, in place of the one that it was copied from. This is durable when it returns.
-// If the error wraps ErrFailed, the next start may find either of them valid, so nothing may be appended to either until then.
+// TakeOver durably makes the log in this directory the valid one, in place of the one that it was copied from. If the
+// error wraps ErrFailed, the next startup may find either of them valid, so nothing may be appended to either until
+// then.
 func (d *Directory) TakeOver(id kafkaproto.TopicPartition) error {
 	if err := d.env.FS.Rename(d.movePath(id, MoveFuture), d.movePath(id, MoveTaken)); err != nil {
 		return fmt.Errorf("cannot persist the completed replica move: %w", err)
@@ -96,7 +97,7 @@ func (d *Directory) TakeOver(id kafkaproto.TopicPartition) error {
 	return nil
 }
 
-// EndMove removes the note of a move, if there is one. One of the two logs must have been deleted before.
+// EndMove removes the file that records a move, if there is one. One of the two logs must have been deleted first.
 func (d *Directory) EndMove(id kafkaproto.TopicPartition) error {
 	noted := false
 	for _, m := range []Move{MoveFuture, MoveTaken} {
@@ -113,12 +114,12 @@ func (d *Directory) EndMove(id kafkaproto.TopicPartition) error {
 }
 
 // Flush waits until everything that the engine has written so far is durable, whatever the flush policy.
-func (e *Engine) Flush() error { return e.sync.wait(position(e.write.at.Load())) }
+func (e *Engine) Flush() error { return e.sync.wait(position(e.write.publishedEnd.Load())) }
 
-// Fail makes the engine fail, as it does itself after a write that failed.
+// Fail fails the engine, as a failed write would.
 func (e *Engine) Fail(cause error) { e.fail(cause) }
 
-// Holds tells whether the engine has this log. This includes quarantined logs.
+// Holds reports whether the engine has this log, even if it is quarantined.
 func (e *Engine) Holds(id kafkaproto.TopicPartition) bool { return e.lookup(id) != nil }
 
 // Count returns the number of logs, including quarantined ones.

@@ -12,7 +12,7 @@ import (
 )
 
 // No other file names the newest one: the index does.
-func TestAStartNoticesThatTheNewestFileIsMissing(t *testing.T) {
+func TestRecoveryDetectsMissingNewestFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		small := func(o *Options) { o.FileBytes = 8 << 10 }
 		w := newWorld(t)
@@ -47,7 +47,7 @@ func TestAStartNoticesThatTheNewestFileIsMissing(t *testing.T) {
 	})
 }
 
-// missesNewest crashes the machine, removes its newest WAL file and wants that to be told.
+// missesNewest crashes the machine, removes its newest WAL file, and expects recovery to report that.
 func (w *world) missesNewest(t *testing.T, when string) {
 	t.Helper()
 	lost := w.crashed(false)

@@ -27,7 +27,8 @@ const (
 	maxExpiredPercent    = 80
 )
 
-// schedule says which job has priority in each turn. Reclamation gets most turns, and those that another job has no use for.
+// schedule specifies which job has priority in each step. Reclamation has it in most steps, and is also the first
+// fallback when another job has nothing to do.
 var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSort, jobReclaim, jobMerge}
 
 // step is a bounded unit of work.
@@ -35,7 +36,7 @@ type step struct {
 	kind    jobKind
 	files   []*fileInfo
 	bytes   int64 // live in files
-	mayWait bool  // files whose rest is about to expire are left alone
+	mayWait bool  // skip files whose remaining records are about to expire
 }
 
 func (s *step) add(f *fileInfo) {
@@ -46,7 +47,7 @@ func (s *step) add(f *fileInfo) {
 // picker holds the inputs of a decision.
 type picker struct {
 	catalog     *catalog
-	turn        int       // number of steps so far
+	stepCount   int       // number of steps so far
 	purgeBefore time.Time // files with deletions up to this time must be rewritten
 	lowSpace    bool
 	fileBytes   int64 // Options.FileBytes
@@ -58,7 +59,7 @@ type picker struct {
 
 // pick returns the next step. Its kind is jobNone if there is nothing to do.
 func (p *picker) pick() step {
-	first := schedule[p.turn%len(schedule)]
+	first := schedule[p.stepCount%len(schedule)]
 	if p.lowSpace && first != jobPurge {
 		first = jobReclaim
 	}
@@ -82,7 +83,7 @@ func (p *picker) pick() step {
 	return step{}
 }
 
-// needsSpace reports whether it pays to copy more bytes than that frees.
+// needsSpace reports whether space is scarce enough to justify copying more bytes than the copy frees.
 func (p *picker) needsSpace() bool {
 	return p.lowSpace || (p.catalog.dead-p.catalog.expiredDead)*100 > p.catalog.live*maxDeadPercent
 }
@@ -108,15 +109,17 @@ func (p *picker) reclaimDeleted() (s step) {
 	return s
 }
 
-// reclaimExpired trades disk space for writes in files that hold expired records. Retention empties those by itself in the end, so a
-// copy only frees their space earlier:
+// reclaimExpired trades disk space against writes for files that hold expired records. Retention eventually empties
+// those by itself, so a copy only frees their space earlier:
 //
 //   - A nearly empty file is cheap, and is always copied.
-//   - Above targetExpiredPercent, files that are a third dead are copied until the target is met. Whatever the mix of short and long
-//     retention, that copies at most 24% of the bytes produced. Copying every file that is half dead would copy up to 50%.
-//   - Both leave a file alone if its rest is about to expire too. Under one retention that holds for all files.
-//   - Above maxExpiredPercent, and when space is low, no file waits. One WAL file is added to that limit, so that a small directory
-//     does not copy its oldest file each time.
+//   - Above targetExpiredPercent, files that are a third dead are copied until the target is met. Whatever the mix of
+//     short and long retention, that copies at most 24% of the bytes produced. Copying every file that is half dead
+//     would copy up to 50%.
+//   - Both rules skip a file whose remaining records are about to expire too. If all logs have the same retention, that
+//     is true of all files.
+//   - Above maxExpiredPercent, and when space is low, no file waits. One WAL file is added to that limit, so that a
+//     small directory does not copy its oldest file each time.
 func (p *picker) reclaimExpired() (s step) {
 	c := p.catalog
 	if excess := p.expiredExcess(); excess > 0 || p.lowSpace {
@@ -130,7 +133,7 @@ func (p *picker) reclaimExpired() (s step) {
 	}
 	s.mayWait = true
 	excess := c.expiredDead - c.live*targetExpiredPercent/100
-	for f := range c.backward(c.outliving) {
+	for f := range c.backward(c.expiredNotWaiting) {
 		dead := f.deadBytes()
 		rank := expiredRank(f.live, dead)
 		if rank < expiredRanks-1 && excess <= 0 || rank < expiredRanks/3 {
@@ -189,7 +192,8 @@ func (p *picker) sort() (s step) {
 	return step{}
 }
 
-// merge takes a full step of small files, if their records fit into one file of each retention class. So the number of files falls.
+// merge takes a full step of small files, if their records fit into one file of each retention class, so that the
+// number of files decreases.
 func (p *picker) merge() (s step) {
 	if len(p.catalog.small) < maxStepFiles {
 		return s

@@ -28,9 +28,9 @@ func TestPicker(t *testing.T) {
 		}
 	}
 	expect("emptiest first, up to the step size", jobReclaim, 6, 5)
-	p.turn = 2
+	p.stepCount = 2
 	expect("purging is not starved", jobPurge, 7)
-	p.turn = 4
+	p.stepCount = 4
 	expect("sorting is not starved", jobSort, 8, 9)
 	p.lowSpace = true
 	p.sortSpace = 0

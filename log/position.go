@@ -6,14 +6,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Short names of what every file of this package speaks of.
+// Short names for the types that nearly every file of this package uses.
 type (
 	tp     = kafkaproto.TopicPartition
 	offset = kafkaproto.Offset
 )
 
-// position is a byte in the WAL: the file's number in the upper 32 bits, the offset in the file in the lower 32. A larger position was
-// written later.
+// position identifies a byte in the WAL: the file number is in the upper 32 bits, and the byte offset within the file
+// in the lower 32. A larger position was written later.
 type position uint64
 
 func at(file uint32, off int64) position { return position(uint64(file)<<32 | uint64(uint32(off))) }

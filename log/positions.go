@@ -2,7 +2,7 @@ package log
 
 // The positions of a log
 //
-// An append gets its offsets (Ends.Next), and then passes the three positions of kafkaproto.Positions:
+// An append gets its offsets (Ends.Next), and then reaches the three positions of kafkaproto.Positions in order:
 //
 //	position  reached                                            survives
 //	queued    when its frame is published (Ends.Written)         nothing for certain
@@ -10,15 +10,24 @@ package log
 //	          once if it is written through, else with its sync
 //	durable   with its sync (Ends.Flushed)                       a power failure
 //
-// The positions are facts about the bytes, and do not depend on the flush policy. The policy only decides how soon they move: under
-// FlushAlways frames stay in the ring for the sync that follows anyway, and under the others they are written through. So whoever
-// acknowledges at a position needs no knowledge of the policy under which a record was appended, or of the file that it went to.
+// The positions are facts about the bytes, and their meaning does not depend on the flush policy. The policy only
+// decides how soon they advance: under FlushAlways frames stay in the ring until the sync that follows anyway, and
+// under the other policies they are written through. So code that acknowledges at a position need not know under which
+// policy a record was appended, or to which kind of file.
 //
-// The obvious alternative is to acknowledge what is published, and to write through whenever the policy relies on that. It fails because
-// the policy that decides on an acknowledgement is the leader's at that moment, whereas the one that decides on the write is each
-// replica's own at an earlier moment.
+// Example: a log is durable up to 100, and offsets 100-109 are appended.
 //
-// Two rules keep the positions moving without further appends:
+//	after                                       queued  in file  durable
+//	publishing to the ring, under FlushAlways   110     100      100
+//	publishing in any other case                110     110      100
+//	the sync                                    110     110      110
+//
+// The obvious alternative is to acknowledge published records, and to write through whenever the policy relies on that.
+// It fails when the policy changes. The leader's current policy decides on the acknowledgement, but each replica's own
+// policy decided on the write, at an earlier moment. A follower that still had FlushAlways could hold an acknowledged
+// record only in its ring, and lose it to kill -9.
+//
+// Two rules keep the positions advancing without further appends:
 //
 //   - A frame that stays in the ring requests a sync, whatever the policy is by then (writer.publishData).
 //   - A change of the policy requests a sync of the records that were published before it (Log.SetConfig).
@@ -29,11 +38,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// nothingInRing is offsets.ringStart while all published records are known to be in the file.
+// nothingInRing is the value of offsets.ringStart while all published records are known to be in the file.
 const nothingInRing offset = math.MaxInt64
 
-// Positions returns how far the log's records are queued, in the file and durable. Acknowledgements, and reports that may lead to one, must
-// use these instead of Ends. It also returns the log start offset, so that a listener gets all that may have moved with one lock.
+// Positions returns how far the log's records are queued, in the file and durable. Acknowledgements, and reports that
+// may lead to one, must use these instead of Ends. It also returns the log start offset, so that a listener can read
+// everything that may have changed with one lock acquisition.
 func (l *Log) Positions() (_ kafkaproto.Positions, start kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,14 +54,16 @@ func (l *Log) Positions() (_ kafkaproto.Positions, start kafkaproto.Offset) {
 	}, l.rare().logStart(l.start)
 }
 
-// inFile returns the offset below which all records are in the file. The ring may have been flushed further, for example with the frame of
-// another log, but only a sync reports that.
+// inFile returns the offset below which all records are in the file. Records below ringStart were written through,
+// records below flushed were synced, and written caps the result when nothing is in the ring. The result is
+// conservative: the ring may have been flushed further, for example with a frame of another log, but only a sync
+// reports that.
 func (o *offsets) inFile() offset { return min(o.written, max(o.ringStart, o.flushed)) }
 
-// RequestSync has the log's queued position become durable soon, whatever its flush policy. It does not wait; the listener is called
-// when Positions has moved.
+// RequestSync makes the log's queued position durable soon, whatever its flush policy. It does not wait; the listener
+// is called when Positions has advanced.
 func (l *Log) RequestSync() {
 	if p, _ := l.Positions(); !p.AllDurable() {
-		l.e.sync.request(position(l.e.sync.publishing.Load()), 0)
+		l.e.sync.request(position(l.e.sync.writtenEnd.Load()), 0)
 	}
 }

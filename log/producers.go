@@ -8,10 +8,37 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// keptBatches is how many batches of a producer a log remembers to recognise duplicates, as in Kafka.
-const keptBatches = 5
+// Producer state and transaction indexes
+//
+// This file corresponds to Kafka's ProducerStateManager:
+//
+//	Kafka                     This package
+//	ProducerStateEntry        producerData
+//	ProducerAppendInfo        producerData.check and update
+//	ongoingTxns               producerTable.open
+//	unreplicatedTxns          producerTable.unreplicated
+//	.txnindex files           producerTable.aborted for unsealed WAL files, keyAborted in the index for sealed ones
+//	.snapshot files           keyState in the index, and checkpoint records in the WAL
+//
+// There are two differences. Writes are asynchronous, so each producer has an assigned and a written state (see
+// producer). And there are no older snapshots to reload, so a truncation edits the state in place
+// (producerTable.truncate, truncate_plan.go).
+//
+// Example with producers A and B:
+//
+//	offset  batch       open        unreplicated      aborted
+//	10      A, data     A:10
+//	11      B, data     A:10, B:11
+//	12      A, abort    B:11        A:10-12           A:10-12, LastStable 11
+//	13      B, commit               A:10-12, B:11-13  A:10-12, LastStable 11
+//
+// The last stable offset is then 10 for a high watermark of 12, because A's marker is not replicated and could still be
+// truncated. It is 11 for a high watermark of 13, and 14 for one of 14.
 
-// batchMeta is a remembered batch.
+// retainedBatches is how many batches of each producer a log remembers to detect duplicates, as in Kafka.
+const retainedBatches = 5
+
+// batchMeta describes a retained batch (Kafka's BatchMetadata).
 type batchMeta struct {
 	lastSeq int32
 	delta   int32 // last offset minus first offset; the same for the sequence numbers
@@ -29,19 +56,22 @@ type producerData struct {
 	coordinatorEpoch int32
 	lastTime         int64
 	txnStart         offset // -1: no transaction is open
-	batches          [keptBatches]batchMeta
+	batches          [retainedBatches]batchMeta
 }
 
 func newProducerData() producerData {
 	return producerData{epoch: -1, coordinatorEpoch: -1, lastTime: -1, txnStart: -1}
 }
 
-// known tells whether there is anything to remember. After a truncation there may be only an open transaction: its marker was truncated, and the
-// producer's epoch was forgotten before.
-func (p *producerData) known() bool { return p.epoch >= 0 || p.txnStart >= 0 }
+// hasState reports whether the producer has any state to store. After a truncation that may be only an open
+// transaction, if the truncation removed its marker and the producer had already expired.
+func (p *producerData) hasState() bool { return p.epoch >= 0 || p.txnStart >= 0 }
 
-// producer has the state twice. assigned includes batches that have an offset and are not written yet: appends are checked against it. written is
-// what snapshots contain, and what assigned goes back to when a write fails. Both are equal when inFlight is 0.
+// producer holds two versions of a producer's state, which are equal when inFlight is 0.
+//
+// assigned includes the batches that have offsets but are still queued. Appends are validated against it, so that a
+// producer can pipeline requests. written includes only published batches. Snapshots store it, and assigned is reset to
+// it when a write fails.
 type producer struct {
 	assigned, written producerData
 	inFlight          int32 // batches that are assigned and not written
@@ -78,7 +108,7 @@ func infoOf(b kafkaproto.Batch, first, last offset) batchInfo {
 	return i
 }
 
-// duplicate returns the remembered batch with the same epoch and sequence numbers.
+// duplicate returns the retained batch that has the same producer epoch and sequence numbers as b.
 func (p *producerData) duplicate(b *batchInfo) (batchMeta, bool) {
 	if p.epoch != b.epoch {
 		return batchMeta{}, false
@@ -91,8 +121,9 @@ func (p *producerData) duplicate(b *batchInfo) (batchMeta, bool) {
 	return batchMeta{}, false
 }
 
-// check does the checks of Kafka's ProducerAppendInfo: the epoch of all batches, the sequence numbers of clients' batches, and the coordinator's
-// epoch of markers.
+// check performs the validation of Kafka's ProducerAppendInfo: the producer epoch of all batches, the sequence numbers
+// of clients' batches, and the coordinator epoch of markers. Replicated batches are exempt, because the leader has
+// accepted them.
 func (p *producerData) check(b *batchInfo, origin Origin) error {
 	if b.control {
 		return p.checkMarker(b, origin)
@@ -114,12 +145,15 @@ func (p *producerData) check(b *batchInfo, origin Origin) error {
 	return nil
 }
 
+// checkSequence checks that a batch continues its producer's sequence. Each producer epoch starts at 0, and the
+// sequence wraps to 0 after math.MaxInt32.
 func (p *producerData) checkSequence(b *batchInfo) error {
 	switch {
 	case p.epoch < 0 && b.version >= 2 && b.firstSeq != 0:
 		return kafkaproto.ErrOutOfOrderSequenceNumber.With("unknown producer %d begins with sequence %d", b.producer, b.firstSeq)
 	case p.epoch < 0:
-		// The producer is unknown, perhaps because its records were deleted. It may begin with any sequence number.
+		// The producer is unknown, perhaps because its records were deleted. Before transaction version 2 it may start
+		// with any sequence number.
 		return nil
 	case b.epoch != p.epoch:
 		if b.firstSeq != 0 {
@@ -139,8 +173,16 @@ func (p *producerData) checkSequence(b *batchInfo) error {
 		b.producer, b.epoch, b.firstSeq, last)
 }
 
-// checkMarker refuses markers of earlier transactions. With version 2 a marker has the epoch of its transaction plus one. So if it has the log's
-// epoch while a transaction is open, it is late: the open transaction is the next one. If none is open, the marker is a harmless repetition.
+// checkMarker rejects a marker that belongs to an earlier transaction or comes from a fenced coordinator. A lower
+// producer epoch is always stale. An equal one is stale if all of the following hold:
+//
+//   - The transaction version is at least 2. A marker then has the epoch of its transaction plus one (KIP-890).
+//   - A transaction is open. It has the marker's epoch, so it is the successor of the one that the marker ends. With no
+//     open transaction, the marker is a harmless retry.
+//   - The epoch is not math.MaxInt16, which cannot be bumped.
+//
+// For example, a transaction with epoch 5 is committed by a marker with epoch 6, and the producer opens the next one
+// with epoch 6. A delayed retry of that marker must not commit it.
 func (p *producerData) checkMarker(b *batchInfo, origin Origin) error {
 	if origin == OriginReplication || !b.marker {
 		return nil
@@ -155,7 +197,8 @@ func (p *producerData) checkMarker(b *batchInfo, origin Origin) error {
 	return nil
 }
 
-// update adds a batch to the state. If the batch is a marker that ends a transaction, it returns the transaction's first offset, else -1.
+// update adds a batch to the state. If the batch is a marker that ends a transaction, it returns the transaction's
+// first offset, otherwise -1.
 func (p *producerData) update(b *batchInfo) (closed offset) {
 	if b.epoch != p.epoch {
 		p.epoch, p.n = b.epoch, 0
@@ -169,7 +212,7 @@ func (p *producerData) update(b *batchInfo) (closed offset) {
 		p.txnStart, p.coordinatorEpoch = -1, b.coordinatorEpoch
 		return closed
 	}
-	if p.n == keptBatches {
+	if p.n == retainedBatches {
 		copy(p.batches[:], p.batches[1:])
 		p.n--
 	}
@@ -187,31 +230,36 @@ type openTxn struct {
 	first    offset
 }
 
-// closedTxn is a committed or aborted transaction.
-type closedTxn struct {
+// completedTxn is a committed or aborted transaction. It embeds AbortedTxn only for its fields.
+type completedTxn struct {
 	AbortedTxn
 	lastBatch offset // the last offset of its last data batch; -1: unknown
 }
 
-// producerTable has the producers of one log. The log's lock guards it. Some methods also work on nil, which stands for an empty table.
+// producerTable holds the producers and transactions of one log. The log's lock guards it. Some methods accept a nil
+// receiver, which represents an empty table.
 type producerTable struct {
-	byID   map[kafkaproto.ProducerID]*producer // those that are not packed
+	byID   map[kafkaproto.ProducerID]*producer // the producers that are not packed
 	packed packedProducers                     // see producers_packed.go
 	added  int                                 // new producers since the table was last packed
-	open   []openTxn                           // written, sorted by first offset
-	// closing has transactions whose marker may still be above the high watermark. Until it is below, they limit the last stable offset.
-	closing []closedTxn
-	// closingFrom is the offset from which closing has every marker. It is not stored; 0: no batch was added since the table was loaded.
-	closingFrom offset
-	// aborted has the aborted transactions whose marker is in an unsealed file, in the order of their markers.
+	open   []openTxn                           // as of the written state, sorted by first offset
+	// unreplicated holds the completed transactions whose marker may be at or above the high watermark, in marker
+	// order. A truncation could still reopen them, so they hold back the last stable offset.
+	unreplicated []completedTxn
+	// unreplicatedFrom is the offset from which unreplicated includes every marker. It is not stored, and is 0 if no
+	// batch was added since the table was loaded.
+	unreplicatedFrom offset
+	// aborted holds the aborted transactions whose marker is in an unsealed file, in marker order. The index has the
+	// older ones.
 	aborted []AbortedTxn
-	// changed has the producers that differ from the base in the index. nil: the next snapshot is a new base (index_producers.go).
+	// changed holds the producers that differ from the base in the index. If it is nil, the next snapshot is a new base
+	// (index_producers.go).
 	changed map[kafkaproto.ProducerID]*producer
 	// deltaCost is the total number of producers in all deltas since the base.
 	deltaCost int
 }
 
-// get returns a producer for a change, and adds it if it is unknown.
+// get returns a producer for modification. It unpacks a packed producer, and adds an unknown one.
 func (t *producerTable) get(id kafkaproto.ProducerID) *producer {
 	p := t.byID[id]
 	if p == nil {
@@ -231,17 +279,18 @@ func (t *producerTable) get(id kafkaproto.ProducerID) *producer {
 	return p
 }
 
-// publish adds a written batch.
+// publish adds a batch to the written state, and opens or completes the producer's transaction. During recovery no
+// batch is in flight, so the assigned state follows the written one.
 func (t *producerTable) publish(b *batchInfo) {
-	if t.closingFrom == 0 {
-		t.closingFrom = max(b.first, 1) // a marker at offset 0 ends no transaction
+	if t.unreplicatedFrom == 0 {
+		t.unreplicatedFrom = max(b.first, 1) // a marker at offset 0 ends no transaction
 	}
 	p := t.get(b.producer)
 	if t.changed != nil {
 		t.changed[b.producer] = p
 	}
 	wasOpen := p.written.txnStart >= 0
-	lastBatch := offset(-1) // a marker with a new epoch makes update forget it
+	lastBatch := offset(-1) // saved first, because a marker with a new epoch clears the retained batches
 	if d := &p.written; d.n > 0 {
 		lastBatch = d.batches[d.n-1].last
 	}
@@ -253,7 +302,7 @@ func (t *producerTable) publish(b *batchInfo) {
 	}
 	switch {
 	case closed >= 0:
-		t.close(b, closed, lastBatch)
+		t.completeTxn(b, closed, lastBatch)
 	case !wasOpen && p.written.txnStart >= 0:
 		t.open = append(t.open, openTxn{b.producer, b.first})
 	}
@@ -262,11 +311,12 @@ func (t *producerTable) publish(b *batchInfo) {
 	}
 }
 
-// close ends the producer's transaction, which began at first; b is its marker.
-func (t *producerTable) close(b *batchInfo, first, lastBatch offset) {
+// completeTxn ends the transaction that began at first with the marker b. For an abort, it also adds an entry to the
+// aborted transaction index.
+func (t *producerTable) completeTxn(b *batchInfo, first, lastBatch offset) {
 	t.open = slices.DeleteFunc(slices.Clone(t.open), func(o openTxn) bool { return o.producer == b.producer })
 	done := AbortedTxn{Producer: b.producer, First: first, Last: b.last}
-	t.closing = append(t.closing, closedTxn{done, lastBatch})
+	t.unreplicated = append(t.unreplicated, completedTxn{done, lastBatch})
 	if b.commit {
 		return
 	}
@@ -277,14 +327,14 @@ func (t *producerTable) close(b *batchInfo, first, lastBatch offset) {
 	t.aborted = append(t.aborted, done)
 }
 
-// rollback forgets batches that were assigned and not written.
+// rollback discards the state of batches that were assigned but not written.
 func (t *producerTable) rollback() {
 	if t == nil {
 		return
 	}
 	for id, p := range t.byID {
 		p.assigned, p.inFlight = p.written, 0
-		if !p.written.known() {
+		if !p.written.hasState() {
 			delete(t.byID, id)
 		}
 	}
@@ -297,8 +347,11 @@ func (t *producerTable) reset() {
 	}
 }
 
-// truncate forgets the batches at to and above. The remembered batches below stay, as in Kafka's snapshots. reopened has the transactions whose
-// marker was truncated.
+// truncate removes the effects of the batches at or above to. reopened lists the transactions whose marker is removed.
+//
+// Retained batches below to stay, so their retries are still detected as duplicates. A producer is dropped if it has
+// neither a retained batch nor an open transaction left, and is then treated as unknown. If a reopened transaction has
+// no retained batch, Log.repairOpen reads its last batches back from the log.
 func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 	if t == nil {
 		return
@@ -327,12 +380,13 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 	for _, a := range reopened {
 		t.reopen(a)
 	}
-	t.closing = slices.DeleteFunc(slices.Clone(t.closing), func(c closedTxn) bool { return c.Last >= to })
-	t.closingFrom = min(t.closingFrom, to)
+	t.unreplicated = slices.DeleteFunc(slices.Clone(t.unreplicated), func(c completedTxn) bool { return c.Last >= to })
+	t.unreplicatedFrom = min(t.unreplicatedFrom, to)
 	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), func(a AbortedTxn) bool { return a.Last >= to })
 }
 
-// reopen makes a transaction open again.
+// reopen marks a transaction as open again. If several transactions of one producer are reopened, the earliest first
+// offset wins.
 func (t *producerTable) reopen(c AbortedTxn) {
 	p := t.get(c.Producer)
 	if p.written.txnStart >= 0 && p.written.txnStart <= c.First {
@@ -345,7 +399,8 @@ func (t *producerTable) reopen(c AbortedTxn) {
 	slices.SortFunc(t.open, func(a, b openTxn) int { return int(a.first - b.first) })
 }
 
-// expire forgets producers without an open transaction whose last batch is older than before.
+// expire removes the producers whose last timestamp is older than before, unless they have an open transaction or a
+// batch in flight.
 func (t *producerTable) expire(before int64) {
 	if t == nil {
 		return
@@ -367,7 +422,8 @@ func (t *producerTable) expire(before int64) {
 	}
 }
 
-// forgetAbortedBelow forgets aborted transactions whose marker is below an offset. It makes a new slice, because readers may use the old one.
+// forgetAbortedBelow removes the aborted transactions whose marker is below an offset from memory. It allocates a new
+// slice, because readers may still use the old one.
 func (t *producerTable) forgetAbortedBelow(below offset) {
 	if t == nil || len(t.aborted) == 0 {
 		return
@@ -375,36 +431,37 @@ func (t *producerTable) forgetAbortedBelow(below offset) {
 	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), func(a AbortedTxn) bool { return a.Last < below })
 }
 
-// forgetClosed forgets the closing transactions whose marker is below the high watermark.
-func (t *producerTable) forgetClosed(hw offset) {
-	for t != nil && len(t.closing) > 0 && t.closing[0].Last < hw {
-		t.closingFrom = t.closing[0].Last + 1
-		if t.closing = t.closing[1:]; len(t.closing) == 0 {
-			t.closing = nil // frees the array, which is large after a recovery
+// dropReplicated removes the completed transactions whose marker is below the high watermark.
+func (t *producerTable) dropReplicated(hw offset) {
+	for t != nil && len(t.unreplicated) > 0 && t.unreplicated[0].Last < hw {
+		t.unreplicatedFrom = t.unreplicated[0].Last + 1
+		if t.unreplicated = t.unreplicated[1:]; len(t.unreplicated) == 0 {
+			t.unreplicated = nil // frees the array, which is large after a recovery
 		}
 	}
 }
 
-// closedFrom returns the transactions whose marker is at or above an offset, and false if the table may have forgotten some.
-func (t *producerTable) closedFrom(from offset) (closed []closedTxn, complete bool) {
-	if t.closingFrom == 0 || from < t.closingFrom {
+// completedFrom returns the transactions whose marker is at or above an offset. complete is false if the table may have
+// dropped some of them.
+func (t *producerTable) completedFrom(from offset) (closed []completedTxn, complete bool) {
+	if t.unreplicatedFrom == 0 || from < t.unreplicatedFrom {
 		return nil, false
 	}
-	return slices.DeleteFunc(slices.Clone(t.closing), func(c closedTxn) bool { return c.Last < from }), true
+	return slices.DeleteFunc(slices.Clone(t.unreplicated), func(c completedTxn) bool { return c.Last < from }), true
 }
 
-// lastStable returns the last stable offset: the first offset of the oldest transaction that is open or whose marker is not below hw. Without
-// one it is hw.
+// lastStable returns the last stable offset: the first offset of the oldest transaction that is open or whose marker is
+// not below hw, but at most hw.
 func (t *producerTable) lastStable(hw offset) offset {
 	if t == nil {
 		return hw
 	}
-	t.forgetClosed(hw)
+	t.dropReplicated(hw)
 	stable := hw
 	if len(t.open) > 0 {
 		stable = min(stable, t.open[0].first)
 	}
-	for _, c := range t.closing {
+	for _, c := range t.unreplicated {
 		if planted.Is(planted.StableTooEarly) {
 			break
 		}

@@ -92,7 +92,7 @@ func (t *producerTable) pack() {
 	var idle []kafkaproto.ProducerID
 	busy := map[kafkaproto.ProducerID]*producer{}
 	for id, p := range t.byID {
-		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.known() {
+		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.hasState() {
 			idle = append(idle, id)
 		} else {
 			busy[id] = p

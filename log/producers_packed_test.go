@@ -24,7 +24,7 @@ func TestPackingDoesNotChangeProducerState(t *testing.T) {
 		if end++; op == 0 {
 			end = max(end-10, 0)
 		}
-		for _, table := range []*producerTable{plain.ownProducers(), packed.ownProducers()} {
+		for _, table := range []*producerTable{plain.mutableProducers(), packed.mutableProducers()} {
 			table.added = 0 // only this test packs
 			p := table.get(b.producer)
 			p.assigned.update(&b)

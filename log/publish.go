@@ -9,14 +9,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// changes says what a WAL file has changed in a log, apart from new records. The index must be changed in the same way when the file is sealed.
+// changes describes what one WAL file has changed in a log, apart from new records. Sealing the file applies the same
+// changes to the index.
 type changes struct {
 	truncated offset // lowest offset that the log was truncated to in this file, -1: none
-	started   bool   // the start has moved
-	erased    bool   // and not only by expiry (expiry.go)
+	started   bool   // the log start offset has changed
+	erased    bool   // it has done so for a reason other than expiry (expiry.go)
 	tiered    bool   // Log.Tiered has changed
 	untiered  bool   // records have left the object store
-	deleted   bool   // the log was deleted; what older files have of it is void
+	deleted   bool   // the log was deleted, so its data in older files is obsolete
 	dropped   bool   // records that are in this file were deleted
 	retention bool   // the limits changed, perhaps before this file; see storedRetention
 	state     bool   // epochs or producers changed
@@ -24,7 +25,8 @@ type changes struct {
 
 var noChanges = changes{truncated: -1}
 
-// touch notes that file id changes the log. If an older file has changed it, those changes are captured for the sealer first. The lock is held.
+// touch records that WAL file id changes the log, and must be called before the change. If the log has uncaptured
+// changes from an older file, it first captures them for the sealer. The lock is held.
 func (l *Log) touch(id uint32) {
 	if l.touched == id {
 		return
@@ -37,11 +39,12 @@ func (l *Log) touch(id uint32) {
 	l.e.seal.touch(l, id)
 }
 
-// publish adds a data frame to the log after it was written, or read from the disk in a recovery. pieces are its payload, cut between batches.
-// The lock is held.
-func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
+// publish adds a data frame to the log after it was written, or read by a recovery. It indexes the frame in memory,
+// advances the written offset, and updates the leader epochs and the producers. payloads is the frame's payload, split
+// at batch boundaries. The lock is held.
+func (l *Log) publish(h *frameHeader, payloads [][]byte) error {
 	if l.dead != nil {
-		return nil // deleted or closed; a closed log has the frame after the next start
+		return nil // deleted or closed; a closed log recovers the frame at the next startup
 	}
 	if err := l.load(); err != nil {
 		return err
@@ -59,24 +62,25 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 	l.unsealed.add(entryOf(h))
 	end := l.written
 	l.written = h.last + 1
-	for _, piece := range pieces {
-		for len(piece) > 0 {
-			b, rest, err := kafkaproto.NextBatch(piece)
+	for _, payload := range payloads {
+		for len(payload) > 0 {
+			b, rest, err := kafkaproto.NextBatch(payload)
 			if err != nil {
 				return err
 			}
 			l.publishBatch(b, end)
-			piece, end = rest, b.NextOffset()
+			payload, end = rest, b.NextOffset()
 		}
 	}
 	return nil
 }
 
-// rewindEmpty restarts a log, empty, at an offset below its start. The lock is held.
+// rewindEmpty empties a log and restarts it at an offset below its start offset. The lock is held.
 //
-// DeleteRecords can leave the log start offset inside a batch, but batches are replicated whole. So an empty replica that starts there
-// receives a batch with a lower base offset, and restarts at that offset, as in Kafka. The caller of Append then advances the start again.
-// No control record is needed: replay derives the same from the offsets of the frame.
+// DeleteRecords can leave the log start offset inside a batch, but batches are replicated whole. For example, an empty
+// replica that starts at 105 receives the batch 100-109. It restarts at 100, as in Kafka, and the caller of Append then
+// advances the start offset again. No control record is needed, because replay derives the same result from the offsets
+// of the frame.
 func (l *Log) rewindEmpty(to offset) error {
 	if err := l.applyTruncate(to); err != nil {
 		return err
@@ -85,20 +89,21 @@ func (l *Log) rewindEmpty(to offset) error {
 	l.changes.started = true
 	l.unsealed.dropBelow(to)
 	l.state.table.reset()
-	l.setCutSegment(nil)
+	l.setDeletedPrefix(nil)
 	l.setTiered(nil)
 	return nil
 }
 
-// publishBatch updates the leader epochs and the producers. end is where the log ended before the batch.
+// publishBatch updates the leader epochs and the producers. end is the log end offset before the batch.
 func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
-	// This replica has led without writing anything, and now gets records of an earlier epoch from its leader. They must not count as those of its own.
+	// This replica was the leader in the latest epoch but wrote nothing, and now receives records of an earlier epoch
+	// as a follower. The empty epoch must be removed, or those records would be attributed to it.
 	if latest, start := l.state.epochs.latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
 		l.state.epochs = l.state.epochs.truncate(end)
 		l.changes.state = true
 	}
 	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pending.epoch && b.LastOffset() >= l.pending.start {
-		l.pending.epoch = -1 // the same, if the record of its epoch could not be written
+		l.pending.epoch = -1 // the same case, if the epoch's record could not be written
 	}
 	if epoch, _ := l.state.epochs.latest(); b.PartitionLeaderEpoch() > epoch {
 		l.state.epochs = l.state.epochs.assign(b.PartitionLeaderEpoch(), b.BaseOffset())
@@ -108,22 +113,22 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 		return
 	}
 	i := infoOf(b, b.BaseOffset(), b.LastOffset())
-	l.state.ownProducers().publish(&i)
+	l.state.mutableProducers().publish(&i)
 	l.changes.state = true
 }
 
 // applyControls applies the records of a control frame. replay is nil unless this is a recovery.
-func (e *Engine) applyControls(h *frameHeader, pieces [][]byte, replay *replay) error {
-	for _, piece := range pieces {
-		for len(piece) > 0 {
-			c, rest, err := nextControl(piece)
+func (e *Engine) applyControls(h *frameHeader, payloads [][]byte, replay *replay) error {
+	for _, payload := range payloads {
+		for len(payload) > 0 {
+			c, rest, err := nextControl(payload)
 			if err != nil {
 				return err
 			}
 			if err := e.applyControl(h, &c, replay); err != nil {
 				return fmt.Errorf("control record %d of log %s: %w", c.kind, c.log, err)
 			}
-			piece = rest
+			payload = rest
 		}
 	}
 	return nil
@@ -135,11 +140,11 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 	}
 	switch c.kind {
 	case ctlEnd, ctlUnlink, ctlRoster:
-		if c.kind == ctlRoster { // it stands for the deletions in files that are unlinked
+		if c.kind == ctlRoster { // a roster replaces the deletion records in unlinked files
 			e.seal.noteDeletion(h.at.file())
 		}
 		if replay != nil {
-			return replay.applyEngine(c)
+			return replay.applyDirectoryControl(c)
 		}
 		return nil
 	case ctlSorted:
@@ -155,7 +160,7 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 	l := e.lookup(c.log)
 	if l == nil {
 		if c.kind != ctlCheckpoint {
-			return nil // the log was deleted, or the files that created it are removed
+			return nil // the log was deleted, or the file with its creation record is unlinked
 		}
 		l = e.addLog(c.log)
 	}
@@ -165,8 +170,8 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 		}
 	}
 	if c.kind == ctlHigh && replay == nil && !l.exists() {
-		// High watermarks are queued without the log's lock, so this one belongs to a deleted log, whose successor waits for its creation.
-		// Applying it would make applyCreate take the successor for the deleted log.
+		// High watermarks are queued without the log's lock. This one belongs to a deleted log, whose successor is not
+		// created yet. Applying it would make applyCreate mistake the successor for the deleted log.
 		return nil
 	}
 	err := l.applyControl(h, c, replay != nil)
@@ -187,13 +192,13 @@ var errUnknownControl = errors.New("unknown control record")
 func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.kind != ctlDelete { // which would drop what it has just read from the index
+	if c.kind != ctlDelete { // a deletion would discard the loaded state anyway
 		if err := l.load(); err != nil {
 			return err
 		}
 	}
 	l.touch(h.at.file())
-	err := l.change(h, c, replaying)
+	err := l.applyControlLocked(h, c, replaying)
 	if c.kind == ctlTruncate { // the records that replace these are not committed yet
 		l.highLogged = min(l.highLogged, l.written)
 	}
@@ -205,8 +210,8 @@ func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
 	return err
 }
 
-// change is applyControl with the lock held.
-func (l *Log) change(h *frameHeader, c *control, replaying bool) error {
+// applyControlLocked dispatches on the record's type. The lock is held.
+func (l *Log) applyControlLocked(h *frameHeader, c *control, replaying bool) error {
 	switch c.kind {
 	case ctlDelete:
 		l.applyDelete()
@@ -238,7 +243,8 @@ func (l *Log) change(h *frameHeader, c *control, replaying bool) error {
 func (e *Engine) applyCreate(h *frameHeader, id tp) {
 	l := e.lookup(id)
 	if l != nil && l.exists() {
-		// In a recovery, files with the deletion may be missing. What exists belongs to an earlier log with the same id.
+		// In a recovery, the file with the deletion record may have been unlinked. The existing log is then an earlier
+		// incarnation.
 		l.mu.Lock()
 		l.touch(h.at.file())
 		l.applyDelete()
@@ -259,7 +265,7 @@ func (e *Engine) applyCreate(h *frameHeader, id tp) {
 	l.changes.state = true
 }
 
-// exists tells whether anything is known of the log, even if the file with its creation is removed.
+// exists reports whether any record has been applied to the log, even if the file with its creation record is unlinked.
 func (l *Log) exists() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -271,7 +277,7 @@ func (e *Engine) addLog(id tp) *Log {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.logs[id] = l
-	e.sorted.outdate()
+	e.sorted.invalidate()
 	return l
 }
 
@@ -280,7 +286,7 @@ func (e *Engine) removeLog(l *Log) {
 	defer e.mu.Unlock()
 	if e.logs[l.id] == l {
 		delete(e.logs, l.id)
-		e.sorted.outdate()
+		e.sorted.invalidate()
 	}
 }
 
@@ -311,16 +317,16 @@ func (l *Log) applyHigh(hw offset) {
 	l.highLogged = hw
 }
 
-// applyStart moves the start of what is on this disk. If it lies inside a segment, cut is the part of the segment below it, else nil. A start above the end leaves an
-// empty log that continues there.
-func (l *Log) applyStart(to offset, cut *segment) {
-	if to < l.start || to == l.start && cut == nil {
+// applyStart advances the local log start offset. If that is inside a segment, prefix is the part of the segment below
+// it, and otherwise nil. A start offset above the log end offset leaves an empty log that continues there.
+func (l *Log) applyStart(to offset, prefix *segment) {
+	if to < l.start || to == l.start && prefix == nil {
 		return
 	}
-	l.setCutSegment(cut)
+	l.setDeletedPrefix(prefix)
 	l.changes.started, l.retentionSkip = true, retentionSkip{}
 	if to == l.start {
-		return // only cut is new: a checkpoint was written or replayed
+		return // only prefix is new: a checkpoint was written or replayed
 	}
 	l.e.unlink.noteDeletion(l, l.start, to)
 	l.changes.erased = l.changes.erased || !l.expiry.covers(l.start, to)
@@ -336,16 +342,16 @@ func (l *Log) applyStart(to offset, cut *segment) {
 	l.forgetEpochs()
 }
 
-// setCutSegment sets the part below the log start of the segment that the start lies in, nil for none.
-func (l *Log) setCutSegment(cut *segment) {
-	if cut != nil || l.rare().cutSegment != nil {
-		l.ownRare().cutSegment = cut
+// setDeletedPrefix sets the part of the first segment that is below the log start offset, or nil if there is none.
+func (l *Log) setDeletedPrefix(prefix *segment) {
+	if prefix != nil || l.rare().deletedPrefix != nil {
+		l.mutableRare().deletedPrefix = prefix
 		l.changes.started = true // so that the index is updated
 	}
 }
 
-// applyCheckpoint replaces the log's control state by the checkpoint's, which is the state at that place of the WAL. This matters only in a
-// recovery after files with control records were removed.
+// applyCheckpoint records the position of a checkpoint. In a recovery it also replaces the log's state with the
+// checkpoint's, because the files that would otherwise produce that state may have been unlinked.
 func (l *Log) applyCheckpoint(h *frameHeader, c *control, replaying bool) error {
 	var cp checkpoint
 	if err := cp.decode(c.body); err != nil {
@@ -374,20 +380,21 @@ func (l *Log) restore(cp *checkpoint) error {
 		}
 	}
 	l.written = cp.meta.next
-	l.setCutSegment(nil) // records behind the checkpoint set both
+	l.setDeletedPrefix(nil) // the records after the checkpoint set both
 	l.setTiered(nil)
 	if cp.meta.start < l.start {
-		// What was replayed before belongs to an earlier log with the same id.
+		// The frames replayed so far belong to an earlier incarnation.
 		l.start, l.changes.started = cp.meta.start, true
 		l.unsealed.dropBelow(l.start)
 	}
 	l.applyStart(cp.meta.start, nil)
 	if len(cp.aborted) > 0 {
-		s.ownProducers().aborted = cp.aborted
+		s.mutableProducers().aborted = cp.aborted
 	}
-	if !l.e.fresh {
-		// For sealed files the index is right, and the checkpoint may be outdated: compaction by key may have dropped markers since. An aborted
-		// transaction without its marker would make all later records of its producer count as aborted.
+	if !l.e.emptyIndex {
+		// For sealed files the index is authoritative, and the checkpoint may be stale: compaction by key may have
+		// removed markers since. An aborted transaction without its marker would make all later records of its producer
+		// count as aborted.
 		s.table.forgetAbortedBelow(l.sealed)
 	}
 	l.state = s

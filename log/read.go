@@ -9,19 +9,20 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// largeRead is the size from which a read hardly notices one more look into the file, and so tries whether a header alone will do.
+// largeRead is the MaxBytes from which a read expects large batches, and so first reads a single batch header instead
+// of a full buffer. At that size, an additional system call is negligible if the guess is wrong.
 const largeRead = 256 << 10
 
 // Cursor remembers where a read ended, so that the next one can continue there without a search. The zero value is ready to use.
 type Cursor struct {
-	log         *Log // the log of entry: if the log was moved to another directory, the reader continues with another Log
+	log         *Log // the log of entry; after a move between directories, the reader uses another Log
 	next        offset
 	entry       entry
 	pos         int64
 	truncations uint32
 	changes     uint32 // index.changes before the read
 	valid       bool
-	following   []batchEnd // the next batches from pos on, as far as they were read
+	following   []batchEnd // the batches from pos on whose headers are already known
 	ahead       *lookAhead // nil unless the read ended in the index
 }
 
@@ -35,12 +36,12 @@ type batchEnd struct {
 // for many of them.
 const maxFollowing = 16
 
-// Read finds whole batches, from the one that has the offset From, up to UpTo and MaxBytes. If there is nothing to read (From is at the
-// end, or nothing is below UpTo), it returns an empty Read without error. The caller must call Release once. Until then the bytes of
-// the spans do not change, whatever happens to the log.
+// Read returns whole batches, starting with the one that contains the offset From, within the limits UpTo and MaxBytes.
+// If there is nothing to read, because From is the written end or no batch ends below UpTo, it returns an empty Read.
+// The caller must call Release once. Until then the bytes of the spans do not change, whatever happens to the log.
 //
-// Errors: OFFSET_OUT_OF_RANGE outside of start and written end; OFFSET_MOVED_TO_TIERED_STORAGE for what only an object store has; KAFKA_STORAGE_ERROR, with ErrCorrupt where what was written is damaged
-// or lost.
+// Errors: OFFSET_OUT_OF_RANGE below the log start offset or above the written end; OFFSET_MOVED_TO_TIERED_STORAGE for
+// offsets that are only in an object store; KAFKA_STORAGE_ERROR, with ErrCorrupt if the records are corrupt or lost.
 func (l *Log) Read(r ReadRequest) (*Read, error) {
 	for retries := 0; ; retries++ {
 		out, err := l.read(&r)
@@ -96,7 +97,7 @@ func (r *Read) AppendVerified(dst []byte) ([]byte, error) {
 	return all, nil
 }
 
-// corruptAt reports the span that has the nth byte of the read.
+// corruptAt reports the span that contains the nth byte of the read as corrupt, and returns the error.
 func (r *Read) corruptAt(n int, cause error) error {
 	i := 0
 	for ; n >= r.Spans[i].Len; i++ {
@@ -107,7 +108,7 @@ func (r *Read) corruptAt(n int, cause error) error {
 	return &CorruptionError{File: s.File.Name(), Position: s.Pos + int64(n), Detail: cause.Error()}
 }
 
-// Append appends the bytes that were read to dst. They are not checked.
+// Append appends the bytes of the spans to dst, without verifying them.
 func (r *Read) Append(dst []byte) ([]byte, error) {
 	dst = slices.Grow(dst, r.Bytes)
 	for _, s := range r.Spans {
@@ -133,26 +134,26 @@ func (r *Read) Release() {
 
 // collector collects the spans of one read.
 type collector struct {
-	l           *Log
-	r           *ReadRequest
-	out         *Read
-	upTo        offset
-	bound       offset  // Log.sealed: entries from here on are not taken from the index
-	entries     []entry // of Log.unsealed
-	truncations uint32
-	changes     uint32
-	holes       []hole
-	ahead       *lookAhead
-	room        int
-	last        entry // the entry that the last span is of
-	lastEnd     int64
-	full        bool
-	following   []batchEnd // the next batches from followingAt on, as far as they were read
-	followingAt place
+	l              *Log
+	r              *ReadRequest
+	out            *Read
+	upTo           offset
+	bound          offset  // Log.sealed: the index is not used from this offset on
+	entries        []entry // of Log.unsealed
+	truncations    uint32
+	changes        uint32
+	holes          []hole
+	ahead          *lookAhead
+	remainingBytes int
+	last           entry // the entry of the last span
+	lastEnd        int64
+	full           bool
+	following      []batchEnd // the batches from followingAt on whose headers are already known
+	followingAt    filePos
 }
 
-// place is a position in a file.
-type place struct {
+// filePos is a position in a file.
+type filePos struct {
 	file uint32
 	pos  int64
 }
@@ -178,29 +179,29 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
-		truncations: l.truncations, changes: l.e.index.changes.Load(), holes: l.rare().holes, room: r.MaxBytes,
+		truncations: l.truncations, changes: l.e.index.changes.Load(), holes: l.rare().holes, remainingBytes: r.MaxBytes,
 	}
 	return nil
 }
 
 func (c *collector) gather() error {
-	from, u := c.r.From, c.r.Cursor
-	if c.follows(u) {
-		c.ahead, u.ahead = u.ahead, nil // c changes it from here on, so the cursor must not have it if this read fails
+	from, cursor := c.r.From, c.r.Cursor
+	if c.follows(cursor) {
+		c.ahead, cursor.ahead = cursor.ahead, nil // c modifies it, so the cursor must not keep it if this read fails
 	}
-	if c.continues(u) {
-		c.following, c.followingAt = u.following, place{u.entry.file, u.pos}
-		if err := c.addEntry(&u.entry, u.pos); err != nil || c.full {
+	if c.continues(cursor) {
+		c.following, c.followingAt = cursor.following, filePos{cursor.entry.file, cursor.pos}
+		if err := c.addEntry(&cursor.entry, cursor.pos); err != nil || c.full {
 			return err
 		}
-		from = u.entry.last + 1
+		from = cursor.entry.last + 1
 	}
 	if err := c.checkHoles(from); err != nil {
 		return err
 	}
 	if from < c.bound {
 		if err := c.addIndexed(from); err != nil {
-			return c.l.e.indexDamage(err)
+			return c.l.e.handleIndexError(err)
 		}
 	}
 	for i := search(c.entries, from); i < len(c.entries) && !c.full && c.entries[i].base < c.upTo; i++ {
@@ -211,37 +212,38 @@ func (c *collector) gather() error {
 	return nil
 }
 
-// follows tells whether the read begins where the cursor's last one ended, and what that one saw of the log still holds. It does not after a
-// change of the index: compaction may have removed an aborted transaction, whose records would look committed.
-func (c *collector) follows(u *Cursor) bool {
-	return u != nil && u.valid && u.log == c.l && u.next == c.r.From && u.truncations == c.truncations && len(c.holes) == 0 &&
-		u.changes == c.changes && c.changes%2 == 0
+// follows reports whether the read starts where the cursor's last one ended, and the cursor's cached entries are still
+// valid. They are not after a truncation, while the log has holes, or during or after a change of the index: compaction
+// may have removed an aborted transaction, whose records in the old file would then look committed.
+func (c *collector) follows(cursor *Cursor) bool {
+	return cursor != nil && cursor.valid && cursor.log == c.l && cursor.next == c.r.From && cursor.truncations == c.truncations && len(c.holes) == 0 &&
+		cursor.changes == c.changes && c.changes%2 == 0
 }
 
-// continues tells whether the read begins inside the entry in which the cursor's last one ended.
-func (c *collector) continues(u *Cursor) bool {
-	return c.follows(u) && u.next > u.entry.base && u.next <= u.entry.last && u.pos < int64(u.entry.pos)+int64(u.entry.length)
+// continues reports whether the read starts inside the entry in which the cursor's last one ended.
+func (c *collector) continues(cursor *Cursor) bool {
+	return c.follows(cursor) && cursor.next > cursor.entry.base && cursor.next <= cursor.entry.last && cursor.pos < int64(cursor.entry.pos)+int64(cursor.entry.length)
 }
 
-// addEntry adds the batches of an entry that the read asks for. pos is where to begin: at the start of the entry, or at a later batch
-// if everything before it is below From. The entry may repeat batches that the read has taken from the cursor's entry, if they were copied or
-// divided anew since.
+// addEntry adds the requested batches of an entry. pos is the start of the entry, or a later batch if all earlier ones
+// are below From. The entry may repeat batches that the read has already taken from the cursor's entry, if they were
+// copied or divided differently since.
 func (c *collector) addEntry(e *entry, pos int64) error {
 	if h := c.firstHoleUpTo(e.last); h != nil {
 		return c.addBefore(h, e)
 	}
 	end := int64(e.pos) + int64(e.length)
 	whole := e.base >= c.out.Next || pos > int64(e.pos)
-	if whole && e.last < c.upTo && end-pos <= int64(c.room) {
+	if whole && e.last < c.upTo && end-pos <= int64(c.remainingBytes) {
 		return c.add(e, pos, end, e.last+1)
 	}
 	return c.addPart(e, pos, whole)
 }
 
-// addPart adds those batches of an entry that the read asks for, if these are not all. It has to find where batches begin.
+// addPart is addEntry for a read that needs only a part of the entry, and so has to find batch boundaries.
 func (c *collector) addPart(e *entry, pos int64, started bool) error {
 	p := part{c: c, begin: pos, end: pos, next: -1, started: started}
-	if at := (place{e.file, pos}); at != c.followingAt || !p.addKnown() {
+	if at := (filePos{e.file, pos}); at != c.followingAt || !p.addKnown() {
 		if err := p.walk(e); err != nil {
 			return err
 		}
@@ -252,7 +254,7 @@ func (c *collector) addPart(e *entry, pos int64, started bool) error {
 	return c.add(e, p.begin, p.end, p.next)
 }
 
-// part is the bytes from begin to end that are taken from an entry.
+// part is the range of bytes that a read takes from an entry.
 type part struct {
 	c          *collector
 	begin, end int64
@@ -260,7 +262,7 @@ type part struct {
 	started    bool // a batch at or above From was found, so no further one is skipped
 }
 
-// want decides whether the batch at end is taken. It returns true if the next batch should be looked at, too.
+// want decides whether to take the batch at p.end. It reports whether the next batch should be considered too.
 func (p *part) want(last offset, size int64) bool {
 	c := p.c
 	if !p.started && last < c.out.Next {
@@ -269,15 +271,15 @@ func (p *part) want(last offset, size int64) bool {
 		return true
 	}
 	p.started = true
-	if last >= c.upTo || p.end+size-p.begin > int64(c.room) && !(c.r.MinOneBatch && c.out.Bytes == 0 && p.end == p.begin) {
+	if last >= c.upTo || p.end+size-p.begin > int64(c.remainingBytes) && !(c.r.MinOneBatch && c.out.Bytes == 0 && p.end == p.begin) {
 		c.full = true
 		return false
 	}
 	p.end, p.next = p.end+size, last+1
-	return p.end-p.begin < int64(c.room)
+	return p.end-p.begin < int64(c.remainingBytes)
 }
 
-// addKnown takes batches that the cursor remembers. It returns false if the part may have to continue behind them.
+// addKnown takes the batches that the cursor has cached. It returns false if the part may extend beyond them.
 func (p *part) addKnown() bool {
 	for i, known := range p.c.following {
 		before := p.end
@@ -317,15 +319,15 @@ func (p *part) walk(e *entry) error {
 	return nil
 }
 
-// noteFollowing remembers the batches from pos on whose headers are in the walker's buffer already. It stops at a damaged one and
-// reports no error: the read that asks for this batch will.
+// noteFollowing caches the batches from pos on whose headers are already in the walker's buffer. It stops at a corrupt
+// one without an error, which is left to the read that requests that batch.
 func (c *collector) noteFollowing(w *walker, pos int64) {
 	if c.r.Cursor == nil {
 		return
 	}
-	c.following, c.followingAt = c.r.Cursor.following[:0], place{w.of.file, pos}
-	c.r.Cursor.following = nil // c uses its memory from here on, so the cursor must not, even if this read fails
-	for len(c.following) < maxFollowing && pos < w.end && w.holds(pos) {
+	c.following, c.followingAt = c.r.Cursor.following[:0], filePos{w.ent.file, pos}
+	c.r.Cursor.following = nil // c reuses its memory, so the cursor must not keep it even if this read fails
+	for len(c.following) < maxFollowing && pos < w.end && w.isBuffered(pos) {
 		b, err := w.header(pos)
 		if err != nil {
 			return
@@ -350,10 +352,10 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 	c.out.Spans = append(c.out.Spans, env.Span{File: source, Pos: begin, Len: n})
 	c.out.Bytes += n
 	c.out.Next = next
-	c.room -= n
+	c.remainingBytes -= n
 	c.last, c.lastEnd = *e, end
 	c.out.Limited = len(c.out.Spans) >= c.r.spanLimit() && next < c.upTo
-	c.full = c.full || c.room <= 0 || c.out.Limited
+	c.full = c.full || c.remainingBytes <= 0 || c.out.Limited
 	return nil
 }
 
@@ -381,7 +383,7 @@ func (c *collector) addBefore(h *hole, e *entry) (err error) {
 	return err
 }
 
-// checkHoles fails if the first offset that is asked for was lost to damage.
+// checkHoles fails if the first requested offset is in a hole.
 func (c *collector) checkHoles(from offset) error {
 	for _, h := range c.holes {
 		if from >= h.first && from <= h.last && len(c.out.Spans) == 0 {
@@ -393,17 +395,17 @@ func (c *collector) checkHoles(from offset) error {
 
 // remember stores in the cursor where the read ended.
 func (c *collector) remember() {
-	u := c.r.Cursor
-	if u == nil || len(c.out.Spans) == 0 {
+	cursor := c.r.Cursor
+	if cursor == nil || len(c.out.Spans) == 0 {
 		return
 	}
 	if c.out.Next >= c.bound {
 		c.ahead = nil
 	}
-	if (c.followingAt != place{c.last.file, c.lastEnd}) {
+	if (c.followingAt != filePos{c.last.file, c.lastEnd}) {
 		c.following = c.following[:0]
 	}
-	*u = Cursor{
+	*cursor = Cursor{
 		log: c.l, next: c.out.Next, entry: c.last, pos: c.lastEnd, truncations: c.truncations, changes: c.changes, valid: true,
 		following: c.following, ahead: c.ahead,
 	}

@@ -15,16 +15,17 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// How a failed read becomes corruption handling. Most reads happen outside the engine, through spans, and one system call may cover the
-// records of many logs. So a failure is reported for a range of a file, and not for a log:
+// How failed reads lead to the detection of corruption. Most reads happen outside the engine, through spans, and one
+// system call may cover the records of many logs. So a failure is reported for a range of a file, and not for a log:
 //
-//  1. file.readFailed marks the file as suspect and queues the range. While a file is suspect, Log.Read reads each span once before it
-//     returns it. An error then fails one partition of a fetch, instead of a response that is partly sent.
+//  1. file.readFailed marks the file as suspect and queues the range. While a file is suspect, Log.Read test-reads each
+//     span before it returns it. An error then fails one partition of a fetch, instead of a response that is partly
+//     sent.
 //  2. The readChecker finds the entries in the range, and verifies them.
-//  3. An entry that still fails after confirmDelay becomes a hole, and is reported as Events.Corruption. Errors that say nothing about the
-//     stored bytes, such as EMFILE and ENOMEM, never make a hole.
-//  4. The readChecker keeps verifying the entry, and removes the hole if the entry becomes readable. So an outage of the device does not
-//     hide the records of an only replica until a restart.
+//  3. An entry that still fails after confirmDelay becomes a hole, and is reported as Events.Corruption. Errors that
+//     are no evidence about the stored bytes, such as EMFILE and ENOMEM, never create a hole.
+//  4. The readChecker keeps verifying the entry, and removes the hole if the entry becomes readable. So a temporary
+//     outage of the device does not hide the records of an only replica until a restart.
 
 const (
 	// suspectTime is how long after its last failed read a file is suspect.
@@ -37,14 +38,15 @@ const (
 // spanFile is a file as the spans of a Read refer to it. It is valid until the Read is released.
 type spanFile struct {
 	env.File
-	of *file
+	owner *file
 }
 
-// ReadAt fills p, or reports and returns an error. That is never io.EOF, which callers would take for the end of the span.
+// ReadAt fills p, or reports and returns an error. The error is never io.EOF, which callers would mistake for the end
+// of the span.
 func (s *spanFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := readFull(s.File, p, off); err != nil {
-		s.of.readFailed(off, int64(len(p)), err)
-		return 0, storage(fmt.Errorf("read %s at %d: %w", s.of.path, off, err))
+		s.owner.readFailed(off, int64(len(p)), err)
+		return 0, asStorageError(fmt.Errorf("read %s at %d: %w", s.owner.path, off, err))
 	}
 	return len(p), nil
 }
@@ -53,7 +55,7 @@ func (s *spanFile) ReadAt(p []byte, off int64) (int, error) {
 // file descriptor has failed; a failed ReadAt reports itself. A false report does no harm, and spans of other files are ignored.
 func ReportSpan(span env.Span, cause error) {
 	if s, ok := span.File.(*spanFile); ok {
-		s.of.readFailed(span.Pos, int64(span.Len), cause)
+		s.owner.readFailed(span.Pos, int64(span.Len), cause)
 	}
 }
 
@@ -64,9 +66,9 @@ func (f *file) readFailed(pos, n int64, cause error) {
 	}
 }
 
-// probe reads a span if the file is suspect.
+// probe test-reads a span if the file is suspect.
 func (s *spanFile) probe(pos int64, n int) error {
-	f := s.of
+	f := s.owner
 	until := f.suspectUntil.Load()
 	if until == 0 {
 		return nil
@@ -85,8 +87,8 @@ func (s *spanFile) probe(pos int64, n int) error {
 	return nil
 }
 
-// isDataLoss reports whether an error says that the stored bytes are wrong, missing or unreadable. File systems with checksums return
-// EBADMSG or EUCLEAN.
+// isDataLoss reports whether an error indicates that the stored bytes are wrong, missing or unreadable. File systems
+// with checksums return EBADMSG or EUCLEAN.
 func isDataLoss(err error) bool {
 	const euclean = syscall.Errno(117) // Linux only
 	if errors.Is(err, errUnlinked) {
@@ -163,19 +165,19 @@ func (c *readChecker) signal() {
 	}
 }
 
-// run works once in each maintenance interval, which combines the reports of readers that retry.
+// run performs at most one step per maintenance interval, which coalesces the reports of readers that retry.
 func (c *readChecker) run() {
 	for {
 		select {
 		case <-c.wake:
-		case <-c.e.keep.stop:
+		case <-c.e.maintenance.stop:
 			return
 		}
 		timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
 		select {
 		case <-timer.C():
 			c.step()
-		case <-c.e.keep.stop:
+		case <-c.e.maintenance.stop:
 			timer.Stop()
 			return
 		}
@@ -264,7 +266,7 @@ func (c *readChecker) extentsIn(id uint32) (extents []extent, err error) {
 	for _, r := range runs {
 		extents = append(extents, extent{r.log, r.base, r.last})
 	}
-	return extents, c.e.indexDamage(err)
+	return extents, c.e.handleIndexError(err)
 }
 
 func (c *readChecker) checkExtent(l *Log, x extent, id uint32, r *failedRange) error {

@@ -107,7 +107,7 @@ func (d *failingDisk) fail(err error, reads int64) {
 	must(d.t, readErr)
 	defer r.Release()
 	s := r.Spans[0]
-	f := &sectorFault{path: s.File.(*spanFile).of.path, begin: s.Pos + 30, end: s.Pos + 200, err: err}
+	f := &sectorFault{path: s.File.(*spanFile).owner.path, begin: s.Pos + 30, end: s.Pos + 200, err: err}
 	if err == io.EOF {
 		f.end = 1 << 40
 	}
@@ -119,7 +119,7 @@ func (d *failingDisk) fail(err error, reads int64) {
 func (d *failingDisk) pass() {
 	for range 3 {
 		d.advance(maxRecheckDelay)
-		d.e.keep.reads.step()
+		d.e.maintenance.reads.step()
 	}
 }
 
@@ -163,7 +163,7 @@ func TestPersistentReadErrorBecomesAHole(t *testing.T) {
 		"check": func(d *failingDisk) error { return d.victim.CheckAt(0, 1<<20) },
 		"scrubber": func(d *failingDisk) error {
 			_, err := (&scrubber{e: d.e}).file(d.e.seal.sealedFiles(true)[0])
-			return storage(err)
+			return asStorageError(err)
 		},
 	}
 	for name, read := range readers {

@@ -8,11 +8,11 @@ const maxLookAhead = 64
 
 // lookAhead has entries that follow one another in the index. The first is the one in which a read ended.
 type lookAhead struct {
-	entries []entry // a part of room
-	room    [maxLookAhead]entry
+	entries []entry // a slice of buf
+	buf     [maxLookAhead]entry
 }
 
-// addIndexed adds what the index has from an offset on.
+// addIndexed adds the entries of the index from an offset on.
 func (c *collector) addIndexed(from offset) error {
 	upTo := min(c.upTo, c.bound)
 	for a := c.ahead; a != nil && len(a.entries) > 0; a.entries = a.entries[1:] {
@@ -28,7 +28,7 @@ func (c *collector) addIndexed(from offset) error {
 		}
 		from = e.last + 1
 	}
-	goesOn := c.follows(c.r.Cursor)
+	sequential := c.follows(c.r.Cursor)
 	return c.l.e.index.entries(c.l.id, from, upTo, func(e *entry) (bool, error) {
 		if !c.full {
 			valid, err := c.l.e.validPart(e, c.bound)
@@ -39,18 +39,18 @@ func (c *collector) addIndexed(from offset) error {
 				return err == nil, err
 			}
 		}
-		return goesOn && e.last < c.bound && c.noteAhead(e), nil
+		return sequential && e.last < c.bound && c.noteAhead(e), nil
 	})
 }
 
-// noteAhead returns false when there is no room for another entry.
+// noteAhead caches an entry for the next read. It returns false when the cache is full.
 func (c *collector) noteAhead(e *entry) bool {
 	if c.ahead == nil {
 		c.ahead = new(lookAhead)
 	}
 	a := c.ahead
 	if len(a.entries) == 0 {
-		a.entries = a.room[:0]
+		a.entries = a.buf[:0]
 	}
 	a.entries = append(a.entries, *e)
 	return len(a.entries) < maxLookAhead

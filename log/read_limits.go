@@ -1,7 +1,7 @@
 package log
 
-// Limits on what a read holds until it is released: memory for its spans, and descriptors for its files. A fetch response keeps its
-// reads until the client has received it, which can take minutes.
+// Limits on the resources that a read holds until it is released: memory for its spans, and descriptors for its files.
+// A fetch response keeps its reads until the client has received it, which can take minutes.
 
 // maxSpans is the maximum number of spans in one read.
 const maxSpans = 1024
@@ -14,12 +14,12 @@ func (r *ReadRequest) spanLimit() int {
 }
 
 // pin returns a file that stays open until the read is released. It returns nil if the read must end instead.
-func (c *collector) pin(of *entry) (*file, error) {
-	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == of.file {
+func (c *collector) pin(ent *entry) (*file, error) {
+	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == ent.file {
 		return c.out.files[n-1], nil
 	}
 	table := c.l.e.files
-	f, err := table.acquireFor(of)
+	f, err := table.acquireFor(ent)
 	if err != nil {
 		return nil, err
 	}

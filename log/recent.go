@@ -43,7 +43,7 @@ func (r *recentData) close() {
 func (f *file) releaseMemory() {
 	if f.direct != nil {
 		f.direct.Release()
-	} else if f.begun {
+	} else if f.createdByProcess {
 		f.table.recent.mappings.Remove(f.id)
 	}
 }
@@ -64,15 +64,15 @@ func (f *file) spanSource(begin, end int64) *spanFile {
 }
 
 // InMemory implements env.Viewer.
-func (s *spanFile) InMemory() bool { return s == &s.of.ringSpans }
+func (s *spanFile) InMemory() bool { return s == &s.owner.ringSpans }
 
 // View implements env.Viewer. Older files are not mapped: they may have left the page cache, and page faults are a slow way to read.
 func (s *spanFile) View(pos int64) (env.View, bool) {
-	f, recent := s.of, s.of.table.recent
+	f, recent := s.owner, s.owner.table.recent
 	switch {
 	case s.InMemory():
 		return f.direct.View(pos)
-	case f.direct == nil && f.begun && recent.newest.Load()-f.id < recent.maxFiles && f.suspectUntil.Load() == 0:
+	case f.direct == nil && f.createdByProcess && recent.newest.Load()-f.id < recent.maxFiles && f.suspectUntil.Load() == 0:
 		return recent.mappings.View(f.id, s.File, pos)
 	}
 	return env.View{}, false

@@ -182,9 +182,9 @@ func TestUnlinkingDuringRetentionMissesNoDeletion(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{size: 1000})
 		must(t, e.sealActive())
-		record := e.keep.moveStart(nil, l, 1)
+		record := e.maintenance.moveStart(nil, l, 1)
 		must(t, e.unlink.run())
-		e.keep.push(record)
+		e.maintenance.push(record)
 		must(t, e.unlink.run())
 		if s := e.Stats(); s.LiveBytes != 0 || s.Unlinks == 0 {
 			t.Errorf("%d live bytes, %d files unlinked", s.LiveBytes, s.Unlinks)

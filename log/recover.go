@@ -11,7 +11,8 @@ import (
 	"sync"
 )
 
-// recover opens the index, replays the files that are not sealed (replay.go), and begins a new WAL file that says where the WAL ended.
+// recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
+// ended.
 func (e *Engine) recover() error {
 	began := e.env.Clock.Now()
 	var table *linkTable
@@ -44,13 +45,13 @@ func (e *Engine) recover() error {
 	}
 	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
 	r.loss.init(e)
-	e.seal.sealed, e.seal.newestNamed = state.sealed, state.newest
+	e.seal.sealed, e.seal.storedNewest = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence
 	if err := r.run(ids); err != nil {
 		return err
 	}
 	e.recovery.Rebuilt = e.recovery.Rebuilt || r.rebuild
-	if err := r.begin(ids); err != nil {
+	if err := r.startNewFile(ids); err != nil {
 		return err
 	}
 	if err := r.unmarkIncomplete(); err != nil {
@@ -70,11 +71,12 @@ func (e *Engine) recover() error {
 	return nil
 }
 
-// maxEmptyFiles is how many consecutive starts may each leave a WAL file without records.
+// maxEmptyFiles is how many consecutive startups may each leave a WAL file without records.
 const maxEmptyFiles = 16
 
-// removeEmptyFiles bounds what a crash loop leaves behind. Each start creates a WAL file and preallocates space for it, and a process that
-// ends before its first maintenance never removes any. Other starts do not wait for this, because it may have to write checkpoints.
+// removeEmptyFiles bounds the disk space that a crash loop uses. Each startup creates and preallocates a WAL file, and
+// a process that exits before its first maintenance never removes any. Normal startups skip the removal, because it may
+// have to write checkpoints.
 func (u *unlinker) removeEmptyFiles() {
 	files := u.e.seal.sealedFiles(false)
 	if len(files) <= maxEmptyFiles {
@@ -90,7 +92,8 @@ func (u *unlinker) removeEmptyFiles() {
 	}
 }
 
-// createdByStart is false also for a file that cannot be read, which leaves it to the maintenance.
+// createdByStart reports whether a recovery created the file. It returns false for an unreadable file, which is left to
+// maintenance.
 func (u *unlinker) createdByStart(f fileInfo) bool {
 	s, err := openScanner(u.e.fs.Open, u.e.filePath(f.kind, f.id), u.e.opts.Directory.ID())
 	if err != nil {
@@ -100,8 +103,8 @@ func (u *unlinker) createdByStart(f fileInfo) bool {
 	return s.first != nil && s.first.reason == endRecovered
 }
 
-// openIndex opens the index and reads what it has about logs and files. If the index is damaged, it replaces it by an empty one, and
-// the replay of all files rebuilds it.
+// openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
+// which the replay of all files then rebuilds.
 func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 	marker := filepath.Join(e.dir, rebuildMarker)
 	reason, err := e.fs.ReadFile(marker)
@@ -130,7 +133,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 func (e *Engine) rebuildIndex(reason error) error {
 	e.recovery.Rebuilt = true
 	clear(e.logs)
-	e.sorted.outdate()
+	e.sorted.invalidate()
 	e.seal.catalog = newCatalog(e.opts.fileLimits())
 	if err := e.dropIndex(reason); err != nil {
 		return err
@@ -200,25 +203,25 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 		}
 		e.logs[id] = e.logOf(id, &m)
 		e.logs[id].since.lastChange = state.sealed
-		e.sorted.outdate()
+		e.sorted.invalidate()
 		return true, nil
 	})
 	if err != nil {
 		return state, err
 	}
-	return state, errors.Join(e.loadHoles(), e.index.loadCutSegments(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage())
+	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage())
 }
 
-// loadCutSegments sets the segment that the start of each log lies in (see segments.go). A segment that was stored for another start is
-// ignored: an older release, which does not know these keys, has moved the start since.
-func (x *index) loadCutSegments(logs map[tp]*Log) error {
+// loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored
+// for another log start offset: an older release, which does not know these keys, has advanced the offset since.
+func (x *index) loadDeletedPrefixes(logs map[tp]*Log) error {
 	return x.scan([]byte{keySegment}, []byte{keySegment + 1}, func(k, v []byte) (bool, error) {
 		id, err := decodeLogKey(k)
 		if err != nil || len(v) != 8+segmentLen {
 			return false, errors.Join(err, errIndex)
 		}
 		if l := logs[id]; l != nil && l.start == offset(binary.BigEndian.Uint64(v)) {
-			l.ownRare().cutSegment = decodeSegment(v[8:])
+			l.mutableRare().deletedPrefix = decodeSegment(v[8:])
 		}
 		return true, nil
 	})
@@ -253,7 +256,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 		f.fileStats = stats[f.id]
 		delete(stats, f.id)
 		e.seal.catalog.put(&f)
-		if f.kind != fileLinked && !f.among(ids, sorted) {
+		if f.kind != fileLinked && !f.existsIn(ids, sorted) {
 			e.seal.catalog.markUnlinked(f.id)
 		}
 		return true, nil
@@ -281,12 +284,12 @@ func (e *Engine) loadHoles() error {
 	})
 }
 
-// begin creates the new active WAL file, whose first frame says where the WAL ended, makes it durable, and then removes the files that
-// are void.
-func (r *replay) begin(ids []uint32) error {
+// startNewFile creates the new active WAL file, whose first frame records where the WAL ended, and makes it durable.
+// That commits the outcome of the recovery. Only then does it remove the obsolete files.
+func (r *replay) startNewFile(ids []uint32) error {
 	e, w := r.e, &r.e.write
 	w.stopped = make(chan struct{})
-	last := max(r.state.sealed, r.highestNamed, uint32(len(e.linked.files)))
+	last := max(r.state.sealed, r.highestListed, uint32(len(e.linked.files)))
 	for _, all := range [][]uint32{ids, r.sortedIDs} {
 		if n := len(all); n > 0 {
 			last = max(last, all[n-1])
@@ -302,36 +305,37 @@ func (r *replay) begin(ids []uint32) error {
 	if err != nil {
 		return err
 	}
-	w.use(f, pos)
+	w.activate(f, pos)
 	if err := e.sync.sync([]*file{f}); err != nil {
 		return err
 	}
-	e.sync.synced.Store(w.at.Load())
+	e.sync.synced.Store(w.publishedEnd.Load())
 	for _, l := range e.logs {
 		l.flushed = l.written
 	}
-	if err := r.nameNewest(f.id); err != nil {
+	if err := r.storeNewestFile(f.id); err != nil {
 		return err
 	}
-	return r.removeVoid(ids)
+	return r.removeObsoleteFiles(ids)
 }
 
-// nameNewest stores the number of the new file in the index. This must be durable before removeVoid removes the file that the index
-// named until now, else the next start would report that one as missing. The state is read again because the replay may have sealed
-// files.
-func (r *replay) nameNewest(id uint32) error {
+// storeNewestFile stores the number of the new file in the index. This must be durable before removeObsoleteFiles
+// removes the file that the index has named so far, or the next startup would report that one as missing. The state is
+// read again because the replay may have sealed files.
+func (r *replay) storeNewestFile(id uint32) error {
 	state, err := r.e.index.engineState()
 	if err != nil {
 		return err
 	}
-	return r.e.seal.nameNewest(state, id)
+	return r.e.seal.storeNewestFile(state, id)
 }
 
-// removeVoid unlinks the files that the replay did not register: those that were cut off, and those that were about to be unlinked.
-func (r *replay) removeVoid(ids []uint32) error {
+// removeObsoleteFiles unlinks the files that the replay did not register: those after the end of the WAL, and those
+// that were about to be unlinked.
+func (r *replay) removeObsoleteFiles(ids []uint32) error {
 	known := r.e.files.ids()
-	for kind, there := range [...][]uint32{fileWAL: ids, fileSorted: r.sortedIDs} {
-		for _, id := range there {
+	for kind, existing := range [...][]uint32{fileWAL: ids, fileSorted: r.sortedIDs} {
+		for _, id := range existing {
 			if _, ok := slices.BinarySearch(known, id); ok {
 				continue
 			}
@@ -343,8 +347,8 @@ func (r *replay) removeVoid(ids []uint32) error {
 	return r.deleteUncreated()
 }
 
-// deleteUncreated deletes the logs for which the replay found batches, but neither a creation record nor a checkpoint. They were
-// deleted before, and the file with the record of that was unlinked.
+// deleteUncreated deletes the logs for which the replay found batches, but neither a creation record nor a checkpoint.
+// They were deleted earlier, and the file with the deletion record has been unlinked.
 func (r *replay) deleteUncreated() error {
 	var body []byte
 	for id, l := range r.e.logs {

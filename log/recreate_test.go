@@ -13,7 +13,7 @@ func TestHighWatermarkOfDeletedLogDoesNotCloseItsSuccessor(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{})
 		l.NoteHighWatermark(1)
-		late := item{data: e.high.take(nil), lazy: true}
+		late := item{data: e.highWatermarks.take(nil), noSync: true}
 		must(t, e.DeleteLogs(l.id))
 		synctest.Wait()
 		must(t, e.queue.pushAll([]item{late}, true)) // it stays queued until the creation wakes the writer

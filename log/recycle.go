@@ -10,36 +10,52 @@ import (
 
 // Recycling WAL files
 //
-// A WAL file without live records is not removed, but becomes a spare: the next WAL file is written over it. Its blocks on the disk exist
-// already, and often its pages in memory. Allocating them for a new file costs as much as writing the bytes. The old frames in it are
-// invalid: a frame's header names its file and its position there, and its checksum depends on the file's number.
+// A WAL file without live records is kept as a spare, and a later WAL file is written over it. Its disk blocks already
+// exist, and often its pages in memory too. Allocating them for a new file would cost as much as writing the bytes. The
+// stale frames in it cannot be mistaken for new ones: a frame header names its file number and position, and the
+// checksum is salted with the file number.
 //
-// Bytes that may still be read must not change. A file is therefore recycled only if this process created it, it has no references, and no
-// socket can still hold its pages. sendfile passes pages by reference, and a receiver on the same machine may read them long after the
-// call; even its next request does not prove that it has. Overwriting them early could expose records that the client is not authorized to
-// read. So the reader reports when it passes pages to a socket (Loan.Lend) and when they are no longer in use (Loan.Return).
+// Bytes that may still be read must not change. sendfile passes pages by reference, and a receiver on the same machine
+// may read them long after the call has returned; even its next request does not prove that it has. Overwriting them
+// early could expose records that the client is not authorized to read. So a reader reports when it passes pages to a
+// socket (Loan.Lend), and when they are no longer in use (Loan.Return).
+//
+// A file passes through these names, and a crash is safe at each step:
+//
+//  1. retire renames 7.wal to 7.wal.spare, after its unlink record is durable (unlink.go). Recovery does not replay
+//     spares.
+//  2. syncRetired syncs the directory. Only then may the contents change, or a power failure could restore the name
+//     7.wal with other contents.
+//  3. create renames the spare to the next name, 12.wal, and writes a new header. Until that is on the disk, the header names
+//     file 7, so recovery treats 12.wal as torn.
 
 const (
 	spareSuffix = ".spare"
-	// maxSpares is the largest number of spares, whatever the size of a file.
+	// maxSpares is the maximum number of spares, whatever the file size.
 	maxSpares = 16
 )
 
-// spares are the paths of the files that will be written again. Guarded by fileTable.mu.
+// spares holds the paths of the files that are kept for reuse. It is guarded by fileTable.mu.
 type spares struct {
-	max     int      // how many are kept
+	max     int      // maximum number of spares
 	maxSize int64    // larger files are not kept
-	ready   []string // may be written; the last one was retired last
-	renamed []string // may not be written yet: their renaming is not durable
-	noRoom  bool     // the disk has no room for spares
+	ready   []string // may be reused; the most recently retired one is last
+	renamed []string // may not be reused yet, because the rename is not durable
+	noSpace bool     // the disk has too little free space for spares
 }
 
-// retire removes a WAL file from the log. It makes a spare of the file if possible, else it unlinks it.
+// retire removes a file from the table, and either keeps it as a spare or unlinks it. It is kept only if all of the
+// following hold:
+//
+//   - It is a WAL file that this process created. Sockets of an earlier process may still hold pages of older files.
+//   - It has no references, so no read or sync is in progress.
+//   - It has no outstanding Loan, and was never lent permanently.
+//   - It is not oversized, the disk has space for spares, and their limit is not reached.
 func (t *fileTable) retire(id uint32) error {
 	t.mu.Lock()
 	f := t.byID[id]
-	keep := f != nil && f.kind == fileWAL && f.begun && f.refs.Load() == 0 && f.lent.Load() == 0 && !f.given.Load() &&
-		f.end <= t.spares.maxSize && !t.spares.noRoom && len(t.spares.ready)+len(t.spares.renamed) < t.spares.max
+	keep := f != nil && f.kind == fileWAL && f.createdByProcess && f.refs.Load() == 0 && f.lent.Load() == 0 && !f.lentForever.Load() &&
+		f.end <= t.spares.maxSize && !t.spares.noSpace && len(t.spares.ready)+len(t.spares.renamed) < t.spares.max
 	if !keep {
 		t.mu.Unlock()
 		return t.unlink(id)
@@ -58,8 +74,8 @@ func (t *fileTable) retire(id uint32) error {
 	return nil
 }
 
-// syncRetired makes the spares of the last calls of retire ready to be written. That needs a sync of the directory first: else a power cut may
-// bring the old name back, with other bytes under it.
+// syncRetired makes the spares of earlier calls of retire ready for reuse. It syncs the directory first, or a power
+// failure could restore the old name with new contents.
 func (t *fileTable) syncRetired() error {
 	t.mu.Lock()
 	n := len(t.spares.renamed)
@@ -73,16 +89,16 @@ func (t *fileTable) syncRetired() error {
 	t.mu.Lock()
 	t.spares.ready = append(t.spares.ready, t.spares.renamed[:n]...)
 	t.spares.renamed = slices.Delete(t.spares.renamed, 0, n)
-	noRoom := t.spares.noRoom
+	noSpace := t.spares.noSpace
 	t.mu.Unlock()
-	if noRoom {
+	if noSpace {
 		_, err := t.allowSpares(false)
 		return err
 	}
 	return nil
 }
 
-// create creates a WAL file: from a spare if there is one, else a new file.
+// create creates a WAL file, by reusing a spare if there is one.
 func (t *fileTable) create(f *file) (env.File, error) {
 	t.mu.Lock()
 	spare := ""
@@ -102,7 +118,7 @@ func (t *fileTable) create(f *file) (env.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.stale, err = h.Size(); err != nil {
+	if f.staleEnd, err = h.Size(); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
 	return h, nil
@@ -131,13 +147,13 @@ func (t *fileTable) findSpares() error {
 	return nil
 }
 
-// allowSpares sets whether spares may be kept, which depends on the disk's free room. If not, it removes those that are ready, and returns how
-// many.
-func (t *fileTable) allowSpares(room bool) (removed int, err error) {
+// allowSpares sets whether spares may be kept, which depends on the free disk space. If not, it removes those that are
+// ready and returns their number.
+func (t *fileTable) allowSpares(allowed bool) (removed int, err error) {
 	t.mu.Lock()
-	t.spares.noRoom = !room
+	t.spares.noSpace = !allowed
 	var paths []string
-	if !room {
+	if !allowed {
 		paths, t.spares.ready = t.spares.ready, nil
 	}
 	t.mu.Unlock()
@@ -154,10 +170,10 @@ func (t *fileTable) spareCount() int {
 // by one goroutine at a time. The zero value is empty.
 type Loan struct{ files []*file }
 
-// maxLent is how many files a Loan lists. Further files count as lent for ever.
+// maxLent is the maximum number of files in a Loan. Further files count as lent permanently.
 const maxLent = 64
 
-// Lend notes that the read's bytes may be read after its Release, until Return. It must be called before Release.
+// Lend records that the read's bytes may be accessed after its Release, until Return. It must be called before Release.
 func (n *Loan) Lend(r *Read) {
 	for _, f := range r.files {
 		switch {
@@ -166,12 +182,12 @@ func (n *Loan) Lend(r *Read) {
 			f.lent.Add(1)
 			n.files = append(n.files, f)
 		default:
-			f.given.Store(true)
+			f.lentForever.Store(true)
 		}
 	}
 }
 
-// Return notes that nobody reads the lent bytes any more.
+// Return records that the lent bytes are no longer accessed.
 func (n *Loan) Return() {
 	for _, f := range n.files {
 		f.lent.Add(-1)
@@ -180,24 +196,24 @@ func (n *Loan) Return() {
 	n.files = n.files[:0]
 }
 
-// Lend is Loan.Lend for a reader that can't tell when it has finished. The files are never recycled.
+// Lend is Loan.Lend for a reader that cannot know when the access ends. The files are never recycled.
 func (r *Read) Lend() {
 	for _, f := range r.files {
-		f.given.Store(true)
+		f.lentForever.Store(true)
 	}
 }
 
-// toBlock returns how many zeros must follow a frame that ends at pos. In a recycled file the zeros fill the block, so that the kernel need not
-// read it from the disk, and recovery finds the end of the frames.
-func (f *file) toBlock(pos int64) int64 {
-	if pos >= f.stale {
+// paddingToBlock returns how many zeros must follow a frame that ends at pos. In a recycled file, zeros fill the
+// remainder of the block, so that the kernel need not read it from the disk, and recovery finds the end of the frames.
+func (f *file) paddingToBlock(pos int64) int64 {
+	if pos >= f.staleEnd {
 		return 0
 	}
 	return env.BlockSize - pos%env.BlockSize
 }
 
-// trim frees the space behind the last frame of a WAL file that was sealed before it was full: preallocated blocks, and the old contents
-// of a recycled file. No reader was ever given those bytes.
+// trim frees the space after the last frame of a WAL file that was sealed before it was full: preallocated blocks, and
+// the stale contents of a recycled file. No reader has ever had access to those bytes.
 func (t *fileTable) trim(f *file) error {
 	size, err := t.fs.Size(f.path)
 	if err != nil {

@@ -22,16 +22,16 @@ func fill(t *testing.T, e *Engine, l *Log, n int64) {
 	t.Helper()
 	for upTo := e.Stats().Seals + n; e.Stats().Seals < upTo; {
 		mustAppend(t, l, spec{size: 900, text: strings.Repeat("x", 880)})
-		if position(e.write.at.Load()).off() < 2000 { // a file has just begun
+		if position(e.write.publishedEnd.Load()).off() < 2000 { // a file has just begun
 			flush(t, e)
-			if err := e.seal.wait(position(e.write.at.Load()).file() - 1); err != nil {
+			if err := e.seal.wait(position(e.write.publishedEnd.Load()).file() - 1); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 }
 
-// die deletes a log and has the files go that only it had something in.
+// die deletes a log and unlinks the files that only it used.
 func die(t *testing.T, e *Engine, l *Log) {
 	t.Helper()
 	if err := e.DeleteLogs(l.id); err != nil {
@@ -65,7 +65,7 @@ func spareFiles(t *testing.T, w *world) (n int) {
 	return n
 }
 
-func TestADeadFileIsWrittenAgain(t *testing.T) {
+func TestDeadFileIsRecycled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, policy := range []FlushPolicy{FlushAlways, FlushNever} {
 			w := newWorld(t)
@@ -85,7 +85,7 @@ func TestADeadFileIsWrittenAgain(t *testing.T) {
 			}
 			flush(t, e)
 			next := other.Ends().Next
-			// The active file has what the old log had behind its end, whole frames too.
+			// After its end, the active file still has stale bytes of the old log, including whole frames.
 			for name, cfg := range map[string]vfs.CrashCloneCfg{
 				"kill": {UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}, "power cut": {},
 			} {
@@ -119,8 +119,8 @@ func TestADeadFileIsWrittenAgain(t *testing.T) {
 	})
 }
 
-// A block of which a part is written is read from the disk first, unless it is in memory: zeros fill the last one.
-func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
+// The kernel reads an uncached block from the disk before a partial write, so zeros fill the last block.
+func TestWritesToRecycledFileEndAtBlockBoundary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -128,9 +128,9 @@ func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
 		fill(t, e, old, 3)
 		die(t, e, old)
 		fill(t, e, other, 2) // the first one was begun by old, but not filled
-		f, pos := e.write.active, position(e.write.at.Load()).off()
-		if f.stale == 0 || pos >= f.stale-2*env.BlockSize {
-			t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.stale)
+		f, pos := e.write.active, position(e.write.publishedEnd.Load()).off()
+		if f.staleEnd == 0 || pos >= f.staleEnd-2*env.BlockSize {
+			t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.staleEnd)
 		}
 		for range 4 {
 			mustAppend(t, other, spec{size: 100})
@@ -138,22 +138,22 @@ func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
 			var rest []byte
 			var err error
 			// Read as the writer: the frame that confirms a sync may otherwise arrive between taking the position and reading there.
-			must(t, e.waitWritten(item{lazy: true, build: func() []byte {
+			must(t, e.waitWritten(item{noSync: true, build: func() []byte {
 				pos = e.write.pos
 				rest = make([]byte, env.BlockSize-pos%env.BlockSize+more)
 				err = readFull(f.handle, rest, pos)
 				return nil
 			}}))
 			must(t, err)
-			zero, behind := rest[:env.BlockSize-pos%env.BlockSize], rest[env.BlockSize-pos%env.BlockSize:]
-			if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(behind, []byte("xxx")) {
+			zero, later := rest[:env.BlockSize-pos%env.BlockSize], rest[env.BlockSize-pos%env.BlockSize:]
+			if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(later, []byte("xxx")) {
 				t.Fatalf("behind %d there is no block's end with old bytes behind it", pos)
 			}
 		}
 	})
 }
 
-func TestAFileThatSomebodyMayStillReadIsNotWrittenAgain(t *testing.T) {
+func TestFileInUseIsNotRecycled(t *testing.T) {
 	for name, c := range map[string]struct {
 		hold func(r *Read, loan *Loan)
 		kept bool
@@ -194,8 +194,8 @@ func TestAFileThatSomebodyMayStillReadIsNotWrittenAgain(t *testing.T) {
 	}
 }
 
-// A loan is known to the process that made it: what it has lent may lie in a socket for longer than it lives.
-func TestFilesOfAnEarlierProcessAreNotWrittenAgainButItsSparesAre(t *testing.T) {
+// Only the process that made a loan knows of it, and the pages may stay in a socket after that process has exited.
+func TestOnlySparesOfEarlierProcessAreRecycled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -226,7 +226,7 @@ func TestFilesOfAnEarlierProcessAreNotWrittenAgainButItsSparesAre(t *testing.T) 
 	})
 }
 
-func TestNothingIsKeptWhereTheDiskIsLow(t *testing.T) {
+func TestNoSparesWhenDiskSpaceIsLow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -256,7 +256,7 @@ func TestNothingIsKeptWhereTheDiskIsLow(t *testing.T) {
 	})
 }
 
-func TestASpareThatSomebodyTookAwayIsNotMissed(t *testing.T) {
+func TestMissingSpareIsTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -281,7 +281,7 @@ func TestASpareThatSomebodyTookAwayIsNotMissed(t *testing.T) {
 	})
 }
 
-func TestSparesGoWhereTheDiskHasNoRoom(t *testing.T) {
+func TestSparesAreRemovedWhenDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -304,7 +304,7 @@ func TestSparesGoWhereTheDiskHasNoRoom(t *testing.T) {
 		if s := e.Stats(); s.Spares != 0 || spareFiles(t, w) != 0 {
 			t.Errorf("%+v", s)
 		}
-		// What is about to be kept is no room that one could wait for.
+		// A spare whose rename is not durable yet cannot be removed to free space.
 		e.files.spares.renamed = append(e.files.spares.renamed, "one")
 		w.fault.Change(func(h *env.FaultHooks) { h.Preallocate = func(string) error { return syscall.ENOSPC } })
 		for range 40 {

@@ -13,8 +13,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// unpackRelease unpacks a data directory that an older release has left when its power failed: three logs, of which one has been
-// compacted in part and starts at 7, one has records without timestamps, and one an open transaction whose marker was cut off.
+// unpackRelease unpacks a data directory that an older release left after a power failure. It has three logs: one that
+// is partly compacted and starts at 7, one with records without timestamps, and one with an open transaction whose
+// marker was truncated.
 func unpackRelease(t *testing.T, name string) (dir string, written time.Time) {
 	t.Helper()
 	f, err := os.Open(filepath.Join("testdata", "release", name))
@@ -51,7 +52,7 @@ func unpackRelease(t *testing.T, name string) (dir string, written time.Time) {
 	}
 }
 
-func TestADirectoryOfTheReleaseBeforeOpensWhole(t *testing.T) {
+func TestDirectoryOfOlderReleaseOpens(t *testing.T) {
 	for _, loseIndex := range []bool{false, true} {
 		dir, written := unpackRelease(t, "wal1-index3-meta1.tar.gz")
 		if loseIndex {
@@ -101,7 +102,8 @@ func TestADirectoryOfTheReleaseBeforeOpensWhole(t *testing.T) {
 		if p, ok := txns.Producer(7); !ok || p.LastSequence != 39 || p.TxnStart != 20 {
 			t.Errorf("%v, %+v", ok, p)
 		}
-		// It did not keep when records without a timestamp were written, but the files tell.
+		// That release did not store when records without a timestamp were written, so the files' modification times
+		// are used.
 		timeless, _ := e.Log(topic(2, 0))
 		timeless.SetConfig(LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
 		timeless.NoteHighWatermark(60)

@@ -6,12 +6,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
-// rebuild can reopen a compacted transaction. It is cheap enough for every start, because it does not read transaction markers that have
-// been checked before. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
+// RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such
+// state, and an index rebuild can reopen a compacted transaction. It is cheap enough for every startup, because it
+// skips the transaction markers that have been checked before. The caller must not append meanwhile. A failure changes
+// nothing, and is reported as Events.Trouble.
 func (l *Log) RepairOnce() { l.repairTransactions(false) }
 
-// repairTransactions with force also reads the markers that have been checked before.
+// repairTransactions implements RepairOnce. With force, it also reads the markers that have been checked before.
 func (l *Log) repairTransactions(force bool) {
 	if l.Ends().Written == 0 {
 		return
@@ -20,27 +21,30 @@ func (l *Log) repairTransactions(force bool) {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
 	if err := l.repairAborted(force); err != nil {
-		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
+		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.handleIndexError(err))
 	}
 }
 
-// repairOpen checks the open transactions that may have no remembered batch in the log. Nothing may append meanwhile.
+// repairOpen checks the open transactions that may have no retained batch in the log. The caller must not append
+// meanwhile.
 //
-//   - If the log has batches of the transaction, and a truncation removed the remembered ones, they are read back, so that the
-//     producer can continue with its next sequence number.
-//   - If it has none, because they were deleted or compacted away, this replica may never receive the transaction's marker. It is
-//     closed, or it could hold back the last stable offset forever. That is safe even if it is still running: no record of it can be
-//     read, and its next batch opens it again. A newly added replica has the same state.
+//   - If the log has batches of the transaction, but a truncation has removed the retained ones, they are read back, so
+//     that the producer can continue with its next sequence number.
+//   - If it has none, because they were deleted or compacted away, this replica may never receive the transaction's
+//     marker. The transaction is closed, or it could hold back the last stable offset forever. That is safe even if it
+//     is still running: none of its records can be read, and its next batch opens it again. A newly added replica has
+//     the same state.
 //
-// lastBatches has the last offsets of some transactions that had ended before a truncation. Only that batch is read, not the whole
-// range of the transaction: its producer resends nothing, and needs only its epoch and sequence number.
+// lastBatches has the last offsets of some transactions that had ended before a truncation. For those, only that batch
+// is read instead of the transaction's whole range, because the producer retries nothing, and needs only its epoch and
+// sequence number.
 func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 	if _, open := l.FirstUnstable(); !open {
 		return nil
 	}
 	cleanedEnd, err := l.CleanedEnd(0, l.Ends().Written)
 	if err != nil {
-		return l.e.indexDamage(err)
+		return l.e.handleIndexError(err)
 	}
 	if _, corrupt := l.FirstHole(); corrupt {
 		cleanedEnd = 0 // a missing batch proves nothing
@@ -68,7 +72,7 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 		tiered := d.txnStart < l.start && l.rare().logStart(l.start) != l.start
 		removed := d.n == 0 && d.txnStart < max(l.start, cleanedEnd) && !tiered
 		if removed || d.n > 0 && p.written.n == 0 {
-			l.state.ownProducers().correct(id, d)
+			l.state.mutableProducers().correct(id, d)
 		}
 	}
 	l.mu.Unlock()
@@ -88,7 +92,7 @@ func (l *Log) uncheckedTxns(
 	from = l.written
 	for _, txn := range l.state.table.open {
 		d := &l.state.table.find(txn.producer).written
-		mustRead := d.n == 0 || txn.first < cleanedEnd // compaction may have removed the remembered batches
+		mustRead := d.n == 0 || txn.first < cleanedEnd // compaction may have removed the retained batches
 		if _, known := lastBatches[txn.producer]; mustRead && (!known || txn.first < cleanedEnd) {
 			from = min(from, max(txn.first, l.start))
 		}
@@ -99,7 +103,8 @@ func (l *Log) uncheckedTxns(
 	return found, from
 }
 
-// readLastBatches adds the data batches of the producers' open transactions between two offsets to their states.
+// readLastBatches adds the data batches in [from, upTo) that belong to the producers' open transactions to their
+// states.
 func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.ProducerID]*producerData) error {
 	for b, err := range l.Batches(from, upTo) {
 		if err != nil {
@@ -113,7 +118,8 @@ func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.Produc
 	return nil
 }
 
-// correct gives a producer the batches that were found of its open transaction, or closes the transaction if there are none.
+// correct sets a producer's retained batches to those that were found of its open transaction, or closes the
+// transaction if there are none.
 func (t *producerTable) correct(id kafkaproto.ProducerID, found *producerData) {
 	t.changed = nil
 	p := t.get(id)

@@ -5,15 +5,17 @@ import (
 	"slices"
 )
 
-// The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep only the marker's
-// batch header, which ends no transaction for a client: if the transaction were still listed, a read_committed consumer would drop all
-// later records of the producer. So the change of the index that commits a cleaned run also drops these transactions.
+// The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep
+// only the marker's batch header, which ends no transaction for a client. If the transaction were still listed, a
+// read_committed consumer would drop all later records of the producer. So the index change that commits a cleaned run
+// also drops these transactions.
 //
-// Releases up to 8e9ee6e did not always do so, and Repair makes up for it by reading the markers. To do that only once, the index
-// records for each log the sorted files whose cleaned runs were checked (keyChecked). A flag would not do: an older release may run
-// again and leave it set. But whatever that release compacts goes to a new file, which the record does not list.
+// Releases up to 8e9ee6e did not always do so, and RepairOnce corrects that by reading the markers. To do this only
+// once, the index records for each log the sorted files whose cleaned runs were checked (keyChecked). A flag would not
+// be enough, because an older release may run again and leave it set. But that release writes its compaction output to
+// a new file, which is not in the list.
 //
-// The record only saves work. A rebuilt index starts without it.
+// The list only saves work. A rebuilt index starts without it.
 
 // repairAborted drops the aborted transactions of a log that have no marker. Unless force is set, it trusts the record of earlier checks.
 func (l *Log) repairAborted(force bool) error {
@@ -50,7 +52,8 @@ func (l *Log) repairAborted(force bool) error {
 		if change.markers.anyCorrupt {
 			return nil
 		}
-		// The next seal stores the record. A change of the index for each log would slow down the first start after an upgrade.
+		// The next seal stores the list. An index change for each log would slow down the first startup after an
+		// upgrade.
 		if e.seal.checked == nil {
 			e.seal.checked = map[tp][]uint32{}
 		}
@@ -143,7 +146,7 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 // markerFinder looks up transaction markers. It remembers those of the last entry, so lookups in offset order read each entry once.
 type markerFinder struct {
 	entry      entry
-	markers    []offset // that have their record
+	markers    []offset // those that still have their record
 	corrupt    bool
 	anyCorrupt bool // of all entries so far
 	buf        []byte
@@ -165,28 +168,28 @@ func (m *markerFinder) isRemoved(e *Engine, entries []entry, at offset) (bool, e
 	return !found && !m.corrupt, nil
 }
 
-func (m *markerFinder) load(e *Engine, of *entry) error {
-	f, err := e.files.acquireFor(of)
+func (m *markerFinder) load(e *Engine, ent *entry) error {
+	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return err
 	}
 	defer e.files.release(f)
 	m.entry = entry{}
 	m.markers = m.markers[:0]
-	m.buf = slices.Grow(m.buf[:0], int(of.length))[:of.length]
-	if err := readFull(f.handle, m.buf, int64(of.pos)); err != nil {
-		return failedEntry(f, of, int64(of.pos), err)
+	m.buf = slices.Grow(m.buf[:0], int(ent.length))[:ent.length]
+	if err := readFull(f.handle, m.buf, int64(ent.pos)); err != nil {
+		return failedEntry(f, ent, int64(ent.pos), err)
 	}
-	size, cause := verifyBatches(m.buf, of.base, of.last+1)
+	size, cause := verifyBatches(m.buf, ent.base, ent.last+1)
 	if m.corrupt = cause != nil; m.corrupt {
 		m.anyCorrupt = true
-		f.readFailed(int64(of.pos), int64(of.length), cause)
+		f.readFailed(int64(ent.pos), int64(ent.length), cause)
 	}
 	for b := range splitBatches(m.buf[:size]) {
 		if b.IsControl() && b.NumRecords() > 0 {
 			m.markers = append(m.markers, b.BaseOffset())
 		}
 	}
-	m.entry = *of
+	m.entry = *ent
 	return nil
 }

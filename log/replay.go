@@ -11,78 +11,95 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Replay: startup recovery of the logs from unsealed files.
+// Replay: recovering the logs from unsealed WAL files at startup
 //
-// The index holds everything up to the last sealed WAL file. Replay reads the WAL files after that one and applies their frames in the
-// order in which they were written, with the same functions as the writer. If the index was lost, no file is sealed and all files are read.
-// The steps, in run:
+// The index covers everything up to the last sealed WAL file. Replay reads the later WAL files and applies their frames
+// in the order in which they were written, with the same functions as the writer (publish.go). If the index was lost,
+// no file counts as sealed, and the replay of all files rebuilds it. The steps, in run:
 //
-//  1. open makes the files durable and chooses those that belong to the WAL: the newest file with an intact first frame, and the
-//     files that this frame lists.
-//  2. If the index is rebuilt, three things are read before any frame is applied: which files were about to be unlinked
-//     (excludeUnlinking), which sorted files are valid (openSorted), and where the current incarnation of each log begins
-//     (findIncarnations). Frames in the files that remain are not enough to decide this in order, because the file that said so may
-//     have been unlinked.
-//  3. replayFile applies one file after the other, and gives each to the sealer. A rebuild inserts the runs of sorted files between
-//     them (insertRuns).
-//  4. reportDamage decides whether the damage found on the way is normal after a crash. If it is not, the start fails, unless
-//     Options.AcceptCorruption is set (replay_damage.go).
-//  5. begin (recover.go) creates a new WAL file. Its first frame says where the WAL ended, so everything after that place is ignored at the
-//     next start too.
+//  1. open makes the files durable and selects those that belong to the WAL: the newest file with an intact first
+//     frame, and the files that this frame lists. They are called the chain.
+//  2. If the index is rebuilt, three things are read ahead: which files were about to be unlinked (excludeUnlinking),
+//     which sorted files are valid (openSorted), and where the current incarnation of each log begins
+//     (findIncarnations). Applying the frames in order would not reveal these in time, because the file with the
+//     original record may have been unlinked.
+//  3. replayFile applies each file and passes it to the sealer. A rebuild inserts the runs of sorted files between them
+//     (insertRuns).
+//  4. reportCorruption decides whether the invalid data found on the way is a torn tail or corruption. Corruption fails
+//     the startup, unless Options.AcceptCorruption is set (replay_corruption.go).
+//  5. startNewFile (recover.go) creates a new WAL file. Its first frame records where the WAL ended, so later startups
+//     also ignore everything after that position. Recovery thus needs to overwrite nothing.
 //
-// Where the WAL ends: each frame carries the position up to which the WAL was durable when the frame was written (synced). Let D be the
-// largest one in all intact frames.
-//   - Damage at D or above is what a crash leaves of writes that were never synced. The WAL ends there.
-//   - Damage below D destroyed something durable. That is corruption.
+// Torn tail or corruption
 //
-// So replay can't stop reading at the first damage: a later frame may prove that the damaged place was durable. It goes on reading to
-// find D, but applies nothing more. Accepted corruption is skipped and does not stop the replay. So if run succeeds, only a torn tail
-// can have stopped it.
+// Unsynced writes can reach the disk in any order, so a crash may leave intact frames after an invalid one. Their
+// presence alone does not prove corruption. Instead, each frame header carries the position up to which the WAL was
+// durable when the frame was written (frameHeader.synced). Let D be the largest such position in any intact frame.
+//
+//   - Invalid data at or above D is a torn tail: nothing shows that it was ever synced. The WAL ends there. Intact
+//     frames after it are discarded too, because they may depend on the missing ones.
+//   - Invalid data below D was durable once, and may have been acknowledged. That is corruption.
+//
+// For example:
+//
+//	frame     A     B     C     E
+//	position  100   200   300   400
+//	synced    100   100   300   300
+//
+// A sync has covered A and B before C was written, so D is 300. If C is invalid, E still gives D = 300, and the WAL
+// ends at 300 without C and E. If B is invalid, C proves that it was durable, and the startup fails. If no append
+// follows a sync, the syncer writes an empty frame to carry this proof (syncer.markSynced).
+//
+// So replay cannot stop reading at the first invalid frame. It resynchronizes to the next intact frame (scanner.resync)
+// and keeps reading to find D, but applies nothing more. Accepted corruption is skipped and does not stop the replay.
+// So if run succeeds, only a torn tail can have stopped it.
 
 // replay is the state of one replay.
 type replay struct {
 	e     *Engine
-	state engineState // what the index knows of the files
-	// rebuild is set if files are missing that were unlinked because nothing in them was live. This happens only if the index was lost.
+	state engineState // how far the index covers the WAL
+	// rebuild is set if the replay's history is incomplete, because files were unlinked once they had no live records,
+	// or because records were moved to sorted files. This happens only if the index was lost. Offset gaps then prove no
+	// loss.
 	rebuild bool
 
-	chain []*scanner       // the files of the WAL that are not sealed, in order; all scanners are suspended
+	chain []*scanner       // the unsealed files of the WAL, in order; all scanners are suspended
 	torn  []*scanner       // files newer than the chain, without an intact first frame
-	ends  map[uint32]int64 // where the listed files end
+	ends  map[uint32]int64 // the end of each listed file
 
-	durable        position // D, as far as frames were read
-	end            position // end of the last frame that was applied
-	lastSequence   uint64   // of the last frame that was applied
-	maxSequence    uint64   // of all intact frames
-	damage         []*CorruptionError
-	stopped        bool            // damage was found: the frames behind it are read, but not applied
-	listed         []fileEnd       // the files that the newest intact file lists
-	highestNamed   uint32          // the largest number in listed
-	missingChecked uint32          // checkMissingBefore has looked at the files below this number
-	unlinking      map[uint32]bool // files that were about to be unlinked; see isUnlinking
-	searched       int             // how many files at the end of chain were searched for unlinking
-	incarnations   map[tp]uint64   // see incarnations.go
-	marked         bool            // see markIncomplete
-	sealEach       bool            // seal each file as soon as it was applied
+	durable          position // D, according to the frames read so far
+	end              position // end of the last frame that was applied
+	lastSequence     uint64   // of the last frame that was applied
+	maxSequence      uint64   // largest sequence number of any intact frame
+	invalid          []*CorruptionError
+	stopped          bool            // invalid data was found: later frames are read, but not applied
+	listed           []fileEnd       // the files that the newest intact file lists
+	highestListed    uint32          // the largest number in listed
+	missingChecked   uint32          // checkMissingBefore has checked the files below this number
+	unlinking        map[uint32]bool // files that were about to be unlinked; see isUnlinking
+	searched         int             // number of files at the end of chain that isUnlinking has searched
+	incarnations     map[tp]uint64   // see incarnations.go
+	hasRebuildMarker bool            // see markIncomplete
+	sealEach         bool            // seal each file as soon as it was applied
 
 	// See replay_sorted.go.
 	sortedIDs []uint32       // the sorted files that exist
 	toInsert  []runGroup     // runs that are not in the index yet, in the order in which they are inserted
-	toLoad    []unloadedFile // ordered by place
-	cleaned   []extent       // of the inserted runs that were compacted by key
+	toLoad    []unloadedFile // ordered by source WAL file
+	cleaned   []extent       // offsets of the inserted runs that were compacted by key
 
 	// See replay_holes.go.
 	claims map[tp][]extent
 
-	loss acceptedLoss // see replay_damage.go
+	loss acceptedLoss // see replay_corruption.go
 
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
-	missingLinks []linkPiece
+	missingLinks []linkedChunk
 }
 
-// maxDamage bounds how many damaged places are reported.
-const maxDamage = 100
+// maxReportedCorruptions limits the number of corrupt ranges that are reported.
+const maxReportedCorruptions = 100
 
 // inChain reports whether a file is in the chain.
 func (r *replay) inChain(id uint32) bool {
@@ -132,10 +149,10 @@ func (r *replay) run(ids []uint32) error {
 	rec := &r.e.recovery
 	rec.Clean = len(r.chain)+len(r.torn) == 0
 	rec.CutFile, rec.CutPosition = r.end.file(), r.end.off()
-	return errors.Join(r.reportDamage(), r.checkMissingLinks())
+	return errors.Join(r.reportCorruption(), r.checkMissingLinks())
 }
 
-// open opens the files that are not sealed, makes them durable, and chooses those that belong to the WAL.
+// open opens the unsealed files, makes them durable, and selects those that belong to the WAL.
 func (r *replay) open(ids []uint32) error {
 	dir := filepath.Join(r.e.dir, walDir)
 	var all []*scanner
@@ -158,9 +175,9 @@ func (r *replay) open(ids []uint32) error {
 			s.first.files = nil
 		}
 		all = append(all, s)
-		if of := s.header.directory; of != [16]byte{} && of != r.e.opts.Directory.ID() {
+		if dirID := s.header.directory; dirID != [16]byte{} && dirID != r.e.opts.Directory.ID() {
 			return fmt.Errorf("%s belongs to the data directory with directory.id %s, but this is %s: copy directories as a whole, including %s",
-				path, kafkaproto.TopicID(of), kafkaproto.TopicID(r.e.opts.Directory.ID()), metaFile)
+				path, kafkaproto.TopicID(dirID), kafkaproto.TopicID(r.e.opts.Directory.ID()), metaFile)
 		}
 	}
 	if len(all) > 0 {
@@ -180,8 +197,8 @@ func (r *replay) addSealed(id uint32) {
 	}
 }
 
-// makeDurable syncs a file and drops it from the page cache, so that replay reads what is on the disk. After a failed sync the page
-// cache may hold data that never reached the disk.
+// makeDurable syncs a file and drops it from the page cache, so that replay reads the contents of the disk. After a
+// failed sync, the page cache may hold data that never reached the disk.
 func (r *replay) makeDurable(path string) error {
 	h, err := r.e.fs.OpenReadWrite(path)
 	if err != nil {
@@ -193,11 +210,12 @@ func (r *replay) makeDurable(path string) error {
 	return errors.Join(h.DropCache(), h.Close())
 }
 
-// chooseFiles finds the files that belong to the WAL: the newest one with an intact first frame, and the files that this frame lists.
-// Older files that it does not list are void: an earlier recovery cut them off.
+// chooseFiles selects the files that belong to the WAL: the newest one with an intact first frame, and the files that
+// this frame lists. Older files that it does not list are obsolete, because an earlier recovery has discarded them.
+// Newer files are torn.
 //
-// Each first frame also names the file before it. Following these names backwards would not work: it ends at the first file whose
-// beginning is damaged.
+// Each first frame also names the preceding file. Following those links backwards would not work, because it would end
+// at the first file whose own first frame is corrupt.
 func (r *replay) chooseFiles(all []*scanner) {
 	r.ends = map[uint32]int64{}
 	var newest *scanner
@@ -209,14 +227,17 @@ func (r *replay) chooseFiles(all []*scanner) {
 	if newest != nil {
 		for _, f := range r.listed {
 			r.ends[f.id] = int64(f.end)
-			r.highestNamed = max(r.highestNamed, f.id)
+			r.highestListed = max(r.highestListed, f.id)
 		}
 	}
 	for _, s := range all {
 		_, named := r.ends[s.id]
 		switch {
 		case len(all) == 1 && s.id == r.state.newest && r.state.sealed > 0 && r.e.opts.AcceptCorruption:
-			// The index says where the WAL ended before this file, so the frames after a corrupt first one need not be given up.
+			// A file with a corrupt first frame is normally unusable, because that frame records where the preceding
+			// file ends. But the index has that end if this is the only unsealed file and the preceding one is sealed.
+			// It also proves that the file belongs to the WAL, by naming it as the newest. So if corruption is
+			// accepted, the later frames can be replayed.
 			r.chain = append(r.chain, s)
 		case newest == nil || s.id > newest.id:
 			r.torn = append(r.torn, s)
@@ -235,7 +256,8 @@ func (r *replay) chooseFiles(all []*scanner) {
 	}
 }
 
-// validEnd is where the valid part of a file of the chain ends. An earlier recovery cut off what is behind it.
+// validEnd returns where the valid part of a file of the chain ends. Any later bytes were discarded by an earlier
+// recovery, or come from a failed write. The newest file has no recorded end.
 func (r *replay) validEnd(s *scanner) int64 {
 	if end, declared := r.ends[s.id]; declared && s.id != r.chain[len(r.chain)-1].id {
 		return end
@@ -243,11 +265,11 @@ func (r *replay) validEnd(s *scanner) int64 {
 	return s.size
 }
 
-// excludeUnlinking takes those files out of the chain that were about to be unlinked when the process ended. Only a rebuild of the
-// index needs this; otherwise such files are sealed and not in the chain.
+// excludeUnlinking removes the files from the chain that were about to be unlinked when the process ended. Only an
+// index rebuild needs this; otherwise such files are sealed and not in the chain.
 //
-// Nothing in these files was live. But the sorted file that replaced their records may have been unlinked already, so replaying them
-// would bring back records that compaction removed. removeVoid unlinks them later.
+// These files had no live records. But the sorted file that replaced their records may have been unlinked already, so
+// replaying them could restore records that compaction has removed. removeObsoleteFiles unlinks them later.
 func (r *replay) excludeUnlinking() error {
 	if r.state.sealed > 0 || r.neverSorted() {
 		return nil
@@ -266,15 +288,15 @@ func (r *replay) excludeUnlinking() error {
 	return nil
 }
 
-// noteUnlink adds the file to a set if the record says that a file is about to be unlinked.
+// noteUnlink adds the file of an unlink record to a set, and ignores other records.
 func noteUnlink(c *control, into map[uint32]bool) {
 	if c.kind == ctlUnlink {
 		into[binary.BigEndian.Uint32(c.body)] = true
 	}
 }
 
-// isUnlinking tells whether a record in the chain says that a file is about to be unlinked. It searches from the newest file back and
-// stops when it finds the record, because that is mostly in one of the newest files.
+// isUnlinking reports whether the chain has an unlink record for a file. It searches backwards and stops at the first
+// match, because that record is usually in one of the newest files.
 func (r *replay) isUnlinking(id uint32) (bool, error) {
 	for !r.unlinking[id] && r.searched < len(r.chain) {
 		r.searched++
@@ -286,8 +308,9 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 	return r.unlinking[id], nil
 }
 
-// checkMissingBefore stops the replay if a listed file with a number below before is missing. That need not be corruption: a crash may
-// have come before the directory entry of the file was durable. reportDamage decides, when it is known what was durable.
+// checkMissingBefore stops the replay if a listed file with a number below before is missing and has no unlink record.
+// That need not be corruption, because a crash may have occurred before the file's directory entry was durable.
+// reportCorruption decides once D is known.
 func (r *replay) checkMissingBefore(before uint32) error {
 	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.sealed, r.missingChecked)+1, func(f fileEnd, id uint32) int { return cmp.Compare(f.id, id) })
 	for _, f := range r.listed[from:] {
@@ -303,7 +326,7 @@ func (r *replay) checkMissingBefore(before uint32) error {
 			}
 			continue
 		}
-		if err := r.noteLostPart(at(f.id, 0), errFileGone); err != nil {
+		if err := r.noteMissingFrames(at(f.id, 0), errFileGone); err != nil {
 			return err
 		}
 	}
@@ -311,8 +334,8 @@ func (r *replay) checkMissingBefore(before uint32) error {
 	return nil
 }
 
-// replayFile applies one file of the chain. If the file is shorter than it should be, its frames still count up to its end, so that
-// damage is noted last.
+// replayFile applies one file of the chain. If the file is shorter than its recorded end, the frames that it still has
+// are valid, so the missing part is recorded only after they are applied.
 func (r *replay) replayFile(s *scanner) (err error) {
 	s, err = s.reopen()
 	if err != nil {
@@ -327,7 +350,7 @@ func (r *replay) replayFile(s *scanner) (err error) {
 	}
 	r.e.recovery.Files++
 	r.e.recovery.Bytes += limit
-	r.e.files.add(s.id, fileWAL) // a truncation in it may have to read it
+	r.e.files.add(s.id, fileWAL) // applying a truncation may have to read this file
 	end, err := r.replayFrames(s, limit)
 	if err != nil {
 		return err
@@ -338,7 +361,7 @@ func (r *replay) replayFile(s *scanner) (err error) {
 		r.e.files.forget(s.id)
 	}
 	if short && err == nil {
-		err = r.noteLostPart(at(s.id, s.size), errFileShort)
+		err = r.noteMissingFrames(at(s.id, s.size), errFileShort)
 	}
 	return err
 }
@@ -349,8 +372,12 @@ var (
 	errGap       = errors.New("offsets are missing before this frame")
 )
 
-// checkSequence checks that the file continues with the sequence number at which the file before it ended, unless the end of that file
-// was skipped: by this start, or by an earlier one that sealed the file and then ended.
+// checkSequence checks that a file continues with the frame sequence number at which the replay of its predecessor
+// ended. A mismatch means that frames are missing between the two.
+//
+// There is nothing to compare if the file has no intact first frame or no predecessor, if the replay has stopped, or if
+// the predecessor is not the file that was applied last. A mismatch is expected if the end of the predecessor was
+// skipped as accepted corruption: by this startup, or by an earlier one that sealed the predecessor and then exited.
 func (r *replay) checkSequence(s *scanner) error {
 	if s.first == nil || r.stopped || s.first.prev == 0 || s.first.prev.file() != r.end.file() || s.first.sequence == r.lastSequence {
 		return nil
@@ -359,20 +386,24 @@ func (r *replay) checkSequence(s *scanner) error {
 	if skipping && r.end < s.first.prev {
 		return nil
 	}
-	return r.noteLostPart(at(s.id, fileHeaderLen), errSequence)
+	return r.noteMissingFrames(at(s.id, fileHeaderLen), errSequence)
 }
 
-// endsIn tells whether the last frame that was applied is in the file. Right after replayFrames this means that the file, or a part of
-// it, belongs to the WAL.
+// endsIn reports whether the last applied frame is in the file. Right after replayFrames, this means that at least a
+// part of the file belongs to the WAL.
 func (r *replay) endsIn(id uint32) bool { return r.end.file() == id }
 
-// replayFrames applies the frames of a file up to the first damage. Behind it, it only reads what frames are intact.
+// replayFrames applies the frames of a file below limit, and returns the end of the last one that it applied. After
+// invalid data it resynchronizes to the next intact frame. If that data stopped the replay, the remaining frames only
+// contribute to D and maxSequence.
 func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 	end = fileHeaderLen
-	var before uint64
+	var prevSequence uint64
 	for off := int64(fileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
-		if err == nil && before != 0 && h.sequence != before+1 && !r.stopped && len(r.damage) == 0 {
+		// Sequence numbers are consecutive within a file. There is no predecessor to compare with at the start of the
+		// file and after a resynchronization, and the check ends once any invalid data has been found.
+		if err == nil && prevSequence != 0 && h.sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {
 			err = errSequence
 		}
 		if err != nil {
@@ -388,10 +419,10 @@ func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 				return end, err
 			}
 			off = next
-			before = 0
+			prevSequence = 0
 			continue
 		}
-		before = h.sequence
+		prevSequence = h.sequence
 		r.durable = max(r.durable, h.synced)
 		r.maxSequence = max(r.maxSequence, h.sequence)
 		if !r.stopped {
@@ -409,11 +440,19 @@ func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 	return end, nil
 }
 
-// apply applies one frame: its control records, or its batches.
+// apply applies the control records or the batches of one frame.
 //
-// A frame claims the offsets from first-gap up to last. gap is how many offsets before its first record belong to no record. If the log
-// already has records at claimed offsets, the log was truncated in between. Normally a control record has said so before. In a rebuild
-// the file with that record may have been unlinked; then the claim alone removes the truncated records.
+// A data frame claims the offsets from first-gap to last, where gap is the number of unused offsets before its first
+// record. The start of the claim is compared with the log:
+//
+//   - Below the log start offset: the log restarts there (rewindEmpty).
+//   - Below the log end offset: the log was truncated in between. Normally a control record has already done that. In a
+//     rebuild, the file with that record may have been unlinked, and the claim alone removes the truncated records.
+//   - At the log end offset: the usual case.
+//   - Above it: frames are missing. Outside a rebuild that is corruption.
+//
+// For example, file 1 has offsets 0-9, file 2 truncates the log to 5, and file 3 has new offsets 5-7. File 2 has no
+// live records and is unlinked. A rebuild applies 0-9 and then meets the claim 5-7, which truncates the log to 5 again.
 func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	r.e.recovery.Frames++
 	if h.kind == frameControl {
@@ -426,7 +465,8 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	l := r.e.lookup(h.log)
 	switch {
 	case l == nil && r.loss.lastUnknown != 0 && r.incarnations[h.log] == 0:
-		// Its creation may be among the lost frames, and deleteUncreated would delete the intact records.
+		// The log's creation record may be among the skipped frames, and no later record creates it. Create it now, or
+		// deleteUncreated would delete its intact records.
 		r.e.applyCreate(h, h.log)
 		l = r.e.lookup(h.log)
 	case l == nil:
@@ -440,7 +480,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	}
 	l.touch(h.at.file())
 	switch claim := h.first - offset(h.gap); {
-	case claim < l.start: // the start was inside the first batch, or belonged to an earlier log of the same name
+	case claim < l.start: // the log start offset was inside the first batch, or belonged to an earlier incarnation
 		if err := l.rewindEmpty(claim); err != nil {
 			return err
 		}
@@ -451,12 +491,14 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		}
 	}
 	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
+	// Offsets are missing if the frame starts above the log end offset and does not declare a gap, as a follower of a
+	// compacted log would. A log that is still empty is exempt, unless frames have been skipped as corrupt.
 	gap := h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded)
 	var err error
 	switch {
-	case gap && (r.marked || r.rebuild && !r.loss.recorded):
-		// No damage in a rebuild: the frames may have been in files that were unlinked because nothing in them was live. markLostOffsets
-		// decides at the end.
+	case gap && (r.hasRebuildMarker || r.rebuild && !r.loss.recorded):
+		// In a rebuild this proves no loss: the frames may have been in files that were unlinked because they had no
+		// live records. markLostOffsets decides at the end.
 	case gap:
 		err = r.noteHole(l, h, l.written, h.first-1, errGap)
 	case firstAfterLoss && r.loss.mayBeReplaced(l, payload):
@@ -472,10 +514,11 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	return nil
 }
 
-// noteHole reports offsets as corrupt because of what frame h shows, and makes a hole of them if corruption is accepted. The lock is held.
+// noteHole reports offsets that the frame h shows to be lost, and turns them into a hole if corruption is accepted. The
+// lock is held.
 func (r *replay) noteHole(l *Log, h *frameHeader, first, last offset, cause error) error {
 	lost := hole{first: first, last: last, file: h.at.file(), pos: h.at.off()}
-	r.remember(&CorruptionError{
+	r.noteInvalid(&CorruptionError{
 		File: r.e.filePath(fileWAL, lost.file), Position: lost.pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
 	})
 	if !r.e.opts.AcceptCorruption {
@@ -486,8 +529,9 @@ func (r *replay) noteHole(l *Log, h *frameHeader, first, last offset, cause erro
 	return r.loss.record()
 }
 
-// storeHoles gives the sealer the holes that a file has revealed. It runs after the whole file, whose later frames may have truncated or
-// deleted the log: a hole that was stored nevertheless would cover the records that have those offsets now.
+// storeHoles passes the holes that a file has revealed to the sealer. It runs after the whole file is applied, because
+// later frames may have truncated or deleted the log. A hole that was stored regardless would cover the records that
+// now have those offsets.
 func (a *acceptedLoss) storeHoles(file uint32) {
 	for id := range a.withHoles {
 		l := a.e.lookup(id)
@@ -512,8 +556,8 @@ func (s *sealer) noteHole(file uint32, id tp, h hole) {
 	s.holes[file] = append(s.holes[file], logHole{id, h})
 }
 
-// applyEngine applies the control records that belong to no single log.
-func (r *replay) applyEngine(c *control) error {
+// applyDirectoryControl applies the control records that belong to no single log.
+func (r *replay) applyDirectoryControl(c *control) error {
 	switch c.kind {
 	case ctlUnlink:
 		noteUnlink(c, r.unlinking)
@@ -535,8 +579,8 @@ func (r *replay) applyEngine(c *control) error {
 	return nil
 }
 
-// handToSealer gives the sealer a file that was applied. A long replay seals it at once, so that memory holds the entries of a few
-// files at most.
+// handToSealer passes an applied file to the sealer. A long replay seals each file at once, so that memory holds the
+// entries of only a few files.
 func (r *replay) handToSealer(s *scanner, end int64) error {
 	e := r.e
 	f, err := e.files.acquire(s.id)
@@ -554,13 +598,14 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	return nil
 }
 
-// reportDamage reports the damage below D as corruption. Damage at D or above is normal after a crash.
-func (r *replay) reportDamage() error {
+// reportCorruption reports the invalid data below D as corruption, and returns it as an error unless corruption is
+// accepted. Invalid data at or above D is a torn tail.
+func (r *replay) reportCorruption() error {
 	var corruption []*CorruptionError
 	var errs []error
-	for _, d := range r.damage {
+	for _, d := range r.invalid {
 		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == fileWAL && r.positionOf(d) >= r.durable {
-			continue // only for WAL files: a sorted file is durable before the WAL names it, so damage in it is always corruption
+			continue // a torn tail; sorted files have none, because they are durable before the WAL names them
 		}
 		if r.e.opts.Events.Corruption != nil {
 			r.e.opts.Events.Corruption(d)
@@ -582,8 +627,9 @@ func (r *replay) positionOf(d *CorruptionError) position {
 
 var errFileGone = errors.New("the file is missing")
 
-// checkNeededFiles finds missing or truncated files that the index needs: sealed files with live records, and the newest WAL file. The
-// index names the newest one because no other WAL file does yet. It must precede the first seal, which removes missing files from the index.
+// checkNeededFiles detects missing or truncated files that the index requires: sealed files with live records, and the
+// newest WAL file. The index names the newest one because no other WAL file lists it yet. The check must precede the
+// first seal, which removes missing files from the index.
 func (r *replay) checkNeededFiles(ids []uint32) error {
 	var errs []error
 	report := func(c *CorruptionError) {
@@ -598,7 +644,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 			continue
 		}
 		path := r.e.filePath(info.kind, info.id)
-		if !info.among(ids, r.sortedIDs) {
+		if !info.existsIn(ids, r.sortedIDs) {
 			report(&CorruptionError{File: path, Detail: errFileGone.Error()})
 			sizes[info.id] = 0
 		} else if size, err := r.e.fs.Size(path); err != nil {
@@ -612,19 +658,19 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		newestMissing = &CorruptionError{File: r.e.filePath(fileWAL, newest), Detail: errFileGone.Error()}
 		report(newestMissing)
 	}
-	cut, err := r.findCutRuns(sizes)
+	incomplete, err := r.findIncompleteRuns(sizes)
 	if err != nil {
 		return err
 	}
-	for _, c := range cut {
-		if info := r.e.seal.catalog.infos[c.file]; info.among(ids, r.sortedIDs) && len(errs) < maxDamage {
+	for _, c := range incomplete {
+		if info := r.e.seal.catalog.infos[c.file]; info.existsIn(ids, r.sortedIDs) && len(errs) < maxReportedCorruptions {
 			report(c.corruption(r.e))
 		}
 	}
 	if !r.e.opts.AcceptCorruption {
 		return errors.Join(errs...)
 	}
-	for _, c := range cut {
+	for _, c := range incomplete {
 		if err := r.loss.accept(c.corruption(r.e)); err != nil {
 			return err
 		}
@@ -635,5 +681,5 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 			return err
 		}
 	}
-	return r.markCutRuns(cut)
+	return r.markIncompleteRuns(incomplete)
 }

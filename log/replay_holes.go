@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// How recovery turns accepted corruption of sealed files into holes. Without them consumers would skip the lost records, and a follower
-// would rejoin the ISR without fetching them again.
+// How recovery turns accepted corruption of sealed files into holes. Without holes, consumers would skip the lost
+// records, and a follower would rejoin the ISR without fetching them again.
 //
-// An intact index knows what a missing or truncated file held. During a rebuild a gap proves nothing: the records may have been deleted, or may follow
-// in a sorted file. But at the end, every offset of a log must have an entry, or be claimed as unused by a frame or by a sorted run.
+// An intact index knows which offsets a missing or truncated file held. During a rebuild an offset gap proves nothing,
+// because the records may have been deleted, or may follow in a sorted file. But at the end, every offset of a log must
+// have an entry, or be claimed as unused by a frame or a sorted run. All other offsets are lost.
 
-// cutRun is a run that reaches beyond the end of its file.
-type cutRun struct {
+// incompleteRun is a run that extends beyond the end of its truncated or missing file.
+type incompleteRun struct {
 	sourceRun
-	intact run // its entries that the file still has
+	intact run // the entries that are still in the file
 	lost   hole
 }
 
-func (c *cutRun) corruption(e *Engine) *CorruptionError {
+func (c *incompleteRun) corruption(e *Engine) *CorruptionError {
 	cause := errFileShort
 	if c.lost.pos == 0 {
 		cause = errFileGone
@@ -29,8 +30,9 @@ func (c *cutRun) corruption(e *Engine) *CorruptionError {
 	}
 }
 
-// findCutRuns returns the runs that have lost entries, given the sizes of the files that are too short. A missing file has size 0.
-func (r *replay) findCutRuns(sizes map[uint32]int64) (cut []cutRun, err error) {
+// findIncompleteRuns returns the runs that have lost entries, given the sizes of the files that are too short. A
+// missing file has size 0.
+func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incompleteRun, err error) {
 	files := map[uint32]*fileInfo{}
 	for id := range sizes {
 		files[id] = r.e.seal.catalog.infos[id]
@@ -41,7 +43,7 @@ func (r *replay) findCutRuns(sizes map[uint32]int64) (cut []cutRun, err error) {
 	}
 	for _, x := range runs {
 		size := sizes[x.file]
-		c := cutRun{sourceRun: x}
+		c := incompleteRun{sourceRun: x}
 		err := r.e.index.entries(x.log, x.base, x.last+1, func(e *entry) (bool, error) {
 			if int64(e.pos)+int64(e.length) <= size {
 				c.intact.add(e)
@@ -49,23 +51,24 @@ func (r *replay) findCutRuns(sizes map[uint32]int64) (cut []cutRun, err error) {
 			}
 			c.intact.runOrigin = x.runOrigin
 			c.lost = hole{first: e.base, last: x.last, file: x.file, pos: size, kind: files[x.file].kind}
-			cut = append(cut, c)
+			incomplete = append(incomplete, c)
 			return false, nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return cut, nil
+	return incomplete, nil
 }
 
-// markCutRuns makes holes of the lost parts of runs. It also removes their entries, so that nothing tries to read them.
-func (r *replay) markCutRuns(cut []cutRun) error {
-	if len(cut) == 0 {
+// markIncompleteRuns turns the lost parts of runs into holes. It also removes their entries, so that no reader tries to
+// access them.
+func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
+	if len(incomplete) == 0 {
 		return nil
 	}
 	change := r.e.seal.newChange()
-	for _, c := range cut {
+	for _, c := range incomplete {
 		change.set(offsetKey(nil, keyHole, c.log, c.last), c.lost.encode())
 		change.set(offsetKey(nil, keyRun, c.log, c.last), nil)
 		change.del(offsetKey(nil, keyEntry, c.log, c.lost.first), offsetKey(nil, keyEntry, c.log, c.last+1))
@@ -83,7 +86,7 @@ func (r *replay) markCutRuns(cut []cutRun) error {
 	return nil
 }
 
-// noteClaim notes that an intact file accounts for some offsets.
+// noteClaim records that an intact file accounts for some offsets.
 func (r *replay) noteClaim(x extent) {
 	if !r.e.opts.AcceptCorruption || x.first > x.last {
 		return
@@ -94,7 +97,7 @@ func (r *replay) noteClaim(x extent) {
 	r.claims[x.log] = append(r.claims[x.log], x)
 }
 
-// truncateClaims drops the claims from an offset on. They would hide the loss of records that reuse these offsets.
+// truncateClaims drops the claims at or above an offset. They would hide the loss of records that reuse these offsets.
 func (r *replay) truncateClaims(id tp, to offset) {
 	claims := r.claims[id]
 	if len(claims) == 0 {
@@ -134,7 +137,7 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 	return r.e.index.ingest(change.write())
 }
 
-// lostOffsets returns the offsets of a log that nothing accounts for. The log's lock is held.
+// lostOffsets returns the offsets of a log that no entry, hole or claim accounts for. The log's lock is held.
 func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
 	known := []extent{{l.id, 0, l.start - 1}}
 	wasLinked := false

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Recovery of linked files. Their table acts as the oldest WAL file, and is never unlinked: an index rebuild starts from it, and the WAL's
-// records, claims and checkpoints then remove obsolete entries.
+// Recovery of linked files. Their table acts as the oldest WAL file and is never unlinked. An index rebuild starts from
+// it, and the WAL's records, claims and checkpoints then remove obsolete entries.
 
 // openLinked registers the linked files. If the index is empty, it fills it from the table first.
 func (r *replay) openLinked() error {
@@ -23,24 +23,24 @@ func (r *replay) openLinked() error {
 		_, ok := slices.BinarySearch(names, fileLinked.name(id))
 		return ok
 	}
-	if e.fresh {
+	if e.emptyIndex {
 		if err := r.insertTable(exists); err != nil {
 			return err
 		}
 	}
 	for i := range k.files {
 		f := &k.files[i]
-		info, there := e.seal.catalog.infos[f.file], exists(f.file)
-		if info == nil && (there || k.state(f.file) != linkDead) {
+		info, present := e.seal.catalog.infos[f.file], exists(f.file)
+		if info == nil && (present || k.state(f.file) != linkDead) {
 			info = f.info() // without live bytes, so it will be unlinked
 			e.seal.catalog.put(info)
 		}
 		if info != nil {
 			e.files.add(f.file, fileLinked)
 		}
-		if info != nil && info.live > 0 && !there {
-			lost := linkPiece{entry: f.entry, corruption: corruptionMissing}
-			k.remember(f.file, []linkPiece{lost})
+		if info != nil && info.live > 0 && !present {
+			lost := linkedChunk{entry: f.entry, corruption: corruptionMissing}
+			k.remember(f.file, []linkedChunk{lost})
 			r.missingLinks = append(r.missingLinks, lost)
 		}
 	}
@@ -51,7 +51,7 @@ func (f *linkedFile) info() *fileInfo {
 	return &fileInfo{id: f.file, kind: fileLinked, end: int64(f.length), total: int64(f.length)}
 }
 
-// insertTable puts the logs into the empty index as they were imported, but for dead files.
+// insertTable inserts the logs into the empty index as they were imported, except for dead files.
 func (r *replay) insertTable(exists func(id uint32) bool) error {
 	e, b, rest := r.e, r.e.seal.newChange(), r.table.files
 	for i := range r.table.logs {
@@ -61,7 +61,7 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 			continue
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
-		e.sorted.outdate()
+		e.sorted.invalidate()
 		b.set(logKey(nil, keyMeta, l.id), l.meta.encode())
 		b.set(logKey(nil, keyState, l.id), l.state)
 		aborted := l.aborted
@@ -72,7 +72,7 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 				b.setEntry(l.id, &f.entry)
 				b.addRun(l.id, &run{f.base, f.last, f.file, int64(f.length), f.maxTime, runOrigin{cleaned: f.cleaned}})
 			}
-			// Before a file is unlinked, a checkpoint says which of its markers still count.
+			// A file is unlinked only after a checkpoint has recorded which of its markers still count.
 			needed := !dead || exists(f.file)
 			for ; len(aborted) > 0 && aborted[0].Last <= f.last; aborted = aborted[1:] {
 				if needed {
@@ -88,17 +88,18 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 	return e.index.ingest(b.write())
 }
 
-// checkMissingLinks reports the linked files that are missing though a log has records in them, and makes holes of these.
+// checkMissingLinks reports the missing linked files in which a log still has records, and turns those records into
+// holes.
 func (r *replay) checkMissingLinks() error {
 	c := linkCheck{r.e, unpaced}
-	damage, err := c.makeHoles(r.missingLinks)
-	if c.report(damage); r.e.opts.AcceptCorruption {
-		for _, d := range damage {
+	corrupt, err := c.makeHoles(r.missingLinks)
+	if c.report(corrupt); r.e.opts.AcceptCorruption {
+		for _, d := range corrupt {
 			err = cmp.Or(err, r.loss.accept(d))
 		}
 		return err
 	}
-	for _, d := range damage[:min(len(damage), maxDamage)] {
+	for _, d := range corrupt[:min(len(corrupt), maxReportedCorruptions)] {
 		err = errors.Join(err, d)
 	}
 	return err

@@ -7,20 +7,25 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Lost frames normally show as a gap before the next data frame of their log. Two things hide that gap:
+// Lost frames normally appear as an offset gap before the next data frame of their log. Two cases hide that gap:
 //
-//   - A checkpoint in between sets the log's end, and so bridges it.
-//   - The lost frames were a truncation and the records that replaced the removed ones. The log then has the removed records in their
-//     place, and continues without a gap. Its last leader epoch matches the leader's, so replication would never notice.
+//   - A checkpoint in between sets the log end offset, and so bridges the gap.
+//   - The lost frames were a truncation and the records that replaced the removed ones. The log then keeps the removed
+//     records and continues without a gap.
+//
+// For example, a follower has offsets 0-9 from leader epoch 1. It truncates to 5 and fetches 5-9 from epoch 2, and
+// these frames are lost. The next intact frame has 10-14 from epoch 2. The log looks contiguous and its last epoch
+// matches the leader's, so replication would never notice that 5-9 have diverged.
 
 var (
 	errReplaced      = errors.New("these records were replaced by ones that are lost")
 	errMayBeReplaced = errors.New("the leader epoch changes after a corrupt range, which may have held a truncation")
 )
 
-// compareCheckpoint makes holes where the log lacks records that a checkpoint accounts for. It precedes the checkpoint's application.
+// compareCheckpoint adds holes where the log lacks records that a checkpoint accounts for, or has them from another
+// leader epoch. It must be called before the checkpoint is applied.
 func (r *replay) compareCheckpoint(l *Log, h *frameHeader, c *control) error {
-	if !r.loss.recorded || r.marked {
+	if !r.loss.recorded || r.hasRebuildMarker {
 		return nil // for a rebuild see markLostOffsets
 	}
 	var cp checkpoint
@@ -60,9 +65,13 @@ func firstDifference(a, b epochTable, from, end offset) offset {
 	return end
 }
 
-// mayBeReplaced examines the first data frame of a log after a skipped range. If it has the epoch of the record before it, one leader
-// wrote both, and nothing was replaced. Otherwise only the leader can tell. A hole at the frame makes the follower truncate it and fetch with
-// the epoch of that record, which finds any divergence. The lock is held.
+// mayBeReplaced examines the first data frame of a log after a skipped range, and reports whether that range may have
+// held a truncation. The lock is held.
+//
+// If the frame has the leader epoch of the preceding record, one leader wrote both, and nothing was replaced. Otherwise
+// only the leader can decide. A hole at the frame makes the follower truncate it and fetch with the epoch of the
+// preceding record, which detects any divergence. That requires a caller that refetches, another replica, and a
+// preceding record.
 func (a *acceptedLoss) mayBeReplaced(l *Log, payload []byte) bool {
 	if !a.e.opts.Refetch || a.onlyReplicas[l.id] || l.written <= l.start {
 		return false

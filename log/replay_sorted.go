@@ -6,27 +6,32 @@ import (
 	"slices"
 )
 
-// How recovery finds the records that compaction copied to sorted files. A sorted file is valid if a durable record in the WAL names it.
+// How recovery finds the records that compaction has copied to sorted files. A sorted file is valid if a durable record
+// in the WAL names it.
 //
-// If the index is there, it has most sorted files. Those that are missing in it are named by WAL files that are not sealed; applySorted
-// adds them when the replay reaches the record.
+// An intact index already has most sorted files. The others are named by unsealed WAL files, and applySorted adds them
+// when the replay reaches their records.
 //
-// If the index is rebuilt, the newest WAL file tells which sorted files are valid. Each run is then inserted right after the replay of
-// the newest WAL file that it was copied from (place), and replaces what the log has at these offsets by then. The order matters. If
-// the runs were inserted first, the WAL files that they were copied from would replace them. If they were inserted last, they would
-// replace records that were written later, after a truncation.
+// If the index is rebuilt, the newest WAL file lists the valid sorted files. Each run is inserted right after the
+// replay of the newest WAL file that it was copied from (its source WAL file), and replaces the entries that the log
+// has at those offsets by then.
+//
+// The order matters. Suppose that offsets 0-99 of WAL file 3 were compacted into sorted file 7, and that WAL file 9
+// truncates the log to 50 and appends new records. If the run were inserted first, file 3 would replace it with the
+// uncompacted records. If it were inserted last, it would replace the new records of file 9.
 
-// runGroup is the runs of a sorted file that have the same place.
+// runGroup holds the runs of a sorted file that have the same source WAL file.
 type runGroup struct {
-	place uint32 // the runs are inserted after this WAL file
-	file  *sortedFile
-	runs  []int
+	sourceWAL uint32 // the runs are inserted after this WAL file
+	file      *sortedFile
+	runs      []int
 }
 
-// openSorted registers the sorted files that the index has. If the index is rebuilt, it registers all valid ones and prepares toLoad.
+// openSorted registers the sorted files that are in the index. If the index is rebuilt, it registers all valid ones and
+// prepares toLoad.
 func (r *replay) openSorted() error {
-	r.e.fresh = r.state.sealed == 0
-	if !r.e.fresh {
+	r.e.emptyIndex = r.state.sealed == 0
+	if !r.e.emptyIndex {
 		for _, id := range r.sortedIDs {
 			if info := r.e.seal.catalog.infos[id]; info != nil {
 				r.e.files.add(id, fileSorted)
@@ -50,9 +55,9 @@ func (r *replay) openSorted() error {
 		}
 		r.e.files.add(c.id, fileSorted)
 		r.e.files.list(c.id, c.end)
-		r.toLoad = append(r.toLoad, unloadedFile{c, r.firstPlace(c.id)})
+		r.toLoad = append(r.toLoad, unloadedFile{c, r.oldestSourceWAL(c.id)})
 	}
-	slices.SortStableFunc(r.toLoad, func(a, b unloadedFile) int { return cmp.Compare(a.place, b.place) })
+	slices.SortStableFunc(r.toLoad, func(a, b unloadedFile) int { return cmp.Compare(a.sourceWAL, b.sourceWAL) })
 	if len(r.toLoad) > 0 {
 		r.rebuild, r.sealEach = true, true
 	}
@@ -62,12 +67,12 @@ func (r *replay) openSorted() error {
 // unloadedFile is a sorted file that a rebuild has not reached yet. The entries of all files together would not fit into memory.
 type unloadedFile struct {
 	fileEnd
-	place uint32 // the oldest of its runs
+	sourceWAL uint32 // the oldest source WAL file of its runs
 }
 
-// firstPlace returns the oldest place in the table of a sorted file. If that is unreadable it returns 0, so that the file is loaded first,
-// which reports the error.
-func (r *replay) firstPlace(id uint32) uint32 {
+// oldestSourceWAL returns the oldest source WAL file in the table of a sorted file. If the table is unreadable it
+// returns 0, so that the file is loaded first, which reports the error.
+func (r *replay) oldestSourceWAL(id uint32) uint32 {
 	s, err := openScanner(r.e.fs.Open, r.e.filePath(fileSorted, id), r.e.opts.Directory.ID())
 	if err != nil {
 		return 0
@@ -76,12 +81,12 @@ func (r *replay) firstPlace(id uint32) uint32 {
 	if len(s.table) == 0 {
 		return 0
 	}
-	return slices.MinFunc(s.table, func(a, b sortedRun) int { return cmp.Compare(a.place, b.place) }).place
+	return slices.MinFunc(s.table, func(a, b sortedRun) int { return cmp.Compare(a.sourceWAL, b.sourceWAL) }).sourceWAL
 }
 
-// loadNext loads the files that may have the next runs to insert below before.
+// loadNext loads the sorted files that may contain the next runs to insert before the WAL file before.
 func (r *replay) loadNext(before uint32) error {
-	for len(r.toLoad) > 0 && r.toLoad[0].place < before && (len(r.toInsert) == 0 || r.toLoad[0].place <= r.toInsert[0].place) {
+	for len(r.toLoad) > 0 && r.toLoad[0].sourceWAL < before && (len(r.toInsert) == 0 || r.toLoad[0].sourceWAL <= r.toInsert[0].sourceWAL) {
 		next := r.toLoad[0]
 		r.toLoad = r.toLoad[1:]
 		r.e.files.forget(next.id) // loadSorted registers it again if it is readable
@@ -96,7 +101,8 @@ func (r *replay) loadNext(before uint32) error {
 	return nil
 }
 
-// listedSorted returns the sorted files that the newest WAL file says are valid, without those that were about to be unlinked.
+// listedSorted returns the sorted files that are valid according to the newest WAL file, except those that were about
+// to be unlinked.
 func (r *replay) listedSorted() (files []fileEnd, err error) {
 	if r.neverSorted() {
 		return nil, nil
@@ -106,7 +112,7 @@ func (r *replay) listedSorted() (files []fileEnd, err error) {
 			noteUnlink(c, r.unlinking)
 			switch c.kind {
 			case ctlEnd:
-				files = nil // the records behind this one list all valid sorted files
+				files = nil // the following records list all valid sorted files
 			case ctlSorted:
 				files = append(files, c.sorted())
 			}
@@ -119,8 +125,9 @@ func (r *replay) listedSorted() (files []fileEnd, err error) {
 	return slices.DeleteFunc(files, func(f fileEnd) bool { return r.unlinking[f.id] }), nil
 }
 
-// neverSorted tells whether this directory has never had a sorted file. WAL files and sorted files share one sequence of numbers, so
-// this is so if the WAL files have all numbers from 1 on. Then no WAL file was ever unlinked either, and reading ahead is not needed.
+// neverSorted reports whether this directory has never had a sorted file. WAL files and sorted files share one sequence
+// of numbers, so that is the case if the WAL files have all numbers from 1 on and no sorted file exists. Then no WAL
+// file was ever unlinked either, and there is no need to read ahead.
 func (r *replay) neverSorted() bool {
 	for i, s := range r.chain {
 		if s.id != uint32(i+1) {
@@ -130,18 +137,19 @@ func (r *replay) neverSorted() bool {
 	return len(r.sortedIDs) == 0
 }
 
-// loadSorted reads a valid sorted file. It returns nil if the file is damaged, and notes the damage.
+// loadSorted reads a valid sorted file and records any corruption in it. It returns nil if that makes the file
+// unusable.
 func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
 	var accept func(*CorruptionError)
 	if r.e.opts.AcceptCorruption {
-		accept = func(c *CorruptionError) { r.damage = append(r.damage, c) }
+		accept = func(c *CorruptionError) { r.invalid = append(r.invalid, c) }
 	}
 	f, err := loadSorted(r.e, c, accept)
-	var damage *CorruptionError
-	if errors.As(err, &damage) {
-		r.damage = append(r.damage, damage)
+	var corrupt *CorruptionError
+	if errors.As(err, &corrupt) {
+		r.invalid = append(r.invalid, corrupt)
 		if r.e.opts.AcceptCorruption {
-			return nil, r.loss.accept(damage)
+			return nil, r.loss.accept(corrupt)
 		}
 		r.stopped = true
 		return nil, nil
@@ -149,10 +157,10 @@ func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, lost := range f.holes { // the file's table tells which logs they belong to
+	for _, lost := range f.holes { // the file's table identifies their logs
 		c := &CorruptionError{
 			File: r.e.filePath(fileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
-			Detail: errFrameSum.Error(),
+			Detail: errFrameChecksum.Error(),
 		}
 		if err := r.loss.accept(c); err != nil {
 			return nil, err
@@ -165,31 +173,31 @@ func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
 
 // groupRuns adds the runs of a file to toInsert.
 func (r *replay) groupRuns(f *sortedFile) {
-	byPlace := map[uint32][]int{}
+	bySourceWAL := map[uint32][]int{}
 	for i := range f.table {
-		p := f.table[i].place
-		byPlace[p] = append(byPlace[p], i)
+		p := f.table[i].sourceWAL
+		bySourceWAL[p] = append(bySourceWAL[p], i)
 	}
-	for place, runs := range byPlace {
-		r.toInsert = append(r.toInsert, runGroup{place, f, runs})
+	for sourceWAL, runs := range bySourceWAL {
+		r.toInsert = append(r.toInsert, runGroup{sourceWAL, f, runs})
 	}
 	slices.SortFunc(r.toInsert, func(a, b runGroup) int {
-		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.file.id, b.file.id))
+		return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.file.id, b.file.id))
 	})
 }
 
 // applySorted applies the record that makes a sorted file valid.
 func (r *replay) applySorted(c fileEnd) error {
-	if r.e.fresh || r.e.seal.catalog.infos[c.id] != nil {
+	if r.e.emptyIndex || r.e.seal.catalog.infos[c.id] != nil {
 		return nil
 	}
-	// The file may be missing in the index because it was unlinked since, while the WAL file with this record was not sealed yet. Then
-	// a later WAL file has the record that it was about to be unlinked.
+	// The file may be absent from the index because it has been unlinked since, while the WAL file with this record was
+	// still unsealed. The chain then has an unlink record for it.
 	if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
 		return err
 	}
-	// A write that fails for lack of space can leave the record intact, while the job removes the file. The index never had this copy, so
-	// it still has the originals.
+	// A write that fails on a full disk can leave this record intact, while the job removes the file. The index never
+	// had this copy, so it still points to the originals.
 	if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
 		return nil
 	}
@@ -200,11 +208,12 @@ func (r *replay) applySorted(c fileEnd) error {
 	return r.e.seal.commit(f, nil, false)
 }
 
-// insertRuns inserts those runs into the index whose place is below before, the WAL file that is replayed next. All files below before
-// are sealed. A torn tail leaves no run behind: runs are copied only from sealed files, which precede it.
+// insertRuns inserts the runs whose source WAL file is older than before, the WAL file that is replayed next. All older
+// files are sealed. A torn tail cannot leave a run uninserted, because runs are copied only from sealed files, which
+// precede it.
 func (r *replay) insertRuns(before uint32) error {
 	for {
-		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].place >= before {
+		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].sourceWAL >= before {
 			return err
 		}
 		p := r.toInsert[0]
@@ -233,9 +242,9 @@ func (r *replay) insertRuns(before uint32) error {
 	}
 }
 
-// dropRevivedAborted removes aborted transactions from a rebuilt index whose markers compaction by key has removed. sealer.commit has done
-// that already, but a checkpoint that is older than the compaction may have added them again. So this runs when all replayed files
-// are sealed.
+// dropRevivedAborted removes the aborted transactions whose markers compaction by key has removed from a rebuilt index.
+// sealer.commit has done that already, but a checkpoint that is older than the compaction may have added them again. So
+// this runs after all replayed files are sealed.
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
@@ -248,8 +257,9 @@ func (r *replay) dropRevivedAborted() error {
 			if err != nil {
 				return false, err
 			}
-			// After a truncation the offsets may belong to a new transaction. If corruption has destroyed its marker, its records must
-			// stay aborted. Cleaned runs have no aborted records.
+			// After a truncation the offsets may belong to a new transaction. If corruption has destroyed its marker,
+			// its records must stay aborted. So the entry is dropped only if the whole transaction lies in cleaned
+			// runs, which have no aborted records.
 			cleaned := true
 			err = r.e.index.runs(x.log, a.First, marker+1, func(o *run) (bool, error) {
 				cleaned = o.cleaned
@@ -270,9 +280,9 @@ func (r *replay) dropRevivedAborted() error {
 	return r.e.index.ingest(b.write())
 }
 
-// extendLog moves the end of a log up to the end of one of its runs, if it is lower. The rest of the log's state, such as producers and
-// epochs, comes from the WAL files that the run was copied from. Such a file is unlinked only after a checkpoint with that state was
-// written.
+// extendLog raises the log end offset to the end of a sorted run, if it is lower. The log's other state, such as
+// producers and leader epochs, comes from the WAL files that the run was copied from, or from the checkpoint that was
+// written before they were unlinked.
 func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) error {
 	l := r.e.lookup(t.log)
 	if l == nil {
@@ -286,10 +296,10 @@ func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) error {
 	l.touch(before)
 	l.written = max(l.written, t.last+1)
 	l.next, l.sealed = l.written, l.written
-	for _, damaged := range f.holes {
-		if damaged.log == t.log && damaged.hole.first >= t.first && damaged.hole.last <= t.last {
-			l.addHole(damaged.hole)
-			r.e.seal.noteHole(before, l.id, damaged.hole)
+	for _, lost := range f.holes {
+		if lost.log == t.log && lost.hole.first >= t.first && lost.hole.last <= t.last {
+			l.addHole(lost.hole)
+			r.e.seal.noteHole(before, l.id, lost.hole)
 		}
 	}
 	return nil

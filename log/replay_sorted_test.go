@@ -29,7 +29,7 @@ func openWithInstallHook(t *testing.T, w *world, hook func()) (e *Engine, clean 
 	})
 	return e, func() {
 		must(t, e.sealActive())
-		active.Store(position(e.write.at.Load()).file())
+		active.Store(position(e.write.publishedEnd.Load()).file())
 		mustClean(t, e)
 	}
 }

@@ -9,10 +9,10 @@ import (
 const (
 	defaultMaintenance = time.Second
 	defaultRetention   = 5 * time.Minute
-	// fullDiskRetention is the longest interval of retention while the disk is full.
+	// fullDiskRetention is the maximum interval between retention runs while the disk is full.
 	fullDiskRetention = 5 * time.Second
-	// highWatermarkInterval bounds what a crash takes from the high watermarks, as in Kafka. A partition that returns under min ISR cannot
-	// raise its own, so its consumers see only the records below the stored one.
+	// highWatermarkInterval bounds how stale the high watermarks are after a crash, as in Kafka. A partition that comes
+	// back below min ISR cannot advance its high watermark, so its consumers see only the records below the stored one.
 	highWatermarkInterval = 5 * time.Second
 )
 
@@ -23,7 +23,7 @@ type maintenance struct {
 	stop     chan struct{}
 	done     chan struct{}
 	retained time.Time
-	pushed   time.Time // the high watermarks
+	pushed   time.Time // when the high watermarks were last queued
 	checks   storeChecks
 	reads    readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
@@ -78,8 +78,8 @@ func (m *maintenance) tick() {
 // itself at every RetentionInterval.
 func (e *Engine) Retain() error {
 	now := e.env.Clock.Now()
-	e.keep.retainChecked(now)
-	e.keep.retain(now)
+	e.maintenance.retainChecked(now)
+	e.maintenance.retain(now)
 	return e.unlink.run()
 }
 
@@ -104,7 +104,8 @@ func (m *maintenance) retain(now time.Time) {
 	}
 }
 
-// moveStart adds the record of a log's new start to those that the caller will push. If there are many, it pushes them itself.
+// moveStart appends the record of a new log start offset to body, which the caller writes later. If body has become
+// large, it writes it and returns nil.
 func (m *maintenance) moveStart(body []byte, l *Log, start offset) []byte {
 	l.mu.Lock()
 	l.expiry.upTo = max(l.expiry.upTo, start)
@@ -148,20 +149,21 @@ func (m *maintenance) newStart(l *Log, now time.Time) (start offset, quarantineO
 	}
 }
 
-// retention decides where one log should start.
+// retention computes the new start offset of one log.
 type retention struct {
 	*segmentWalk
 	now           int64
 	logStart      offset        // the log's start when the decision began
-	bound         offset        // what lies above stays: the high watermark, or what no object store has yet
+	bound         offset        // records from this offset on are kept: the high watermark, or the tiered end if lower
 	held          offset        // see CleanupHold
 	size          int64         // of the log
 	retentionSkip retentionSkip // the new value of Log.retentionSkip
 	start         offset        // where the log should start
 }
 
-// retentionSkip remembers until when retention has nothing to do for a log, so that most logs need no walk. It is valid while the log's start
-// and configuration stay the same: up to a time, and while the log is smaller than a number of bytes.
+// retentionSkip caches the condition under which retention has nothing to do for a log, so that most logs need no walk:
+// the time is at most until, and the log is smaller than bytes. It is valid while the log's start offset and
+// configuration stay the same.
 type retentionSkip struct {
 	until int64 // ms since 1970
 	bytes int64
@@ -187,7 +189,8 @@ func (r *retention) decide() error {
 	return r.run()
 }
 
-// mayExpire tells whether the segment may still be deleted, after a part of it was read. If not, the walk ends early.
+// mayExpire reports whether the segment could still be deletable, given the part that has been read. If not, the walk
+// ends early.
 func (r *retention) mayExpire() bool {
 	limit, bytes, newest := r.cfg.RetentionTime, r.cfg.RetentionBytes, r.segment.maxTime
 	young := limit < 0 || newest >= 0 && r.now-newest <= limit.Milliseconds()
@@ -204,8 +207,8 @@ func (r *retention) mayExpire() bool {
 	return false
 }
 
-// expire decides about a whole segment. It returns false if the segment stays. The last segment can be deleted too: Kafka begins a new
-// one then.
+// expire decides about a complete segment, and returns false if it is kept. The active segment can be deleted too;
+// Kafka rolls a new one in that case.
 func (r *retention) expire() bool {
 	held := r.next > r.held && r.remaining < r.cfg.HoldBytes
 	if r.next > r.bound || held || !r.cfg.exceeded(r.now-millis(r.segment.maxTime), r.remaining) {
@@ -221,7 +224,7 @@ func (c *LogConfig) exceeded(age, following int64) bool {
 	return c.RetentionTime >= 0 && age > c.RetentionTime.Milliseconds() || c.RetentionBytes >= 0 && following >= c.RetentionBytes
 }
 
-// newRetention returns nil if retention has nothing to do. It also forgets producers that were idle for too long.
+// newRetention returns nil if retention has nothing to do. It also expires idle producers.
 func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,7 +238,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		before := l.state.producers().size()
 		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())
 		if l.state.producers().size() < before {
-			l.changes.state = true // the index learns of it with the log's next change or checkpoint
+			l.changes.state = true // stored with the log's next change or checkpoint
 		}
 	}
 	c, ms := l.cfg, now.UnixMilli()
@@ -253,8 +256,8 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, retentionSkip: l.retentionSkip, start: l.start}, false
 }
 
-// end returns the new start, -1 if it does not change. If the log changed during the decision, it returns -1 and the next round
-// decides.
+// end returns the new log start offset, or -1 if it does not change. It also returns -1 if the log has changed during
+// the decision, which leaves it to the next retention run.
 func (r *retention) end() offset {
 	l := r.l
 	l.mu.Lock()

@@ -43,9 +43,9 @@ func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 			dirty, err := e.compact.cleaner.dirtyPart(l, w.clock.Now())
 			must(t, err)
 			j := newJob(e, jobClean, false)
-			moves, err := j.clean(dirty)
+			tasks, err := j.clean(dirty)
 			must(t, err)
-			file, err := j.write(moves, dirty.dirty)
+			file, err := j.write(tasks, dirty.dirty)
 			must(t, err)
 			install := func() {
 				if err := j.install([]*sortedFile{file}); !errors.Is(err, errStop) {

@@ -17,7 +17,7 @@ const scanWindow = 1 << 20
 // headWindow is the size of the first read: many callers need only the first frame.
 const headWindow = 64 << 10
 
-// scanner reads the frames of a WAL file or a sorted file, one after the other.
+// scanner reads the frames of a WAL file or a sorted file sequentially.
 type scanner struct {
 	id     uint32
 	kind   fileKind
@@ -27,7 +27,8 @@ type scanner struct {
 	size   int64
 	header fileHeader
 	salt   uint64
-	// first is the first record of a WAL file. It is nil if the header or the first frame is damaged; firstErr says why.
+	// first is the first record of a WAL file. It is nil if the header or the first frame is invalid, and firstErr then
+	// holds the cause.
 	first    *walEnd
 	firstErr error
 	sorted   []fileEnd   // the valid sorted files, which the first frame of a WAL file lists
@@ -38,8 +39,8 @@ type scanner struct {
 	at  int64 // position of buf
 }
 
-// openScanner opens a file and reads its header and its first frame. open is env.FS.Open or OpenDisk. If the header or the frame is
-// damaged, that is no error, but noted in firstErr.
+// openScanner opens a file and reads its header and its first frame. open is env.FS.Open or OpenDisk. An invalid header
+// or frame is not returned as an error, but recorded in firstErr.
 func openScanner(open func(string) (env.File, error), path string, directory [16]byte) (*scanner, error) {
 	id, kind, ok := parseFileName(filepath.Base(path))
 	if !ok {
@@ -70,7 +71,7 @@ func (s *scanner) readFirst() error {
 		return err
 	}
 	if s.header.id != s.id {
-		return errFramePlace
+		return errFramePosition
 	}
 	h, payload, err := s.frame(fileHeaderLen)
 	if err != nil {
@@ -106,7 +107,7 @@ func (s *scanner) readFirst() error {
 
 func (s *scanner) close() { _ = s.handle.Close() }
 
-// suspend closes the file and frees the buffers, but keeps what identifies the file. A replay has a scanner for every file.
+// suspend closes the file and frees the buffers, but keeps the file's metadata. A replay has a scanner for every file.
 func (s *scanner) suspend() {
 	s.close()
 	s.handle = nil
@@ -147,7 +148,7 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[off-s.at:][:n], nil
 }
 
-// frame reads and checks the frame at off. Header and payload are valid until the next call.
+// frame reads and verifies the frame at off. The payload is valid until the next call.
 func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
 	var h frameHeader
 	raw, err := s.bytes(off, frameHeaderLen)
@@ -158,7 +159,7 @@ func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
 		return h, nil, err
 	}
 	if h.at != at(s.id, off) {
-		return h, nil, errFramePlace
+		return h, nil, errFramePosition
 	}
 	whole, err := s.bytes(off, frameHeaderLen+int(h.length))
 	if err != nil {
@@ -168,7 +169,11 @@ func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
 	return h, payload, checkFrame(&h, whole[:frameHeaderLen], payload, s.salt)
 }
 
-// resync returns the position of the next intact frame behind off, limit if there is none.
+// resync returns the position of the next intact frame after off, or limit if there is none.
+//
+// The length in an invalid header cannot be trusted, so resync searches for the frame magic. A match counts only if it
+// is aligned, if the header names this very file and position, and if the salted checksum matches. So neither a stale
+// frame in a recycled file nor a record value that imitates a frame is accepted (see saltOf).
 func (s *scanner) resync(off, limit int64) (int64, error) {
 	magic := binary.BigEndian.AppendUint32(nil, frameMagic)
 	for off = alignUp(off + 1); off+frameHeaderLen <= limit; {
@@ -184,21 +189,22 @@ func (s *scanner) resync(off, limit int64) (int64, error) {
 			}
 			continue
 		}
-		here := off + int64(i)
-		if here%frameAlign == 0 {
-			if _, _, err := s.frame(here); err == nil {
-				return here, nil
+		candidate := off + int64(i)
+		if candidate%frameAlign == 0 {
+			if _, _, err := s.frame(candidate); err == nil {
+				return candidate, nil
 			} else if isIO(err) {
 				return limit, err
 			}
 		}
-		off = here&^(frameAlign-1) + frameAlign
+		off = candidate&^(frameAlign-1) + frameAlign
 	}
 	return limit, nil
 }
 
-// damage describes the damaged frame at off. It takes the log and the offsets from the frame's header, which may be damaged too.
-func (s *scanner) damage(off int64, cause error) *CorruptionError {
+// corruptionAt describes the invalid frame at off. It takes the log and the offsets from the frame's header, which may
+// be corrupt too.
+func (s *scanner) corruptionAt(off int64, cause error) *CorruptionError {
 	c := &CorruptionError{File: s.path, Position: off, Detail: cause.Error()}
 	var h frameHeader
 	raw, err := s.bytes(off, frameHeaderLen)

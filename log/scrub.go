@@ -14,8 +14,8 @@ import (
 // ScrubOptions are the options of Engine.Scrub.
 type ScrubOptions struct {
 	BytesPerSecond int64         // must be above 0
-	Interval       time.Duration // minimum time from the beginning of one pass to the beginning of the next
-	// Damaged is called when records of a log can't be read any more; from is the first of them. It must not block.
+	Interval       time.Duration // minimum time between the starts of two passes
+	// Damaged is called when records of a log are corrupt; from is the first of them. It must not block.
 	Damaged func(id tp, from offset)
 	// Passed is called at the end of each pass. It must not block. It may be nil.
 	Passed func(files int, bytes int64)
@@ -24,8 +24,8 @@ type ScrubOptions struct {
 // scrubChunk is how many bytes are read between two pauses that limit the rate.
 const scrubChunk = 256 << 10
 
-// scrubber reads all sealed files from the disk again and again, past the page cache, and checks every frame. Otherwise damage to
-// records that nobody reads could stay unnoticed until no other replica has them any more.
+// scrubber periodically reads all sealed files from the disk, bypassing the page cache, and verifies every frame.
+// Otherwise corruption of rarely read records could stay unnoticed until no other replica has them.
 type scrubber struct {
 	e *Engine
 	o ScrubOptions
@@ -44,7 +44,7 @@ func (e *Engine) Scrub(o ScrubOptions) {
 		s.run()
 	}()
 	if len(e.linked.files) > 0 {
-		e.wg.Go(s.watchDamagedLinks)
+		e.wg.Go(s.watchCorruptLinks)
 	}
 }
 
@@ -71,13 +71,13 @@ func (s *scrubber) wait(d time.Duration) bool {
 	select {
 	case <-t.C():
 		return s.e.Failed() == nil
-	case <-s.e.keep.stop:
+	case <-s.e.maintenance.stop:
 		return false
 	}
 }
 
-// pass reads every sealed file once. After the linked files that are unchecked it begins with a random file, so that all files are read in time even if the process never runs
-// long enough for a whole pass.
+// pass reads every sealed file once, starting with the unchecked linked files. It continues at a random file, so that
+// all files are eventually read even if the process never runs long enough for a whole pass.
 func (s *scrubber) pass() bool {
 	read, more := s.firstChecks()
 	if !more {
@@ -123,7 +123,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		f.readFailed(r.size, info.end-r.size, io.ErrUnexpectedEOF)
 	}
 	if r.firstErr != nil {
-		s.noteDamage(r.damage(0, r.firstErr), 0)
+		s.noteCorruption(r.corruptionAt(0, r.firstErr), 0)
 	}
 	for off := int64(fileHeaderLen); off < info.end; {
 		h, _, err := r.frame(off)
@@ -132,14 +132,14 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 			return true, s.reportUnreadable(info.id, off, info.end, err)
 		}
 		if err != nil {
-			damage := r.damage(off, err)
+			corrupt := r.corruptionAt(off, err)
 			if next, err = r.resync(off, min(info.end, r.size)); err != nil {
 				return true, s.reportUnreadable(info.id, off, info.end, err)
 			}
 			if next >= r.size {
 				next = info.end
 			}
-			s.noteDamage(damage, next)
+			s.noteCorruption(corrupt, next)
 		}
 		if !s.keepPace(next - off) {
 			return false, nil
@@ -149,7 +149,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 	return true, nil
 }
 
-// reportUnreadable passes the rest of a file to the readChecker if err indicates data loss, and returns err.
+// reportUnreadable passes the remainder of a file to the readChecker if err indicates data loss, and returns err.
 func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error {
 	if isDataLoss(err) {
 		s.dropCache(id) // or the check might not reach the disk
@@ -172,9 +172,10 @@ func (s *scrubber) keepPace(read int64) bool {
 	return s.wait(d)
 }
 
-// noteDamage reports a damaged part of a file, which ends at end, if a log still has records there. The header of a damaged frame can't
-// be trusted, so it only tells which log to check: CheckAt then reads the log's records from the disk.
-func (s *scrubber) noteDamage(c *CorruptionError, end int64) {
+// noteCorruption reports a corrupt range of a file, which ends at end, if a log still has records there. The header of
+// a corrupt frame cannot be trusted, so it only selects the log to check. CheckAt then reads that log's records from
+// the disk.
+func (s *scrubber) noteCorruption(c *CorruptionError, end int64) {
 	if !c.Known {
 		s.report(c)
 		return
@@ -192,18 +193,18 @@ func (s *scrubber) noteDamage(c *CorruptionError, end int64) {
 		}
 		next = e.last + 1
 		if e.file != id || int64(e.pos) < c.Position || int64(e.pos) >= end {
-			continue // these records are in another place, which is not damaged
+			continue // these records are stored outside the corrupt range
 		}
 		live = true
 		s.dropCache(id)
 		err = l.CheckAt(e.base, 1)
-		if damage := (*CorruptionError)(nil); errors.As(err, &damage) {
-			s.o.Damaged(damage.Log, damage.First)
+		if corrupt := (*CorruptionError)(nil); errors.As(err, &corrupt) {
+			s.o.Damaged(corrupt.Log, corrupt.First)
 			return // CheckAt has reported it
 		}
 	}
 	if live {
-		s.report(c) // only the frame's header is damaged: the records can be read, but a rebuild of the index would lose them
+		s.report(c) // only the frame header is corrupt: the records are readable, but an index rebuild would lose them
 	}
 }
 

@@ -12,35 +12,35 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// found is what the scrubber told of.
+// found is a report of the scrubber.
 type found struct {
 	log  tp
 	from offset
 }
 
 // scrubbed lets the engine's scrubber pass over everything once.
-func scrubbed(t *testing.T, w *world, e *Engine) (damage []found, files int) {
+func scrubbed(t *testing.T, w *world, e *Engine) (corrupt []found, files int) {
 	t.Helper()
-	told, passed := make(chan found, 100), make(chan int, 1)
+	reported, passed := make(chan found, 100), make(chan int, 1)
 	e.Scrub(ScrubOptions{
-		BytesPerSecond: 1 << 20, Interval: time.Hour, Damaged: func(id tp, from offset) { told <- found{id, from} },
+		BytesPerSecond: 1 << 20, Interval: time.Hour, Damaged: func(id tp, from offset) { reported <- found{id, from} },
 		Passed: func(files int, _ int64) { passed <- files },
 	})
 	w.advance(time.Second) // the scrubber may pause once for its rate limit
 	testwait.Idle(t, "the pass has ended", func() bool { return len(passed) == 1 })
-	for len(told) > 0 {
-		damage = append(damage, <-told)
+	for len(reported) > 0 {
+		corrupt = append(corrupt, <-reported)
 	}
-	return damage, <-passed
+	return corrupt, <-passed
 }
 
-// flip changes a byte of what is written of a text, wherever that lies.
+// flip finds a text in the files and changes one of its bytes.
 func flip(t *testing.T, m *env.MemFS, text string, at int) {
 	t.Helper()
 	flipIn(t, m, "", text, at)
 }
 
-// flipIn does so in files whose names end so.
+// flipIn is flip for the files with a given suffix.
 func flipIn(t *testing.T, m *env.MemFS, suffix, text string, at int) {
 	t.Helper()
 	names, err := m.List(filepath.Join(testDir, walDir))
@@ -88,17 +88,17 @@ func sealedWorld(t *testing.T, events Events) (*world, *Engine, *Log) {
 	return w, e, l
 }
 
-func TestAScrubFindsWhatNobodyReads(t *testing.T) {
+func TestScrubFindsUnreadCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, e, _ := sealedWorld(t, Events{})
-		if damage, files := scrubbed(t, w, e); len(damage) > 0 || files < 2 {
-			t.Errorf("intact: %v in %d files", damage, files)
+		if corrupt, files := scrubbed(t, w, e); len(corrupt) > 0 || files < 2 {
+			t.Errorf("intact: %v in %d files", corrupt, files)
 		}
 		w, e, l := sealedWorld(t, Events{})
 		flip(t, w.mem, "two", 100)
-		damage, _ := scrubbed(t, w, e)
-		if len(damage) != 1 || damage[0] != (found{topic(1, 0), 1}) {
-			t.Errorf("found %v", damage)
+		corrupt, _ := scrubbed(t, w, e)
+		if len(corrupt) != 1 || corrupt[0] != (found{topic(1, 0), 1}) {
+			t.Errorf("found %v", corrupt)
 		}
 		if hole, ok := l.FirstHole(); !ok || hole != 1 {
 			t.Errorf("the log does not know: %d, %v", hole, ok)
@@ -106,12 +106,12 @@ func TestAScrubFindsWhatNobodyReads(t *testing.T) {
 	})
 }
 
-// A damaged frame header keeps nobody from reading the records, but the index could not be made anew: it is told, and nothing is
-// given up for it.
-func TestAScrubTellsOfADamagedHeader(t *testing.T) {
+// A corrupt frame header does not prevent reading the records, but would break an index rebuild. It is reported, and no
+// records are discarded.
+func TestScrubReportsCorruptFrameHeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []*CorruptionError
-		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
+		var reported []*CorruptionError
+		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { reported = append(reported, c) }})
 		d := dumped(t, w.mem, 0, 0)
 		var at int64
 		for _, f := range d.Frames {
@@ -127,9 +127,9 @@ func TestAScrubTellsOfADamagedHeader(t *testing.T) {
 		if _, err := f.WriteVAt([][]byte{{0xff}}, at+crcOffset); err != nil {
 			t.Fatal(err)
 		}
-		damage, _ := scrubbed(t, w, e)
-		if len(damage) > 0 || len(told) != 1 || told[0].Position != at {
-			t.Errorf("given up: %v, told: %v", damage, told)
+		corrupt, _ := scrubbed(t, w, e)
+		if len(corrupt) > 0 || len(reported) != 1 || reported[0].Position != at {
+			t.Errorf("given up: %v, told: %v", corrupt, reported)
 		}
 		if _, ok := l.FirstHole(); ok {
 			t.Error("the log has a hole")
@@ -137,18 +137,18 @@ func TestAScrubTellsOfADamagedHeader(t *testing.T) {
 	})
 }
 
-// What was cut off, or deleted, is nobody's any more.
-func TestAScrubIgnoresWhatIsDead(t *testing.T) {
+// Corruption of truncated or deleted records is not reported.
+func TestScrubIgnoresDeadRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []*CorruptionError
-		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
+		var reported []*CorruptionError
+		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { reported = append(reported, c) }})
 		flip(t, w.mem, "two", 100)
 		if err := l.Truncate(1); err != nil {
 			t.Fatal(err)
 		}
 		mustAppend(t, l, spec{n: 1, size: 5000, text: "instead"})
-		if damage, _ := scrubbed(t, w, e); len(damage) > 0 || len(told) > 0 {
-			t.Errorf("found %v, told %v", damage, told)
+		if corrupt, _ := scrubbed(t, w, e); len(corrupt) > 0 || len(reported) > 0 {
+			t.Errorf("found %v, told %v", corrupt, reported)
 		}
 	})
 }

@@ -9,44 +9,46 @@ import (
 
 // Sealing: how full WAL files get into the index.
 //
-// The entries of new records are held in memory (Log.unsealed). When a WAL file is full, the sealer writes everything that the file did
-// to the logs into the index, and the logs forget those entries. The steps:
+// The entries of new records are held in memory (Log.unsealed), like a memtable. When a WAL file is full, the sealer
+// writes all its effects on the logs to the index, and the logs drop those entries. The steps:
 //
-//  1. The writer gives the full file to the sealer (add).
-//  2. The sealer waits until the file is durable, and the beginning of the next file too (durableBeforeSeal).
-//  3. It collects a capture of each log that the file changed. Meanwhile the logs go on changing. So when a newer file is the first to
-//     change a log, Log.touch makes the capture for the older file before that (capture). For all other logs takeCaptures makes it now.
-//  4. buildChange turns the captures into keys, and the index ingests them as a single sstable. After a crash the index has all of a
-//     file or nothing of it.
-//  5. The logs forget what the index has now, and waiters are released.
+//  1. The writer passes the full file to the sealer (add).
+//  2. The sealer waits until the file and the start of the next file are durable (durableBeforeSeal).
+//  3. It collects a capture of each log that the file has changed: a snapshot as of the end of that file. The logs keep
+//     changing meanwhile, so Log.touch makes the capture just before a newer file first changes a log. takeCaptures
+//     makes it for all other logs.
+//  4. buildChange converts the captures into keys, and the index ingests them atomically.
+//  5. The logs drop the entries that are now in the index, and waiters are released.
 //
 // Invariants:
-//   - Files are sealed in order, one at a time. The index always reflects exactly the sealed files, so it can be rebuilt from them. After
-//     the start only the sealer's goroutine changes it; others give it a job (runJob), which runs between two seals.
-//   - Data that a file invalidated (truncated, below the start, deleted) is removed from the index when that file is sealed, not earlier.
-//     Until then readers must ignore what the index has at Log.sealed and above.
-//   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a sum that is too low would
-//     destroy records.
+//
+//   - Files are sealed in order, one at a time. The index always reflects exactly the sealed files, so it can be
+//     rebuilt from them. After startup only the sealer's goroutine changes it. Other goroutines submit a job (runJob),
+//     which runs between two seals.
+//   - Data that a file invalidates (truncated, below the log start offset, deleted) is removed from the index when that
+//     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above.
+//   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
+//     that is too low would destroy records.
 
 // sealer is the goroutine that changes the index: it seals WAL files, and adds the sorted files of compaction.
 type sealer struct {
 	e    *Engine
 	mu   sync.Mutex
-	cond sync.Cond // wakes the goroutine, and those who wait for a seal
+	cond sync.Cond // wakes the goroutine and the callers of wait
 
-	full        []*file               // files to seal, in order
-	touched     map[uint32][]*Log     // by file, the logs that it changed
-	captures    map[uint32][]*capture // by file, the captures that were made early
-	deletes     map[uint32]bool       // files with the deletion of a log, or a roster
-	skipped     map[uint32]bool       // see noteSkipped
-	holes       map[uint32][]logHole
-	sealed      uint32
-	newestNamed uint32 // the newest WAL file when the engine started, as the index has it (engineState.newest)
-	closed      bool
-	stopped     chan struct{}
-	failed      error // why the last attempt failed
-	jobs        []func()
-	waiting     int // callers of wait
+	full         []*file               // files to seal, in order
+	touched      map[uint32][]*Log     // by file, the logs that it changed
+	captures     map[uint32][]*capture // by file, the captures that were made early
+	deletes      map[uint32]bool       // files with the deletion of a log, or a roster
+	skipped      map[uint32]bool       // see noteSkipped
+	holes        map[uint32][]logHole
+	sealed       uint32
+	storedNewest uint32 // engineState.newest as stored at startup
+	closed       bool
+	stopped      chan struct{}
+	failed       error // why the last attempt failed
+	jobs         []func()
+	waiting      int // callers of wait
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending    []*sortedFile
 	hasPending atomic.Bool // for other goroutines
@@ -56,7 +58,7 @@ type sealer struct {
 	catalog catalog
 }
 
-// capture is what one file did to one log, and the log's state at the end of that file.
+// capture holds the changes of one WAL file to one log, and the log's state at the end of that file.
 type capture struct {
 	log     *Log
 	changes changes
@@ -64,7 +66,7 @@ type capture struct {
 	state   []byte // nil if unchanged
 	delta   bool   // state is a delta
 	start   offset
-	cut     *segment // see rareState.cutSegment
+	prefix  *segment // see rareState.deletedPrefix
 	tiered  *Tiered
 	entries []entry
 	aborted []AbortedTxn
@@ -72,7 +74,7 @@ type capture struct {
 	retention []byte // see storedRetention; nil if unchanged
 }
 
-// logHole is a range of a log's offsets whose records were lost by damage to a file.
+// logHole is a hole together with its log.
 type logHole struct {
 	log  tp
 	hole hole
@@ -99,10 +101,10 @@ func (s *sealer) noteDeletion(id uint32) {
 	s.deletes[id] = true
 }
 
-// capture stores what the last file that changed the log did to it. The log's lock is held.
+// capture stores the changes of the last WAL file that touched the log. The log's lock is held.
 func (s *sealer) capture(l *Log) {
 	id := l.touched
-	c := &capture{log: l, changes: l.changes, start: l.start, cut: l.rare().cutSegment, tiered: l.rare().tiered}
+	c := &capture{log: l, changes: l.changes, start: l.start, prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
 	if l.dead == nil {
 		m := l.meta()
 		c.meta = m.encode()
@@ -128,7 +130,7 @@ func (l *Log) meta() meta {
 	}
 }
 
-// add gives the sealer a full file.
+// add passes a full file to the sealer.
 func (s *sealer) add(f *file) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +138,7 @@ func (s *sealer) add(f *file) {
 	s.cond.Broadcast()
 }
 
-// retry makes the sealer try again what failed.
+// retry makes the sealer retry a failed seal.
 func (s *sealer) retry() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,13 +160,13 @@ func (s *sealer) err() error {
 }
 
 // progress returns the last sealed file, and whether full files wait to be sealed.
-func (s *sealer) progress() (sealed uint32, behind bool) {
+func (s *sealer) progress() (sealed uint32, lagging bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sealed, len(s.full) > 0
 }
 
-// sealedFiles returns what the index has about each file, in the order of their numbers. Linked files may be left out.
+// sealedFiles returns the files in the index, sorted by number. It includes linked files only if linked is set.
 func (s *sealer) sealedFiles(linked bool) []fileInfo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,11 +226,11 @@ func (s *sealer) run() {
 	}
 }
 
-// durableBeforeSeal returns up to where the WAL must be durable before a file is sealed: up to the beginning of the next file, if there
-// is one.
+// durableBeforeSeal returns the position up to which the WAL must be durable before a file is sealed: the start of the
+// next file, if there is one.
 //
-// The reason: no WAL file lists the newest one, so the index must name it, or nobody would notice that it is missing. Sealing the file
-// before it stores its number (buildChange). From then on a start expects the newest file, so its directory entry must be durable.
+// No WAL file lists the newest one, so the index must name it, or its loss would go unnoticed. Sealing its predecessor
+// stores its number (buildChange). From then on recovery expects that file, so its directory entry must be durable.
 func durableBeforeSeal(f *file) position {
 	if f.last {
 		return at(f.id, f.end)
@@ -236,11 +238,12 @@ func durableBeforeSeal(f *file) position {
 	return at(f.id+1, 0)
 }
 
-// reportFailure reports that a seal failed. The sealer tries again when retry is called. But if the index is damaged, no file could be
-// sealed again, and appends would block in the end. So the engine fails, and the next start rebuilds the index.
+// reportFailure reports a failed seal, which is normally retried when retry is called. But with a corrupt index no file
+// could ever be sealed, and appends would eventually block. So the engine fails in that case, and the next startup
+// rebuilds the index.
 func (s *sealer) reportFailure(f *file, err error) {
-	if damage := s.e.indexDamage(err); damage != err {
-		s.e.fail(damage)
+	if corrupt := s.e.handleIndexError(err); corrupt != err {
+		s.e.fail(corrupt)
 		return
 	}
 	s.e.reportRetriable("seal "+f.path, err)
@@ -273,7 +276,7 @@ func (s *sealer) wait(id uint32) error {
 			return err
 		}
 		if s.closed {
-			return storage(ErrClosed)
+			return asStorageError(ErrClosed)
 		}
 		if s.failed != nil {
 			return s.failed
@@ -309,7 +312,7 @@ func (s *sealer) seal(f *file, pause func()) error {
 	entries := 0
 	for i := range captures {
 		entries += len(captures[i].entries)
-		captures[i].log.forget(f.id)
+		captures[i].log.dropIndexedEntries(f.id)
 	}
 	s.e.files.release(f) // the writer's reference, which would prevent recycling
 	s.e.counts.seals.Add(1)
@@ -343,7 +346,8 @@ func (s *sealer) takeCaptures(id uint32) []*capture {
 	return captures
 }
 
-// sortCaptures sorts by log, and else keeps the order. It sorts copies of what decides, because there may be 100,000 captures all over the heap.
+// sortCaptures sorts by log, and otherwise preserves the order. It sorts copies of the keys, because there may be
+// 100,000 captures spread over the heap.
 func sortCaptures(captures []*capture) {
 	type key struct {
 		id      tp
@@ -353,9 +357,9 @@ func sortCaptures(captures []*capture) {
 	keys := make([]key, len(captures))
 	for i, c := range captures {
 		keys[i] = key{c.log.id, i, c}
-		// A log that was deleted and created again in one file has two captures, in any order. The deletion must come first: it removes
-		// everything that the index has of the log, so removeVoid skips the other one. In the other order both would subtract the same
-		// runs from the live bytes, and a file would be unlinked while it is needed.
+		// A log that was deleted and recreated in one file has two captures, in any order. The deletion must come
+		// first: it removes all keys of the log, so removeObsoleteKeys skips the other capture. In the opposite order
+		// both would subtract the same runs from the live bytes, and a file would be unlinked while it is still needed.
 		if c.changes.deleted {
 			keys[i].nth -= len(captures)
 		}
@@ -377,11 +381,12 @@ func (s *sealer) finish(f *file, b *indexChange) {
 	s.cond.Broadcast()
 }
 
-// forget drops the entries that the index has now.
-func (l *Log) forget(sealed uint32) {
+// dropIndexedEntries drops the entries and aborted transactions that sealing a file has moved to the index. The entries
+// stay in memory if a newer file has truncated the log, because the index is then stale until that file is sealed.
+func (l *Log) dropIndexedEntries(sealed uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if known := l.unsealed.upTo(sealed); len(known) > 0 && l.cutIn <= sealed {
+	if known := l.unsealed.upTo(sealed); len(known) > 0 && l.truncatedIn <= sealed {
 		l.sealed = known[len(known)-1].last + 1
 		l.unsealed.dropFirst(len(known))
 	}

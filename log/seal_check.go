@@ -24,11 +24,11 @@ func (s *sealer) checkLive(captures []*capture) {
 		if info.live == live[id] {
 			continue
 		}
-		what := ""
+		details := ""
 		for i := range captures {
-			what += captures[i].describe()
+			details += captures[i].describe()
 		}
-		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.live, live[id], s.sealed, what)
+		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.live, live[id], s.sealed, details)
 	}
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// What the engine does for itself must not hold up appends, or take the processors from them.
+// The engine's background work must not block appends, or take the processors from them.
 
-// slowClock is a clock on which all work takes time, and no timer is ever due. It tells of each AfterFunc.
+// slowClock is a clock on which all work takes time, and no timer is ever due. It reports each AfterFunc.
 type slowClock struct {
 	*env.FakeClock
-	looks atomic.Int64
-	asked chan time.Duration
+	looks     atomic.Int64
+	requested chan time.Duration
 }
 
 func (c *slowClock) Now() time.Time {
@@ -28,13 +28,13 @@ func (c *slowClock) Now() time.Time {
 
 func (c *slowClock) AfterFunc(d time.Duration, f func()) env.Timer {
 	select {
-	case c.asked <- d:
+	case c.requested <- d:
 	default:
 	}
 	return c.FakeClock.AfterFunc(d, f)
 }
 
-func TestASealRestsUntilItIsNeeded(t *testing.T) {
+func TestSealIsThrottledUntilUrgent(t *testing.T) {
 	for name, need := range map[string]func(e *Engine, l *Log, full uint32){
 		"somebody waits for it": func(e *Engine, _ *Log, full uint32) { go e.seal.wait(full) },
 		"a job waits":           func(e *Engine, _ *Log, _ uint32) { go e.seal.runJob(func() error { return nil }) },
@@ -46,21 +46,21 @@ func TestASealRestsUntilItIsNeeded(t *testing.T) {
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
-			clock := &slowClock{FakeClock: w.clock, asked: make(chan time.Duration, 1)}
+			clock := &slowClock{FakeClock: w.clock, requested: make(chan time.Duration, 1)}
 			sealed := make(chan uint32, 8)
 			e := w.open(func(o *Options) {
 				o.Env.Clock, o.FileBytes = clock, 512<<10
 				o.Events.Sealed = func(id uint32, _ int64, _ int) { sealed <- id }
 			})
 			l := mustLog(t, e, topic(1, 0))
-			full := position(e.write.at.Load()).file()
-			for position(e.write.at.Load()).file() == full {
+			full := position(e.write.publishedEnd.Load()).file()
+			for position(e.write.publishedEnd.Load()).file() == full {
 				mustAppend(t, l, spec{size: 1})
 			}
 			select {
 			case <-sealed:
 				t.Fatal("sealed without a rest")
-			case d := <-clock.asked:
+			case d := <-clock.requested:
 				if d > maxSealPause {
 					t.Errorf("a rest of %v", d)
 				}
@@ -110,9 +110,9 @@ func TestLogsThatFillAlikeDoNotGrowTogether(t *testing.T) {
 	for n := range 2000 {
 		grown := 0
 		for i := range logs {
-			room := cap(logs[i].entries)
+			capacity := cap(logs[i].entries)
 			pos += 232
-			if logs[i].add(entry{pos: pos}); cap(logs[i].entries) != room {
+			if logs[i].add(entry{pos: pos}); cap(logs[i].entries) != capacity {
 				grown++
 			}
 		}
@@ -122,7 +122,7 @@ func TestLogsThatFillAlikeDoNotGrowTogether(t *testing.T) {
 	}
 }
 
-// reservingFS notes how much room is reserved at a time.
+// reservingFS records the size of each preallocation.
 type reservingFS struct {
 	env.FS
 	steps *[]int64
@@ -143,7 +143,7 @@ func (f reservingFile) Preallocate(_, n int64) error {
 	return nil
 }
 
-func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
+func TestPreallocationFollowsWriteRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var steps []int64
@@ -169,7 +169,7 @@ func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
 }
 
 // A sealed file keeps what was reserved for it.
-func TestNoRoomIsReservedBeyondTheEndOfAFile(t *testing.T) {
+func TestNoPreallocationBeyondFileEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const fileBytes = 5 << 20
 		w := newWorld(t)
@@ -180,12 +180,12 @@ func TestNoRoomIsReservedBeyondTheEndOfAFile(t *testing.T) {
 		for range 60 {
 			mustAppend(t, l, spec{size: 512 << 10})
 		}
-		files := int64(position(e.write.at.Load()).file())
+		files := int64(position(e.write.publishedEnd.Load()).file())
 		var sum int64
 		for _, n := range steps {
 			sum += n
 		}
-		if sum > files*(fileBytes+firstReserve) { // the room for its header is reserved twice
+		if sum > files*(fileBytes+firstReserve) { // the space for its header is preallocated twice
 			t.Errorf("%d files have got %v", files, steps)
 		}
 	})

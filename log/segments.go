@@ -11,18 +11,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Kafka keeps each partition in segment files and deletes old records a whole segment at a time. There are no segments on our disk, but
-// retention deletes at the same bounds: this file finds where Kafka would have begun each segment.
+// Kafka stores each partition in segment files, and deletes old records a whole segment at a time. This engine has no
+// segment files, but its retention deletes at the same boundaries. This file computes where Kafka would have rolled
+// each segment.
 //
-// The bounds follow from the batches and from three settings, so they need no storage and are the same after a restart, after
-// compaction and on each replica. Kafka begins a new segment with a batch (LogSegment.shouldRoll) if
+// The boundaries follow from the batches and three settings, so they need no storage, and are the same after a restart,
+// after records are copied to other files, and on each replica. Kafka starts a new segment with a batch
+// (LogSegment.shouldRoll) if
+//
 //   - the segment would grow beyond segment.bytes with it, or
 //   - its largest timestamp is more than segment.ms above that of the segment's first batch, or
-//   - its offsets are more than 2^31-1 above the segment's first one.
+//   - its offsets are more than 2^31-1 above the segment's base offset.
 //
-// A walk that begins at a bound finds the same bounds behind it as one that began earlier. Retention moves the log start to a bound.
-// DeleteRecords may move it into the middle of a segment. Log.cutSegment then stores the size and times of the part that was deleted,
-// because the next bound depends on them.
+// A walk that starts at a boundary finds the same later boundaries as one that started earlier. Retention advances the
+// log start offset to a boundary, but DeleteRecords may put it in the middle of a segment. rareState.deletedPrefix then
+// stores the size and timestamps of the deleted part, because the next boundary depends on them.
 
 // segment is a part of a log that Kafka would store in one segment file.
 type segment struct {
@@ -32,12 +35,12 @@ type segment struct {
 	maxTime int64  // the largest time of its batches
 }
 
-// writtenAt is the time of records without a timestamp, in every field called maxTime. Kafka uses the time at which the segment file
-// was last written for them, so we keep when they were written: as a number below all timestamps, so that the larger one of two times
-// is a timestamp if either is. -1 stands for records of a release that did not keep it.
+// writtenAt encodes the write time of records without a timestamp, for use in every field called maxTime. Kafka uses
+// the segment file's modification time for such records. The encoding is below all timestamps, so the maximum of two
+// values is a timestamp if either is one. The value -1 comes from releases that did not store the write time.
 func writtenAt(ms int64) int64 { return math.MinInt64 + max(ms, 0) }
 
-// millis is a time in ms since 1970, whether it is a timestamp or from writtenAt.
+// millis returns the time in ms since 1970 for a timestamp or a result of writtenAt.
 func millis(t int64) int64 {
 	if t >= -1 {
 		return t
@@ -45,8 +48,8 @@ func millis(t int64) int64 {
 	return t - math.MinInt64
 }
 
-// timeIn replaces the time -1 of records in a file by the time at which the file was last written.
-func (files *fileTable) timeIn(id uint32, t int64) (int64, error) {
+// resolveTime returns t, unless that is -1 (see writtenAt). It then returns the file's modification time.
+func (files *fileTable) resolveTime(id uint32, t int64) (int64, error) {
 	if t != -1 {
 		return t, nil
 	}
@@ -61,19 +64,20 @@ func (files *fileTable) timeIn(id uint32, t int64) (int64, error) {
 		return 0, errUnlinked
 	}
 	if err != nil {
-		return 0, storage(err)
+		return 0, asStorageError(err)
 	}
 	return writtenAt(info.ModTime().UnixMilli()), nil
 }
 
-// segmentWalk reads a log from its start and divides it into segments. It uses the sums in the index as far as possible, and reads the
-// entries of a run, or the batches of an entry, only if a segment may end inside. It holds no lock.
+// segmentWalk reads a log from its start and divides it into segments. It uses the totals in the index as far as
+// possible, and reads the entries of a run, or the batches of an entry, only if a segment may end inside. It holds no
+// lock.
 type segmentWalk struct {
 	l      *Log
 	cfg    *LogConfig
 	sealed offset // see Log.sealed
 	end    offset // of the log
-	upTo   offset // the walk ends before the batch that holds it
+	upTo   offset // the walk ends before the batch that contains this offset
 
 	// The log's parts, in order: the entries of a run that begins below next, the other runs, and the entries that are not sealed.
 	head    []entry
@@ -81,14 +85,14 @@ type segmentWalk struct {
 	entries []entry
 
 	segment   segment
-	closed    bool   // no batch fits into segment any more: see addLinked
+	closed    bool   // the segment accepts no further batch; see addLinked
 	below     int64  // bytes of the segment that lie below the log's start
 	next      offset // everything below has been added, or is below the log's start
 	remaining int64  // bytes of batches from next on
 
-	// added is called when something was added to segment. ended is called when segment is complete: the batch at next begins another
-	// one, or the log ends there. It is not called for a segment that lies below the log's start. The walk stops when one of them
-	// returns false. Either may be nil.
+	// added is called after batches were added to segment. ended is called when segment is complete, because the batch
+	// at next starts another one or the log ends there. It is not called for a segment below the log start offset. The
+	// walk stops when either returns false. Either may be nil.
 	added func() bool
 	ended func() bool
 }
@@ -96,8 +100,8 @@ type segmentWalk struct {
 // newSegmentWalk prepares a walk over the whole log, whose lock is held.
 func newSegmentWalk(l *Log) *segmentWalk {
 	w := &segmentWalk{l: l, cfg: l.cfg, sealed: l.sealed, end: l.next, upTo: math.MaxInt64, entries: l.unsealed.entries, next: l.start}
-	if cut := l.rare().cutSegment; cut != nil {
-		w.segment, w.below = *cut, cut.bytes
+	if prefix := l.rare().deletedPrefix; prefix != nil {
+		w.segment, w.below = *prefix, prefix.bytes
 	}
 	return w
 }
@@ -109,8 +113,8 @@ func (w *segmentWalk) skipTo(boundary offset) {
 	w.below = 0
 }
 
-// measure finds out how large the log is. It must be called before run. If compaction moves records during the walk, and their old file
-// is unlinked, the error of measure or run wraps errUnlinked. The caller then begins again.
+// measure determines the size of the log. It must be called before run. If compaction moves records during the walk and
+// their old file is unlinked, the error of measure or run wraps errUnlinked, and the caller restarts.
 func (w *segmentWalk) measure() error {
 	w.head, w.runs, w.remaining = w.head[:0], w.runs[:0], payloadBytes(w.entries)
 	err := w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) {
@@ -129,7 +133,7 @@ func (w *segmentWalk) measure() error {
 		}
 		return true, w.runEntries(r, func(e *entry) error { w.remaining += int64(e.length); return nil })
 	})
-	return w.l.e.indexDamage(err)
+	return w.l.e.handleIndexError(err)
 }
 
 // run reads the log and calls added and ended.
@@ -138,7 +142,7 @@ func (w *segmentWalk) run() error {
 	if errors.Is(err, errStop) {
 		return nil
 	}
-	return w.l.e.indexDamage(err)
+	return w.l.e.handleIndexError(err)
 }
 
 func (w *segmentWalk) walk() error {
@@ -174,7 +178,7 @@ func (w *segmentWalk) runEntries(r *run, fn func(*entry) error) error {
 
 func (w *segmentWalk) addRun(r *run) error {
 	if r.base >= w.next && r.last < w.sealed && !w.l.e.linked.has(r.file) {
-		t, err := w.l.e.files.timeIn(r.file, r.maxTime)
+		t, err := w.l.e.files.resolveTime(r.file, r.maxTime)
 		if err != nil {
 			return err
 		}
@@ -194,7 +198,7 @@ func (w *segmentWalk) addEntry(e *entry) error {
 	if w.l.e.linked.has(e.file) {
 		return w.addLinked(e)
 	}
-	t, err := w.l.e.files.timeIn(e.file, e.maxTime)
+	t, err := w.l.e.files.resolveTime(e.file, e.maxTime)
 	if err != nil {
 		return err
 	}
@@ -218,7 +222,7 @@ func (w *segmentWalk) addEntry(e *entry) error {
 		return true, w.addBatch(b.BaseOffset(), b.LastOffset(), size, at)
 	})
 	if errors.Is(err, ErrCorrupt) && !errors.Is(err, errUnlinked) && left > 0 {
-		return w.addBatch(max(e.base, w.next), e.last, left, t) // damaged records expire like others
+		return w.addBatch(max(e.base, w.next), e.last, left, t) // corrupt records expire like others
 	}
 	return err
 }
@@ -241,7 +245,8 @@ func (w *segmentWalk) addBatch(base, last offset, size, at int64) error {
 	return w.add(last, size, at)
 }
 
-// fits tells whether all batches up to last belong to the segment, so that they can be added as a sum.
+// fits reports whether all batches up to last belong to the current segment, so that they can be added without reading
+// them.
 func (w *segmentWalk) fits(last offset, bytes, maxTime int64) bool {
 	return last < w.upTo && w.segment.bytes > 0 && w.fitsSegment(last, bytes, maxTime)
 }
@@ -258,16 +263,16 @@ func (w *segmentWalk) fitsSegment(last offset, bytes, maxTime int64) bool {
 	return millis(maxTime)-millis(s.first) <= (age - w.jitter(age)).Milliseconds()
 }
 
-// jitter is the time by which segment.jitter.ms shortens a segment. Kafka chooses it at random when it begins the segment. Here it is a
-// hash of the segment's first offset, so that it is the same in each walk.
+// jitter returns the time by which segment.jitter.ms shortens a segment. Kafka chooses it at random when it rolls the
+// segment. This engine uses a hash of the segment's base offset, so that every walk gets the same value.
 func (w *segmentWalk) jitter(age time.Duration) time.Duration {
-	most := min(w.cfg.SegmentJitter, age).Milliseconds()
-	if most <= 0 {
+	limit := min(w.cfg.SegmentJitter, age).Milliseconds()
+	if limit <= 0 {
 		return 0
 	}
 	h := fnv.New64a()
 	_, _ = h.Write(offsetKey(nil, keyEntry, w.l.id, w.segment.base))
-	return time.Duration(h.Sum64()%uint64(most)) * time.Millisecond
+	return time.Duration(h.Sum64()%uint64(limit)) * time.Millisecond
 }
 
 func (w *segmentWalk) add(last offset, bytes, maxTime int64) error {
@@ -289,7 +294,7 @@ func (w *segmentWalk) finish() error {
 	return nil
 }
 
-// segmentTime is the age at which a segment ends (Kafka's LogConfig.maxSegmentMs); below or equal 0: no limit.
+// segmentTime returns the age at which a segment rolls (Kafka's LogConfig.maxSegmentMs). Zero or less means no limit.
 func (c *LogConfig) segmentTime() time.Duration {
 	if lag := c.MaxCompactionLag; c.Compact && lag > 0 && (c.SegmentTime <= 0 || lag < c.SegmentTime) {
 		return lag
@@ -297,8 +302,8 @@ func (c *LogConfig) segmentTime() time.Duration {
 	return c.SegmentTime
 }
 
-// segmentBelow returns the part below an offset of the segment that has the offset. It returns nil if a segment begins there, or if the
-// records can't be read.
+// segmentBelow returns the part below an offset of the segment that contains it. It returns nil if a segment starts
+// there, or if the records are unreadable.
 func (l *Log) segmentBelow(to offset) *segment {
 	for retries := 0; retries < maxRetries; retries++ {
 		l.mu.Lock()
@@ -317,7 +322,7 @@ func (l *Log) segmentBelow(to offset) *segment {
 			return &w.segment
 		}
 		if !errors.Is(err, errUnlinked) {
-			return nil // records that can't be read must not keep anybody from deleting them
+			return nil // unreadable records must remain deletable
 		}
 	}
 	return nil

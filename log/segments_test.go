@@ -233,9 +233,9 @@ func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		write(20)
-		write(65) // more than an hour behind its first one
+		write(65) // more than an hour after its first batch
 		want("all deleted", 7)
-		for range 3 { // the files that told of the start go
+		for range 3 { // unlinks the files with the record of the start offset
 			if err := errors.Join(e.sealActive(), e.Retain()); err != nil {
 				t.Fatal(err)
 			}
@@ -255,7 +255,7 @@ func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
 		if err := l.AdvanceStart(7); err != nil {
 			t.Fatal(err)
 		}
-		if cut := l.rare().cutSegment; cut != nil {
+		if cut := l.rare().deletedPrefix; cut != nil {
 			t.Errorf("a start at a bound cuts %+v", *cut)
 		}
 	})
@@ -374,7 +374,7 @@ func TestASegmentEndsWithTheTimeOfItsNewestRecord(t *testing.T) {
 	})
 }
 
-func TestABookmarkChangesNoBound(t *testing.T) {
+func TestBookmarkDoesNotChangeSegmentBoundaries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))

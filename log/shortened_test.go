@@ -27,16 +27,16 @@ func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
 			{[]entry{left, next, later}, []entry{left, next}, []entry{later}, 6},
 			{[]entry{left, later}, []entry{left}, []entry{later}, 4},
 		} {
-			l.unsealed, l.sealed, l.cutIn = unsealed{entries: c.entries, shortened: true}, 0, 20
+			l.unsealed, l.sealed, l.truncatedIn = unsealed{entries: c.entries, shortened: true}, 0, 20
 			if got := l.unsealed.upTo(20); !slices.Equal(got, c.captured) {
 				t.Errorf("of %v: %v", c.entries, got)
 			}
 			l.mu.Unlock()
-			l.forget(19)
+			l.dropIndexedEntries(19)
 			if !slices.Equal(l.unsealed.entries, c.entries) || l.sealed != 0 {
 				t.Errorf("%v forgotten before the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
 			}
-			l.forget(20)
+			l.dropIndexedEntries(20)
 			l.mu.Lock()
 			if !slices.Equal(l.unsealed.entries, c.kept) || l.sealed != c.sealed || l.unsealed.shortened {
 				t.Errorf("%v when the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
@@ -46,8 +46,8 @@ func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
 	})
 }
 
-// TestUnsealedCutKeepsShortenedEntry: a shortened entry stays one when it is cut again, and is removed by a cut below it.
-func TestUnsealedCutKeepsShortenedEntry(t *testing.T) {
+// A shortened entry stays marked as shortened when it is truncated again, and is removed by a truncation below it.
+func TestUnsealedTruncateKeepsShortenedEntry(t *testing.T) {
 	part := func(last offset) *entry { return &entry{base: 10, last: last, file: 21} }
 	var u unsealed
 	u.add(entry{base: 30, last: 39, file: 20})
@@ -64,7 +64,7 @@ func TestUnsealedCutKeepsShortenedEntry(t *testing.T) {
 		{to: 10, sealed: 10},
 		{to: 5, left: &entry{base: 0, last: 4, file: 20}, sealed: 0, entries: []entry{{base: 0, last: 4, file: 20}}},
 	} {
-		u.cut(step.to, step.left, step.sealed)
+		u.truncate(step.to, step.left, step.sealed)
 		if !slices.Equal(u.entries, step.entries) || u.shortened != step.shortened {
 			t.Errorf("cut at %d: %v, shortened %v", step.to, u.entries, u.shortened)
 		}

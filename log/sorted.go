@@ -12,9 +12,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A sorted file holds records that compaction copied from several files. The records of each log are together, in frames like those of
-// the WAL. The file begins with a table of its runs. docs/format/sorted.md shows the bytes. sorted_commit.go tells how it gets into the
-// index.
+// A sorted file holds records that compaction has copied from several files. The records of each log are contiguous, in
+// frames like those of the WAL. The file starts with a table of its runs. See docs/format/sorted.md for the format, and
+// sorted_commit.go for how the file enters the index.
 
 const (
 	// sortedFrameBytes is the largest size to which batches are joined into one frame, which has one entry in the index.
@@ -26,12 +26,12 @@ const (
 	sortedSyncBytes = 16 << 20
 )
 
-// sortedRun is a line of a sorted file's table. It says: of the records that were written to WAL files up to place (runOrigin), this
-// file has all that the log has at the offsets from first to last.
+// sortedRun is a row of a sorted file's table. It asserts that this file has all of the log's records at the offsets
+// from first to last, as of the WAL file sourceWAL (runOrigin).
 //
-// first is the end of the records before the run, which may be lower than the run's first record. So the run also claims the offsets
-// between them that belong to no record. Otherwise a rebuild of the index could find truncated records there, if the file with the
-// record of the truncation was unlinked.
+// first is the end of the preceding records, which may be below the run's first record. So the run also claims the
+// unused offsets in between. Otherwise an index rebuild could restore truncated records there, if the file with the
+// truncation record was unlinked.
 type sortedRun struct {
 	log         tp
 	incarnation uint64 // of the log when the records were written
@@ -48,7 +48,7 @@ func (r *sortedRun) append(dst []byte) []byte {
 	b = be.AppendUint64(b, r.incarnation)
 	b = be.AppendUint64(b, uint64(r.first))
 	b = be.AppendUint64(b, uint64(r.last))
-	b = be.AppendUint32(b, r.place)
+	b = be.AppendUint32(b, r.sourceWAL)
 	flags := byte(0)
 	if r.cleaned {
 		flags = 1
@@ -57,7 +57,7 @@ func (r *sortedRun) append(dst []byte) []byte {
 }
 
 func (r *sortedRun) String() string {
-	return fmt.Sprintf("offsets %d to %d, place %d, cleaned %v, incarnation %d", r.first, r.last, r.place, r.cleaned, r.incarnation)
+	return fmt.Sprintf("offsets %d to %d, place %d, cleaned %v, incarnation %d", r.first, r.last, r.sourceWAL, r.cleaned, r.incarnation)
 }
 
 func decodeTable(payload []byte) (table []sortedRun, err error) {
@@ -82,21 +82,21 @@ func decodeTable(payload []byte) (table []sortedRun, err error) {
 	return table, nil
 }
 
-// sortedFile is a sorted file with what it has: entries[i] are the records of table[i].
+// sortedFile describes the contents of a sorted file. entries[i] holds the entries of table[i].
 type sortedFile struct {
 	id      uint32
 	end     int64
 	table   []sortedRun
 	entries [][]entry
 	file    *file
-	moves   []move    // that the table was made of; set from writing until checkCopies
-	holes   []logHole // what was lost by damage, if damage is accepted
+	tasks   []copyTask // from which the table was built; set from writing until checkCopies
+	holes   []logHole  // records lost to accepted corruption
 }
 
-// place returns the newest place of the file's runs.
-func (f *sortedFile) place() (newest uint32) {
+// sourceWAL returns the newest source WAL file of the file's runs.
+func (f *sortedFile) sourceWAL() (newest uint32) {
 	for i := range f.table {
-		newest = max(newest, f.table[i].place)
+		newest = max(newest, f.table[i].sourceWAL)
 	}
 	return newest
 }
@@ -117,9 +117,9 @@ type sortedWriter struct {
 	unsynced int64       // written since the last sync
 }
 
-// createSorted makes the file and writes its table.
+// createSorted creates the file and writes its table.
 func createSorted(e *Engine, table []sortedRun, floor int64) (*sortedWriter, error) {
-	id, err := e.write.number()
+	id, err := e.write.nextFileNumber()
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func createSorted(e *Engine, table []sortedRun, floor int64) (*sortedWriter, err
 	return w, w.closeFrame()
 }
 
-// remove removes what was written of the file.
+// remove closes and removes an unfinished file.
 func (w *sortedWriter) remove() error {
 	return errors.Join(w.handle.Close(), w.e.files.unlink(w.out.id))
 }
@@ -176,7 +176,7 @@ func (w *sortedWriter) add(b kafkaproto.Batch, from *frameHeader) error {
 	return nil
 }
 
-// endRun ends the run. What is added next belongs to the next one.
+// endRun ends the current run. Later batches belong to the next one.
 func (w *sortedWriter) endRun() error {
 	err := w.closeFrame()
 	w.run++
@@ -195,21 +195,21 @@ func (w *sortedWriter) closeFrame() error {
 	off := w.pos + int64(len(w.buf))
 	h.at = at(w.out.id, off)
 	h.encode(w.raw)
-	sum := frameSum(w.salt, w.raw)
+	crc := frameChecksum(w.salt, w.raw)
 	if h.kind == frameControl {
-		sum = crc32.Update(sum, crcTable, w.raw[frameHeaderLen:])
+		crc = crc32.Update(crc, crcTable, w.raw[frameHeaderLen:])
 	} else {
 		for rest := w.raw[frameHeaderLen:]; len(rest) > 0; {
 			b, tail, err := kafkaproto.NextBatch(rest)
 			if err != nil {
 				return err
 			}
-			sum = crc32.Update(sum, crcTable, b[:kafkaproto.PrefixLen])
+			crc = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen])
 			rest = tail
 		}
 		w.out.entries[w.run] = append(w.out.entries[w.run], entryOf(h))
 	}
-	binary.BigEndian.PutUint32(w.raw[crcOffset:], sum)
+	binary.BigEndian.PutUint32(w.raw[crcOffset:], crc)
 	w.buf = append(w.buf, w.raw...)
 	w.buf = append(w.buf, zeros[:alignUp(int64(len(w.buf)))-int64(len(w.buf))]...)
 	*h, w.raw = frameHeader{}, w.raw[:0]
@@ -242,7 +242,7 @@ func (w *sortedWriter) flush() error {
 		return nil
 	}
 	if w.e.disk.check(); w.e.disk.free.Load() < w.floor {
-		return storage(ErrFull)
+		return asStorageError(ErrFull)
 	}
 	return w.sync()
 }
@@ -255,10 +255,10 @@ func (w *sortedWriter) sync() error {
 	return nil
 }
 
-// writeError adds the file's name to an error. Any error but a full disk makes the engine fail, because other writes can't be trusted
-// either.
-func (w *sortedWriter) writeError(what string, err error) error {
-	err = fmt.Errorf("%s %s: %w", what, w.out.file.path, err)
+// writeError adds the file's name to an error. Any error except a full disk fails the engine, because other writes
+// cannot be trusted either.
+func (w *sortedWriter) writeError(operation string, err error) error {
+	err = fmt.Errorf("%s %s: %w", operation, w.out.file.path, err)
 	if !isNoSpace(err) {
 		w.e.fail(err)
 	}
@@ -283,10 +283,11 @@ func (w *sortedWriter) finish() (*sortedFile, error) {
 	return &w.out, w.handle.Close()
 }
 
-// loadSorted reads a sorted file's table and builds the entries of its frames. Damage is returned as a *CorruptionError. If accept is
-// given, it is called for each damaged frame instead, and the records of that frame are noted as lost in holes.
-func loadSorted(e *Engine, of fileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
-	path := e.filePath(fileSorted, of.id)
+// loadSorted reads a sorted file's table and builds the entries of its frames. It returns corruption as a
+// *CorruptionError. If accept is not nil, it is called for each corrupt frame instead, and the records of that frame
+// are added to the file's holes.
+func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
+	path := e.filePath(fileSorted, listed.id)
 	s, err := openScanner(e.fs.Open, path, e.opts.Directory.ID())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &CorruptionError{File: path, Detail: errFileGone.Error()}
@@ -296,13 +297,13 @@ func loadSorted(e *Engine, of fileEnd, accept func(*CorruptionError)) (*sortedFi
 	}
 	defer s.close()
 	if s.firstErr != nil {
-		return nil, s.damage(0, s.firstErr)
+		return nil, s.corruptionAt(0, s.firstErr)
 	}
-	if s.size < int64(of.end) {
-		return nil, s.damage(s.size, errFileShort)
+	if s.size < int64(listed.end) {
+		return nil, s.corruptionAt(s.size, errFileShort)
 	}
-	f := &sortedFile{id: of.id, end: int64(of.end), table: s.table, entries: make([][]entry, len(s.table))}
-	at, damaged := 0, int64(-1) // the run of the last intact frame, and where the damage after it begins
+	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table, entries: make([][]entry, len(s.table))}
+	at, corruptFrom := 0, int64(-1) // the run of the last intact frame, and where the corruption after it starts
 	for off := s.firstEnd; off < f.end; {
 		h, _, err := s.frame(off)
 		i := at
@@ -318,32 +319,33 @@ func loadSorted(e *Engine, of fileEnd, accept func(*CorruptionError)) (*sortedFi
 		case isIO(err):
 			return nil, err
 		case err != nil && accept == nil:
-			return nil, s.damage(off, err)
+			return nil, s.corruptionAt(off, err)
 		case err != nil:
-			accept(s.damage(off, err))
-			if damaged < 0 {
-				damaged = off
+			accept(s.corruptionAt(off, err))
+			if corruptFrom < 0 {
+				corruptFrom = off
 			}
 			if off, err = s.resync(off, f.end); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		if damaged >= 0 {
-			f.addHoles(at, i, h.first, damaged)
-			damaged = -1
+		if corruptFrom >= 0 {
+			f.addHoles(at, i, h.first, corruptFrom)
+			corruptFrom = -1
 		}
 		at = i
 		f.entries[i] = append(f.entries[i], entryOf(&h))
 		off += h.span()
 	}
-	if damaged >= 0 {
-		f.addHoles(at, len(f.table), 0, damaged)
+	if corruptFrom >= 0 {
+		f.addHoles(at, len(f.table), 0, corruptFrom)
 	}
 	return f, nil
 }
 
-// addHoles notes what was lost between two intact frames: the last one of the run from, and the one that begins at next in the run to.
+// addHoles records the offsets that were lost between two intact frames: the last one of the run from, and the one that
+// starts at next in the run to.
 func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 	for i := from; i <= to && i < len(f.table); i++ {
 		r := &f.table[i]

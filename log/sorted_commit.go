@@ -4,27 +4,35 @@ import (
 	"slices"
 )
 
-// How the copies that compaction made replace the originals.
+// How compaction atomically replaces records with their copies
 //
-// Compaction writes a sorted file while the logs go on changing. The file is then installed:
+// A job writes a sorted file and makes it durable while the logs keep changing. The file is then installed:
 //
-//  1. The sealer checks it against the index (copy_check.go), and writes a record to the WAL that names it (install). When that record is
-//     durable, the file is valid.
-//  2. One change of the index points the entries to the sorted file in place of the files that they were copied from (commit). The
-//     offsets and records of the logs stay the same, so readers find either place.
-//  3. The live bytes of the old files fall. Files without live bytes are unlinked (unlink.go).
+//  1. The sealer checks the file against the index (copy_check.go), and writes a record that names it to the WAL
+//     (install). That record is the commit point: once it is durable, the file is valid.
+//  2. One atomic change of the index points the entries to the sorted file instead of the files that they were copied
+//     from (commit). Offsets do not change, and readers may use either location meanwhile.
+//  3. That change lowers the live bytes of the old files. Files without live bytes are unlinked (unlink.go).
 //
-// A crash between 1 and 2 loses nothing: the start finds the record and does step 2 (replay_sorted.go).
+// After a crash before the commit point, recovery removes the sorted file, and the originals are untouched. After a
+// crash between steps 1 and 2, recovery finds the record and performs step 2 (replay_sorted.go).
 //
 // Invariants:
-//   - Step 2 comes before the WAL file with the record is sealed (commitPending). After that no replay would see the record.
-//   - commit must not simply write the entries of the new file. Since the copy was made, the log may have been truncated, deleted, or
-//     given a new start. So it looks up which of the originals the index still has, and replaces only those.
-//   - While the index is rebuilt this does not work, because originals may have been unlinked. Then the sorted file alone says what the
-//     log has, and it wins over all runs that are older than its own (rebuilding).
+//
+//   - Step 2 precedes the seal of the WAL file with the record (commitPending), because no replay would see the record
+//     afterwards.
+//   - commit must not simply insert all entries of the new file. Since the copy was made, the log may have been
+//     truncated or deleted, or its start offset may have advanced. So commit looks up which originals the index still
+//     has, and replaces only those.
+//   - That does not work during an index rebuild, because the originals may have been unlinked. The sorted file is then
+//     authoritative, and replaces all runs that are older than its own (rebuilding).
+//
+// For example, a job copies offsets 0-99 from WAL file 3. Meanwhile the log start offset advances to 20, the log is
+// truncated to 80, and new records 80-89 are sealed in WAL file 6. The commit inserts only 20-79 from the sorted file.
+// The run in file 6 stays, because its source WAL file is newer than the copy's.
 
-// install makes sorted files valid that are written and durable. It runs on the sealer's goroutine. valid tells whether the files may
-// be valid now, which is possible even if there is an error: then they must not be removed.
+// install makes durable sorted files valid. It runs on the sealer's goroutine. valid reports whether the files may be
+// valid now, in which case they must not be removed, even if there is an error.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 	s.e.compact.installing.lock()
 	defer s.e.compact.installing.unlock()
@@ -43,13 +51,14 @@ func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 	}
 	s.pending = append(s.pending, files...)
 	s.hasPending.Store(true)
-	if err := s.e.sync.wait(position(s.e.write.at.Load())); err != nil {
+	if err := s.e.sync.wait(position(s.e.write.publishedEnd.Load())); err != nil {
 		return true, err
 	}
 	return true, s.commitPending()
 }
 
-// commitPending adds the sorted files to the index that are valid and not in it yet. No WAL file may be sealed before.
+// commitPending adds the valid sorted files that are not in the index yet. It must succeed before the next WAL file is
+// sealed.
 func (s *sealer) commitPending() error {
 	for len(s.pending) > 0 {
 		f := s.pending[0]
@@ -62,7 +71,7 @@ func (s *sealer) commitPending() error {
 	return nil
 }
 
-// retryPending repeats a commit that has failed. Jobs call it before they plan: they would copy the same runs again, in vain.
+// retryPending retries a failed commit. Jobs call it before they plan, or they would copy the same runs again.
 func (s *sealer) retryPending() error {
 	if !s.hasPending.Load() {
 		return nil
@@ -70,8 +79,8 @@ func (s *sealer) retryPending() error {
 	return s.runJob(s.commitPending)
 }
 
-// commit replaces the originals of a sorted file's runs in the index by the runs. only lists runs by their place in the table; nil
-// means all. See the top of this file for rebuilding.
+// commit replaces the originals of a sorted file's runs in the index with those runs. only selects runs by their index
+// in the table; nil means all. The top of this file explains rebuilding.
 func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 	b := s.newChange()
 	if b.info(f.id) == nil {
@@ -80,7 +89,7 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 			contents = extent{r.log, r.first, r.last}.append(contents)
 		}
 		b.set(fileKey(keyContents, f.id), contents)
-		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, place: f.place(), total: f.bytes()}
+		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes()}
 	}
 	if only == nil {
 		for i := range f.table {
@@ -109,16 +118,18 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 	return nil
 }
 
-// replacement replaces entries of one log in the index by runs of a sorted file.
+// replacement replaces index entries of one log with runs of a sorted file.
 type replacement struct {
 	b        *indexChange
 	f        *sortedFile
 	id       tp
-	runs     []int // of the file's table, all of the log, in order
-	replaced []run // that they were copied from
-	// end is the offset after the last entry that is replaced, -1 if the index has none of the originals any more.
+	runs     []int // indexes of the log's runs in the file's table, in order
+	replaced []run // the runs that they were copied from
+	// end is the offset after the last replaced entry, or -1 if the index has none of the originals left. Copied
+	// records at or above it have been truncated since.
 	end offset
-	// rebuilding is set while the index is rebuilt. Then it may have records that were void already when the runs were copied.
+	// rebuilding is set during an index rebuild. The index may then have records that were already obsolete when the
+	// runs were copied.
 	rebuilding bool
 }
 
@@ -152,8 +163,8 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 	return b.extendChecked(p.id, f.id)
 }
 
-// dropCleanedAborted removes the aborted transactions whose markers compaction by key has removed. This must be in the same change of the
-// index: without the marker, a reader would take everything that the producer wrote later for aborted.
+// dropCleanedAborted removes the aborted transactions whose markers compaction by key has removed. This must be part of
+// the same index change: without the marker, a consumer would treat all later records of the producer as aborted.
 func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error {
 	r := &f.table[i]
 	if !r.cleaned {
@@ -162,7 +173,8 @@ func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error
 	return b.dropAborted(r.log, r.first, min(r.last+1, end), f.entries[i])
 }
 
-// findReplaced finds the runs that are replaced: older ones with the same offsets.
+// findReplaced finds the runs to replace: those in other files that overlap the copy, and whose source WAL file is not
+// newer than the copy's. A newer one was written after a truncation.
 func (p *replacement) findReplaced() error {
 	for _, i := range p.runs {
 		r := &p.f.table[i]
@@ -171,7 +183,7 @@ func (p *replacement) findReplaced() error {
 			upTo = 1 << 62
 		}
 		err := p.b.s.e.index.runs(p.id, r.first, upTo, func(o *run) (bool, error) {
-			if o.file != p.f.id && o.place <= r.place && !slices.Contains(p.replaced, *o) {
+			if o.file != p.f.id && o.sourceWAL <= r.sourceWAL && !slices.Contains(p.replaced, *o) {
 				p.replaced = append(p.replaced, *o)
 			}
 			return true, nil
@@ -183,27 +195,31 @@ func (p *replacement) findReplaced() error {
 	return nil
 }
 
-// replaces tells whether an entry of an old run is replaced. In a rebuild a run also replaces everything older at higher offsets: that
-// was truncated before the run was written, but the file with the record of the truncation may have been unlinked.
+// replaces reports whether the copy replaces the entry e of the old run o. That is the case if e starts within the
+// offsets of a copied run and is not newer than it.
+//
+// In a rebuild, a run also replaces strictly older entries at higher offsets. Those were truncated before the run's
+// records were written, but the file with the truncation record may have been unlinked. An entry with the same source
+// WAL file is exempt, because it may simply continue the run.
 func (p *replacement) replaces(o *run, e *entry) bool {
 	return slices.ContainsFunc(p.runs, func(i int) bool {
 		r := &p.f.table[i]
-		return e.base >= r.first && (e.base <= r.last && o.place <= r.place || p.rebuilding && o.place < r.place)
+		return e.base >= r.first && (e.base <= r.last && o.sourceWAL <= r.sourceWAL || p.rebuilding && o.sourceWAL < r.sourceWAL)
 	})
 }
 
-// cutOffset returns where one of the runs begins inside an entry of an old run. The entry was truncated there. It returns -1 if no run
-// does.
-func (p *replacement) cutOffset(o *run, e *entry) offset {
+// truncationOffset returns the offset at which a copied run starts inside an entry of an old run, or -1 if none does.
+// This occurs only in a rebuild, and implies that the entry was truncated there.
+func (p *replacement) truncationOffset(o *run, e *entry) offset {
 	for _, i := range p.runs {
-		if r := &p.f.table[i]; p.rebuilding && e.base < r.first && e.last >= r.first && o.place <= r.place {
+		if r := &p.f.table[i]; p.rebuilding && e.base < r.first && e.last >= r.first && o.sourceWAL <= r.sourceWAL {
 			return r.first
 		}
 	}
 	return -1
 }
 
-// removeReplaced removes the entries that are replaced. Parts of an old run may stay, before and after them.
+// removeReplaced removes the replaced entries. Parts of an old run may remain before and after them.
 func (p *replacement) removeReplaced() error {
 	b := p.b
 	for i := range p.replaced {
@@ -212,7 +228,7 @@ func (p *replacement) removeReplaced() error {
 		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
 		b.set(offsetKey(nil, keyRun, p.id, o.last), nil)
 		var left run
-		first := offset(-1) // from first to last are neighbouring entries to remove
+		first := offset(-1) // first and last delimit adjacent entries to remove
 		flush := func() {
 			left.runOrigin = o.runOrigin
 			b.addRun(p.id, &left)
@@ -225,14 +241,14 @@ func (p *replacement) removeReplaced() error {
 			case p.replaces(o, e):
 				flush()
 				if first < 0 {
-					first = e.base // no key is between the two; the ranges of adjacent runs can then be joined
+					first = e.base // no key lies between base and last, and ranges of adjacent runs can then be merged
 				}
 				last = e.last
 				p.end = max(p.end, e.last+1)
 			default:
 				p.removeEntries(first, last)
 				first = -1
-				if to := p.cutOffset(o, e); to >= 0 {
+				if to := p.truncationOffset(o, e); to >= 0 {
 					p.removeEntries(e.last, e.last)
 					k, err := b.s.e.shorten(e, to)
 					if err != nil || k.length == 0 {
@@ -260,7 +276,7 @@ func (p *replacement) removeEntries(first, last offset) {
 	}
 }
 
-// insertRun adds a run of the file, without what is below the log's start or was truncated.
+// insertRun inserts the part of a copied run in [start, end), which excludes deleted and truncated records.
 func (p *replacement) insertRun(i int, start, end offset) error {
 	var r run
 	for k := range p.f.entries[i] {
@@ -299,7 +315,7 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 	return nil
 }
 
-// logStart returns the log start offset that the index has.
+// logStart returns the local log start offset that is stored in the index.
 func (x *index) logStart(id tp) (offset, error) {
 	v, err := x.get(logKey(nil, keyMeta, id))
 	if err != nil || v == nil {

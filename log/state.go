@@ -11,7 +11,7 @@ import (
 // logState is the part of a log's state that is loaded only when it is needed: leader epochs and producers.
 type logState struct {
 	epochs epochTable
-	table  *producerTable // nil if no producer with an id is known, as in most idle logs
+	table  *producerTable // nil if the log has no idempotent producer, like most idle logs
 }
 
 var noProducers producerTable
@@ -24,15 +24,16 @@ func (s *logState) producers() *producerTable {
 	return s.table
 }
 
-// ownProducers returns the log's producers for a change. It creates the table if there is none.
-func (s *logState) ownProducers() *producerTable {
+// mutableProducers returns the log's producers for modification. It creates the table if there is none.
+func (s *logState) mutableProducers() *producerTable {
 	if s.table == nil {
 		s.table = &producerTable{}
 	}
 	return s.table
 }
 
-// meta is the part of a log's state that is read at every start. docs/format/index.md shows the bytes of both parts.
+// meta is the part of a log's state that is loaded at every startup. docs/format/index.md has the formats of meta and
+// logState.
 type meta struct {
 	incarnation uint64 // sequence of the frame that created the log
 	start, next offset
@@ -71,10 +72,12 @@ func (m *meta) decode(b []byte) error {
 	return nil
 }
 
-// encode encodes the epochs and producers as they are written to the log. They are sorted, so that equal states have equal bytes.
+// encode encodes the leader epochs and the producers' written state. They are sorted, so that equal states have equal
+// bytes.
 //
-// It leaves out transactions that are open only because their marker is above the high watermark. That depends on the moment of the
-// call, so a rebuilt index would differ. Readers don't need it: they skip aborted transactions by the list of these.
+// It omits the unreplicated transactions. They depend on the high watermark at the moment of the call, so a rebuilt
+// index would differ. Consumers do not need them, because they skip aborted records by the list of aborted
+// transactions.
 func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID, &s.producers().packed) }
 
 func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer, packed *packedProducers) []byte {
@@ -85,7 +88,7 @@ func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer, pac
 	}
 	ids := make([]kafkaproto.ProducerID, 0, len(producers))
 	for id, p := range producers {
-		if p.written.known() {
+		if p.written.hasState() {
 			ids = append(ids, id)
 		}
 	}
@@ -181,7 +184,7 @@ func (s *logState) decode(b []byte) error {
 		if r.bad {
 			break
 		}
-		t := s.ownProducers()
+		t := s.mutableProducers()
 		p := t.get(id)
 		p.written, p.assigned = d, d
 		if d.txnStart >= 0 {
@@ -205,7 +208,7 @@ func (r *reader) producer() (kafkaproto.ProducerID, producerData) {
 	d := producerData{
 		epoch: int16(r.int()), coordinatorEpoch: int32(r.int()), lastTime: r.int(), txnStart: offset(r.int()), n: r.byte(),
 	}
-	if d.n > keptBatches {
+	if d.n > retainedBatches {
 		r.bad = true
 		return id, d
 	}
@@ -215,15 +218,15 @@ func (r *reader) producer() (kafkaproto.ProducerID, producerData) {
 	return id, d
 }
 
-// checkpoint is the body of a checkpoint record: the whole state of a log. It is written before files are unlinked that may be the last
-// to have a part of this state.
+// checkpoint is the body of a checkpoint record, which holds the whole state of a log. It is written before files are
+// unlinked that may have the only copy of some of this state.
 type checkpoint struct {
 	meta    meta
 	state   []byte
 	aborted []AbortedTxn
-	// cut is Log.cutSegment. It is not part of the encoded checkpoint, because older releases don't know it, but of a separate record
-	// (ctlStart).
-	cut *segment
+	// prefix is rareState.deletedPrefix. It is written as a separate record (ctlStart), because older releases could
+	// not decode it as a part of the checkpoint.
+	prefix *segment
 	// tiered is Log.Tiered, in records of its own for the same reason.
 	tiered *Tiered
 }

@@ -102,7 +102,7 @@ func (s *storageBench) produce(logs []*Log, of spec) {
 			s.Fatal(err)
 		}
 	}
-	s.must(s.e.waitWritten(item{lazy: true}))
+	s.must(s.e.waitWritten(item{noSync: true}))
 }
 
 func (s *storageBench) settle() { s.must(errors.Join(s.e.Retain(), s.e.Compact(), s.e.unlink.run())) }
@@ -236,12 +236,12 @@ func BenchmarkStorageManyFiles(b *testing.B) {
 	s := newStorageBench(b, 0)
 	e := s.e
 	for range 80_000 {
-		id, err := e.write.number()
+		id, err := e.write.nextFileNumber()
 		s.must(err)
 		e.files.add(id, fileWAL)
 		e.files.list(id, DefaultFileBytes)
 		e.seal.mu.Lock()
-		e.seal.catalog.put(&fileInfo{id: id, place: id, end: DefaultFileBytes, live: DefaultFileBytes, runs: 100})
+		e.seal.catalog.put(&fileInfo{id: id, sourceWAL: id, end: DefaultFileBytes, live: DefaultFileBytes, runs: 100})
 		e.seal.mu.Unlock()
 	}
 	const n = 100
@@ -259,7 +259,7 @@ func BenchmarkStorageManyFiles(b *testing.B) {
 	s.must(e.seal.runJob(func() error { // which keeps the seals out of the measurement
 		b.ReportMetric(each(func() {
 			e.write.rotateNow.Store(true)
-			s.must(e.waitWritten(item{lazy: true}))
+			s.must(e.waitWritten(item{noSync: true}))
 		}), "cpu-ms/rotation")
 		return nil
 	}))

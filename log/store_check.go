@@ -7,14 +7,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// StoreChecker verifies that the object store still has uploaded records. Retention asks before it deletes them from this disk, which is the last
-// moment at which they can be uploaded again. Implementations must be comparable.
+// StoreChecker verifies that the object store still has uploaded records. Retention calls it before it deletes their
+// local copy, which is the last chance to upload them again. Implementations must be comparable.
 type StoreChecker interface {
-	// CheckStored does not wait. It calls done once, from any goroutine: with the offset, between from and to, below which the disk may give its records up.
+	// CheckStored must not block. It calls done once, on any goroutine, with the offset in [from, to] below which the
+	// local records may be deleted.
 	CheckStored(l *Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset))
 }
 
-// storeChecks are the verifications that retention has requested. A log has one at a time.
+// storeChecks tracks the verifications that retention has requested, at most one per log.
 type storeChecks struct {
 	mu      sync.Mutex
 	running map[*Log]bool
@@ -26,7 +27,8 @@ type passedCheck struct {
 	to offset
 }
 
-// begin asks whether the log may start there. It returns false if there is nobody to ask.
+// begin requests a verification of the records below start, unless one is running. It returns false if the log has no
+// StoreChecker.
 func (s *storeChecks) begin(l *Log, start offset) bool {
 	l.mu.Lock()
 	checker, from := l.cfg.Store, l.start
@@ -35,13 +37,13 @@ func (s *storeChecks) begin(l *Log, start offset) bool {
 		return false
 	}
 	s.mu.Lock()
-	asked := s.running[l]
+	running := s.running[l]
 	if s.running == nil {
 		s.running = map[*Log]bool{}
 	}
 	s.running[l] = true
 	s.mu.Unlock()
-	if !asked {
+	if !running {
 		checker.CheckStored(l, from, start, func(passed offset) { s.end(l, passed) })
 	}
 	return true
@@ -54,7 +56,7 @@ func (s *storeChecks) end(l *Log, to offset) {
 	s.passed = append(s.passed, passedCheck{l, to})
 }
 
-// retainChecked deletes what has passed its check, as far as retention still wants that.
+// retainChecked deletes the records that have passed their verification, as far as retention still requires it.
 func (m *maintenance) retainChecked(now time.Time) {
 	m.checks.mu.Lock()
 	passed := m.checks.passed

@@ -2,7 +2,8 @@ package log
 
 import "sync/atomic"
 
-// SyncObserver is told of each sync of the WAL, on the goroutine that runs it. Syncs do not overlap. The methods must not block.
+// SyncObserver is notified of each sync of the WAL, on the goroutine that runs it. Syncs do not overlap. The methods
+// must not block.
 type SyncObserver interface {
 	// SyncBegan receives the bytes that were written since the previous sync began.
 	SyncBegan(bytes int64)
@@ -21,8 +22,8 @@ type SyncMeter struct {
 // Observe replaces the observer, from the next sync on.
 func (m *SyncMeter) Observe(o SyncObserver) { m.observer.Store(&o) }
 
-// Probe has an empty frame written and synced, without waiting for either. The frame is needed because a file system may skip the sync of
-// an unchanged file. Nothing happens if the engine accepts no writes.
+// Probe queues an empty frame and a sync of it, without waiting for either. The frame is needed because a file system
+// may skip the sync of an unchanged file. Probe does nothing if the engine accepts no writes.
 func (m *SyncMeter) Probe() {
 	if m.probing.Swap(true) {
 		return
@@ -30,10 +31,10 @@ func (m *SyncMeter) Probe() {
 	written := func(err error) {
 		m.probing.Store(false)
 		if err == nil {
-			m.e.sync.request(position(m.e.write.at.Load()), 0)
+			m.e.sync.request(position(m.e.write.publishedEnd.Load()), 0)
 		}
 	}
-	if err := m.e.queue.push(item{lazy: true, done: written}); err != nil {
+	if err := m.e.queue.push(item{noSync: true, done: written}); err != nil {
 		written(err)
 	}
 }

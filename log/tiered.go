@@ -6,20 +6,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Tiered says what an object store has of a log. Such a log has two starts: the log start offset, from which on it can be read, and the start of
-// what is on this disk. Retention moves the second one (see LogConfig.Tiered), and AdvanceStart both. The engine never asks the store itself.
+// Tiered describes the part of a log that is in an object store. Such a log has a log start offset and a local log
+// start offset. Retention advances the local one (see LogConfig.Tiered), and AdvanceStart both. The engine never
+// accesses the store itself.
 type Tiered struct {
 	Start kafkaproto.Offset // the log start offset
-	End   kafkaproto.Offset // from Start up to here the store has everything
+	End   kafkaproto.Offset // the store has all records in [Start, End)
 }
 
-// Carried is the tiered-storage view of a Log.
+// Carried is the tiered-storage view of a Log. Tiered storage and backups use it.
 type Carried struct{ l *Log }
 
 // Carry returns the tiered-storage view of a log.
 func Carry(l *Log) Carried { return Carried{l} }
 
-// Tiered returns what the object store has of the log, and false if it has nothing.
+// Tiered returns the part of the log that is in the object store, and false if there is none.
 func (c Carried) Tiered() (Tiered, bool) {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
@@ -29,10 +30,11 @@ func (c Carried) Tiered() (Tiered, bool) {
 	return Tiered{}, false
 }
 
-// SetEnd notes up to where the object store has the log. It returns when this is written; under FlushAlways, when it is durable.
+// SetEnd records the offset up to which the log is in the object store. It returns when the record is written and,
+// under FlushAlways, durable.
 func (c Carried) SetEnd(end kafkaproto.Offset) error {
 	l := c.l
-	return l.control(never, func() ([]byte, error) {
+	return l.writeControl(never, func() ([]byte, error) {
 		var body []byte
 		if t := l.rare().tiered; t == nil {
 			body = appendControlInt(body, ctlLogStart, l.id, int64(l.start))
@@ -43,10 +45,11 @@ func (c Carried) SetEnd(end kafkaproto.Offset) error {
 	})
 }
 
-// Forget notes that the store has nothing of the log any more, so that the log begins where this disk has it.
+// Forget records that the store no longer has any part of the log, so that the log starts at its local log start
+// offset.
 func (c Carried) Forget() error {
 	l := c.l
-	return l.control(never, func() ([]byte, error) {
+	return l.writeControl(never, func() ([]byte, error) {
 		if l.rare().tiered == nil {
 			return nil, nil
 		}
@@ -56,12 +59,13 @@ func (c Carried) Forget() error {
 
 func never() bool { return false }
 
-// Adopt makes an empty log, or one whose records the object store has all, go on at t.End. The epochs are those of the log so far, the producers as they
-// were there. It returns when this is written; under FlushAlways, when it is durable.
+// Adopt makes a log continue at t.End, with the given leader epochs and the producer state at that offset. The log must
+// be empty, or have only records that are in the object store. Adopt returns when the change is written and, under
+// FlushAlways, durable.
 func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState) error {
 	l := c.l
 	always := func() bool { return true }
-	return l.control(always, func() ([]byte, error) {
+	return l.writeControl(always, func() ([]byte, error) {
 		if l.next > t.End || t.Start > t.End {
 			return nil, kafkaproto.ErrOffsetOutOfRange.With("log %s ends at %d and cannot continue at %d", l.id, l.next, t.End)
 		}
@@ -70,7 +74,7 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 			state.epochs = append(state.epochs, epochEntry{e.Epoch, e.Start})
 		}
 		for i := range producers {
-			state.ownProducers().get(producers[i].ID).written = producers[i].data()
+			state.mutableProducers().get(producers[i].ID).written = producers[i].data()
 		}
 		l.next = t.End
 		body := appendTiered(nil, l.id, &t)
@@ -79,10 +83,10 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 	})
 }
 
-// Take notes what the store has of a log that was copied from another directory, and the leader epochs of that part.
+// Take sets the tiered range and the leader epochs of a log that was copied from another directory.
 func (c Carried) Take(t Tiered, epochs []EpochStart) error {
 	l := c.l
-	return l.control(never, func() ([]byte, error) {
+	return l.writeControl(never, func() ([]byte, error) {
 		state := logState{table: l.state.table}
 		for _, e := range epochs {
 			state.epochs = append(state.epochs, epochEntry{e.Epoch, e.Start})
@@ -99,20 +103,20 @@ func (c Carried) CopyProducers(original *Log) error {
 	err := original.load()
 	if err == nil {
 		for id, p := range original.state.producers().all() {
-			state.ownProducers().get(id).written = p.written
+			state.mutableProducers().get(id).written = p.written
 		}
 	}
 	original.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return c.l.control(never, func() ([]byte, error) {
+	return c.l.writeControl(never, func() ([]byte, error) {
 		state.epochs = c.l.state.epochs
 		return appendControl(nil, ctlState, c.l.id, state.encode()), nil
 	})
 }
 
-// data is the reverse of producerData.describe.
+// data is the inverse of producerData.describe.
 func (p *ProducerState) data() producerData {
 	d := producerData{epoch: int16(p.Epoch), coordinatorEpoch: p.CoordinatorEpoch, lastTime: int64(p.LastTimestamp), txnStart: p.TxnStart}
 	if p.LastSequence >= 0 {
@@ -122,7 +126,7 @@ func (p *ProducerState) data() producerData {
 	return d
 }
 
-// logStart is the log start offset of a log that is on this disk from local on.
+// logStart returns the log start offset, given the local log start offset.
 func (r *rareState) logStart(local offset) offset {
 	if r.tiered != nil {
 		return r.tiered.Start
@@ -130,12 +134,12 @@ func (r *rareState) logStart(local offset) offset {
 	return local
 }
 
-// The next ones apply records. The log's lock is held.
+// The following methods apply control records. The log's lock is held.
 
-// setTiered replaces what is known of the object store.
+// setTiered replaces the log's tiered range.
 func (l *Log) setTiered(t *Tiered) {
 	if t != nil || l.rare().tiered != nil {
-		l.ownRare().tiered = t
+		l.mutableRare().tiered = t
 		l.changes.tiered = true
 	}
 }
@@ -152,7 +156,7 @@ func (l *Log) applyTieredEnd(end offset) {
 	l.retentionSkip = retentionSkip{}
 }
 
-// applyTieredStart moves the log start offset of a tiered log. The first record of that kind says that the log is tiered.
+// applyTieredStart advances the log start offset of a tiered log. The first such record marks the log as tiered.
 func (l *Log) applyTieredStart(to offset) {
 	t := Tiered{Start: to, End: to}
 	if old := l.rare().tiered; old != nil {
@@ -163,7 +167,8 @@ func (l *Log) applyTieredStart(to offset) {
 	l.forgetEpochs()
 }
 
-// noteTieredStart is called before the log start offset of a tiered log is set. The disk may have expired copies of what it passes.
+// noteTieredStart is called before the log start offset of a tiered log is set. The disk may still hold expired local
+// copies of the records that it passes, whose deletion deadline then starts (expiry.go).
 func (l *Log) noteTieredStart(to offset) {
 	t := l.rare().tiered
 	if t == nil || t.Start >= min(to, l.start) || l.cfg.SameLimits && t.Start >= l.expiry.stored.Value().loweredAt {
@@ -180,7 +185,7 @@ func (l *Log) applyState(body []byte) error {
 		return err
 	}
 	if aborted := l.state.producers().aborted; len(aborted) > 0 {
-		s.ownProducers().aborted = aborted // neither the record nor the index has them
+		s.mutableProducers().aborted = aborted // neither the record nor the index has them
 	}
 	l.state, l.changes.state = s, true
 	return nil
@@ -194,14 +199,15 @@ func (l *Log) forgetEpochs() {
 	}
 }
 
-// truncateTiered lowers the tiered end to a truncation: what the store has behind it may be another history.
+// truncateTiered lowers the tiered end to a truncation offset, because the store's records above it may be from a
+// divergent history.
 func (l *Log) truncateTiered(to offset) {
 	if t := l.rare().tiered; t != nil && t.End > to {
 		l.setTiered(&Tiered{t.Start, to})
 	}
 }
 
-// appendTiered appends the records that repeat what is known of the object store, behind a checkpoint.
+// appendTiered appends the records that restate the tiered range, for example after a checkpoint.
 func appendTiered(dst []byte, id tp, t *Tiered) []byte {
 	dst = appendControlInt(dst, ctlLogStart, id, int64(t.Start))
 	return appendControlInt(dst, ctlTieredEnd, id, int64(t.End))
@@ -220,7 +226,7 @@ func decodeTiered(b []byte) (*Tiered, error) {
 	return &Tiered{offset(binary.BigEndian.Uint64(b)), offset(binary.BigEndian.Uint64(b[8:]))}, nil
 }
 
-// loadTiered sets what is known of the object store.
+// loadTiered loads the tiered range of each log from the index.
 func (x *index) loadTiered(logs map[tp]*Log) error {
 	return x.scan([]byte{keyTiered}, []byte{keyTiered + 1}, func(k, v []byte) (bool, error) {
 		id, err := decodeLogKey(k)
@@ -229,7 +235,7 @@ func (x *index) loadTiered(logs map[tp]*Log) error {
 		}
 		t, err := decodeTiered(v)
 		if l := logs[id]; l != nil && err == nil {
-			l.ownRare().tiered = t
+			l.mutableRare().tiered = t
 		}
 		return true, err
 	})

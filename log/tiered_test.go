@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Retention keeps what no object store has, and the leader epochs of what only the store has: consumers ask for them.
+// Retention keeps the records that are not uploaded, and the leader epochs of those that are only in the store, because
+// consumers request them.
 func TestRetentionOfATieredLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -60,8 +61,8 @@ func TestRetentionOfATieredLog(t *testing.T) {
 	})
 }
 
-// A replica that is new, or far behind, begins where the store ends, and knows what it needs of the records before.
-func TestALogGoesOnWhereTheStoreEnds(t *testing.T) {
+// A new or lagging replica starts at the end of the tiered records, with their leader epochs and producer state.
+func TestAdoptContinuesAtTieredEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)

@@ -50,7 +50,7 @@ func (p *producerData) describe(id kafkaproto.ProducerID) ProducerState {
 	return s
 }
 
-// TransactionOpen tells whether the producer has an open transaction with that epoch in this log.
+// TransactionOpen reports whether the producer has an open transaction with that epoch in this log.
 func (l *Log) TransactionOpen(id kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) bool {
 	s, ok := l.Producer(id)
 	return ok && s.Epoch == epoch && s.TxnStart >= 0
@@ -66,8 +66,9 @@ func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	return l.state.producers().open[0].first, true
 }
 
-// LastStable returns the last stable offset for a high watermark: read_committed may read below it. The high watermark may be lower than in an
-// earlier call only after a truncation. A transaction that began below the log start offset holds it at the log start offset, as in Kafka.
+// LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. hw may be
+// lower than in an earlier call only after a truncation. A transaction that began below the log start offset holds the
+// result at the log start offset, as in Kafka.
 func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,7 +78,8 @@ func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	return min(hw, max(l.state.table.lastStable(hw), l.rare().logStart(l.start)))
 }
 
-// Aborted returns the aborted transactions with records from from up to, but not including, to. They are sorted by first offset.
+// Aborted returns the aborted transactions that overlap the offsets [from, to), sorted by first offset. A transaction
+// overlaps them if its marker is at or above from, and its first batch is below to.
 func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	err := l.usable()
@@ -88,6 +90,8 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 		l.mu.Unlock()
 		return nil, err
 	}
+	// Markers below bound are looked up in the index, and the others in memory. A seal may run after the lock is
+	// released and put a transaction in both, so each source is used only on its own side of bound.
 	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.producers().aborted
 	l.mu.Unlock()
 	out, stopped, err := l.sealedAborted(from, bound, to)
@@ -107,8 +111,9 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 	return out, nil
 }
 
-// sealedAborted returns the aborted transactions whose marker is in the index from from up to bound, and that began below to. stopped tells that no
-// later marker can belong to such a transaction.
+// sealedAborted returns the aborted transactions in the index whose marker is in [from, bound) and whose first offset
+// is below to. stopped reports that no transaction with a later marker can have begun below to, so the search need not
+// continue in memory.
 func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped bool, err error) {
 	lower, upper := offsetKey(nil, keyAborted, l.id, from), offsetKey(nil, keyAborted, l.id, bound)
 	if from >= bound {
@@ -126,11 +131,12 @@ func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped b
 		if a.First < to {
 			out = append(out, a)
 		}
-		// Transactions with a later marker began at LastStable or above.
+		// Every transaction with a later marker was open at this one or began afterwards, so it began at LastStable or
+		// above.
 		stopped = a.LastStable >= to
 		return !stopped, nil
 	})
-	return out, stopped, l.e.indexDamage(err)
+	return out, stopped, l.e.handleIndexError(err)
 }
 
 // IsAborted reports whether a batch belongs to one of the aborted transactions. It reads only the batch's header.

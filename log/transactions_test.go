@@ -110,7 +110,7 @@ func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(nil), topic(1, 0))
-		for seq := range int32(2 + keptBatches) {
+		for seq := range int32(2 + retainedBatches) {
 			mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
 		}
 		must(t, l.Truncate(2))
@@ -166,7 +166,7 @@ func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if n := cap(l.state.table.closing); n > 0 {
+		if n := cap(l.state.table.unreplicated); n > 0 {
 			t.Errorf("memory for %d transactions is kept", n)
 		}
 	})

@@ -8,17 +8,19 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Truncate removes all records from the offset to on. The log then ends at to or, if to lies inside a batch or behind offsets without a
-// record, at the end of the last whole batch below (or at the log's start). It returns when the truncation is written; under
-// FlushAlways, when it is durable. Nothing may append to the log meanwhile.
+// Truncate removes all records at or above the offset to. The log then ends at to. If to is inside a batch, or follows
+// offsets without records, the log ends after the last whole batch below it instead (or at the log start offset).
+// Truncate returns when the truncation is written and, under FlushAlways, durable. The caller must not append to the
+// log meanwhile.
 //
-// The records stay on disk: a control record says that they are void.
+// No file is modified, because files are shared with other logs. A control record invalidates the records, and
+// reclamation frees their space later.
 //
-// Truncating at the end of the log removes an epoch that begins there, as Kafka does. A leader that wrote nothing in its epoch must not
-// claim, when it is a follower later, that it has this epoch. If to is behind the end, nothing changes. If it is below the start, that
-// is an error.
+// Truncating at the log end offset removes a leader epoch that starts there, as in Kafka: a leader that wrote nothing
+// in its epoch must not report that epoch when it becomes a follower. If to is above the log end offset, nothing
+// changes. If it is below the local log start offset, the error is OFFSET_OUT_OF_RANGE.
 //
-// Transactions whose markers are removed are open again; see truncate_plan.go.
+// Transactions whose markers are removed are reopened; see truncate_plan.go.
 func (l *Log) Truncate(to kafkaproto.Offset) error {
 	t, err := l.PlanTruncation(to, nil)
 	if err != nil {
@@ -31,7 +33,7 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 func (t *Truncation) write() error {
 	l, to := t.log, t.to
 	removed := false
-	err := l.control(func() bool { return true }, func() ([]byte, error) {
+	err := l.writeControl(func() bool { return true }, func() ([]byte, error) {
 		if to > l.next {
 			return nil, nil
 		}
@@ -48,14 +50,14 @@ func (t *Truncation) write() error {
 		if err != nil {
 			return nil, err
 		}
-		// If the log's start lies inside the batch, the result would be below the start.
+		// If the log start offset is inside the batch, the result would be below it.
 		end = max(end, l.start)
 		l.next = end
 		removed = true
 		return appendTruncate(nil, l.id, end, t.reopenedBelow(end)), nil
 	})
 	if err == nil && removed {
-		if err := l.repairOpen(t.lastBatches); err != nil { // the truncation has succeeded, and the next start repeats the repair
+		if err := l.repairOpen(t.lastBatches); err != nil { // the truncation has succeeded, and the next startup repeats the repair
 			l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 		}
 	}
@@ -64,13 +66,13 @@ func (t *Truncation) write() error {
 
 var errInstallPending = errors.New("the index does not have the result of a compaction yet")
 
-// PauseCompaction keeps compaction by key from changing the log until resume is called, so that a check of its content still holds when
-// the log is truncated. A pass that began before the truncation is discarded.
+// PauseCompaction prevents compaction by key from changing the log until resume is called, so that a check of the log's
+// contents is still valid when it is truncated. A pass that began before the truncation is discarded.
 func (l *Log) PauseCompaction() (resume func(), err error) {
 	pause := func(delta int) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.ownRare().cleanPauses += delta
+		l.mutableRare().cleanPauses += delta
 	}
 	l.e.compact.installing.lock()
 	defer l.e.compact.installing.unlock()
@@ -81,8 +83,9 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 	return func() { pause(-1) }, nil
 }
 
-// AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
-// is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
+// AdvanceStart raises the log start offset. The records below it become unreadable, and their disk space is freed
+// later. If to is above the log end offset, the log becomes empty, loses its producer state and continues at to. If to
+// is below the log start offset, nothing changes.
 //
 // This is an explicit deletion, to which Options.DeletionDeadline applies without a delay. See also FollowStart.
 func (l *Log) AdvanceStart(to kafkaproto.Offset) error { return l.moveLogStart(to, false) }
@@ -96,9 +99,9 @@ func (l *Log) moveLogStart(to offset, expired bool) error {
 }
 
 func (l *Log) writeStart(to offset, expired bool) error {
-	cut := l.segmentBelow(to)
+	prefix := l.segmentBelow(to)
 	beyond := func() bool { return to > l.written }
-	return l.control(beyond, func() ([]byte, error) {
+	return l.writeControl(beyond, func() ([]byte, error) {
 		var body []byte
 		if l.rare().tiered != nil && to > l.rare().logStart(l.start) {
 			body = appendControlInt(nil, ctlLogStart, l.id, int64(to))
@@ -112,14 +115,15 @@ func (l *Log) writeStart(to offset, expired bool) error {
 			l.expiry.upTo = 0
 		}
 		l.next = max(l.next, to)
-		return appendStart(body, l.id, to, cut), nil
+		return appendStart(body, l.id, to, prefix), nil
 	})
 }
 
-// control makes a control record under the log's lock, and waits until it is written and, under FlushAlways, durable. If record returns
-// nil, there is nothing to write. While mustDrain returns true, control first waits until all appends to the log are written. That may
-// take long if appends keep coming.
-func (l *Log) control(mustDrain func() bool, record func() ([]byte, error)) error {
+// writeControl calls record under the log's lock, queues the control records that it returns, and waits until they are
+// written and, under FlushAlways, durable. If record returns nil, there is nothing to write. While mustDrain returns
+// true, writeControl first waits until all appends to the log are written, which may take long if appends keep
+// arriving.
+func (l *Log) writeControl(mustDrain func() bool, record func() ([]byte, error)) error {
 	written := make(chan error, 1)
 	always, err := l.pushControl(mustDrain, record, func(err error) { written <- err })
 	if err != nil || always == nil {
@@ -129,11 +133,13 @@ func (l *Log) control(mustDrain func() bool, record func() ([]byte, error)) erro
 		return err
 	}
 	if *always {
-		return l.e.sync.wait(position(l.e.write.at.Load()))
+		return l.e.sync.wait(position(l.e.write.publishedEnd.Load()))
 	}
 	return nil
 }
 
+// pushControl is the part of writeControl that holds the lock. always is nil if nothing was queued, and otherwise
+// reports whether the log has FlushAlways.
 func (l *Log) pushControl(mustDrain func() bool, record func() ([]byte, error), done func(error)) (always *bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,20 +162,20 @@ func (l *Log) pushControl(mustDrain func() bool, record func() ([]byte, error), 
 	return &policy, nil
 }
 
-// drain waits while mustDrain returns true and the log has appends that are not written. The lock is held, and released during the
-// wait.
+// drain waits while mustDrain returns true and the log has unwritten appends. The lock is held, and is released during
+// the wait.
 func (l *Log) drain(mustDrain func() bool) error {
 	for {
 		if err := l.usable(); err != nil {
 			return err
 		}
 		if l.e.closed.Load() {
-			return storage(ErrClosed)
+			return asStorageError(ErrClosed)
 		}
 		if !mustDrain() || l.next == l.written {
 			return nil
 		}
-		r := l.ownRare()
+		r := l.mutableRare()
 		if r.drained == nil {
 			r.drained = make(chan struct{})
 		}
@@ -188,16 +194,17 @@ func (l *Log) wakeDrained() {
 	}
 }
 
-// truncationEnd returns where the log ends after a truncation at to: at the end of the last whole batch below. This is lower than to if
-// to lies inside a batch, or behind offsets that belong to no record.
+// truncationEnd returns the log end offset after a truncation at to, which is the end of the last whole batch below to.
+// The lock is held.
 //
-// Such offsets are removed too, so that the next frame claims them again (see replay.apply). Otherwise no frame would claim them, and a
-// rebuild of the index could bring back void records there. The lock is held.
+// For example, a compacted log has the batches 0-4 and 8-12. A truncation at 10 removes the second batch, and the log
+// ends at 5, not at 8. The unused offsets 5-7 are removed too, so that the next frame claims them again (see
+// replay.apply). Otherwise no frame might claim them, and an index rebuild could restore obsolete records there.
 func (l *Log) truncationEnd(to offset) (offset, error) {
 	for retries := 0; ; retries++ {
 		end, err := l.findTruncationEnd(to)
 		if to <= l.start && isDataLoss(err) {
-			return l.start, nil // no live record stays, so it does not matter where the batches end
+			return l.start, nil // no live record remains, so the batch boundaries do not matter
 		}
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
 			return end, err
@@ -225,8 +232,8 @@ func (l *Log) findTruncationEnd(to offset) (offset, error) {
 	}
 }
 
-// shortened returns the part below to of the entry that to lies inside of, nil if there is none. The lock is held.
-func (l *Log) shortened(to offset) (left *entry, err error) {
+// shortenedEntryAt returns the part below to of the entry that spans to, or nil if there is none. The lock is held.
+func (l *Log) shortenedEntryAt(to offset) (left *entry, err error) {
 	for retries := 0; ; retries++ {
 		e, ok, err := l.find(to)
 		if err != nil || !ok || e.base >= to {
@@ -234,7 +241,7 @@ func (l *Log) shortened(to offset) (left *entry, err error) {
 		}
 		left, err := l.e.validPart(&e, to)
 		if to <= l.start && isDataLoss(err) {
-			e.last = to - 1 // all of it is deleted, so its length does not matter
+			e.last = to - 1 // the whole part is below the log start offset, so its length does not matter
 			return &e, nil
 		}
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
@@ -243,7 +250,7 @@ func (l *Log) shortened(to offset) (left *entry, err error) {
 	}
 }
 
-// entryBefore returns the last entry that begins below to. Only the part of it below limit is valid. The lock is held.
+// entryBefore returns the last entry that starts below to. Only its part below limit is valid. The lock is held.
 func (l *Log) entryBefore(to offset) (e entry, limit offset, ok bool, err error) {
 	entries := l.unsealed.entries
 	i := search(entries, to)
@@ -255,10 +262,10 @@ func (l *Log) entryBefore(to offset) (e entry, limit offset, ok bool, err error)
 	}
 	limit = min(to, l.sealed)
 	e, ok, err = l.e.index.before(l.id, limit)
-	return e, limit, ok, l.e.indexDamage(err)
+	return e, limit, ok, l.e.handleIndexError(err)
 }
 
-// find returns the entry that has the offset o, or the next entry above it. The lock is held.
+// find returns the entry that contains the offset o, or else the next entry above it. The lock is held.
 func (l *Log) find(o offset) (entry, bool, error) {
 	var found entry
 	ok := false
@@ -267,7 +274,7 @@ func (l *Log) find(o offset) (entry, bool, error) {
 		return false, nil
 	})
 	if err != nil || ok {
-		return found, ok, l.e.indexDamage(err)
+		return found, ok, l.e.handleIndexError(err)
 	}
 	if i := search(l.unsealed.entries, o); i < len(l.unsealed.entries) {
 		return l.unsealed.entries[i], true, nil
@@ -275,26 +282,35 @@ func (l *Log) find(o offset) (entry, bool, error) {
 	return found, false, nil
 }
 
-// validPart returns the part of an index entry below bound, nil if there is none. Readers pass Log.sealed as bound, because the index
-// may be wrong from there on.
+// validPart returns the part of an index entry below bound, or nil if there is none. Readers pass Log.sealed as bound,
+// because the index may be stale from there on.
 //
-// An entry can lie on both sides of it. The index learns of a truncation only when the WAL file with its record is sealed. If
-// compaction copied the log's records before the truncation, and installs the copy after it, the copy may have joined valid and
-// truncated batches in one entry.
-func (e *Engine) validPart(of *entry, bound offset) (*entry, error) {
-	if of.last < bound {
-		return of, nil
+// An entry can span that bound. The index reflects a truncation only once the WAL file with its record is sealed. If
+// compaction copies the log's records before the truncation and installs the copy after it, the copy may have merged
+// valid and truncated batches into one entry.
+func (e *Engine) validPart(ent *entry, bound offset) (*entry, error) {
+	if ent.last < bound {
+		return ent, nil
 	}
-	k, err := e.shorten(of, bound)
+	k, err := e.shorten(ent, bound)
 	if err != nil || k.length == 0 {
 		return nil, err
 	}
 	return &k.entry, nil
 }
 
-// applyTruncate truncates the log at to, which is the end of a batch. The lock is held.
+// applyTruncate applies a truncation at to, which is a batch boundary. reopen lists the committed transactions from the
+// truncation's control record. The lock is held.
+//
+// It changes only memory. The index keeps the removed entries until the active WAL file is sealed, so l.sealed is
+// lowered to hide them from readers. If to is inside an index entry, the part that remains is kept in memory.
+//
+// For example, the index has the entries 0-9 and 10-19, l.sealed is 20, and the log is truncated at the batch boundary
+// 15. Afterwards l.sealed is 10, and l.unsealed holds a shortened entry 10-14, which points into the old file. New
+// records follow it from 15 on. Sealing the file then deletes the index keys from 15 on and stores the shortened entry
+// (indexChange.removeObsoleteKeys).
 func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
-	if l.pending.start >= to { // its record could not be written, so applyEpoch has not cleared it
+	if l.pending.start >= to { // the epoch's record could not be written, so applyEpoch has not cleared it
 		l.pending.epoch = -1
 	}
 	if to >= l.written {
@@ -303,39 +319,39 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 		}
 		return nil
 	}
-	l.cutHoles(to)
+	l.truncateHoles(to)
 	l.truncateTiered(to)
-	left, err := l.shortened(to)
+	left, err := l.shortenedEntryAt(to)
 	if err != nil {
 		return err
 	}
-	open, err := l.reopened(to)
+	open, err := l.reopenedAborts(to)
 	if err != nil {
 		return err
 	}
 	open = append(open, reopen...)
 	l.e.unlink.noteDeletion(l, to, l.written)
-	l.unsealed.cut(to, left, l.sealed)
+	l.unsealed.truncate(to, left, l.sealed)
 	if left != nil {
 		l.sealed = min(l.sealed, left.base)
 	}
 	l.sealed = min(l.sealed, to)
-	l.changes.truncated, l.cutIn = minOffset(l.changes.truncated, to), l.touched
+	l.changes.truncated, l.truncatedIn = minOffset(l.changes.truncated, to), l.touched
 	l.changes.state = true
 	l.truncations++
 	l.retentionSkip = retentionSkip{}
 	l.written, l.flushed = to, min(l.flushed, to)
 	l.state.epochs = l.state.epochs.truncate(to)
 	if len(open) > 0 {
-		l.state.ownProducers() // which reopen them
+		l.state.mutableProducers() // creates the table in which they are reopened
 	}
 	l.state.table.truncate(to, open)
 	return nil
 }
 
-// reopened returns the aborted transactions whose marker is removed by a truncation: they are open again. The committed ones are in
-// the truncation's control record.
-func (l *Log) reopened(to offset) ([]AbortedTxn, error) {
+// reopenedAborts returns the aborted transactions that a truncation at to reopens: their marker is removed, but their
+// first batch is not. The committed ones are listed in the truncation's control record.
+func (l *Log) reopenedAborts(to offset) ([]AbortedTxn, error) {
 	var out []AbortedTxn
 	bound := l.unsealed.indexedUpTo(l.sealed)
 	if to >= bound {
@@ -358,7 +374,7 @@ func (l *Log) reopened(to offset) ([]AbortedTxn, error) {
 			out = append(out, a)
 		}
 	}
-	return out, l.e.indexDamage(err)
+	return out, l.e.handleIndexError(err)
 }
 
 // minOffset returns the smaller offset. a may be negative, which means none.
@@ -369,19 +385,19 @@ func minOffset(a, b offset) offset {
 	return min(a, b)
 }
 
-// kept is a shortened entry. Its length is 0 if no batch is left.
-type kept struct {
+// shortenedEntry is the remainder of a truncated entry. Its length is 0 if no batch is left.
+type shortenedEntry struct {
 	entry
 }
 
-// shorten returns an entry with only those batches of an entry that end below to.
-func (e *Engine) shorten(of *entry, to offset) (kept, error) {
-	if e.linked.has(of.file) {
-		return e.shortenLinked(of, to)
+// shorten returns the part of an entry whose batches end below to.
+func (e *Engine) shorten(ent *entry, to offset) (shortenedEntry, error) {
+	if e.linked.has(ent.file) {
+		return e.shortenLinked(ent, to)
 	}
-	k := kept{entry: *of}
-	k.length, k.maxTime, k.last = 0, -1, of.base-1
-	err := e.walk(of, func(b kafkaproto.Batch, _ int64) (bool, error) {
+	k := shortenedEntry{entry: *ent}
+	k.length, k.maxTime, k.last = 0, -1, ent.base-1
+	err := e.walk(ent, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		if b.LastOffset() >= to {
 			return false, nil
 		}
@@ -391,8 +407,8 @@ func (e *Engine) shorten(of *entry, to offset) (kept, error) {
 		k.epoch = int32(b.PartitionLeaderEpoch())
 		return true, nil
 	})
-	if k.maxTime < 0 && of.maxTime < 0 {
-		k.maxTime = of.maxTime
+	if k.maxTime < 0 && ent.maxTime < 0 {
+		k.maxTime = ent.maxTime
 	}
 	if err != nil {
 		return k, fmt.Errorf("truncate log at %d: %w", to, err)

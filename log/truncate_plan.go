@@ -9,34 +9,45 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A truncation reopens every transaction whose marker it removes and whose first batch it keeps. The log then has the state of a replica
-// that never received the removed batches. This matters because another marker may take the place of the removed one: after an unclean
-// election or a failover between clusters, the new leader may abort what this replica saw committed. If the transaction stayed closed,
-// the abort marker would abort nothing, and read_committed consumers would get different records from different replicas.
+// How a truncation restores transaction state
 //
-// Aborted transactions are stored with their first offsets, so Log.reopened finds them whenever a truncation is applied. Committed ones
-// are not stored. They are found beforehand, without a lock, and go into the truncation's control record, so that neither a crash nor
-// a replay can separate the two:
+// A truncation reopens every transaction whose marker it removes and whose first batch it keeps. The log then has the
+// state of a replica that never received the removed batches.
 //
-//  1. The producer table remembers transactions until the high watermark passes their markers. That covers the truncation after a
-//     clean election, also after a crash, and nothing is read.
-//  2. Otherwise the removed batches are read. The producer table cannot replace this step, because producers expire. If they contain no
-//     commit marker, the search is over.
-//  3. For each producer whose first removed marker is a commit, the log is read backwards to the producer's previous marker.
+// This matters because a different marker may replace the removed one. Suppose that a replica has a transaction at
+// offsets 10-19 and its commit marker at 20. After an unclean election or a failover between clusters, the new leader
+// lacks the marker and aborts the transaction at 20. The replica truncates to 20 and fetches the abort marker. If it
+// still considered the transaction complete, that marker would abort nothing, and read_committed consumers would get
+// 10-19 from this replica but not from the leader.
 //
-// A new producer has no previous marker, and step 3 would read the whole log. Sequence number 0 nearly always marks the beginning of a
-// transaction, but not if the sequence has wrapped, or if an earlier unclean election lost the previous marker and so joined two
-// transactions. The search therefore continues for some bytes beyond it (lookBehind).
+// Aborted transactions are stored with their first offsets, so Log.reopenedAborts finds them whenever a truncation is
+// applied. Committed ones are not stored. They are found beforehand, without a lock, and are written into the
+// truncation's control record, so that the truncation and the reopening are atomic across crashes and replays. The
+// search has three steps:
 //
-// Corruption does not fail the search. If removed batches are unreadable, any producer may have had a marker there, and step 3 looks
-// for all of them. Below the truncation, the search ends at corruption and makes it a hole: the replica is then truncated again, at the
-// hole, which completes the search. An I/O error does fail it, but either goes away or becomes a hole (read_errors.go).
+//  1. The producer table remembers transactions until the high watermark passes their markers. That covers the
+//     truncation after a clean election, even after a crash, without reading the log.
+//  2. Otherwise the removed batches are read. The producer table cannot replace this step, because producers expire. If
+//     the batches contain no commit marker, the search is complete.
+//  3. For each producer whose first removed marker is a commit, the log is read backwards to the producer's previous
+//     marker.
+//
+// A new producer has no previous marker, so step 3 would read the whole log. Sequence number 0 nearly always marks the
+// start of a transaction, but not if the sequence has wrapped, or if an earlier unclean election lost the previous
+// marker and so merged two transactions. The search therefore continues for a limited number of bytes beyond it
+// (lookBehind).
+//
+// Corruption does not fail the search. If removed batches are unreadable, any producer may have had a marker among
+// them, so step 3 searches for all producers. Below the truncation offset, the search stops at corruption and turns it
+// into a hole. The replica is then truncated again, at the hole, which completes the search. An I/O error does fail the
+// search, but it either goes away or becomes a hole (read_errors.go).
 
 const (
-	// uncommittedLookBehind applies at or above the high watermark. The coordinator writes the same marker again, so an error would only
-	// affect the last stable offset until then.
+	// uncommittedLookBehind applies to truncations at or above the high watermark. The coordinator writes the same
+	// marker again, so a wrong first offset would only affect the last stable offset until then.
 	uncommittedLookBehind = 1 << 20
-	// committedLookBehind applies below the high watermark, where the outcome of a transaction can change.
+	// committedLookBehind applies to truncations below the high watermark, where the outcome of a transaction can
+	// change.
 	committedLookBehind = 256 << 20
 	// minSearchWindow is the number of offsets in the first step of a backward search.
 	minSearchWindow = 16
@@ -46,8 +57,8 @@ const (
 type Truncation struct {
 	log         *Log
 	to          offset
-	end         offset // of the log when it was planned
-	truncations uint32 // likewise
+	end         offset // the log end offset at the time of planning
+	truncations uint32 // the log's truncation count at that time
 
 	committed   map[kafkaproto.ProducerID]offset // the first offsets of the committed transactions to reopen
 	lastBatches map[kafkaproto.ProducerID]offset // of reopened transactions, where known; see repairOpen
@@ -78,7 +89,8 @@ func (l *Log) PlanTruncation(to kafkaproto.Offset, interrupt func() error) (*Tru
 	return t, nil
 }
 
-// planFromState returns the search that remains to be done, or nil.
+// planFromState performs step 1. It returns the search that remains to be done, or nil if the producer table was
+// sufficient.
 func (t *Truncation) planFromState() (*txnSearch, error) {
 	l := t.log
 	l.mu.Lock()
@@ -94,17 +106,17 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 	if t.to >= l.written || t.to <= l.start {
 		return nil, nil
 	}
-	aborted, err := l.reopened(t.to)
+	aborted, err := l.reopenedAborts(t.to)
 	if err != nil {
 		return nil, err
 	}
 	for _, txn := range aborted {
 		t.first = min(t.first, txn.First)
 	}
-	if closed, complete := l.state.producers().closedFrom(t.to); complete {
+	if closed, complete := l.state.producers().completedFrom(t.to); complete {
 		for _, txn := range closed {
 			if txn.First < t.to {
-				t.committed[txn.Producer] = txn.First // an aborted one does no harm here
+				t.committed[txn.Producer] = txn.First // including an aborted one is harmless
 				if txn.First <= txn.lastBatch && txn.lastBatch < t.to {
 					t.lastBatches[txn.Producer] = txn.lastBatch
 				}
@@ -115,7 +127,7 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 	s := &txnSearch{log: l, lookBehind: uncommittedLookBehind, producers: map[kafkaproto.ProducerID]*txnStart{}}
 	s.lastBatches = map[kafkaproto.ProducerID]offset{}
 	switch {
-	case l.cfg.Internal: // coordinators do not number their batches, and their logs are small
+	case l.cfg.Internal: // coordinators use no sequence numbers, and their logs are small
 		s.lookBehind = math.MaxInt64 / 2
 	case t.to < l.high:
 		s.lookBehind = committedLookBehind
@@ -123,6 +135,7 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 	return s, nil
 }
 
+// planFromBatches performs steps 2 and 3.
 func (t *Truncation) planFromBatches(s *txnSearch) error {
 	if err := s.scanRemoved(t.to, t.end); err != nil {
 		return err
@@ -135,7 +148,7 @@ func (t *Truncation) planFromBatches(s *txnSearch) error {
 	for id, txn := range s.producers {
 		if txn.first >= 0 {
 			t.committed[id] = txn.first
-			if !s.anyProducer { // or the transaction may not have ended, and its producer may resend earlier batches
+			if !s.anyProducer { // otherwise it may still be running, and its producer may retry earlier batches
 				t.lastBatches[id] = s.lastBatches[id]
 			}
 		}
@@ -157,15 +170,15 @@ func (t *Truncation) Lowest() kafkaproto.Offset { return t.lowest }
 // reopens it at its first local batch, if it has one, so the replica may disagree with one that has more of the log.
 func (t *Truncation) NeedsTieredRecords() bool { return t.needsTiered }
 
-// RemovesCompacted reports whether compaction by key has used records that the truncation removes. It may have dropped earlier records
-// in their favour, which the truncation does not bring back. See Log.PauseCompaction.
+// RemovesCompacted reports whether compaction by key has used records that the truncation removes. It may have dropped
+// earlier records in their favour, which the truncation does not restore. See Log.PauseCompaction.
 func (t *Truncation) RemovesCompacted() (bool, error) {
 	l := t.log
 	l.mu.Lock()
 	start, sealed := l.start, l.sealed // above sealed, the index may still have the runs that an earlier truncation removed
 	l.mu.Unlock()
 	end, err := l.CleanedEnd(start, sealed)
-	return t.to > start && end > t.to, l.e.indexDamage(err)
+	return t.to > start && end > t.to, l.e.handleIndexError(err)
 }
 
 // Apply truncates l. It plans again if l is not the planned log, as after a move between directories, or has changed since.
@@ -198,11 +211,11 @@ type txnSearch struct {
 	lastBatches map[kafkaproto.ProducerID]offset // of these producers, below the truncation
 	bytes       int64                            // read by the backward search
 
-	anyProducer   bool // removed batches are unreadable, so the search adds every producer that it meets
+	anyProducer   bool // removed batches are unreadable, so the search covers every producer
 	transactional bool // the log is known to have had a transaction
 }
 
-// txnStart is what a search knows of the beginning of a producer's transaction.
+// txnStart is the search's current result for the first offset of one producer's transaction.
 type txnStart struct {
 	first       offset // of the earliest batch so far; -1: none
 	exact       bool   // the producer's previous marker was found
@@ -219,7 +232,7 @@ func (s *txnSearch) limitAfter(b kafkaproto.Batch) int64 {
 	return math.MaxInt64
 }
 
-// each visits the batches from one offset up to another. With an error it returns the offset after the last visited batch.
+// each visits the batches in [from, upTo). With an error, it returns the offset after the last visited batch.
 func (s *txnSearch) each(from, upTo offset, visit func(kafkaproto.Batch)) (next offset, err error) {
 	sinceCheck := batchReadBytes
 	for b, err := range s.log.Batches(from, upTo) {
@@ -238,7 +251,8 @@ func (s *txnSearch) each(from, upTo offset, visit func(kafkaproto.Batch)) (next 
 	return upTo, nil
 }
 
-// scanRemoved selects the producers whose first marker between two offsets is a commit.
+// scanRemoved selects the producers whose first marker in [from, upTo) is a commit. Their later markers do not matter,
+// because those transactions are removed entirely.
 func (s *txnSearch) scanRemoved(from, upTo offset) error {
 	seen := map[kafkaproto.ProducerID]*txnStart{} // nil after the producer's first marker
 	_, err := s.each(from, upTo, func(b kafkaproto.Batch) {
@@ -269,8 +283,9 @@ func (s *txnSearch) scanRemoved(from, upTo offset) error {
 	return nil
 }
 
-// finished reports whether the backward search can end. Without any sign of a transaction, corruption does not cost a read of the
-// whole log.
+// finished reports whether the backward search can end: for each producer it has found the previous marker or exhausted
+// lookBehind. If any producer may be affected, it continues to the log start offset, unless lookBehind bytes have shown
+// no sign of a transaction. Corruption in a non-transactional log thus does not cause a read of the whole log.
 func (s *txnSearch) finished() bool {
 	if s.anyProducer {
 		return !s.transactional && s.bytes >= s.lookBehind
@@ -283,7 +298,8 @@ func (s *txnSearch) finished() bool {
 	return true
 }
 
-// scanBackwards reads the log below an offset in windows of about batchReadBytes. It reports whether it ran out of local records.
+// scanBackwards reads the log below an offset in windows of about batchReadBytes. It reports whether it reached the
+// local log start offset.
 func (s *txnSearch) scanBackwards(upTo offset) (reachedStart bool, err error) {
 	for window := offset(minSearchWindow); !s.finished(); {
 		start := s.log.Ends().Local
@@ -304,8 +320,8 @@ func (s *txnSearch) scanBackwards(upTo offset) (reachedStart bool, err error) {
 	return false, nil
 }
 
-// scanWindow adds the batches between two offsets to the result. If some are corrupt, only those after them count: the previous marker
-// may be among the lost ones, and an abort must not extend to a transaction that was committed.
+// scanWindow adds the batches in [from, upTo) to the result. If some are corrupt, only the batches after them count:
+// the previous marker may be among the lost ones, and an abort must not extend to a transaction that was committed.
 func (s *txnSearch) scanWindow(from, upTo offset) (corrupt bool, err error) {
 	found := map[kafkaproto.ProducerID]*txnStart{}
 	visit := func(b kafkaproto.Batch) {

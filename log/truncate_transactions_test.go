@@ -162,7 +162,7 @@ func TestTruncationReopensTransactionAroundLogStart(t *testing.T) {
 			endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
 			if tiered {
 				must(t, Carry(l).SetEnd(offset(start)))
-				must(t, l.control(never, func() ([]byte, error) { return appendStart(nil, l.id, offset(start), nil), nil }))
+				must(t, l.writeControl(never, func() ([]byte, error) { return appendStart(nil, l.id, offset(start), nil), nil }))
 			} else {
 				must(t, l.AdvanceStart(offset(start)))
 			}

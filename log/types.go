@@ -7,17 +7,17 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// FlushPolicy says when what is written becomes durable.
+// FlushPolicy specifies when written data is synced.
 type FlushPolicy int8
 
 const (
-	// FlushDefault stands for the engine's policy in a LogConfig, and for FlushAlways in Options.
+	// FlushDefault means the engine's policy in a LogConfig, and FlushAlways in Options.
 	FlushDefault FlushPolicy = iota
-	// FlushAlways syncs what is written at once. Appends that come together share a sync.
+	// FlushAlways syncs after every write. Concurrent appends share a sync.
 	FlushAlways
-	// FlushInterval syncs what is written at the latest after the flush interval.
+	// FlushInterval syncs written data within the flush interval.
 	FlushInterval
-	// FlushNever leaves it to the operating system. A file is synced when it is sealed.
+	// FlushNever leaves write-back to the operating system. A file is still synced before it is sealed.
 	FlushNever
 )
 
@@ -40,7 +40,7 @@ const (
 	QuarantineTime            = 7 * 24 * time.Hour
 )
 
-// Options are the settings of an Engine. Directory and Env are required. Zero stands for the default of every other one.
+// Options are the settings of an Engine. Directory and Env are required. For all other fields, zero means the default.
 type Options struct {
 	Directory *Directory
 	Env       env.Env
@@ -49,24 +49,26 @@ type Options struct {
 	FlushInterval time.Duration // of FlushInterval
 	// FileBytes is the size at which a WAL file is sealed, at most 1 GiB.
 	FileBytes int64
-	// RecycleBytes is the total size of dead WAL files that are kept to be written again (1 GiB). Negative: none.
+	// RecycleBytes is the total size of the dead WAL files that are kept for reuse (1 GiB). Negative means none.
 	RecycleBytes int64
-	// UnsealedMaxBytes is the largest total size of files that are not sealed, which a start must read. Appends wait when it is reached.
+	// UnsealedMaxBytes limits the total size of the unsealed files, which a recovery must replay. Appends block at this
+	// limit.
 	UnsealedMaxBytes int64
-	// ReserveBytes is how much of the disk is left free: with less free room appends fail. Default: see DefaultReserve. Negative: none.
+	// ReserveBytes is the free disk space below which appends fail. The default is DefaultReserve, and negative means
+	// no reserve.
 	ReserveBytes int64
-	// ProducerExpiration is after how long an idle producer is forgotten, as producer.id.expiration.ms.
+	// ProducerExpiration is the time after which an idle producer expires, like producer.id.expiration.ms.
 	ProducerExpiration time.Duration
-	// MaintenanceInterval is how often the disk's free room is checked, and dead files are removed (1 s).
+	// MaintenanceInterval is how often the free disk space is checked and dead files are removed (1 s).
 	MaintenanceInterval time.Duration
 	// RetentionInterval is how often retention runs, as log.retention.check.interval.ms (5 min).
 	RetentionInterval time.Duration
-	// CompactRunBytes is how many bytes of a log should lie side by side in a file. Compaction joins shorter runs (256 KiB).
+	// CompactRunBytes is the target size of a log's contiguous data in a file (256 KiB). Sorting merges shorter runs.
 	CompactRunBytes int64
-	// CompactDeadBytes is how many bytes of a file must be dead before compaction copies the rest to another file (1 MiB, less for small
-	// WAL files).
+	// CompactDeadBytes is how many bytes of a file must be dead before reclamation copies its live records (1 MiB, or
+	// less for small WAL files).
 	CompactDeadBytes int64
-	// CompactBytesPerSecond is how fast compaction copies (64 MiB). It is faster if its backlog is large.
+	// CompactBytesPerSecond is the copy rate of reclamation and sorting (64 MiB). A large backlog raises it.
 	CompactBytesPerSecond int64
 	// CleanInterval is how often compaction by key looks for logs to compact (15 s). CleanMapBytes is the memory for the keys of one pass
 	// (128 MiB).
@@ -88,14 +90,14 @@ type Options struct {
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
 	IndexCacheBytes int64
 	IndexOpenFiles  int
-	// AcceptCorruption opens a directory though frames that were synced are corrupt. Their logs get a hole, where reads fail with
-	// ErrCorrupt, or end early if they have no later frame. Directory.LostRecords reports that this has happened.
+	// AcceptCorruption opens a directory even if synced frames are corrupt. Their logs get a hole, where reads fail
+	// with ErrCorrupt, or end early if they have no later frame. Directory.LostRecords reports that this has happened.
 	AcceptCorruption bool
 	// OnlyReplicas limits AcceptCorruption: these logs have no other copy. Open fails if one of them is known to be corrupt, or if a
 	// lost file may have held its records. After a corrupt range of unknown logs, Directory.InDoubt lists those that may be incomplete.
 	OnlyReplicas []kafkaproto.TopicPartition
-	// Refetch says that the caller fetches all other logs again from their first hole. They then also get one where a corrupt range may
-	// have held a truncation, although the records there are intact.
+	// Refetch indicates that the caller fetches all other logs again from their first hole. They then also get a hole
+	// where a corrupt range may have held a truncation, although the records there are intact.
 	Refetch bool
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	MaxReadFiles int
@@ -107,12 +109,12 @@ type Options struct {
 	RecentBytes int64
 
 	Events Events
-	// OnFailed is called once, on any goroutine, when a write or a sync has returned another error than that of a full disk. From then on reads
-	// and writes fail.
+	// OnFailed is called once, on any goroutine, when a write or a sync has failed for a reason other than a full disk.
+	// From then on reads and writes fail.
 	OnFailed func(error)
 }
 
-// Events are called when something happens in the engine. Each may be nil. None may block or call the engine.
+// Events holds the callbacks for events in the engine. Each may be nil. They must not block or call the engine.
 type Events struct {
 	Synced     func(took time.Duration)
 	Sealed     func(file uint32, bytes int64, entries int)
@@ -120,31 +122,32 @@ type Events struct {
 	Full       func(full bool, free uint64)
 	Recovered  func(Recovery)
 	Corruption func(*CorruptionError)
-	// IndexRebuilt is called when the index was lost or damaged, and is rebuilt from the files.
+	// IndexRebuilt is called when a lost or corrupt index is rebuilt from the files.
 	IndexRebuilt func(reason error)
 	Quarantined  func(id kafkaproto.TopicPartition)
 	Retained     func(id kafkaproto.TopicPartition, start kafkaproto.Offset)
-	// Trouble is called for an error after which the engine tries again later (a seal that failed, a file that can't be removed).
+	// Trouble is called for a retriable error, such as a failed seal or a file that cannot be removed. The engine
+	// retries later.
 	Trouble func(what string, err error)
-	// WALIO is called by Open with the mode in effect, and when WALAuto gives up direct writes under load.
+	// WALIO is called by Open with the mode in effect, and when WALAuto falls back to buffered writes under load.
 	WALIO func(mode WALIO, reason string)
 }
 
-// Recovery is what a start found.
+// Recovery describes the work that Open performed.
 type Recovery struct {
 	Clean       bool          // everything was sealed
 	Files       int           // unsealed files read
 	Bytes       int64         // bytes read in them
 	Frames      int           // intact frames applied
 	CutFile     uint32        // file in which the WAL ended
-	CutPosition int64         // where
+	CutPosition int64         // position in that file
 	Logs        int           // logs known
 	Rebuilt     bool          // the index was rebuilt
 	Took        time.Duration // by the clock of Env
 }
 
-// LogConfig is a topic's configuration, as far as it concerns its logs. With the zero value a log keeps everything forever, and has the engine's
-// flush policy.
+// LogConfig is the part of a topic's configuration that concerns its logs. With the zero value a log keeps everything
+// forever, and uses the engine's flush policy.
 type LogConfig struct {
 	Policy         FlushPolicy   // FlushDefault: the engine's
 	FlushInterval  time.Duration // of FlushInterval; 0: the engine's
@@ -158,44 +161,46 @@ type LogConfig struct {
 	HoldBytes int64
 	// SuspendRetention leaves deletion to AdvanceStart and FollowStart. The two limits then only predict how long records live.
 	SuspendRetention bool
-	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
+	// Tiered indicates that the log is uploaded to an object store. RetentionTime and RetentionBytes are then the local
+	// limits, and retention deletes only uploaded records.
 	Tiered bool
-	// SameLimits says that the store of a tiered log keeps records no longer than this disk.
+	// SameLimits indicates that the object store retains records no longer than the local disk.
 	SameLimits bool
-	Store      StoreChecker // of Tiered: it is asked before retention deletes. May be nil
+	Store      StoreChecker // verifies uploads before retention deletes the local copy; may be nil
 	Compact    bool         // cleanup.policy has compact
-	// SegmentBytes, SegmentTime and SegmentJitter say where Kafka would begin a new segment. Retention deletes whole segments, and the last
-	// segment is not compacted by key, like Kafka's active one. Below or equal 0: no limit.
+	// SegmentBytes, SegmentTime and SegmentJitter determine where Kafka would roll a segment. Retention deletes whole
+	// segments, and the last segment is not compacted by key, like Kafka's active one. Zero or less means no limit.
 	SegmentBytes  int64
 	SegmentTime   time.Duration
 	SegmentJitter time.Duration
 	Internal      bool // an internal topic: it has sorted files of its own, and may use the reserve
-	// Of Compact:
-	MinDirtyRatio    float64        // share of bytes not compacted yet above which the log is compacted
+	// The remaining fields apply only with Compact.
+	MinDirtyRatio    float64        // min.cleanable.dirty.ratio
 	MinCompactionLag time.Duration  // younger records are not compacted
-	MaxCompactionLag time.Duration  // older records are compacted whatever the ratio; below or equal 0: no limit
+	MaxCompactionLag time.Duration  // older records are compacted whatever the ratio; zero or less: no limit
 	DeleteRetention  time.Duration  // how long tombstones stay readable after they were compacted
 	Replicas         ReplicaChecker // nil: the log has no other replica
 }
 
-// Ends of a log. Start <= Local <= Flushed <= Written <= Next, except right after Start was moved beyond the others.
+// Ends holds the start and end offsets of a log. Start <= Local <= Flushed <= Written <= Next, except right after Start
+// was advanced beyond the others.
 type Ends struct {
-	Start   kafkaproto.Offset // log start offset: the first one that may be read
-	Local   kafkaproto.Offset // the first one on this disk: above Start if only an object store has the oldest ones
-	Next    kafkaproto.Offset // next to be assigned
-	Written kafkaproto.Offset // below it everything can be read, but may be only in memory; see Log.Positions
-	Flushed kafkaproto.Offset // below it everything survives a power cut
+	Start   kafkaproto.Offset // log start offset
+	Local   kafkaproto.Offset // local log start offset: above Start if the oldest records are only in an object store
+	Next    kafkaproto.Offset // next offset to assign: the log end offset, including appends that are not written yet
+	Written kafkaproto.Offset // records below it are readable, but may be only in memory; see Log.Positions
+	Flushed kafkaproto.Offset // records below it survive a power failure
 }
 
-// Origin says who appends, as Kafka's AppendOrigin.
+// Origin identifies the source of an append, like Kafka's AppendOrigin.
 type Origin int8
 
 const (
-	// OriginClient has its sequence numbers checked.
+	// OriginClient is a producer. Its sequence numbers are checked.
 	OriginClient Origin = iota
-	// OriginCoordinator writes records and markers of a coordinator. Their sequence numbers are not checked.
+	// OriginCoordinator is a coordinator that writes records or markers. Their sequence numbers are not checked.
 	OriginCoordinator
-	// OriginReplication has batches that a leader has accepted. They are not checked again.
+	// OriginReplication is a source of batches that a leader has accepted. They are not validated again.
 	OriginReplication
 )
 
@@ -211,8 +216,9 @@ type Append struct {
 	// Follower keeps the offsets and epochs that are in the data.
 	Follower bool
 	Origin   Origin
-	// TransactionVersion is what the producer or coordinator works under, 0 for all before version 2 (KIP-890). From 2 on a marker has
-	// the epoch of the next transaction, and a producer that the log does not know begins with sequence 0.
+	// TransactionVersion is the transaction version of the producer or coordinator (KIP-890), or 0 for any version
+	// before 2. From version 2 on, a marker has the epoch of the next transaction, and an unknown producer must start
+	// with sequence 0.
 	TransactionVersion int16
 	// Inline queues the data without waking the writer. The caller must call Log.WriteInline or Log.LeaveForSync as soon as it has
 	// released its locks. Until then it must not wait for anything that may wait for the log to be written. So a request with several
@@ -220,17 +226,18 @@ type Append struct {
 	Inline bool
 	// Deprecated: Use Inline.
 	Hold bool
-	// Unawaited says that nobody waits until the data is flushed. Under FlushAlways it is flushed with the next data that somebody waits for,
-	// or a moment later (unawaitedFlush).
+	// Unawaited indicates that the caller does not wait for the data to be synced. Under FlushAlways it then shares the
+	// next awaited sync, or is synced after a short delay (unawaitedFlush).
 	Unawaited bool
-	// Done is called once, when the engine no longer needs Data: with nil when it can be read, else with an error. That is the queued
-	// position (Log.Positions), so nil is no acknowledgement. Done runs without locks
-	// of the log, on the goroutine that writes: the writer's, the syncer's, or one that calls WriteInline. It must not block, so it must
-	// not wait for a sync either. It is not called when Append returns an error or a duplicate. May be nil.
+	// Done, unless nil, is called once when the engine no longer needs Data: with nil if the batches are readable, and
+	// otherwise with an error. That is the queued position (Log.Positions), so nil does not justify an acknowledgement.
+	// Done runs without the log's locks, on the goroutine that is writing: the writer, the syncer, or a caller of
+	// WriteInline. It must not block, and in particular must not wait for a sync. It is not called when Append returns
+	// an error or a duplicate.
 	Done func(error)
 }
 
-// Appended is the answer to an Append.
+// Appended is the result of an Append.
 type Appended struct {
 	First, Last   kafkaproto.Offset
 	LogStart      kafkaproto.Offset
@@ -238,7 +245,7 @@ type Appended struct {
 	Duplicate     bool                 // the log has the batch already, at First to Last
 }
 
-// ReadRequest asks for whole batches from From up to but not including UpTo.
+// ReadRequest requests whole batches with offsets in [From, UpTo).
 type ReadRequest struct {
 	From, UpTo  kafkaproto.Offset
 	MaxBytes    int
@@ -290,12 +297,13 @@ type ProducerState struct {
 type AbortedTxn struct {
 	Producer    kafkaproto.ProducerID
 	First, Last kafkaproto.Offset
-	// LastStable was the last stable offset right after the marker. Transactions with a later marker began there or above. So a search for those
-	// that began below an offset stops at the first one whose LastStable is not below it.
+	// LastStable is the last stable offset right after the marker. Transactions with a later marker began at or above
+	// it. So a search for those that began below an offset can stop at the first transaction whose LastStable is not
+	// below that offset.
 	LastStable kafkaproto.Offset
 }
 
-// Stats are counts since the engine was opened, and its current sizes.
+// Stats holds the engine's counters since it was opened, and its current sizes.
 type Stats struct {
 	Logs, OpenFiles, WALFiles, UnsealedFiles     int
 	UnsealedBytes, QueuedBytes, LiveBytes        int64
@@ -308,9 +316,9 @@ type Stats struct {
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
 	Backlog                                      Backlog
 	Recycled                                     int64 // WAL files that were written over a spare
-	Spares                                       int   // dead WAL files that are kept for that
+	Spares                                       int   // dead WAL files that are kept for reuse
 	Cleaned                                      int64 // bytes of batches that compaction by key read
-	CleanedAway                                  int64 // and how many of them it dropped
+	CleanedAway                                  int64 // bytes that it removed
 	SortedFiles                                  int
 	Linked                                       LinkedStats
 	MemoryEntries                                int

@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// How deletions reach the index, and files without live records leave the disk.
+// How deletions reach the index, and how files without live records leave the disk.
 //
-// The index learns of a deletion when the WAL file with its control record is sealed. An idle or full directory never fills that file,
-// so the unlinker seals it early if that is worthwhile. The writer reports each deletion as it applies the record, and the unlinker
-// remembers it until its file is sealed. So no interleaving, and no failed attempt, can leave a deletion unnoticed.
+// The index reflects a deletion once the WAL file with its control record is sealed. An idle or full directory never
+// fills that file, so the unlinker seals it early if that is worthwhile. The writer reports each deletion as it applies
+// the record, and the unlinker remembers it until its file is sealed. So neither a race nor a failed attempt can leave
+// a deletion unnoticed.
 
 const (
 	// A group of checkpoints ends at either limit, because appends wait while the writer builds it.
@@ -32,7 +33,7 @@ type unlinker struct {
 	reported []deletion
 
 	running fifoLock // guards the fields below
-	// The deletions that the index does not have yet.
+	// The deletions that are not in the index yet.
 	newest    uint32           // WAL file with the last of them, 0 if there are none
 	dead      map[uint32]int64 // their bytes, by the file that holds the records
 	uncounted bool             // dead is incomplete
@@ -40,10 +41,10 @@ type unlinker struct {
 	swept          time.Time
 	nextCheckpoint time.Time
 	rosterFrom     uint32   // the last roster is in this WAL file or a newer one; 0: unknown
-	deferred       []uint32 // dead files of which none was worth unlinking; they are considered again after a change
+	deferred       []uint32 // dead files that were not worth unlinking; they are reconsidered after a change
 }
 
-// deletion says that a control record in a WAL file has deleted offsets of a log.
+// deletion records that a control record in a WAL file has deleted offsets of a log.
 type deletion struct {
 	extent
 	file     uint32
@@ -78,7 +79,7 @@ func (u *unlinker) noteEndOfDelay(l *Log) {
 }
 
 func (u *unlinker) report(d deletion) {
-	if u.e.write.at.Load() == 0 {
+	if u.e.write.publishedEnd.Load() == 0 {
 		return // recovery seals all files that it replays
 	}
 	u.mu.Lock()
@@ -137,7 +138,7 @@ func (u *unlinker) sealDeletions() error {
 	reported := u.reported
 	u.reported = nil
 	u.mu.Unlock()
-	sealed, behind := u.e.seal.progress()
+	sealed, lagging := u.e.seal.progress()
 	if u.newest <= sealed {
 		u.newest = 0
 		u.uncounted = false
@@ -146,13 +147,13 @@ func (u *unlinker) sealDeletions() error {
 	for _, d := range reported {
 		if d.file > sealed {
 			u.newest = d.file
-			u.uncounted = u.uncounted || behind || u.count(d) != nil // the seal reports an error of the index
+			u.uncounted = u.uncounted || lagging || u.count(d) != nil // the seal reports an error of the index
 		}
 	}
 	if u.newest == 0 || !u.uncounted && !u.e.Full() && !u.worthSealing() {
 		return nil
 	}
-	if u.newest < position(u.e.write.at.Load()).file() {
+	if u.newest < position(u.e.write.publishedEnd.Load()).file() {
 		return u.e.seal.wait(u.newest)
 	}
 	return u.e.sealActive()
@@ -188,9 +189,9 @@ func (u *unlinker) worthSealing() bool {
 
 // sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.
 func (e *Engine) sealActive() error {
-	before := position(e.write.at.Load()).file()
+	before := position(e.write.publishedEnd.Load()).file()
 	e.write.rotateNow.Store(true)
-	if err := e.waitWritten(item{lazy: true}); err != nil {
+	if err := e.waitWritten(item{noSync: true}); err != nil {
 		return err
 	}
 	return e.seal.wait(before)
@@ -230,10 +231,11 @@ func (u *unlinker) unlinkDead() error {
 
 // unlink unlinks dead files.
 //
-// Such a file may still have control records that a rebuild of the index needs: the creation or deletion of logs, epochs, producers. So
-// checkpoint first writes this state to the active file, with a record for each file that is about to be unlinked. Only when this is
-// durable, the files are unlinked. If the process ends in between, a rebuild skips the files that are still there
-// (replay.excludeUnlinking).
+// Such a file may still have records that an index rebuild needs: the creation or deletion of logs, leader epochs and
+// producer state. So checkpoint first rewrites this state to the active file, followed by an unlink record for each
+// file. The files are unlinked only after that is durable. If the process crashes in between, a rebuild skips the files
+// that still exist (replay.excludeUnlinking). The unlink records also let recovery distinguish an unlinked file from a
+// lost one.
 func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	e := u.e
 	dead := files.ids()
@@ -257,7 +259,7 @@ func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	return e.files.syncRetired()
 }
 
-// checkpoint writes the state that dead files may be the last to have, and waits until it is durable.
+// checkpoint writes the state of which the dead files may have the only copy, and waits until it is durable.
 func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 	e := u.e
 	dead := files.ids()
@@ -280,7 +282,7 @@ func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
 	rosterFrom := u.rosterFrom
 	if roster {
-		rosterFrom = position(e.write.at.Load()).file()
+		rosterFrom = position(e.write.publishedEnd.Load()).file()
 	}
 	err := e.waitWritten(item{build: func() []byte {
 		var body []byte
@@ -290,13 +292,13 @@ func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 		for _, id := range e.files.withRemoved(dead) {
 			body = appendControl(body, ctlUnlink, tp{}, binary.BigEndian.AppendUint32(nil, id))
 		}
-		// From this record on, no new WAL file may name them. The record may be in an older file than the one that is newest when they
-		// are unlinked, and a start would then report them as missing.
+		// From this record on, no new WAL file may list these files. The record may be in an older file than the one
+		// that is newest when they are unlinked, and recovery would then report them as missing.
 		e.files.unlist(dead)
 		return body
 	}})
 	if err == nil {
-		err = e.sync.wait(position(e.write.at.Load()))
+		err = e.sync.wait(position(e.write.publishedEnd.Load()))
 	}
 	if err == nil {
 		u.rosterFrom = rosterFrom
@@ -316,8 +318,8 @@ func (e *Engine) roster() []byte {
 	return body
 }
 
-// appendCheckpoint builds the checkpoint of a log. The writer calls it when everything before this record is published. Nothing may
-// be applied between building the record and writing it, or the checkpoint would not be the state at its place in the WAL.
+// appendCheckpoint builds the checkpoint of a log. The writer calls it after all earlier items are published. Nothing
+// may be applied between building the record and writing it, or the checkpoint would not match its position in the WAL.
 func appendCheckpoint(body []byte, l *Log) []byte {
 	cp, ok := l.checkpointNow()
 	if !ok {
@@ -327,8 +329,8 @@ func appendCheckpoint(body []byte, l *Log) []byte {
 	if cp.tiered != nil {
 		body = appendTiered(body, l.id, cp.tiered)
 	}
-	if cp.cut != nil {
-		body = appendStart(body, l.id, cp.meta.start, cp.cut)
+	if cp.prefix != nil {
+		body = appendStart(body, l.id, cp.meta.start, cp.prefix)
 	}
 	return body
 }
@@ -343,7 +345,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		return checkpoint{}, false
 	}
 	bound := l.unsealed.indexedUpTo(l.sealed)
-	cp := checkpoint{meta: l.meta(), state: l.state.encode(), cut: l.rare().cutSegment, tiered: l.rare().tiered}
+	cp := checkpoint{meta: l.meta(), state: l.state.encode(), prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
 	err := l.e.index.scan(offsetKey(nil, keyAborted, l.id, l.start), offsetKey(nil, keyAborted, l.id, bound), func(k, v []byte) (bool, error) {
 		_, last, err := decodeOffsetKey(k)
 		if err != nil {
@@ -354,7 +356,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		return true, err
 	})
 	if err != nil {
-		l.e.fail(l.e.indexDamage(err))
+		l.e.fail(l.e.handleIndexError(err))
 		return cp, false
 	}
 	for _, a := range l.state.producers().aborted {
@@ -377,18 +379,19 @@ func (s *sealer) dead() (ids []uint32) {
 
 // removable returns those dead files that can be unlinked.
 //
-// The exception: a sorted file in which compaction by key has left no record. Its table says that the records in older files are void,
-// and a rebuild of the index needs that as long as there is an older file. Such a file has only its table, so it takes little space.
+// That is all of them, except sorted files in which compaction by key has left no record. The table of such a file
+// invalidates the records in older files, and an index rebuild needs it as long as any older file exists. The file has
+// only its table, so it takes little space.
 func (s *sealer) removable(dead []uint32) []uint32 {
 	if len(dead) == 0 {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	going := setOf(dead)
+	removing := setOf(dead)
 	oldest := uint32(math.MaxUint32) // of the files that stay
 	for f := range s.catalog.files(s.catalog.present) {
-		if !going[f.id] {
+		if !removing[f.id] {
 			oldest = f.id
 			break
 		}
@@ -413,19 +416,19 @@ func setOf(ids []uint32) map[uint32]bool {
 	return set
 }
 
-// referenced returns those files that entries in memory point into. A truncation that shortens an entry of an old file keeps the rest
-// in memory until the WAL file with the truncation is sealed. So the old file must not be unlinked before, though the index may say
-// that it is dead.
+// referenced returns those files to which entries in memory point. A truncation that shortens an entry of an old file
+// keeps the remainder in memory until the WAL file with the truncation is sealed. The old file must not be unlinked
+// before that, even if it is dead according to the index.
 func (u *unlinker) referenced(files []uint32) map[uint32]bool {
 	out := map[uint32]bool{}
 	if len(files) == 0 {
 		return out
 	}
-	asked, newest := setOf(files), slices.Max(files)
+	candidates, newest := setOf(files), slices.Max(files)
 	for _, l := range u.e.all() {
 		l.mu.Lock()
 		for _, x := range l.unsealed.upTo(newest) {
-			if asked[x.file] {
+			if candidates[x.file] {
 				out[x.file] = true
 			}
 		}

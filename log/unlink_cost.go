@@ -8,36 +8,39 @@ import (
 
 // Which dead files are worth unlinking.
 //
-// A rebuild of the index gets the state of a log from its last checkpoint (or its creation), and from the frames that have changed the log
-// since. So the log depends on the WAL files from that of the checkpoint up to that of the last change, and on no others: older files are
-// covered by the checkpoint, and newer ones do not mention the log. Before one of these files is unlinked, the log needs a new checkpoint.
-// The list of existing logs (the roster) depends in the same way on the files from that of the last roster up to that of the last deletion.
+// An index rebuild gets the state of a log from its last checkpoint (or its creation), and from the frames that have
+// changed the log since. So the log depends on the WAL files from that of the checkpoint up to that of the last change,
+// and on no others: older files are covered by the checkpoint, and newer ones do not mention the log. Before one of
+// these files is unlinked, the log needs a new checkpoint. The list of existing logs (the roster) depends in the same
+// way on the files from that of the last roster up to that of the last deletion.
 //
-// Unlinking every dead file at once would rewrite idle state for ever: the file with the new checkpoints has no live records either, so it
-// is the next to go. Therefore a dead file stays until the space that it frees, together with other files that need the same checkpoints,
-// is checkpointPayback times their size. A file that holds little but current checkpoints never gets there. It is not garbage, but the
-// place where that state is stored.
+// Unlinking every dead file at once would rewrite idle state forever: the file with the new checkpoints has no live
+// records either, so it would be unlinked next. Therefore a dead file is kept until the space that it frees, together
+// with other files that need the same checkpoints, is checkpointPayback times their size. A file that holds little but
+// current checkpoints never reaches that ratio. It is not garbage, because it is where that state is stored.
 //
-// Keeping a file is always safe for a rebuild. It is wrong only if the file holds deleted records at the deletion deadline, or if space is
-// low. Then the file is due, and goes at any price. Idle state that is moved for that reason gets a WAL file of its own (unlinkDead), so that
-// no later deadline moves it again.
+// Keeping a file is always safe for a rebuild. It is wrong only if the file holds deleted records at the deletion
+// deadline, or if space is low. The file is then due, and is unlinked at any cost. Idle state that is moved for that
+// reason gets a WAL file of its own (unlinkDead), so that no later deadline moves it again.
 
 const (
 	// checkpointPayback is the minimum ratio of freed bytes to the checkpoints that are written for them.
 	checkpointPayback = 16
-	// minFileGain is what unlinking a small file counts for. It limits the number of files that wait.
+	// minFileGain is the minimum gain that is attributed to unlinking a file. It limits the number of small files that
+	// are kept.
 	minFileGain = 128 << 10
 	// cheapCheckpointBytes is the size up to which checkpoints delay no file.
 	cheapCheckpointBytes = minFileGain / checkpointPayback
 )
 
-// sinceCheckpoint relates a log to its last checkpoint. It is not stored, so after a start both fields have conservative values.
+// sinceCheckpoint relates a log to its last checkpoint. It is not stored, so after a restart both fields have
+// conservative values.
 type sinceCheckpoint struct {
 	lastChange uint32 // no newer WAL file has changed the log
 	bytes      uint32 // size of the checkpoint, which predicts that of the next one; 0: unknown
 }
 
-// dependency says that unlinking a file with a place from first to last requires a checkpoint.
+// dependency states that unlinking a file whose sourceWAL is in [first, last] requires a checkpoint of the given size.
 type dependency struct {
 	first, last uint32
 	bytes       int64
@@ -45,20 +48,20 @@ type dependency struct {
 
 // deadFile is a file without live records.
 type deadFile struct {
-	id, place uint32
-	gain      int64
-	due       bool
-	deleted   bool // it has deleted records
-	deletions bool // it has a roster or the deletion of a log
+	id, sourceWAL uint32
+	gain          int64
+	due           bool
+	deleted       bool // it has deleted records
+	deletions     bool // it has a roster or the deletion of a log
 }
 
-// deadFiles are ordered by place.
+// deadFiles is ordered by sourceWAL.
 type deadFiles []deadFile
 
-// within returns the range of the files with a place from first to last.
+// within returns the index range of the files whose sourceWAL is in [first, last].
 func (d deadFiles) within(first, last uint32) (from, to int) {
-	from = sort.Search(len(d), func(i int) bool { return d[i].place >= first })
-	to = sort.Search(len(d), func(i int) bool { return d[i].place > last })
+	from = sort.Search(len(d), func(i int) bool { return d[i].sourceWAL >= first })
+	to = sort.Search(len(d), func(i int) bool { return d[i].sourceWAL > last })
 	return from, max(from, to)
 }
 
@@ -114,7 +117,7 @@ func (d deadFiles) worthUnlinking(dependencies []dependency) deadFiles {
 	}
 }
 
-// describe returns what the catalog knows of dead files.
+// describe returns the catalog's information about dead files.
 func (u *unlinker) describe(ids []uint32) deadFiles {
 	e := u.e
 	purgeBefore := e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2).Unix()
@@ -128,11 +131,11 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 		overdue := f.deletedAt != 0 && int64(f.deletedAt) <= purgeBefore
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
-			id: id, place: f.place, gain: max(f.end, minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
+			id: id, sourceWAL: f.sourceWAL, gain: max(f.end, minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
 			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == fileLinked,
 		}
 	}
-	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.id, b.id)) })
 	return files
 }
 
@@ -170,21 +173,23 @@ func (u *unlinker) dependencies(files deadFiles) (all []dependency) {
 
 // rosterDependency reports whether a new roster must be written before the files are unlinked.
 //
-// The table of an import names its logs for ever, so there must always be a roster that says which are gone. Releases up to 0.4.0 did not
-// note which file has it, so an imported directory writes one before the first file goes.
+// The table of an import lists its logs forever, so there must always be a roster that shows which are deleted.
+// Releases up to 0.4.0 did not record which file has it, so an imported directory writes one before it unlinks its
+// first file.
 func (u *unlinker) rosterDependency(files deadFiles) (d dependency, needed bool) {
 	d = dependency{first: u.rosterFrom, bytes: int64(len(u.e.all())) * rosterEntryLen}
 	unknown := u.rosterFrom == 0 && u.e.opts.Directory.Imported()
 	for _, f := range files {
-		if unknown || f.deletions && f.place >= u.rosterFrom {
-			d.last = f.place
+		if unknown || f.deletions && f.sourceWAL >= u.rosterFrom {
+			d.last = f.sourceWAL
 			needed = true
 		}
 	}
 	return d, needed
 }
 
-// movesIdleState reports whether files with deleted records take more than a little unchanged state with them.
+// movesIdleState reports whether unlinking files with deleted records requires rewriting a significant amount of
+// unchanged state.
 func movesIdleState(files deadFiles, dependencies []dependency) bool {
 	idle := int64(0)
 	for _, d := range dependencies {

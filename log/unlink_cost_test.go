@@ -59,7 +59,7 @@ func (f meteredVFSFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// trickle is a nearly idle directory: in each round one log gets a record and deletes it, so a WAL file dies.
+// trickle is a nearly idle directory: in each cycle one log gets a record and deletes it, so a WAL file becomes dead.
 type trickle struct {
 	t     *testing.T
 	w     *world
@@ -93,15 +93,16 @@ func (k *trickle) active() *Log {
 	return l
 }
 
-// run does rounds at an interval, and returns the bytes of I/O per round: writes of the WAL, and reads and writes of the index.
-func (k *trickle) run(rounds int, interval time.Duration) int64 {
+// run runs cycles at an interval, and returns the bytes of I/O per cycle: writes of the WAL, and reads and writes of
+// the index.
+func (k *trickle) run(cycles int, interval time.Duration) int64 {
 	k.t.Helper()
 	total := func() int64 {
 		synctest.Wait() // for Pebble's compactions
 		return k.e.Stats().WrittenBytes + k.index.read.Load() + k.index.written.Load()
 	}
 	before := total()
-	for range rounds {
+	for range cycles {
 		l := k.active()
 		must(k.t, l.AdvanceStart(mustAppend(k.t, l, spec{size: 20, text: "secret"}).Last+1))
 		must(k.t, k.e.sealActive())
@@ -110,7 +111,7 @@ func (k *trickle) run(rounds int, interval time.Duration) int64 {
 		must(k.t, k.e.unlink.runThrottled())
 		synctest.Wait()
 	}
-	return (total() - before) / int64(rounds)
+	return (total() - before) / int64(cycles)
 }
 
 // addProducers lets each of n producers write once to each log. Ids and times are random, so that the state does not compress.
@@ -168,8 +169,8 @@ func (k *trickle) checkRebuild() {
 func TestIdleStateCausesNoIO(t *testing.T) {
 	needsPlainBuild(t)
 	t.Parallel()
-	// A round costs about 10 KB in an otherwise empty directory. Each scenario has over 300 KB of state.
-	const maxPerRound = 40 << 10
+	// A cycle costs about 10 KB in an otherwise empty directory. Each scenario has over 300 KB of state.
+	const maxPerCycle = 40 << 10
 	for name, fill := range map[string]func(*testing.T, *Engine){
 		"producers": func(t *testing.T, e *Engine) { addProducers(t, createLogs(t, e, 2, 10), 1000, false) },
 		"producers without records": func(t *testing.T, e *Engine) {
@@ -205,7 +206,7 @@ func TestIdleStateCausesNoIO(t *testing.T) {
 					unlinks := k.e.Stats().Unlinks
 					perRound := k.run(20, 12*time.Hour)
 					t.Logf("%s: %d bytes per round", when, perRound)
-					if perRound > maxPerRound {
+					if perRound > maxPerCycle {
 						t.Errorf("%s: %d bytes per round", when, perRound)
 					}
 					if n := k.e.Stats().Unlinks - unlinks; n != 20 || onDisk(k.w, "secret") {
@@ -237,7 +238,7 @@ func TestCheckpointOfAnActiveLogIsSharedByManyFiles(t *testing.T) {
 	})
 }
 
-func TestDeferredFilesGoAtTheDeadlineOrWhenSpaceIsLow(t *testing.T) {
+func TestDeferredFilesAreUnlinkedAtDeadlineOrLowSpace(t *testing.T) {
 	t.Parallel()
 	for name, force := range map[string]func(*trickle){
 		"deadline":               func(k *trickle) { k.w.clock.Advance(12 * time.Hour) },

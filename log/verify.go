@@ -20,14 +20,16 @@ type Report struct {
 	Files, Frames, Batches, Entries, Logs int
 	Bytes                                 int64
 	Quarantined                           []kafkaproto.TopicPartition
-	// Torn is where the WAL ends, if a crash left an incomplete write there. This is no damage. The next start removes it.
+	// Torn is where the WAL ends, if a crash has left a torn tail. That is not corruption, and the next startup
+	// discards it.
 	Torn string
 	// Digests has a checksum for each log with entries in the index. After a clean stop these are all entries, and replicas with the
 	// same batches have the same digest.
 	Digests []Digest
 	// Gaps lists the logs with gaps in their offsets that the directory neither explains nor proves to be a loss.
 	Gaps []Gaps
-	// Problems lists all damage. An element is a *CorruptionError if the place is known, and a *GapError for lost records.
+	// Problems lists all corruption. An element is a *CorruptionError if the position is known, and a *GapError for
+	// lost records.
 	Problems []error
 }
 
@@ -38,9 +40,10 @@ type Digest struct {
 	Sum         uint32
 }
 
-// Verify checks a directory that no broker uses, and changes nothing. It reads every frame and every batch of every file, and compares
-// every entry of the index with its frame. It also looks for gaps in the offsets of each log (verify_gaps.go). Damage is in the report. The
-// error is about what could not be read; for a directory in use it wraps ErrLocked.
+// Verify checks a directory that no broker is using, without modifying it. It reads every frame and batch of every
+// file, and compares every index entry with its frame. It also looks for gaps in the offsets of each log
+// (verify_gaps.go). Corruption is part of the report. An error means that something could not be read; for a directory
+// in use it wraps ErrLocked.
 func Verify(f env.FS, dir string) (Report, error) {
 	if _, err := f.List(dir); err != nil {
 		return Report{}, err
@@ -65,7 +68,8 @@ type verifier struct {
 	linked linkedFiles
 	// directory is the directory's id, which is part of the frames' checksums.
 	directory [16]byte
-	// rebuilding says that the next start rebuilds the index. It may be incomplete, so gaps mean nothing.
+	// rebuilding indicates that the next startup rebuilds the index. The index may be incomplete, so gaps prove
+	// nothing.
 	rebuilding bool
 	gaps       map[tp]*gapFinder
 	// open is the file that was read last for the digests.
@@ -164,8 +168,8 @@ func (v *verifier) openIndex() (*index, error) {
 	return x, nil
 }
 
-// files reads the WAL files. Sealed files must be intact up to their end. In the others, damage is a problem only below the position
-// that is known to be durable; the rest is what a crash leaves.
+// files reads the WAL files. Sealed files must be intact up to their end. In the others, invalid data is corruption
+// only below the position that is known to be durable, and a torn tail otherwise.
 func (v *verifier) files(ids []uint32) error {
 	var durable position
 	var open []*CorruptionError
@@ -173,11 +177,11 @@ func (v *verifier) files(ids []uint32) error {
 	for _, id := range ids {
 		info, sealed := v.infos[id]
 		if id <= v.state.sealed && !sealed {
-			continue // nothing in it is live, and the next start removes it
+			continue // it has no live data, and the next startup removes it
 		}
 		end, named := ends[id]
 		if !sealed && id < newest && !named {
-			continue // cut off by a recovery that was stopped before it could remove it
+			continue // discarded by a recovery that was interrupted before it could remove the file
 		}
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
@@ -192,7 +196,7 @@ func (v *verifier) files(ids []uint32) error {
 		}
 		bad := v.file(s, min(limit, s.size), &durable)
 		if s.size < limit {
-			bad = append(bad, s.damage(s.size, errFileShort))
+			bad = append(bad, s.corruptionAt(s.size, errFileShort))
 		}
 		s.close()
 		if !sealed {
@@ -204,7 +208,7 @@ func (v *verifier) files(ids []uint32) error {
 		}
 	}
 	for id, info := range v.infos {
-		if info.kind == fileWAL && info.live > 0 && !info.among(ids, nil) {
+		if info.kind == fileWAL && info.live > 0 && !info.existsIn(ids, nil) {
 			v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
 		}
 	}
@@ -242,7 +246,7 @@ func (v *verifier) sorted() error {
 		}
 		bad := v.file(s, min(info.end, s.size), new(position))
 		if s.size < info.end {
-			bad = append(bad, s.damage(s.size, errFileShort))
+			bad = append(bad, s.corruptionAt(s.size, errFileShort))
 		}
 		s.close()
 		for _, c := range bad {
@@ -253,17 +257,17 @@ func (v *verifier) sorted() error {
 }
 
 func (v *verifier) path(id uint32) string {
-	info := v.infos[id] // a WAL file if nothing is known of it
+	info := v.infos[id] // an unknown file is treated as a WAL file
 	return filepath.Join(v.dir, walDir, info.kind.name(id))
 }
 
-// listed returns the newest WAL file with an intact first frame, and where the files end that this frame lists. Behind its end a file
-// may have bytes of a write that failed because the disk was full.
+// listed returns the newest WAL file with an intact first frame, and the ends of the files that this frame lists. After
+// its end, a file may have bytes of a write that failed on a full disk.
 func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 	for _, id := range slices.Backward(ids) {
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
-			if isDisk(err) { // it may be gone when the file is read again, which reports the others
+			if isDisk(err) { // report it now, because it may not recur when files reads the file again
 				v.problem(err)
 			}
 			continue
@@ -286,7 +290,7 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	v.report.Files++
 	v.report.Bytes += limit
 	if s.firstErr != nil {
-		bad = append(bad, s.damage(0, s.firstErr))
+		bad = append(bad, s.corruptionAt(0, s.firstErr))
 	}
 	line := 0 // of a sorted file's table
 	ends := map[extent]bool{}
@@ -298,12 +302,12 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 			if !isIO(err) {
 				next, failed = s.resync(off, limit)
 			}
-			if failed != nil { // unlike damage, this is a problem at any position
+			if failed != nil { // unlike invalid data, a read error is a problem at any position
 				v.problem(fmt.Errorf("read %s at %d: %w", s.path, off, failed))
 				return bad
 			}
-			if len(bad) < maxDamage {
-				c := s.damage(off, err)
+			if len(bad) < maxReportedCorruptions {
+				c := s.corruptionAt(off, err)
 				if next >= limit {
 					c.blank, _ = s.empty(off)
 				}
@@ -396,23 +400,24 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	return nil
 }
 
-// linkedEntry checks what a log has in a linked file: against its first check, or as that would.
+// linkedEntry verifies a log's records in a linked file against the result of its first check, or performs the same
+// validation.
 func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
 	k, f := &v.linked, v.linked.file(e.file)
-	pieces, err := k.storedPieces(f)
-	if err == nil && (pieces == nil || k.state(e.file) != linkChecked) {
-		pieces, err = k.scan(f, unpaced)
+	chunks, err := k.storedChunks(f)
+	if err == nil && (chunks == nil || k.state(e.file) != linkChecked) {
+		chunks, err = k.scan(f, unpaced)
 	}
 	if err != nil {
 		return err
 	}
 	v.report.Files++
-	return k.readPieces(overlapping(pieces, start, e.last), func(p *linkPiece, batches []byte) error {
+	return k.readChunks(overlapping(chunks, start, e.last), func(p *linkedChunk, batches []byte) error {
 		if !p.within(e) {
 			return nil
 		}
 		if v.report.Bytes += int64(p.length); p.corruption != corruptionNone {
-			v.problem(k.damage(p))
+			v.problem(k.corruptionError(p))
 			return nil
 		}
 		for batches = batches[:p.length]; len(batches) > 0; v.report.Batches++ {

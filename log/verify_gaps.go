@@ -9,20 +9,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// How Verify judges offsets that belong to no batch.
+// How Verify classifies offsets that belong to no batch.
 //
-// Compaction by key is the only legitimate cause of such a gap. But it may have run elsewhere: followers, mirrors and restores receive
-// the gaps of their source. A WAL frame records the gap that it was appended after; a sorted file does not, and a directory does not know
-// the configuration of its topics. So there are three results:
+// Compaction by key is the only legitimate cause of such a gap. But it may have run elsewhere: followers, mirrors and
+// restores receive the gaps of their source. A WAL frame records the gap that it was appended after, but a sorted file
+// does not, and a directory does not know the configuration of its topics. So there are three results:
 //
-//   - Explained: the gap is in the part of the log that was compacted here, or next to an imported segment, or was appended as a gap, or
-//     a later batch was changed by compaction.
-//   - Lost, which is a problem: a sorted file was meant to have the batch at the gap's end and lacks it; or no frame and no sorted run
-//     claims the offsets (replay_holes.go); or the next batch has a record without a key, which compaction would have removed.
-//   - Unexplained: none of these. Only the topic's history can tell.
+//   - Explained: the gap is in the part of the log that was compacted locally, or next to an imported segment, or was
+//     appended as a gap, or a later batch was changed by compaction.
+//   - Lost, which is a problem: a sorted file was meant to have the batch at the gap's end and lacks it; or no frame
+//     and no sorted run claims the offsets (replay_holes.go); or the next batch has a record without a key, which
+//     compaction would have removed.
+//   - Unexplained: none of these. Only the topic's history can decide.
 
-// Gaps sums up the unexplained gaps in the offsets of a log. They are normal if the topic, or the topic that it was mirrored or restored
-// from, is or was compacted. Otherwise records were lost.
+// Gaps summarizes the unexplained gaps in the offsets of a log. They are normal if the topic, or the topic that it was
+// mirrored or restored from, is or was compacted. Otherwise records were lost.
 type Gaps struct {
 	Log         kafkaproto.TopicPartition
 	First, Last kafkaproto.Offset // of the first gap
@@ -43,7 +44,7 @@ func (e *GapError) Error() string {
 // Is makes errors.Is(err, ErrCorrupt) true.
 func (e *GapError) Is(target error) bool { return target == ErrCorrupt }
 
-// sortedClaims is what the tables of sorted files say about one log.
+// sortedClaims summarizes the tables of all sorted files for one log.
 type sortedClaims struct {
 	cleaned    bool
 	incomplete []sortedRun // runs that were copied unfiltered, but lack their last batch
@@ -107,7 +108,7 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 		return nil, err
 	}
 	g.next = g.meta.start
-	if v.rebuilding || g.meta.incarnation == 0 { // the latter is the rest of a deleted log (deleteUncreated)
+	if v.rebuilding || g.meta.incarnation == 0 { // the latter is the remnant of a deleted log (deleteUncreated)
 		g.next = math.MaxInt64
 	}
 	err = x.runs(id, 0, math.MaxInt64, func(r *run) (bool, error) {
@@ -129,18 +130,18 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	})
 }
 
-// skip passes an entry whose batches are not examined: a linked file, or a frame that was reported as corrupt.
+// skip advances past an entry whose batches are not examined: a linked file, or a frame that was reported as corrupt.
 func (g *gapFinder) skip(e *entry) {
 	g.next = max(g.next, e.last+1)
 	g.afterLinked = g.v.linked.has(e.file)
 }
 
-// add passes the batches of an entry.
+// add examines the batches of an entry.
 func (g *gapFinder) add(f *verified, batches []byte) {
 	for len(batches) > 0 {
 		b, rest, err := kafkaproto.NextBatch(batches)
 		if err != nil {
-			return // can't be: the frame was verified
+			return // unreachable: the frame was verified
 		}
 		if b.BaseOffset() > g.next {
 			g.judge(b.BaseOffset()-1, f, b)
@@ -164,7 +165,8 @@ func (g *gapFinder) finish() {
 	}
 }
 
-// judge judges the gap from g.next to last. It is followed by the batch b in the frame f, which are nil at the end of the log.
+// judge classifies the gap from g.next to last. It is followed by the batch b in the frame f, which are nil at the end
+// of the log.
 func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 	first := g.next
 	if g.afterLinked || slices.ContainsFunc(g.holes, func(h hole) bool { return h.first <= last && h.last >= first }) {
@@ -187,7 +189,7 @@ func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 	}
 	switch {
 	case evidence != "":
-		if g.lost++; g.lost <= maxDamage {
+		if g.lost++; g.lost <= maxReportedCorruptions {
 			g.v.problem(&GapError{g.log, first, last, evidence})
 		}
 	case appended || g.compacted:

@@ -30,13 +30,13 @@ func fillForSorting(t *testing.T, e *Engine, key string, step offset) *Log {
 // loseRun installs an empty copy of the first run of the next step, as releases without checkCopies could.
 func loseRun(t *testing.T, e *Engine) (lost run) {
 	t.Helper()
-	j, moves := planStep(t, e)
-	w, err := createSorted(e, []sortedRun{moves[0].sortedRun}, 0)
+	j, tasks := planStep(t, e)
+	w, err := createSorted(e, []sortedRun{tasks[0].sortedRun}, 0)
 	must(t, err)
 	f, err := w.finish()
 	must(t, err)
 	must(t, j.install([]*sortedFile{f}))
-	return run{base: moves[0].sources[0].base, last: moves[0].last}
+	return run{base: tasks[0].sources[0].base, last: tasks[0].last}
 }
 
 func verifyStopped(t *testing.T, w *world, e *Engine) Report {

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A leader and a follower that hold the same records have the same digest, however the batches came into their files; one
-// that holds something else has another.
+// A leader and a follower with the same records have the same digest, however the batches are laid out in their files.
+// A replica with other records has a different one.
 func TestDigestsCompareReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		digest := func(fill func(e *Engine, l *Log)) Digest {

@@ -20,7 +20,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// within fails the test if f takes longer than anything here may.
+// within fails the test if f does not return within a generous timeout.
 func within(t *testing.T, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -35,7 +35,7 @@ func within(t *testing.T, what string, f func()) {
 	}
 }
 
-// gate holds the writer back before each write of the WAL until it is let through.
+// gate blocks the writer before each write of the WAL until the test releases it.
 type gate struct{ at, pass chan struct{} }
 
 func (w *world) gate() *gate {
@@ -58,7 +58,7 @@ func push1(t *testing.T, l *Log, s spec) {
 }
 
 // No synctest bubble: the test stops the writer with a mutex, and a goroutine that waits for a mutex is not idle.
-func TestWhatIsPublishedWhileASyncRunsIsFlushedByTheNext(t *testing.T) {
+func TestPublishDuringSyncIsFlushedByNextSync(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(nil)
 	first, second, third := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
@@ -69,9 +69,9 @@ func TestWhatIsPublishedWhileASyncRunsIsFlushedByTheNext(t *testing.T) {
 	push1(t, second, spec{})
 	push1(t, third, spec{})
 	third.mu.Lock()
-	close(g.pass) // the second write has both; the writer stops before it tells the syncer of the third log
+	close(g.pass) // the second write has both; the writer stops before it marks the third log as dirty
 	testwait.Until(t, "second log written", func() bool { return second.Ends().Written == 1 })
-	at := position(e.write.at.Load())
+	at := position(e.write.publishedEnd.Load())
 	e.sync.request(at, 0)
 	testwait.Until(t, "sync", func() bool { return e.sync.position() >= at })
 	third.mu.Unlock()
@@ -80,14 +80,14 @@ func TestWhatIsPublishedWhileASyncRunsIsFlushedByTheNext(t *testing.T) {
 	}
 }
 
-func TestWhatWasWrittenBeforeTheDiskWasFullIsFlushed(t *testing.T) {
+func TestWritesBeforeFullDiskAreFlushed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		fits, not := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 		flush(t, e)
 		g := w.gate()
-		if err := e.queue.push(item{lazy: true}); err != nil {
+		if err := e.queue.push(item{noSync: true}); err != nil {
 			t.Fatal(err)
 		}
 		<-g.at
@@ -135,7 +135,7 @@ func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
 	})
 }
 
-func TestMuchThatNobodySyncsIsWrittenBack(t *testing.T) {
+func TestUnsyncedDataTriggersWriteBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushNever, 128<<20 })
@@ -160,7 +160,7 @@ func TestMuchThatNobodySyncsIsWrittenBack(t *testing.T) {
 	})
 }
 
-func TestWhatWasTruncatedStaysSoWhenOlderFilesAreSealedLater(t *testing.T) {
+func TestTruncationSurvivesLaterSealOfOlderFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
@@ -174,8 +174,8 @@ func TestWhatWasTruncatedStaysSoWhenOlderFilesAreSealedLater(t *testing.T) {
 		}
 		hold := make(chan struct{})
 		w.fault.Change(func(h *env.FaultHooks) { h.SyncData = func(string) error { <-hold; return nil } })
-		full := position(e.write.at.Load()).file()
-		for position(e.write.at.Load()).file() == full {
+		full := position(e.write.publishedEnd.Load()).file()
+		for position(e.write.publishedEnd.Load()).file() == full {
 			mustAppend(t, l, spec{size: 1 << 10, text: "old"})
 		}
 		if err := l.Truncate(5); err != nil {
@@ -287,7 +287,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 	})
 }
 
-func TestAFrameLargerThanWhatMayBeUnsealedHoldsNothingUp(t *testing.T) {
+func TestFrameAboveUnsealedLimitDoesNotBlockAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes, o.UnsealedMaxBytes = FlushNever, 4<<10, 8<<10 })
@@ -326,7 +326,7 @@ func TestTheStartMovesWhileAppendsKeepComing(t *testing.T) {
 	})
 }
 
-func TestNoFileGoesWhileTheStateOfALogCannotBeRead(t *testing.T) {
+func TestNoFileIsUnlinkedWhileLogStateIsUnreadable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -345,7 +345,7 @@ func TestNoFileGoesWhileTheStateOfALogCannotBeRead(t *testing.T) {
 	})
 }
 
-func TestAReadBehindAStartThatMovesMeanwhileIsOutOfRange(t *testing.T) {
+func TestReadOvertakenByLogStartIsOutOfRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -376,7 +376,7 @@ func TestAReadBehindAStartThatMovesMeanwhileIsOutOfRange(t *testing.T) {
 	})
 }
 
-// tightFS is a disk on which little can be reserved at a time.
+// tightFS is a disk that allows only small preallocations.
 type tightFS struct {
 	env.FS
 	limit int64
@@ -399,7 +399,7 @@ func (f tightFile) Preallocate(off, n int64) error {
 	return f.File.Preallocate(off, n)
 }
 
-func TestANearlyFullDiskTakesControlRecords(t *testing.T) {
+func TestNearlyFullDiskAcceptsControlRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.fault = env.NewFaultFS(tightFS{w.mem, 100 << 10})
@@ -414,7 +414,7 @@ func TestANearlyFullDiskTakesControlRecords(t *testing.T) {
 	})
 }
 
-func TestADamagedIndexThatKeepsFilesFromBeingSealedIsMadeAnew(t *testing.T) {
+func TestCorruptIndexThatBlocksSealingIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
@@ -443,7 +443,7 @@ func TestADamagedIndexThatKeepsFilesFromBeingSealedIsMadeAnew(t *testing.T) {
 	})
 }
 
-func TestWhatAFullDiskLeftBehindTheEndOfAFileIsNoDamage(t *testing.T) {
+func TestFailedWriteAfterFileEndIsNotCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 8 << 20 })

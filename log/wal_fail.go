@@ -10,40 +10,43 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// errReadFailed marks any failure to read bytes that a file has according to its size. Recovery must not take it for the torn tail of a
-// crash, and cut off the WAL there.
+// errReadFailed marks any failure to read bytes that a file has according to its size. Recovery must not mistake such a
+// failure for a torn tail and end the WAL there.
 var errReadFailed = errors.New("read failed")
 
-// isIO tells whether an error says nothing about the contents of a file.
+// isIO reports whether err is an I/O error, which is no evidence about the contents of a file.
 func isIO(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, errReadFailed)
 }
 
-// failed handles a write that failed, perhaps in the middle. If the disk is full, everything that was queued fails, its logs go back to what is
-// written, and the next frame goes to a new file, because unknown bytes may follow the last good frame. After any other error the engine
-// has failed for good (Engine.fail).
-func (w *writer) failed(items []item, rest []plan, behind []item, cause error) {
+// handleWriteError handles a write that has failed, possibly after writing a part of its frames.
+//
+// If the disk is full, all queued items fail and their logs are rolled back to their written end. The next frame goes
+// to a new file, because garbage may follow the last valid frame. Any other error fails the engine permanently
+// (Engine.fail).
+func (w *writer) handleWriteError(items []item, plans []framePlan, later []item, cause error) {
 	if !isNoSpace(cause) || w.e.Failed() != nil {
 		w.e.fail(fmt.Errorf("write the WAL: %w", cause))
-		w.refuse(items, rest, behind, w.e.Failed())
+		w.rejectQueued(items, plans, later, w.e.Failed())
 		return
 	}
 	w.broken = true
 	w.e.disk.set(true, true, 0)
-	w.refuse(items, rest, behind, storage(fmt.Errorf("%w: %w", ErrFull, cause)))
+	w.rejectQueued(items, plans, later, asStorageError(fmt.Errorf("%w: %w", ErrFull, cause)))
 }
 
-// refuse undoes what was queued: the items of the plans, the items behind them, and everything that was queued meanwhile. All of it fails
-// with err.
-func (w *writer) refuse(items []item, plans []plan, behind []item, err error) {
+// rejectQueued fails everything that is not written with err: the items of the plans, the later items of the write
+// group, and the items that were queued meanwhile. None of these can be kept, because their offsets and sequence
+// numbers may follow those of a failed item. The queue rejects new items until all logs are rolled back.
+func (w *writer) rejectQueued(items []item, plans []framePlan, later []item, err error) {
 	var undo []item
 	for i := range plans {
 		for j := plans[i].head; j != noItem; j = items[j].next {
 			undo = append(undo, items[j])
 		}
 	}
-	undo = append(undo, behind...)
-	undo = append(undo, w.e.queue.refuse(err)...)
+	undo = append(undo, later...)
+	undo = append(undo, w.e.queue.setRejection(err)...)
 	for i := range undo {
 		for _, l := range []*Log{undo[i].log, undo[i].owner} {
 			if l != nil {
@@ -60,13 +63,13 @@ func (w *writer) refuse(items []item, plans []plan, behind []item, err error) {
 			undo[i].done(err)
 		}
 	}
-	w.e.flow.written(released)
+	w.e.flow.release(released)
 	if w.e.Failed() == nil {
-		w.e.queue.refuse(nil)
+		w.e.queue.setRejection(nil)
 	}
 }
 
-// rollback takes back the offsets, and the changes of producers, of batches that will not be written.
+// rollback reverts the offsets and the producer state that were assigned to batches that will not be written.
 func (l *Log) rollback() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

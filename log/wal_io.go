@@ -2,17 +2,19 @@ package log
 
 // Each WAL file is written in one of two ways, with the same format.
 //
-// A buffered file is written to the page cache, and a sync writes the dirty pages. A direct file is written to the ring (package ring),
-// and a sync writes that with O_DIRECT. This saves a system call for each round, and the allocation, tracking and write-back of pages.
+// A buffered file is written to the page cache, and a sync writes the dirty pages. A direct file is written to an
+// in-process buffer, the ring (package ring), and a sync writes that with O_DIRECT. This saves a system call per write
+// group, and the allocation, tracking and write-back of pages.
 //
-// Direct files cost memory and give up three things, so WALAuto uses them only where they pay:
+// Direct files cost memory and have three drawbacks, so WALAuto uses them only where they pay off:
 //
-//   - Published data does not survive kill -9 by itself (positions.go). FlushAlways waits for the sync anyway. For other policies the
-//     writer flushes the ring before it publishes, which is slow.
-//   - The page cache does not get the data, so readers that lag behind the ring use the disk.
-//   - Sockets get copies of the ring. For large spans that costs more than sendfile from the page cache.
+//   - Published data does not survive kill -9 by itself (positions.go). FlushAlways waits for the sync anyway. For
+//     other policies the writer flushes the ring before it publishes, which is slow.
+//   - The data bypasses the page cache, so readers that lag behind the ring read from the disk.
+//   - Data is copied from the ring to sockets. For large spans that costs more than sendfile from the page cache.
 //
-// A file never changes its kind, because direct and buffered writes must not overlap. To switch, the writer starts the next file.
+// A file never changes its mode, because direct and buffered writes must not overlap. To switch, the writer rotates to
+// a new file.
 
 import (
 	"errors"
@@ -43,7 +45,8 @@ const (
 	loadBytes = 8 << 20
 	loadTime  = 4 * time.Second
 	loadHold  = time.Minute
-	// bufferedHold is how long files stay buffered after an event that speaks against direct ones. It limits the number of short files.
+	// bufferedHold is how long files stay buffered after avoidDirect. It limits the number of short files that
+	// switching leaves.
 	bufferedHold = 10 * time.Minute
 	// Copying spans of largeSpanBytes to maxFanOut readers costs about as much CPU as writing them directly saves.
 	largeSpanBytes = 32 << 10
@@ -58,8 +61,8 @@ const MinAutoRecentBytes = 2 * DefaultFileBytes
 type ioSelector struct {
 	e      *Engine
 	mode   WALIO
-	direct atomic.Bool // the active file is
-	inRing bool        // the last write has stayed in the ring; if not, all earlier ones are in the file too
+	direct atomic.Bool // the active file is direct
+	inRing bool        // the last write is only in the ring; if false, all writes are in the file
 
 	windowStart   time.Time
 	windowBytes   int64
@@ -68,7 +71,7 @@ type ioSelector struct {
 	bufferedUntil time.Time
 }
 
-// init replaces WALAuto by WALBuffered where direct files can never pay, and reports the result.
+// init replaces WALAuto by WALBuffered where direct files can never pay off, and reports the result.
 func (s *ioSelector) init(e *Engine) {
 	o := &e.opts
 	s.e, s.mode, s.windowStart = e, o.WALIO, o.Env.Clock.Now()
@@ -116,7 +119,7 @@ func (s *ioSelector) observe(bytes int64) {
 	now := s.e.env.Clock.Now()
 	diskReads := s.e.files.recent.diskReads.Swap(0)
 	s.excessReads = max(s.excessReads+s.e.files.recent.largeReads.Swap(0)-maxFanOut*s.windowBytes, 0)
-	if s.excessReads > s.e.opts.RecentBytes { // more than one reader that catches up
+	if s.excessReads > s.e.opts.RecentBytes { // more than a single consumer that catches up would cause
 		s.excessReads = 0
 		s.avoidDirect("many readers fetch large batches")
 	}
@@ -141,7 +144,8 @@ func (s *ioSelector) avoidDirect(reason string) bool {
 	return true
 }
 
-// writeFirst writes the start of a new file, which decides its kind. For a direct file this is also the probe of the file system.
+// writeFirst writes the start of a new file, and thereby decides whether it is direct. For a direct file this also
+// probes whether the file system supports O_DIRECT.
 func (s *ioSelector) writeFirst(f *file, h env.File, bufs [][]byte, end int64) error {
 	if s.wantsDirect() {
 		err := s.writeFirstDirect(f, h, bufs)
@@ -149,7 +153,7 @@ func (s *ioSelector) writeFirst(f *file, h env.File, bufs [][]byte, end int64) e
 			return err
 		}
 	}
-	_, err := h.WriteVAt(append(bufs, zeros[:f.toBlock(end)]), 0)
+	_, err := h.WriteVAt(append(bufs, zeros[:f.paddingToBlock(end)]), 0)
 	return err
 }
 
@@ -162,7 +166,7 @@ func (s *ioSelector) writeFirstDirect(f *file, h env.File, bufs [][]byte) error 
 	if err != nil {
 		return errors.Join(err, out.Close())
 	}
-	if f.stale > 0 {
+	if f.staleEnd > 0 {
 		_ = h.DropCache() // or each write would have to invalidate pages
 	}
 	if err = direct.Append(bufs); err == nil {

@@ -19,7 +19,7 @@ func directIO(o *Options) { o.WALIO, o.RecentBytes = WALDirect, 16<<10 }
 
 // setWALIO changes the mode of a running engine, without the checks of Open.
 func setWALIO(e *Engine, mode WALIO) error {
-	return e.waitWritten(item{lazy: true, build: func() []byte {
+	return e.waitWritten(item{noSync: true, build: func() []byte {
 		e.write.io.mode = mode
 		return nil
 	}})
@@ -86,7 +86,7 @@ func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
 	})
 }
 
-func TestSyncMarkerLeavesTheRing(t *testing.T) {
+func TestSyncMarkLeavesTheRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(directIO)

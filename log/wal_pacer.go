@@ -12,18 +12,20 @@ const (
 	maxPacedBytes   = 1 << 20
 	// paceWindow is the number of syncs between two decisions.
 	paceWindow = 32
-	// After pacing has held producers up, the next attempt is made after a backoff in this range.
+	// After pacing has stalled producers, the next attempt is made after a backoff in this range.
 	minPaceBackoff = 250 * time.Millisecond
 	maxPaceBackoff = 8 * time.Second
 )
 
 // pacer decides whether syncs are spaced by paceInterval. It does no I/O, and belongs to the syncer.
 //
-// A sync costs about as much CPU for one append as for ten. If appends arrive independently of acknowledgements, fewer syncs therefore
-// save CPU and add about a millisecond of latency. But producers that wait for their acknowledgements would lose most of their throughput.
+// A sync costs about as much CPU for one append as for ten. If appends arrive independently of acknowledgements, fewer
+// syncs therefore save CPU and add about a millisecond of latency. But producers that wait for their acknowledgements
+// would lose most of their throughput.
 //
-// The pacer tells the two apart by the appends that arrive during a paced sync. Independent ones arrive at the same rate as before it,
-// whereas waiting producers have filled their windows by then. An idle or lightly loaded WAL is never paced.
+// The pacer distinguishes these cases by the appends that arrive during a paced sync. Independent appends arrive at the
+// same rate as before the sync, whereas waiting producers have reached their limit of in-flight requests by then. An
+// idle or lightly loaded WAL is never paced.
 type pacer struct {
 	paced    bool
 	lastSync time.Time // when it began
@@ -32,7 +34,7 @@ type pacer struct {
 	window   syncWindow
 }
 
-// syncWindow sums up consecutive syncs.
+// syncWindow holds the totals of consecutive syncs.
 type syncWindow struct {
 	start   time.Time
 	syncs   int
@@ -50,7 +52,8 @@ func (p *pacer) delay(now time.Time) time.Duration {
 	return min(paceInterval-now.Sub(p.lastSync), maxPaceDelay)
 }
 
-// observe records a sync that made appends with so many bytes durable, while arrived more bytes were appended.
+// observe records a sync that made the given numbers of appends and bytes durable. arrived is the number of bytes that
+// were appended during it.
 func (p *pacer) observe(end time.Time, took time.Duration, appends, bytes, arrived int64) {
 	w := &p.window
 	began := end.Add(-took)

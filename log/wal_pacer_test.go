@@ -63,7 +63,7 @@ func TestPacerSparesWaitingProducers(t *testing.T) {
 	}
 }
 
-func TestWhatEndsThePacedWait(t *testing.T) {
+func TestUrgentSyncEndsPacedWait(t *testing.T) {
 	for name, event := range map[string]func(*testing.T, *world, *Log){
 		"time":   func(_ *testing.T, w *world, _ *Log) { w.advance(paceInterval) },
 		"waiter": func(t *testing.T, _ *world, l *Log) { flush(t, l.e) },

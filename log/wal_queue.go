@@ -6,37 +6,39 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// item is an entry of the queue: batches of one log, or control records.
+// item is an element of the write queue: batches of one log, or control records.
 type item struct {
 	log          *Log // nil for control records
-	owner        *Log // with control records: the log whose next offset they move
+	owner        *Log // for control records: the log whose next offset to roll back if the write fails
 	data         []byte
 	first, last  offset
 	maxTime      int64
 	epoch        kafkaproto.LeaderEpoch
 	batches      uint32
-	gap          uint32 // offsets without a record before first
-	lazy         bool   // control records that need no sync, whatever the policy
+	gap          uint32 // number of offsets without a record before first
+	noSync       bool   // control records that need no sync under any flush policy
 	unawaited    bool   // see Append.Unawaited
-	writeThrough bool   // no sync follows soon, so it must not stay in the ring
+	writeThrough bool   // no sync follows soon, so the item must not stay in the ring
 	next         int32  // index of the frame's next item, or noItem
-	// build returns data. It is called when everything before the item is published, so that data describes that place of the WAL.
+	// build, if set, produces data. It is called after all earlier items are published, so that data describes the
+	// state at the item's position in the WAL.
 	build func() []byte
 	done  func(error) // called when the item is written, or has failed
 }
 
-// queue holds the items that wait to be written. With busy it makes sure that one goroutine writes at a time.
+// queue holds the items that wait to be written. Its busy flag ensures that one goroutine writes at a time.
 type queue struct {
 	mu     sync.Mutex
 	wake   sync.Cond // wakes the writer's goroutine
 	items  []item
-	spare  []item // empty, memory for the next items
-	reject error  // why nothing can be pushed: a failed write is being undone, or the engine is closed or has failed
+	spare  []item // an empty slice that is reused for the next items
+	reject error  // fails every push during a rollback, and once the engine is closed or has failed
 	closed bool
-	busy   bool // a goroutine writes what it has taken
+	busy   bool // a goroutine is writing a write group
 	inline int  // bytes of the queued items that were pushed inline
 }
 
+// newQueue returns an empty queue.
 func newQueue() *queue {
 	q := &queue{}
 	q.wake.L = &q.mu
@@ -46,8 +48,8 @@ func newQueue() *queue {
 // push adds an item. If it belongs to a log, the caller holds that log's lock.
 func (q *queue) push(it item) error { return q.pushAll([]item{it}, false) }
 
-// pushAll adds all items, one behind the other, or none. With inline set it does not wake the writer: the caller must have them
-// written (Log.WriteInline, Log.LeaveForSync).
+// pushAll adds all items contiguously, or none. With inline set it does not wake the writer, so the caller must call
+// Log.WriteInline or Log.LeaveForSync.
 func (q *queue) pushAll(items []item, inline bool) error {
 	q.mu.Lock()
 	if q.reject != nil {
@@ -67,8 +69,8 @@ func (q *queue) pushAll(items []item, inline bool) error {
 	return nil
 }
 
-// take waits until there are items and nobody writes, and takes them all. The caller owns the write side, and may use the slice, until it
-// calls written. take returns false when the queue is closed and empty.
+// take waits until there are items and no goroutine is writing, and returns all items as a write group. The caller owns
+// the write side and the slice until it calls release. take returns false when the queue is closed and empty.
 func (q *queue) take() ([]item, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -110,16 +112,17 @@ func (q *queue) inlineBytes() int {
 	return q.inline
 }
 
-// takeLocked takes all items, and the write side with them.
+// takeLocked takes all items and acquires the write side.
 func (q *queue) takeLocked() []item {
 	taken := q.items
-	q.items, q.spare = trim(q.spare), nil
+	q.items, q.spare = resetSlice(q.spare), nil
 	q.busy, q.inline = true, 0
 	return taken
 }
 
-// written returns the write side, and the slice that take or tryTake returned. If more was queued meanwhile, it wakes the writer's goroutine.
-func (q *queue) written(taken []item) {
+// release releases the write side, and the slice that take or tryTake returned. If more items were queued meanwhile, it
+// wakes the writer's goroutine.
+func (q *queue) release(taken []item) {
 	clear(taken)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -129,8 +132,9 @@ func (q *queue) written(taken []item) {
 	}
 }
 
-// refuse makes push fail with err from now on, and returns what was queued. With a nil err push works again, unless the queue is closed.
-func (q *queue) refuse(err error) []item {
+// setRejection makes push fail with err from now on, and removes and returns the queued items. A nil err enables push
+// again, unless the queue is closed.
+func (q *queue) setRejection(err error) []item {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err == nil {
@@ -146,7 +150,7 @@ func (q *queue) refuse(err error) []item {
 	return taken
 }
 
-// wakeWriter has the writer's goroutine take what is queued.
+// wakeWriter makes the writer's goroutine take the queued items.
 func (q *queue) wakeWriter() { q.wake.Signal() }
 
 func (q *queue) empty() bool {

@@ -11,12 +11,13 @@ import (
 
 var errFileNumbers = errors.New("no file numbers are left")
 
-// rotate begins the next file. Its first frame says where the WAL ended before it. That makes everything void that follows this end in the old
-// file: after a write that failed for want of space, there may be frames that look valid. They are never overwritten.
+// rotate starts the next WAL file, and passes the previous one to the sealer. The new file's first frame records where
+// the previous file ends. Recovery ignores everything after that position, such as intact frames from a write that
+// failed on a full disk, so those bytes never need to be overwritten.
 func (w *writer) rotate(reason endReason) error {
 	prev, sequence := at(0, 0), w.sequence
 	if w.active != nil {
-		if w.active.direct != nil { // after kill -9, a gap here would void the next file
+		if w.active.direct != nil { // after kill -9, missing frames in this file would invalidate the next
 			if err := w.directError(w.active.direct.Flush()); err != nil {
 				return err
 			}
@@ -29,7 +30,7 @@ func (w *writer) rotate(reason endReason) error {
 		return err
 	}
 	old, oldEnd := w.active, w.pos
-	w.use(f, pos)
+	w.activate(f, pos)
 	if old != nil {
 		if old.direct != nil {
 			old.direct.Finish()
@@ -37,25 +38,25 @@ func (w *writer) rotate(reason endReason) error {
 		old.end, old.sequence = oldEnd, sequence
 		w.e.seal.add(old)
 	}
-	// The high watermarks are queued, not written here: a checkpoint of this round may be built already, and nothing may be applied to its log
-	// before it is written.
+	// The high watermarks are queued instead of written directly. A checkpoint of this write group may already be
+	// built, and nothing may be applied to its log before it is written.
 	w.e.pushHighWatermarks()
 	return nil
 }
 
-// use makes f the active file. Its first frame ends at pos.
-func (w *writer) use(f *file, pos int64) {
+// activate makes f the active file. Its first frame ends at pos.
+func (w *writer) activate(f *file, pos int64) {
 	w.active, w.pos, w.broken = f, pos, false
 	w.reserved, w.zeroed = 0, 0
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
 	w.e.sync.addFile(f)
-	w.at.Store(uint64(at(f.id, pos)))
+	w.publishedEnd.Store(uint64(at(f.id, pos)))
 }
 
-// number returns a new file number.
-func (w *writer) number() (uint32, error) {
+// nextFileNumber allocates a file number. Numbers are never reused.
+func (w *writer) nextFileNumber() (uint32, error) {
 	id := w.lastFile.Add(1)
 	if id > math.MaxUint32 {
 		return 0, errFileNumbers
@@ -63,12 +64,13 @@ func (w *writer) number() (uint32, error) {
 	return uint32(id), nil
 }
 
-// create creates a file with its header and its first frame, which lists all files that exist. After an error there is no file.
-// The newest file with an intact first frame is enough to know all files and their ends, also if one in between is torn.
+// create creates a WAL file with its header and its first frame, which lists all existing files and their ends. So
+// recovery needs only the newest intact first frame, even if that of an older file is torn. After an error the file
+// does not exist.
 func (w *writer) create(end *walEnd) (*file, int64, error) {
 	var removed int
 	w.first, removed = w.e.files.appendFirstFrame(w.first[:0], end)
-	id, err := w.number()
+	id, err := w.nextFileNumber()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -82,15 +84,15 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 		return nil, 0, errors.Join(err, h.Close(), w.e.files.unlink(id))
 	}
 	w.e.files.mu.Lock()
-	f.begun = true
+	f.createdByProcess = true
 	f.setHandle(h)
 	f.refs.Store(2) // the writer's, until the file is sealed, and the syncer's, until the file is durable
 	w.e.files.open[id] = f
 	w.e.files.mu.Unlock()
-	if f.stale > 0 {
+	if f.staleEnd > 0 {
 		w.e.counts.recycled.Add(1)
 	}
-	w.recycled.Store(f.stale > 0)
+	w.recycled.Store(f.staleEnd > 0)
 	w.e.files.dropRemoved(removed)
 	return f, pos, nil
 }
@@ -107,7 +109,7 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	}
 	raw := make([]byte, frameHeaderLen)
 	frame.encode(raw)
-	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameSum(f.salt, raw), crcTable, body))
+	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(f.salt, raw), crcTable, body))
 	pos := fileHeaderLen + frame.span()
 	pad := pos - fileHeaderLen - frameHeaderLen - int64(len(body))
 	if _, err := w.preallocate(h, 0, pos, max(pos, min(firstReserve, w.e.opts.FileBytes))); err != nil {
@@ -120,15 +122,15 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	return pos, nil
 }
 
-// finish gives the active file to the sealer. It is called when the writer's goroutine has ended.
+// finish passes the active file to the sealer. It is called after the writer's goroutine has ended.
 //
-// The file ends with a sync marker (syncer.markSynced), which the closed queue would reject. Without it, a rebuild of the index would
-// take corruption in the last records for a torn tail, and silently drop them.
+// It writes a final sync mark itself, because the closed queue would reject that of syncer.markSynced. Without the
+// mark, an index rebuild would mistake corruption in the last records for a torn tail, and silently drop them.
 func (w *writer) finish() {
-	if w.active == nil || w.e.sync.wait(position(w.at.Load())) != nil {
+	if w.active == nil || w.e.sync.wait(position(w.publishedEnd.Load())) != nil {
 		return
 	}
-	w.writeRound([]item{{lazy: true}})
+	w.writeGroup([]item{{noSync: true}})
 	if w.e.Failed() != nil {
 		return
 	}

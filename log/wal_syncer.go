@@ -13,31 +13,44 @@ import (
 	"github.com/streambus/streambus/internal/planted"
 )
 
-// syncer makes the WAL durable, on a goroutine of its own. A sync covers everything that was written before it began, so one sync serves
-// all appends that wait.
+// syncer makes the WAL durable, on its own goroutine. A sync covers everything that was published before it began, so
+// one sync serves all waiting appends (group commit). Writes continue during a sync, and are covered by the next one.
+//
+// Each iteration of run does the following:
+//
+//  1. It waits for a request, and then possibly a little longer so that more appends share the sync (gatherAppends,
+//     pace).
+//  2. It writes the appends that Log.LeaveForSync has left in the queue.
+//  3. Under its lock, it takes the list of dirty logs and reads writer.publishedEnd as the target.
+//  4. It syncs the files without the lock. A failed sync fails the engine and is never retried, because the contents of
+//     the disk are unknown afterwards.
+//  5. It advances synced to the target and the flushed offset of each dirty log, and writes a sync mark (markSynced).
+//
+// A log's flushed offset advances to the end that was recorded in the list, not to its current end: records that were
+// published during the sync may not be durable.
 type syncer struct {
 	e    *Engine
 	mu   sync.Mutex
 	cond sync.Cond // wakes the syncer's goroutine
 	done sync.Cond // wakes the callers of wait
 
-	want           position      // sync at least up to here
+	want           position      // a sync is requested up to this position
 	synced         atomic.Uint64 // position up to which everything is durable
-	publishing     atomic.Uint64 // position of the end of the last write; it moves before any log does, and writer.at after all
-	files          []*file       // that may have unsynced bytes, in order; the syncer has a reference to each
+	writtenEnd     atomic.Uint64 // end of the last write; advances before any log does, unlike writer.publishedEnd
+	files          []*file       // may have unsynced bytes; in WAL order, each with a reference
 	logs           []dirtyLog    // written since the last sync began
 	busy           bool          // the goroutine has work to do
-	queued         bool          // write what is queued before the next sync (acceptQueued)
-	startWriteBack bool          // tell the kernel to begin writing to the disk
+	queued         bool          // write the queued items before the next sync (acceptQueued)
+	startWriteBack bool          // a write-back is requested
 	waiters        int           // goroutines in wait
-	round          uint64        // number of the list logs
-	unsynced       int64         // bytes of logs with FlushAlways
-	lastBytes      [2]int64      // how many such bytes the last two syncs made durable, the last one first
+	dirtyListID    uint64        // identifies the current logs; see Log.dirtyListID
+	unsynced       int64         // unsynced bytes of logs with FlushAlways
+	lastBytes      [2]int64      // such bytes in the last two syncs, newest first
 	meanBytes      atomic.Int64  // moving average of such bytes per sync
 	lastTook       time.Duration // how long the last sync took
-	markDue        bool          // see markSynced; the goroutine's own
+	markDue        bool          // see markSynced; used only by the goroutine
 	timer          env.Timer     // of requestWithin
-	due            time.Time     // when it fires
+	due            time.Time     // when the timer fires
 	writeBackDue   atomic.Bool   // the timer of writeBackSoon is running
 	appendsBefore  int64         // the count of appends when the last sync began
 	pacer          pacer
@@ -45,17 +58,17 @@ type syncer struct {
 	closed         bool
 }
 
-// dirtyLog is a log that was written up to end. gen is its number of truncations at that moment: if it has changed when the sync is done,
-// the log may end elsewhere, and its flushed end must not move to end.
+// dirtyLog is a log that was written up to end and is not synced yet. truncations is the log's truncation count at that
+// moment; see advanceFlushed.
 type dirtyLog struct {
-	log *Log
-	end offset
-	gen uint32
+	log         *Log
+	end         offset
+	truncations uint32
 }
 
 func (s *syncer) init() {
 	s.cond.L, s.done.L = &s.mu, &s.mu
-	s.round = 1
+	s.dirtyListID = 1
 	s.hurry = make(chan struct{}, 1)
 }
 
@@ -68,17 +81,17 @@ func (s *syncer) addFile(f *file) {
 	s.files = append(s.files, f)
 }
 
-// dirty notes that the log has been written up to end.
-func (s *syncer) dirty(l *Log, end offset, gen uint32) {
+// markDirty records that the log has been written up to end. The next sync advances its flushed offset.
+func (s *syncer) markDirty(l *Log, end offset, truncations uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.dirtyRound == s.round {
+	if l.dirtyListID == s.dirtyListID {
 		d := &s.logs[l.dirtyIndex]
-		d.end, d.gen = end, gen
+		d.end, d.truncations = end, truncations
 		return
 	}
-	l.dirtyRound, l.dirtyIndex = s.round, int32(len(s.logs))
-	s.logs = append(s.logs, dirtyLog{l, end, gen})
+	l.dirtyListID, l.dirtyIndex = s.dirtyListID, int32(len(s.logs))
+	s.logs = append(s.logs, dirtyLog{l, end, truncations})
 }
 
 // request requests a sync up to p. bytes is the size of the appends that wait for it.
@@ -114,7 +127,8 @@ func (s *syncer) urgent() bool {
 	return s.newAppends() >= maxPacedAppends || s.unsynced >= maxPacedBytes || s.waiters > 0 || s.closed || s.e.Failed() != nil
 }
 
-// pace waits as long as the pacer says, without waking up for each append. The lock is held. Like gatherAppends, it needs time to pass.
+// pace waits for the pacer's delay, without waking up for each append. The lock is held. Like gatherAppends, it
+// requires the clock to advance.
 func (s *syncer) pace() {
 	delay := s.pacer.delay(s.e.env.Clock.Now())
 	if delay <= 0 {
@@ -140,7 +154,7 @@ func (s *syncer) writeBack() {
 	s.cond.Signal()
 }
 
-// writeBackDelay is how long frames that need no sync, such as the sync marker, may stay in the ring only.
+// writeBackDelay is how long frames that need no sync, such as the sync mark, may exist only in the ring.
 const writeBackDelay = 100 * time.Millisecond
 
 // writeBackSoon calls writeBack within writeBackDelay.
@@ -169,7 +183,7 @@ func (s *syncer) requestWithin(d time.Duration) {
 		s.mu.Lock()
 		s.due = time.Time{}
 		s.mu.Unlock()
-		if at := position(s.e.write.at.Load()); at > s.position() {
+		if at := position(s.e.write.publishedEnd.Load()); at > s.position() {
 			s.request(at, 0)
 		}
 	})
@@ -187,7 +201,7 @@ func (s *syncer) wait(p position) error {
 			return err
 		}
 		if s.closed {
-			return storage(ErrClosed)
+			return asStorageError(ErrClosed)
 		}
 		s.done.Wait()
 	}
@@ -215,7 +229,7 @@ func (s *syncer) close() {
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	s.want = max(s.want, position(s.e.write.at.Load()))
+	s.want = max(s.want, position(s.e.write.publishedEnd.Load()))
 	s.closed = true
 	s.signal()
 }
@@ -230,15 +244,15 @@ func (s *syncer) run() {
 		if s.e.Failed() != nil || s.closed && s.want <= s.position() {
 			s.done.Broadcast()
 			s.mu.Unlock()
-			s.e.queue.wakeWriter() // it refuses what LeaveForSync has left in the queue
+			s.e.queue.wakeWriter() // it rejects the items that LeaveForSync has left in the queue
 			return
 		}
 		s.busy, s.startWriteBack = true, false
-		if s.want <= s.position() && !s.queued { // a sync would write everything anyway
+		if s.want <= s.position() && !s.queued { // only a write-back is requested; a sync would include it
 			files := slices.Clone(s.files)
 			s.mu.Unlock()
 			for _, f := range files {
-				_ = f.handle.WriteBack() // an error shows at the file's next sync
+				_ = f.handle.WriteBack() // the file's next sync reports any error
 			}
 			continue
 		}
@@ -254,15 +268,15 @@ func (s *syncer) run() {
 			s.mu.Lock()
 			if s.want <= s.position() {
 				s.mu.Unlock()
-				continue // another goroutine writes the queue, and will request a sync
+				continue // another goroutine is writing the queued items, and will request a sync
 			}
 		}
 		logs, files := s.logs, slices.Clone(s.files)
 		s.logs = nil
-		s.round++
+		s.dirtyListID++
 		appends, bytes := s.newAppends(), s.unsynced
 		s.appendsBefore += appends
-		target := position(s.e.write.at.Load())
+		target := position(s.e.write.publishedEnd.Load())
 		s.mu.Unlock()
 		if err := s.e.Syncs.measure(files); err != nil {
 			s.e.fail(err)
@@ -277,26 +291,34 @@ func (s *syncer) run() {
 }
 
 const (
-	// minGatherBytes: if the last sync made fewer bytes durable, it served a single producer, so waiting for more appends would not help.
+	// A sync of less than minGatherBytes has probably served a single producer, so waiting for more appends would not
+	// help.
 	minGatherBytes = 4 << 10
-	// maxGatherBytes: a sync of so many bytes takes its time for the bytes. Waiting for more appends would save nothing.
+	// The time of a sync of more than maxGatherBytes is dominated by its data, so waiting for more appends would save
+	// nothing.
 	maxGatherBytes = 256 << 10
 	// The syncer waits for as long as the last sync took, at most maxGather. It does not wait if that is below minGather.
 	minGather = 100 * time.Microsecond
 	maxGather = time.Millisecond
 )
 
-// gatherAppends waits before a sync until more producers have written, so that the sync serves them too. The lock is held.
+// gatherAppends delays a sync until more producers have written, so that the sync serves them too. The lock is held.
 //
-// Producers that wait for their acknowledgements all write again after a sync. If the next sync began with the first append, all others
-// would wait for one more sync. If it waited for all appends, the disk would be idle while the producers write, and the processors while
-// they wait. So the syncer waits for half of the bytes that the last two syncs made durable together: one half of the producers writes
-// while the appends of the other half are synced. With 64 producers, each with one request on its way, that brought a sixth more records
-// than a sync that begins at once.
+// Producers that wait for their acknowledgements all write again after a sync. If the next sync began with the first
+// append, all others would have to wait for one more sync. If it waited for all appends, the disk would be idle while
+// the producers write, and the processors while they wait. So the syncer waits for half of the bytes that the last two
+// syncs made durable together: one half of the producers writes while the appends of the other half are synced. With 64
+// producers and one request in flight each, that gave a sixth more records than syncing immediately.
 //
-// The syncer does not wait while a goroutine is in wait, for example the sealer: the appends may depend on it.
+// It does not wait in these cases:
 //
-// So a sync may need time to pass. A test with a fake clock must advance it on a goroutine that does not wait for the sync.
+//   - No FlushAlways data has arrived, so the sync was requested for another reason.
+//   - Enough bytes have arrived already.
+//   - Recent syncs were large (maxGatherBytes), served one producer (minGatherBytes) or were very fast (minGather).
+//   - A goroutine is blocked in wait, for example the sealer. Further appends may depend on its progress.
+//
+// A sync may therefore require the clock to advance. A test with a fake clock must advance it on a goroutine that does
+// not wait for the sync.
 func (s *syncer) gatherAppends() {
 	wait := min(s.lastTook, maxGather)
 	enough := (s.lastBytes[0] + s.lastBytes[1]) / 2
@@ -304,13 +326,13 @@ func (s *syncer) gatherAppends() {
 	if n := arrived(); n == 0 || n >= enough || enough > maxGatherBytes || s.lastBytes[0] < minGatherBytes || wait < minGather {
 		return
 	}
-	// Each append wakes the syncer, which only looks and waits again. That is faster than waking it once, by 7% with those 64
-	// producers: a processor that stays awake takes up the next request sooner.
+	// Each append wakes the syncer, which checks the condition and waits again. With those 64 producers that is 7%
+	// faster than waking it once, because a processor that stays awake handles the next request sooner.
 	env.WaitAtMost(s.e.env.Clock, &s.cond, wait, func() bool { return arrived() >= enough || s.waiters > 0 || s.closed || s.e.Failed() != nil })
 }
 
-// acceptQueued reports whether the syncer will have the queued appends written before its next sync. It refuses while it waits for
-// work, and when more than MaxInline bytes are queued inline.
+// acceptQueued reports whether the syncer takes responsibility for writing the queued appends before its next sync. It
+// declines when it is idle, and when more than MaxInline bytes are queued inline.
 func (s *syncer) acceptQueued() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -322,7 +344,7 @@ func (s *syncer) acceptQueued() bool {
 	return true
 }
 
-// sync makes the files durable, in the order of the WAL, and the directory entry of each before its data.
+// sync makes the files durable in WAL order. It syncs the directory entry of a new file before the file's data.
 func (s *syncer) sync(files []*file) error {
 	began := s.e.env.Clock.Now()
 	for _, f := range files {
@@ -344,7 +366,8 @@ func (s *syncer) sync(files []*file) error {
 	return nil
 }
 
-// publish moves the flushed ends of the logs, and wakes those who wait for them.
+// publish completes a sync: it advances the durable position to target, wakes the callers of wait, and advances the
+// logs' flushed offsets.
 func (s *syncer) publish(logs []dirtyLog, target position, appends, bytes int64) {
 	s.mu.Lock()
 	s.synced.Store(uint64(target))
@@ -365,16 +388,20 @@ func (s *syncer) publish(logs []dirtyLog, target position, appends, bytes int64)
 		s.e.files.release(f)
 	}
 	for i := range logs {
-		logs[i].flush()
+		logs[i].advanceFlushed()
 	}
 	s.markSynced(target, bytes)
 }
 
-// flush moves the log's flushed end, unless the log was truncated meanwhile. Then a later sync does it.
-func (d *dirtyLog) flush() {
+// advanceFlushed advances the log's flushed offset to end, unless the log was truncated since it was marked as dirty.
+//
+// For example, offsets 10-19 are written and a sync begins with end 20. Meanwhile the log is truncated to 10 and
+// receives other records at 10-14. That sync has not covered them, so it must not advance the flushed offset. The
+// truncation has marked the log as dirty again, so a later sync does.
+func (d *dirtyLog) advanceFlushed() {
 	l := d.log
 	l.mu.Lock()
-	moved := d.gen == l.truncations && d.end > l.flushed
+	moved := d.truncations == l.truncations && d.end > l.flushed
 	if moved {
 		l.flushed = d.end
 		if planted.Is(planted.SyncTooFar) {
@@ -388,10 +415,16 @@ func (d *dirtyLog) flush() {
 	}
 }
 
-// markSynced writes an empty frame if no other frame is about to follow. Each frame's header says how far the WAL was durable. Without the
-// empty one, a recovery could not tell damage to the records that were acknowledged last from a torn tail. The frame itself needs no sync.
-// Frames that were written during the sync don't tell of it, so they don't count. bytes is how much the sync has made durable for logs with
-// FlushAlways. If a further sync is requested, that one writes the frame.
+// markSynced writes a sync mark, which is an empty control frame, unless another frame is about to be written.
+//
+// Each frame header records how far the WAL was durable when the frame was written, and recovery uses that to
+// distinguish corruption from a torn tail (replay.go). Without a frame after the last sync, corruption of the most
+// recently acknowledged records would look like a torn tail, and they would be dropped silently. Frames that were
+// written during the sync cannot replace the mark, because they carry the previous position. The mark itself needs no
+// sync.
+//
+// bytes is how much data of logs with FlushAlways the sync has made durable. If a further sync is already requested,
+// the mark is left to that one (markDue).
 func (s *syncer) markSynced(target position, bytes int64) {
 	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
 	s.mu.Lock()
@@ -401,7 +434,7 @@ func (s *syncer) markSynced(target position, bytes int64) {
 		return
 	}
 	if s.markDue && s.e.queue.empty() {
-		_ = s.e.queue.pushAll([]item{{lazy: true}}, true)
+		_ = s.e.queue.pushAll([]item{{noSync: true}}, true)
 		s.e.write.writeQueued(MaxInline, nil) // cheaper than waking the writer's goroutine
 	}
 	s.markDue = false

@@ -2,45 +2,58 @@ package log
 
 // The write path
 //
-// All logs of a data directory share one write-ahead log (WAL). An append goes through these steps:
+// All logs of a data directory share one write-ahead log (WAL), which uses group commit: concurrent appends share a
+// write, and concurrent writes share a sync. An append goes through these steps:
 //
-//  1. Log.Append checks the batches, assigns their offsets, stamps them in place and pushes them to the queue (wal_queue.go), all
-//     under the log's lock. So the queue has the batches of a log in the order of their offsets.
-//  2. One goroutine takes everything that is queued (queue.take, queue.tryTake). It owns the write side until it calls queue.written.
-//     What it has taken is a round.
-//  3. plan makes frames. Neighbours of one log share a frame, up to mergeBytes.
-//  4. fit counts the frames that still fit into the active file, and begins the next file if none does. It reserves room on the disk
-//     first, so a full disk shows before anything is half written.
-//  5. writeFrames writes headers and batches straight from the appenders' buffers: with one vectored write to a buffered file, or
-//     by copying them to the ring of a direct one (wal_io.go).
-//  6. publish makes the frames readable, and tells the syncer which logs have changed. Then it calls Append.Done, which gives the
-//     buffers back, and the logs' listeners.
-//  7. afterRound requests a sync if a log of the round has FlushAlways, or if its frame has stayed in the ring (positions.go).
-//  8. The syncer (wal_syncer.go) flushes the ring, syncs the files, moves the flushed ends of the logs, and calls the listeners again.
+//  1. Log.Append validates the batches against the producer state, assigns their offsets, stamps them in place and
+//     pushes them to the queue (wal_queue.go), all under the log's lock. The queue therefore holds the batches of each
+//     log in offset order.
+//  2. One goroutine takes everything that is queued (queue.take, queue.tryTake). These items are a write group. The
+//     goroutine owns the write side of the WAL until it calls queue.release.
+//  3. planFrames arranges the items into frames. Consecutive appends to one log share a frame, up to mergeBytes.
+//  4. fit counts the frames that fit into the active file, and rotates to a new file if none does. It preallocates disk
+//     space first, so a full disk is detected before a frame is partly written.
+//  5. writeFrames writes headers and batches straight from the appenders' buffers: with one vectored write to a
+//     buffered file, or by copying them to the ring of a direct file (wal_io.go).
+//  6. publish makes the frames readable, and reports the changed logs to the syncer. Then it calls Append.Done, which
+//     releases the buffers, and the logs' listeners.
+//  7. afterGroup requests a sync if a log of the group has FlushAlways, or if its frame is only in the ring
+//     (positions.go).
+//  8. The syncer (wal_syncer.go) flushes the ring, syncs the files, advances the logs' flushed offsets, and calls the
+//     listeners again.
 //
-// Three kinds of goroutine do the steps 2 to 7:
+// Example: two logs use FlushAlways. While a write is in progress, offsets 10-14 of log A, 7-9 of log B and 15-19 of
+// log A are queued. The next write group turns them into two frames, A 10-19 and B 7-9, and writes both at once.
+// Ends.Written is now 20 for A and 10 for B. One sync then advances Ends.Flushed of both logs to the same offsets. An
+// append that is published during that sync waits for the next one.
 //
-//   - The appender, inline: with Append.Inline it calls Log.WriteInline once it has released its locks. It writes if nobody else does
-//     and no more than MaxInline bytes are queued.
-//   - The writer's goroutine (writer.run): it is woken by all other appends, and for what the others hand over: more than MaxInline
-//     bytes, and what was queued while another goroutine was writing.
-//   - The syncer: it writes what Log.LeaveForSync has left in the queue, right before its next sync, and the marker after a sync.
+// Three kinds of goroutine perform steps 2 to 7:
+//
+//   - The appender, inline. With Append.Inline it calls Log.WriteInline once it has released its locks. It writes if no
+//     other goroutine is writing and at most MaxInline bytes are queued.
+//   - The writer's goroutine (writer.run). All other appends wake it. It also takes over when more than MaxInline bytes
+//     are queued, and when items were queued while another goroutine was writing.
+//   - The syncer. It writes the items that Log.LeaveForSync has left in the queue, right before its next sync, and the
+//     sync mark after a sync.
 //
 // Invariants:
 //
-//   - One goroutine writes at a time (queue.busy). Only it uses the fields of writer, except for the atomic ones.
-//   - Writing never waits for a sync: the syncer writes too, and would wait for itself. It may wait for a flush of the ring.
-//   - Append.Done and the listeners are called without locks of this package.
-//   - writer.at moves after the syncer knows all changed logs, and before anyone hears of the write; see publish.
-//   - An append may be left for the next sync only if nobody reads or acknowledges it before the flush. So not where followers fetch,
-//     because they read up to the written end, and not with acks=0, which is answered at once.
+//   - One goroutine writes at a time (queue.busy). Only that goroutine uses the non-atomic fields of writer.
+//   - Writing never waits for a sync, because the syncer writes too and would wait for itself. Writing may wait for a
+//     flush of the ring.
+//   - Append.Done and the listeners are called without any lock of this package.
+//   - writer.publishedEnd advances after the syncer knows all changed logs, and before any callback reports the write;
+//     see publish.
+//   - An append may be left for the next sync only if it is neither read nor acknowledged before that sync. This
+//     excludes logs with followers, which fetch up to the written end, and acks=0, which completes at once.
 //
-// The obvious way is to have the writer's goroutine do every write at once. That was too slow in two cases:
+// The obvious design has the writer's goroutine perform every write immediately. That is too slow in two cases:
 //
-//   - Where few requests come, each write costs two changes of goroutine. With 500 requests a second of 10 records each, writing inline
-//     took 18.5 instead of 26 µs of CPU a record.
-//   - Where many producers wait for syncs, small appends that come during a sync cost a write each, though none can be acknowledged
-//     before the next sync. Leaving them for it brought 439,000 instead of 404,000 records a second, with 64 producers.
+//   - At low request rates, each write costs two goroutine switches. With 500 requests per second of 10 records each,
+//     writing inline took 18.5 instead of 26 µs of CPU per record.
+//   - When many producers wait for syncs, each small append that arrives during a sync costs a write, although none can
+//     be acknowledged before the next sync. Leaving them for that sync gave 439,000 instead of 404,000 records per
+//     second with 64 producers.
 
 import (
 	"encoding/binary"
@@ -53,18 +66,20 @@ import (
 )
 
 const (
-	// maxWrite is about the size of the largest vectored write. Whatever is queued behind it has to wait for so long.
+	// maxWrite is the approximate size of the largest vectored write. It bounds how long later items wait in the queue.
 	maxWrite = 16 << 20
-	// Room on the disk is reserved for the active file in steps from firstReserve to maxReserve, each for about reserveLasts of writing. All
-	// appends wait for a step, and a file system that clears the room (tmpfs) takes as long for it as for writing so much.
-	firstReserve = 1 << 20
-	maxReserve   = 32 << 20
-	reserveLasts = 250 * time.Millisecond
-	// diskCheckBytes is how much is written between two checks of the disk's free room.
+	// Disk space for the active file is preallocated in steps of firstReserve to maxReserve bytes, each sized for about
+	// reserveDuration of writing. Steps must be small because all appends wait for them, and a file system that zeroes
+	// the space (tmpfs) takes as long as it would to write it.
+	firstReserve    = 1 << 20
+	maxReserve      = 32 << 20
+	reserveDuration = 250 * time.Millisecond
+	// diskCheckBytes is how much is written between two checks of the free disk space.
 	diskCheckBytes = 16 << 20
-	// writeBackBytes is how much is written without a sync until the syncer tells the kernel to begin writing it to the disk. Without
-	// that, dirty pages pile up until the kernel makes the writer wait. A sync would do too, but also flushes the file system's journal
-	// and the disk's cache: at full speed that took an eighth of the CPU of three brokers.
+	// writeBackBytes is how much may be written without a sync before the syncer starts the kernel's write-back.
+	// Otherwise dirty pages would accumulate until the kernel stalls the writer. A sync would also work, but it flushes
+	// the file system's journal and the disk's cache too, which at full speed took an eighth of the CPU of three
+	// brokers.
 	writeBackBytes = 16 << 20
 )
 
@@ -77,44 +92,47 @@ type writer struct {
 	// The active file.
 	active   *file
 	pos      int64       // end of its last frame
-	reserved int64       // room is reserved on the disk up to here
-	zeroed   int64       // zeros are written from pos up to here; none if it is below pos
-	broken   bool        // a write failed because the disk was full: unknown bytes may follow pos, so the next frame goes to a new file
+	reserved int64       // disk space is preallocated up to this position
+	zeroed   int64       // zeros are written from pos up to this position, if it is larger
+	broken   bool        // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
 	first    []byte      // payload of its first frame; the memory is reused
-	recycled atomic.Bool // it was a spare
+	recycled atomic.Bool // the file was a spare (recycle.go)
 
-	sequence  uint64        // of the last frame
-	at        atomic.Uint64 // position of the end of what is published
-	lastFile  atomic.Uint64 // highest file number ever used
-	rotateNow atomic.Bool   // begin a new file with the next round, though the active one is not full
+	sequence     uint64        // of the last frame
+	publishedEnd atomic.Uint64 // end of the last published frame
+	lastFile     atomic.Uint64 // highest file number ever used
+	rotateNow    atomic.Bool   // the next write group starts a new file, even if the active one is not full
 
-	lastStep   int64 // of reserving room
+	lastStep   int64 // size of the last preallocation
 	lastStepAt time.Time
 
 	sinceDiskCheck int64 // bytes written
 	sinceSync      int64 // bytes written since the last sync or write-back was requested
-	smallSyncs     bool  // the last round that needed a sync was small, as were recent syncs, and no data without FlushAlways came since
+	smallSyncs     bool  // the last synced write group and recent syncs were small, and only FlushAlways data came since
 
-	// The round. The slices keep their memory for the next one.
-	round       uint64
+	// State of the current write group. The slices keep their memory for the next group.
+	//
+	// planID identifies the sequence of items within which frames may be merged. It changes with each call of
+	// planFrames and at each control frame, which invalidates Log.planIndex of all logs without visiting them.
+	planID      uint64
 	publisher   Publisher // may be nil
-	plans       []plan
+	plans       []framePlan
 	headers     []byte
 	vectors     [][]byte
-	pieces      [][]byte
+	payloads    [][]byte
 	notify      []func()      // listeners to call
 	wantSync    bool          // request a sync
 	unsynced    int64         // bytes of logs with FlushAlways
 	syncWithin  time.Duration // request a sync after this time at the latest; 0: none
-	otherPolicy bool          // there is data of logs without FlushAlways
+	otherPolicy bool          // the group has data of logs without FlushAlways
 }
 
-// plan is a frame that will be written: a header and a chain of items.
-type plan struct {
+// framePlan is a frame that is about to be written: a header and a linked list of items.
+type framePlan struct {
 	header     frameHeader
 	log        *Log
 	head, tail int32
-	awaited    bool // somebody waits until the frame is flushed
+	awaited    bool // an appender waits for the frame to be synced
 }
 
 const noItem = -1
@@ -126,26 +144,27 @@ func (w *writer) run() {
 			close(w.stopped)
 			return
 		}
-		w.writeRound(items)
-		w.e.queue.written(items)
+		w.writeGroup(items)
+		w.e.queue.release(items)
 	}
 }
 
-// MaxInline is how many bytes are written inline at most. A larger write takes longer than waking the writer's goroutine.
+// MaxInline is the maximum number of bytes that are written inline. A larger write takes longer than waking the
+// writer's goroutine.
 const MaxInline = 32 << 10
 
-// Publisher is told by WriteInline that the data is written, and that callbacks and listeners are about to be called. WriteInline
-// returns soon after them.
+// Publisher is notified by WriteInline when the data is written, just before callbacks and listeners are called.
+// WriteInline returns soon after them.
 type Publisher interface{ Publishing() }
 
-// WriteInline writes the queue, with the appends that were made with Append.Inline, on the caller's goroutine. If another goroutine
-// is writing, or more than MaxInline bytes are queued, the queue is handed over to the writer's goroutine. WriteInline calls callbacks
-// and listeners, so the caller must not hold a lock that they take.
+// WriteInline writes the queued items, including the appends that were made with Append.Inline, on the caller's
+// goroutine. If another goroutine is writing, or more than MaxInline bytes are queued, it leaves them to the writer's
+// goroutine. WriteInline calls callbacks and listeners, so the caller must not hold a lock that they take.
 func (l *Log) WriteInline(p Publisher) { l.e.write.writeQueued(MaxInline, p) }
 
-// LeaveForSync is for a log whose records are neither served nor acknowledged before they are flushed. While the syncer is busy, the
-// appends stay in the queue, and the syncer writes them, with all that have come until then, before its next sync: one write for many
-// appends. Else it does what WriteInline does.
+// LeaveForSync replaces WriteInline for a log whose records are neither served nor acknowledged before they are
+// durable. While the syncer is busy, the appends stay in the queue, and the syncer writes everything that has
+// accumulated as one write group before its next sync. Otherwise LeaveForSync behaves like WriteInline.
 func (l *Log) LeaveForSync(p Publisher) {
 	if !l.e.sync.acceptQueued() {
 		l.WriteInline(p)
@@ -157,21 +176,21 @@ func (l *Log) LeaveForSync(p Publisher) {
 func (w *writer) writeQueued(maxBytes int, p Publisher) {
 	if items := w.e.queue.tryTake(maxBytes); items != nil {
 		w.publisher = p
-		w.writeRound(items)
+		w.writeGroup(items)
 		w.publisher = nil
-		w.e.queue.written(items)
+		w.e.queue.release(items)
 	}
 }
 
-// writeRound does the steps 3 to 7 for what was taken from the queue.
-func (w *writer) writeRound(items []item) {
+// writeGroup performs steps 3 to 7 of the write path for the items that were taken from the queue.
+func (w *writer) writeGroup(items []item) {
 	if err := w.e.Failed(); err != nil {
-		w.refuse(nil, nil, items, err)
+		w.rejectQueued(nil, nil, items, err)
 		return
 	}
 	for rest := items; len(rest) > 0; {
-		// A checkpoint describes its log at its own place in the WAL. So it is built when all before it is published, and nothing may be
-		// applied to the log until it is written.
+		// A checkpoint describes its log at its own position in the WAL. So it is built after all earlier items are
+		// published, and nothing may be applied to the log until it is written.
 		if build := rest[0].build; build != nil {
 			rest[0].data = build()
 		}
@@ -184,19 +203,20 @@ func (w *writer) writeRound(items []item) {
 		}
 		rest = rest[n:]
 	}
-	w.afterRound()
+	w.afterGroup()
 }
 
-// writeItems writes items. If that fails, it undoes them and the items behind them.
-func (w *writer) writeItems(items, behind []item) error {
-	w.plan(items)
+// writeItems writes and publishes items. If a write fails, it rolls back the unwritten items and the later ones of the
+// write group.
+func (w *writer) writeItems(items, later []item) error {
+	w.planFrames(items)
 	for plans := w.plans; len(plans) > 0; {
 		n, err := w.fit(plans)
 		if err == nil {
 			err = w.writeFrames(items, plans[:n])
 		}
 		if err != nil {
-			w.failed(items, plans, behind, err)
+			w.handleWriteError(items, plans, later, err)
 			return err
 		}
 		w.publish(items, plans[:n])
@@ -205,11 +225,12 @@ func (w *writer) writeItems(items, behind []item) error {
 	return nil
 }
 
-// plan makes frames of items. Neighbours of one log go into one frame, up to mergeBytes, also if items of other logs lie between them.
-// No data moves across a control record.
-func (w *writer) plan(items []item) {
+// planFrames arranges items into frames. Consecutive items of one log share a frame, up to mergeBytes, even if items of
+// other logs were queued between them. Data is never reordered across a control record, which may truncate or delete
+// its log.
+func (w *writer) planFrames(items []item) {
 	w.plans = w.plans[:0]
-	w.round++
+	w.planID++
 	for i := range items {
 		it := &items[i]
 		it.next = noItem
@@ -220,29 +241,30 @@ func (w *writer) plan(items []item) {
 			p.awaited = p.awaited || !it.unawaited
 			continue
 		}
-		p := plan{log: it.log, head: int32(i), tail: int32(i), awaited: !it.unawaited}
+		p := framePlan{log: it.log, head: int32(i), tail: int32(i), awaited: !it.unawaited}
 		p.header = frameHeader{kind: frameControl, epoch: -1, maxTime: -1}
 		if it.log != nil {
 			p.header = frameHeader{kind: frameData, log: it.log.id, first: it.first, maxTime: it.maxTime, gap: it.gap}
-			it.log.planRound, it.log.planIndex = w.round, int32(len(w.plans))
+			it.log.planID, it.log.planIndex = w.planID, int32(len(w.plans))
 		} else {
-			w.round++ // later data must not be merged into earlier frames
+			w.planID++ // later data must not be merged into earlier frames
 		}
 		p.header.add(it)
 		w.plans = append(w.plans, p)
 	}
 }
 
-// mergeable returns the frame that the item can be added to, or nil. An item behind an offset gap begins a frame, whose header claims the
-// gap too: else an index that is rebuilt from the files has truncated records there again.
-func (w *writer) mergeable(it *item) *plan {
+// mergeable returns the frame to which the item can be added, or nil. An item that follows an offset gap starts a new
+// frame, because only a frame header can claim the gap. Without that claim, an index rebuild could restore truncated
+// records at those offsets (replay.apply).
+func (w *writer) mergeable(it *item) *framePlan {
 	if it.log == nil {
 		if n := len(w.plans); n > 0 && w.plans[n-1].log == nil && int(w.plans[n-1].header.length)+len(it.data) <= mergeBytes {
 			return &w.plans[n-1]
 		}
 		return nil
 	}
-	if it.log.planRound != w.round || it.gap > 0 {
+	if it.log.planID != w.planID || it.gap > 0 {
 		return nil
 	}
 	p := &w.plans[it.log.planIndex]
@@ -262,8 +284,9 @@ func (h *frameHeader) add(it *item) {
 	}
 }
 
-// fit returns how many frames go into the active file with one write. If none fits, it begins the next file.
-func (w *writer) fit(plans []plan) (int, error) {
+// fit returns how many frames go into the active file with one write, and preallocates their space. If none fits, it
+// rotates to a new file.
+func (w *writer) fit(plans []framePlan) (int, error) {
 	if w.broken {
 		if err := w.rotate(endWrite); err != nil {
 			return 0, err
@@ -293,17 +316,18 @@ func (w *writer) fit(plans []plan) (int, error) {
 	}
 }
 
-// freshBelow is the size up to which a file counts as fresh. A fresh file takes the next frame even if that exceeds FileBytes: a frame
-// larger than a file has to go somewhere.
+// freshBelow returns the size up to which a file counts as fresh. A fresh file accepts the next frame even if that
+// exceeds FileBytes, because a frame that is larger than a file could otherwise never be written.
 func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeaderLen+frameHeaderLen) }
 
-// reserve reserves room on the disk ahead of the writes. So a full disk shows here, before anything is half written.
+// reserve preallocates the active file up to the given position, so that a full disk is detected before a frame is
+// partly written.
 func (w *writer) reserve(upTo int64) error {
 	if w.active.direct != nil {
 		upTo += -upTo & (env.BlockSize - 1) // the padding, which takes space if the file system has smaller blocks
 	}
 	for w.reserved < upTo {
-		left := max(w.e.opts.FileBytes, upTo) - w.reserved // the file would keep what lies beyond its end
+		left := max(w.e.opts.FileBytes, upTo) - w.reserved // space beyond the file's final size would be wasted
 		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(w.e.disk.limit(w.nextStep()), left))
 		if err != nil {
 			return err
@@ -313,18 +337,19 @@ func (w *writer) reserve(upTo int64) error {
 	return nil
 }
 
-// nextStep returns how much room to reserve now: what reserveLasts takes at the rate at which the last step was used, but at most twice that step.
+// nextStep returns the size of the next preallocation: enough for reserveDuration at the rate at which the last step
+// was consumed, but at most twice that step.
 func (w *writer) nextStep() int64 {
 	now, step := w.e.env.Clock.Now(), 2*w.lastStep
-	if lasted := now.Sub(w.lastStepAt); lasted > reserveLasts/2 {
-		step = w.lastStep * int64(reserveLasts) / int64(lasted) / firstReserve * firstReserve
+	if lasted := now.Sub(w.lastStepAt); lasted > reserveDuration/2 {
+		step = w.lastStep * int64(reserveDuration) / int64(lasted) / firstReserve * firstReserve
 	}
 	w.lastStep, w.lastStepAt = min(max(step, firstReserve), maxReserve), now
 	return w.lastStep
 }
 
-// preallocate reserves step bytes, or as many as the disk has room for, but at least need. If there is no room for need, it removes the
-// spare files and tries again.
+// preallocate is like the function of the same name. If even need bytes are not available, it removes the spare files
+// and retries.
 func (w *writer) preallocate(f env.File, off, need, step int64) (int64, error) {
 	for {
 		n, err := preallocate(f, off, need, step)
@@ -337,8 +362,8 @@ func (w *writer) preallocate(f env.File, off, need, step int64) (int64, error) {
 	}
 }
 
-// preallocate reserves step bytes, or fewer if the disk has no room for that, but at least need. It returns how many. The rest of a nearly
-// full disk is for control records, which are written even then.
+// preallocate allocates step bytes, or fewer if the disk is nearly full, but at least need. It returns the number of
+// bytes. The last free bytes of a disk must be usable, because control records are written even then.
 func preallocate(f env.File, off, need, step int64) (int64, error) {
 	for {
 		err := f.Preallocate(off, step)
@@ -350,7 +375,7 @@ func preallocate(f env.File, off, need, step int64) (int64, error) {
 }
 
 // writeFrames encodes the frame headers, and appends the frames to the active file.
-func (w *writer) writeFrames(items []item, plans []plan) error {
+func (w *writer) writeFrames(items []item, plans []framePlan) error {
 	need := len(plans) * (frameHeaderLen + frameAlign)
 	if cap(w.headers) < need {
 		w.headers = make([]byte, need+need/2)
@@ -369,11 +394,11 @@ func (w *writer) writeFrames(items []item, plans []plan) error {
 		clear(headers[from : from+pad])
 		raw := headers[from+pad:]
 		h.encode(raw)
-		h.crc = w.sum(items, p, raw)
+		h.crc = w.checksum(items, p, raw)
 		binary.BigEndian.PutUint32(raw[crcOffset:], h.crc)
 		w.vectors = append(w.vectors, headers[from:])
 		for j := p.head; j != noItem; j = items[j].next {
-			writeThrough = writeThrough || items[j].writeThrough || p.log == nil && !items[j].lazy
+			writeThrough = writeThrough || items[j].writeThrough || p.log == nil && !items[j].noSync
 			if len(items[j].data) > 0 {
 				w.vectors = append(w.vectors, items[j].data)
 			}
@@ -400,12 +425,12 @@ func (w *writer) writeFrames(items []item, plans []plan) error {
 	w.io.observe(pos - w.pos)
 	w.pos, w.zeroed = pos, max(w.zeroed, zeroed)
 	w.io.inRing = w.active.direct != nil && !writeThrough
-	w.e.sync.publishing.Store(uint64(at(w.active.id, pos)))
+	w.e.sync.writtenEnd.Store(uint64(at(w.active.id, pos)))
 	return nil
 }
 
-// writeVectors writes the frames up to end, followed by zeros up to zeroed, and returns the number of bytes. With writeThrough they
-// survive kill -9 in a direct file too.
+// writeVectors writes the frames up to end, followed by zeros up to zeroed, and returns the number of bytes. With
+// writeThrough it flushes the ring of a direct file, so that the frames survive kill -9.
 func (w *writer) writeVectors(end, zeroed int64, writeThrough bool) (int64, error) {
 	direct := w.active.direct
 	if direct == nil {
@@ -427,9 +452,10 @@ func (w *writer) writeVectors(end, zeroed int64, writeThrough bool) (int64, erro
 }
 
 const (
-	// zerosAhead is how many zeros are written ahead at once. Many small writes then need none.
+	// zerosAhead is how many zeros are written ahead at once, which is enough for many small writes.
 	zerosAhead = 512 << 10
-	// maxWriteWithZeros is the largest write that zeros are added to. The sync of a larger one takes its time for the bytes.
+	// maxWriteWithZeros is the largest write to which zeros are added. The sync time of a larger one is dominated by
+	// its data.
 	maxWriteWithZeros = 256 << 10
 	// maxSyncWithZeros is the mean size of syncs above which no zeros are written. Zeros double the bytes that reach the disk. Without
 	// them each sync writes the inode or a journal commit instead, which takes one to three blocks, so they pay only for syncs of that size.
@@ -448,37 +474,39 @@ func (w *writer) zeroTarget(end int64) int64 {
 	switch {
 	case end <= w.zeroed:
 		return end
-	case end < w.active.stale:
-		return end + w.active.toBlock(end)
+	case end < w.active.staleEnd:
+		return end + w.active.paddingToBlock(end)
 	case !w.smallSyncs || end-w.pos > maxWriteWithZeros:
 		return end
 	}
 	return max(min(end+zerosAhead, w.reserved, w.e.opts.FileBytes), end)
 }
 
-// sum is the frame's checksum. Of each batch it covers only the first PrefixLen bytes, because the batch's own checksum covers the rest.
-func (w *writer) sum(items []item, p *plan, raw []byte) uint32 {
-	sum := frameSum(w.active.salt, raw)
+// checksum returns the frame's CRC. It covers only the first PrefixLen bytes of each batch, because the batch's own CRC
+// covers the remainder.
+func (w *writer) checksum(items []item, p *framePlan, raw []byte) uint32 {
+	crc := frameChecksum(w.active.salt, raw)
 	for j := p.head; j != noItem; j = items[j].next {
 		rest := items[j].data
 		if p.header.kind == frameControl {
-			sum = crc32.Update(sum, crcTable, rest)
+			crc = crc32.Update(crc, crcTable, rest)
 			continue
 		}
 		for len(rest) > 0 {
 			b, tail, err := kafkaproto.NextBatch(rest)
 			if err != nil {
-				break // can't be: Append has parsed the same bytes
+				break // unreachable: Append has parsed the same bytes
 			}
-			sum = crc32.Update(sum, crcTable, b[:kafkaproto.PrefixLen])
+			crc = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen])
 			rest = tail
 		}
 	}
-	return sum
+	return crc
 }
 
-// publish makes written frames readable and gives the buffers back.
-func (w *writer) publish(items []item, plans []plan) {
+// publish applies written frames to their logs, which makes them readable. Then it calls the items' callbacks and the
+// logs' listeners.
+func (w *writer) publish(items []item, plans []framePlan) {
 	e := w.e
 	if w.publisher != nil {
 		w.publisher.Publishing()
@@ -487,23 +515,27 @@ func (w *writer) publish(items []item, plans []plan) {
 	e.counts.frames.Add(int64(len(plans)))
 	for i := range plans {
 		p := &plans[i]
-		w.pieces = w.pieces[:0]
+		w.payloads = w.payloads[:0]
 		for j := p.head; j != noItem; j = items[j].next {
-			w.pieces = append(w.pieces, items[j].data)
-			if p.log == nil && !items[j].lazy {
+			w.payloads = append(w.payloads, items[j].data)
+			if p.log == nil && !items[j].noSync {
 				w.wantSync = w.wantSync || e.opts.FlushPolicy == FlushAlways
 			}
 		}
 		if p.log != nil {
 			w.publishData(p)
-		} else if err := e.applyControls(&p.header, w.pieces, nil); err != nil {
+		} else if err := e.applyControls(&p.header, w.payloads, nil); err != nil {
 			e.fail(err)
 		}
 	}
-	// A sync reads this position when it begins, and then flushes all logs that the syncer knows to be dirty. So it must be stored after
-	// the calls of sync.dirty above: else the sync misses a log, whose appends are not acknowledged until somebody writes again. And it
-	// must be stored before the callbacks below: whoever they tell of the write may wait for a sync up to writer.at.
-	w.at.Store(uint64(at(w.active.id, w.pos)))
+	// The position of this store matters in both directions:
+	//
+	//   - It must follow the calls of markDirty above. A sync reads publishedEnd and takes the list of dirty logs
+	//     together. If the position were stored first, a sync could cover it without knowing the log, and the log's
+	//     appends would stay unacknowledged until some later write caused another sync.
+	//   - It must precede the callbacks below. A goroutine that they wake may wait for a sync up to publishedEnd, and
+	//     relies on that position to include its own frame.
+	w.publishedEnd.Store(uint64(at(w.active.id, w.pos)))
 	released := int64(0)
 	for i := range plans {
 		for j := plans[i].head; j != noItem; j = items[j].next {
@@ -515,8 +547,8 @@ func (w *writer) publish(items []item, plans []plan) {
 			}
 		}
 	}
-	e.flow.written(released)
-	clear(w.pieces)
+	e.flow.release(released)
+	clear(w.payloads)
 	for i, f := range w.notify {
 		f()
 		w.notify[i] = nil
@@ -524,16 +556,18 @@ func (w *writer) publish(items []item, plans []plan) {
 	w.notify = w.notify[:0]
 }
 
-func (w *writer) publishData(p *plan) {
+// publishData applies a data frame to its log, marks the log as dirty, and records which sync the log's flush policy
+// requires.
+func (w *writer) publishData(p *framePlan) {
 	l := p.log
 	l.mu.Lock()
 	ringStart := nothingInRing
 	if w.io.inRing {
 		ringStart = min(l.inFile(), p.header.first) // the frame may begin below an empty log's start; see rewindEmpty
 	}
-	err := l.publish(&p.header, w.pieces)
+	err := l.publish(&p.header, w.payloads)
 	l.ringStart = ringStart
-	policy, end, gen := l.policy, l.written, l.truncations
+	policy, end, truncations := l.policy, l.written, l.truncations
 	listener := l.listener
 	interval := l.cfg.FlushInterval
 	l.wakeDrained()
@@ -542,7 +576,7 @@ func (w *writer) publishData(p *plan) {
 		w.e.fail(err)
 		return
 	}
-	w.e.sync.dirty(l, end, gen)
+	w.e.sync.markDirty(l, end, truncations)
 	switch policy {
 	case FlushAlways:
 		if !p.awaited {
@@ -556,19 +590,20 @@ func (w *writer) publishData(p *plan) {
 	}
 	if policy != FlushAlways {
 		w.otherPolicy = true
-		w.wantSync = w.wantSync || w.io.inRing // it was appended under FlushAlways, and only a sync reports that it has left the ring
+		// The frame was appended under FlushAlways and left in the ring. Only a sync advances its in-file position.
+		w.wantSync = w.wantSync || w.io.inRing
 	}
-	if listener != nil && l.notifyRound != w.round {
-		l.notifyRound = w.round
+	if listener != nil && l.notifiedPlanID != w.planID {
+		l.notifiedPlanID = w.planID
 		w.notify = append(w.notify, listener)
 	}
 }
 
-// unawaitedFlush is how long data that nobody waits for may stay unflushed under FlushAlways. In that time a client that goes on at once has
-// sent its next request, whose data needs a sync anyway.
+// unawaitedFlush is how long data with Append.Unawaited may stay unsynced under FlushAlways. Within that time, a client
+// that continues immediately has sent its next request, which needs a sync anyway.
 const unawaitedFlush = 2 * time.Millisecond
 
-// wantWithin requests a sync after d at the latest; 0 stands for the engine's interval.
+// wantWithin makes afterGroup request a sync after d at the latest. Zero means the engine's flush interval.
 func (w *writer) wantWithin(d time.Duration) {
 	if d <= 0 {
 		d = w.e.flushInterval()
@@ -578,26 +613,26 @@ func (w *writer) wantWithin(d time.Duration) {
 	}
 }
 
-// publishControl tells the syncer and the log's listener that a control record has changed the log.
+// publishControl marks a log that a control record has changed as dirty, and schedules the call of its listener.
 func (w *writer) publishControl(l *Log) {
 	l.mu.Lock()
 	if !w.io.inRing {
 		l.ringStart = nothingInRing // after a truncation, the pending sync no longer moves the log's positions
 	}
-	end, gen, dead := l.written, l.truncations, l.dead != nil
+	end, truncations, dead := l.written, l.truncations, l.dead != nil
 	w.wantSync = w.wantSync || l.policy == FlushAlways
 	listener := l.listener
 	l.mu.Unlock()
 	if !dead {
-		w.e.sync.dirty(l, end, gen)
+		w.e.sync.markDirty(l, end, truncations)
 	}
 	if listener != nil {
 		w.notify = append(w.notify, listener)
 	}
 }
 
-// afterRound requests the sync that the round needs, and checks the disk's free room after every diskCheckBytes.
-func (w *writer) afterRound() {
+// afterGroup requests the sync that the write group needs, and checks the free disk space after every diskCheckBytes.
+func (w *writer) afterGroup() {
 	if w.unsynced > 0 {
 		w.smallSyncs = w.unsynced <= maxWriteWithZeros && w.e.sync.meanBytes.Load() <= maxSyncWithZeros
 	} else if w.otherPolicy {
@@ -610,7 +645,7 @@ func (w *writer) afterRound() {
 	switch {
 	case w.wantSync:
 		w.wantSync, w.sinceSync = false, 0
-		w.e.sync.request(position(w.at.Load()), w.unsynced)
+		w.e.sync.request(position(w.publishedEnd.Load()), w.unsynced)
 		w.unsynced = 0
 	case w.sinceSync >= writeBackBytes:
 		w.sinceSync = 0
@@ -621,7 +656,8 @@ func (w *writer) afterRound() {
 		w.syncWithin = 0
 	}
 	if w.pos > w.e.opts.FileBytes && !w.broken && w.e.Failed() == nil {
-		// The file has a frame larger than FileBytes. Appends may wait until it is sealed (flow), so none of them would begin the next file.
+		// The file has a frame that is larger than FileBytes. Back-pressure (flow) may block all appends until the file
+		// is sealed, so no later write could be relied on to rotate it.
 		if err := w.rotate(endFull); err != nil {
 			w.e.reportRetriable("open the next file", err)
 		}
@@ -630,19 +666,19 @@ func (w *writer) afterRound() {
 		w.sinceDiskCheck = 0
 		w.e.disk.check()
 	}
-	w.plans, w.vectors, w.pieces, w.notify = trim(w.plans), trim(w.vectors), trim(w.pieces), trim(w.notify)
-	if cap(w.headers) > keptItems*frameHeaderLen {
+	w.plans, w.vectors, w.payloads, w.notify = resetSlice(w.plans), resetSlice(w.vectors), resetSlice(w.payloads), resetSlice(w.notify)
+	if cap(w.headers) > maxRetainedItems*frameHeaderLen {
 		w.headers = nil
 	}
 }
 
-// keptItems is the largest slice that the writer keeps from one round to the next. A burst needs larger ones, for example when 100,000
-// logs begin an epoch.
-const keptItems = 4096
+// maxRetainedItems is the capacity of the largest slice that the writer keeps from one write group to the next. A burst
+// needs larger ones, for example when 100,000 logs start a leader epoch.
+const maxRetainedItems = 4096
 
-// trim empties a slice, and frees its memory if that is large.
-func trim[T any](s []T) []T {
-	if cap(s) > keptItems {
+// resetSlice empties a slice, and frees its memory if it is large.
+func resetSlice[T any](s []T) []T {
+	if cap(s) > maxRetainedItems {
 		return nil
 	}
 	return s[:0]

@@ -13,18 +13,18 @@ const walkBuffer = 16 << 10
 
 // walk calls fn with the header of each batch of an entry (only kafkaproto.BatchHeaderLen bytes) and its position in the file, until fn
 // returns false. The header is valid during the call.
-func (e *Engine) walk(of *entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
-	f, err := e.files.acquireFor(of)
+func (e *Engine) walk(ent *entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
+	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return err
 	}
 	defer e.files.release(f)
-	return walkFile(f, of, int64(of.pos), fn)
+	return walkFile(f, ent, int64(ent.pos), fn)
 }
 
-// walkFile does the same from the batch at pos on.
-func walkFile(f *file, of *entry, pos int64, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
-	w := newWalker(f, of)
+// walkFile is Engine.walk for an open file, starting with the batch at pos.
+func walkFile(f *file, ent *entry, pos int64, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
+	w := newWalker(f, ent)
 	defer w.free()
 	for pos < w.end {
 		b, err := w.header(pos)
@@ -41,93 +41,93 @@ func walkFile(f *file, of *entry, pos int64, fn func(b kafkaproto.Batch, pos int
 	return nil
 }
 
-// batchSize is the size of a whole batch in bytes. b may be only its header.
+// batchSize returns the size of a whole batch in bytes. b may be only its header.
 func batchSize(b kafkaproto.Batch) int64 { return 12 + int64(b.Length()) }
 
 // walker reads the batch headers of an entry through a pooled buffer.
 type walker struct {
 	f   *file
-	of  *entry
+	ent *entry
 	end int64 // of the entry
 	buf *[walkBuffer]byte
 	at  int64 // position in the file of the n bytes that buf holds
 	n   int64
-	// large says that batches are expected to be longer than the buffer. Then a header is read alone.
+	// large indicates that batches are expected to be longer than the buffer, so each read fetches only one header.
 	large bool
 }
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
 
-func newWalker(f *file, of *entry) walker {
-	return walker{f: f, of: of, end: int64(of.pos) + int64(of.length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
+func newWalker(f *file, ent *entry) walker {
+	return walker{f: f, ent: ent, end: int64(ent.pos) + int64(ent.length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
 }
 
 func (w *walker) free() { walkBuffers.Put(w.buf) }
 
-// holds tells whether the header at pos is in the buffer.
-func (w *walker) holds(pos int64) bool {
+// isBuffered reports whether the header at pos is in the buffer.
+func (w *walker) isBuffered(pos int64) bool {
 	return pos >= w.at && pos+kafkaproto.BatchHeaderLen <= w.at+w.n
 }
 
 // header returns the header of the batch at pos, which must be before the entry's end. It is valid until the next call.
 func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
-	if !w.holds(pos) {
+	if !w.isBuffered(pos) {
 		if w.at, w.n = pos, min(walkBuffer, w.end-pos); w.large {
 			w.n = min(w.n, kafkaproto.BatchHeaderLen)
 		}
 		if err := readFull(w.f.handle, w.buf[:w.n], pos); err != nil {
 			w.n = 0
-			return nil, failedEntry(w.f, w.of, pos, err)
+			return nil, failedEntry(w.f, w.ent, pos, err)
 		}
 		if w.n < kafkaproto.BatchHeaderLen {
-			return nil, failedEntry(w.f, w.of, pos, errFrameShape)
+			return nil, failedEntry(w.f, w.ent, pos, errFrameShape)
 		}
 	}
 	b := kafkaproto.Batch(w.buf[pos-w.at:][:kafkaproto.BatchHeaderLen])
-	if !w.of.mayHold(b, pos) {
-		return nil, failedEntry(w.f, w.of, pos, errFrameShape)
+	if !w.ent.isPlausibleHeader(b, pos) {
+		return nil, failedEntry(w.f, w.ent, pos, errFrameShape)
 	}
 	w.large = batchSize(b) >= walkBuffer
 	return b, nil
 }
 
-// mayHold reports whether b can be the header of the entry's batch at pos.
-func (e *entry) mayHold(b kafkaproto.Batch, pos int64) bool {
+// isPlausibleHeader reports whether b can be the header of the entry's batch at pos.
+func (e *entry) isPlausibleHeader(b kafkaproto.Batch, pos int64) bool {
 	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.pos)+int64(e.length) &&
 		b.BaseOffset() >= e.base && (b.LastOffset() <= e.last || b.LastOffsetDelta() >= 0)
 }
 
 // failedEntry reports an entry that could not be read to the readChecker, and returns its entryError.
-func failedEntry(f *file, of *entry, pos int64, cause error) error {
-	f.readFailed(int64(of.pos), int64(of.length), cause)
-	return entryError(f, of, pos, cause)
+func failedEntry(f *file, ent *entry, pos int64, cause error) error {
+	f.readFailed(int64(ent.pos), int64(ent.length), cause)
+	return entryError(f, ent, pos, cause)
 }
 
 // entryError returns the error for an entry that could not be read: an I/O error, or a *CorruptionError.
-func entryError(f *file, of *entry, pos int64, cause error) error {
+func entryError(f *file, ent *entry, pos int64, cause error) error {
 	if isIO(cause) {
-		return storage(fmt.Errorf("read %s at %d: %w", f.path, pos, cause))
+		return asStorageError(fmt.Errorf("read %s at %d: %w", f.path, pos, cause))
 	}
-	return &CorruptionError{File: f.path, Position: pos, First: of.base, Last: of.last, Detail: cause.Error()}
+	return &CorruptionError{File: f.path, Position: pos, First: ent.base, Last: ent.last, Detail: cause.Error()}
 }
 
 // readBatch reads the whole batch at pos and checks its CRC.
-func (e *Engine) readBatch(of *entry, pos int64, size int) (kafkaproto.Batch, error) {
-	f, err := e.files.acquireFor(of)
+func (e *Engine) readBatch(ent *entry, pos int64, size int) (kafkaproto.Batch, error) {
+	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return nil, err
 	}
 	defer e.files.release(f)
 	buf := make([]byte, size)
 	if err := readFull(f.handle, buf, pos); err != nil {
-		return nil, failedEntry(f, of, pos, err)
+		return nil, failedEntry(f, ent, pos, err)
 	}
 	b, _, err := kafkaproto.NextBatch(buf)
 	if err == nil {
 		err = b.CheckCRC()
 	}
 	if err != nil {
-		return nil, failedEntry(f, of, pos, err)
+		return nil, failedEntry(f, ent, pos, err)
 	}
 	return b, nil
 }

@@ -112,7 +112,8 @@ func (f *File) ZeroAhead(pos int64) {
 	f.zeroTo = pos &^ (env.BlockSize - 1)
 }
 
-// Flush writes what was appended before the call to the file. It then survives the process, and after a sync a power failure.
+// Flush writes all bytes that were appended before the call to the file. They then survive a crash of the process and,
+// after a sync, a power failure.
 func (f *File) Flush() error {
 	f.ring.mu.Lock()
 	defer f.ring.mu.Unlock()

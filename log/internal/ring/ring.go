@@ -1,25 +1,30 @@
-// Package ring is the memory behind direct WAL writes. It replaces the page cache for those files: appends are copied into it, the disk
-// reads them from it, and so do consumers, followers and background jobs until the memory is reused.
+// Package ring is the buffer for direct WAL writes. It replaces the page cache for those files: appends are copied into
+// it, flushes write from it, and consumers, followers and background jobs read from it until the memory is reused. The
+// WAL writer of package log drives it. Read ring.go first, then file.go.
 //
-// A Ring is a fixed range of addresses, divided into chunks. Each chunk in use holds an aligned range of one File. A file looks like this:
+// A Ring is a fixed range of addresses, divided into chunks. Each chunk in use holds an aligned range of one File. A
+// file looks like this:
 //
 //	0           evicted                flushed             written
 //	| disk only | disk and memory      | memory only       |
 //
 // Invariants:
 //
-//   - Bytes below written never change, and one goroutine at a time appends. So appending, flushing and reading copy without a lock.
-//   - Chunks are evicted in the order in which they were written, and only below flushed. What is not in memory is therefore in the file.
-//     If the oldest chunk is needed and is not flushed yet, the appender flushes it.
-//   - An evicted chunk is reused only when it has no pin. A pin lasts for one copy, one non-blocking socket write or one flush, so a slow
-//     client holds no memory. Sockets get copies and never pages of the ring.
-//   - A file has at most one write in flight, which starts at the block that contains flushed. That block is rewritten with the same
-//     bytes and more, as the page cache does. A torn write thus cannot damage bytes that an earlier one stored.
-//   - The last, partial block of a write is a copy padded with zeros. The chunk itself continues with bytes of an older file, or with
-//     an append in progress, and neither may reach the disk.
+//   - Bytes below written never change, and one goroutine at a time appends. So appending, flushing and reading copy
+//     without a lock.
+//   - Chunks are evicted in the order in which they were written, and only below flushed. Bytes that are not in memory
+//     are therefore in the file. If the oldest chunk is needed and is not flushed yet, the appender flushes it.
+//   - An evicted chunk is reused only when it has no pin. A pin lasts for one copy, one non-blocking socket write or
+//     one flush, so a slow client holds no memory. Sockets get copies and never pages of the ring.
+//   - A file has at most one write in flight, which starts at the block that contains flushed. That block is rewritten
+//     with the same bytes and more, as the page cache does. A torn write thus cannot corrupt bytes that an earlier one
+//     stored.
+//   - The last, partial block of a write is a copy padded with zeros. The chunk itself continues with bytes of an older
+//     file, or with an append in progress, and neither may reach the disk.
 //   - After a failed write, all further writes and flushes of the file fail.
 //
-// Only chunks that were used take memory, and Expire returns it to the system. So the ring's size follows the write rate.
+// Only chunks that were used take memory, and Expire returns it to the system. So the ring's size follows the write
+// rate.
 package ring
 
 import (
@@ -115,8 +120,8 @@ func (r *Ring) allocateLocked() (*chunk, error) {
 	return nil, errReleased
 }
 
-// growLocked gives memory to the next chunks in the background. The first write to a huge page can take milliseconds, if the kernel has to
-// compact memory or a hypervisor has to supply it, and all appends would wait.
+// growLocked faults in the next chunks in the background. The first write to a huge page can take milliseconds, if the
+// kernel has to compact memory or a hypervisor has to supply it, and all appends would wait.
 func (r *Ring) growLocked() {
 	needed := func() bool { return len(r.warm) < warmChunks && len(r.cold) > 0 && !r.closed }
 	if r.growing || r.chunkSize < maxChunkSize || !needed() {

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Support for uploading a log to an object store and reading it from there.
+// The read-only methods of Carried, the view of a log that tiered storage and backups use.
 
 // EpochStart is the offset at which a leader epoch begins (KIP-101).
 type EpochStart struct {
@@ -16,7 +16,7 @@ type EpochStart struct {
 	Start kafkaproto.Offset
 }
 
-// Epochs returns the leader epochs that the log has records of, and the current one.
+// Epochs returns the leader epochs of the log's records, and the current epoch.
 func (c Carried) Epochs() []EpochStart {
 	l := c.l
 	l.mu.Lock()
@@ -31,8 +31,9 @@ func (c Carried) Epochs() []EpochStart {
 	return out
 }
 
-// MayHaveExpired reports whether compaction may have removed a tombstone or transaction marker at or above an offset that was the high
-// watermark at the given time. A copy that ends there can't be continued: it would keep deleted keys and aborted records.
+// MayHaveExpired reports whether compaction may have removed a tombstone or transaction marker at or above an offset
+// that was the high watermark at the given time. A copy that ends there cannot be continued, because it would keep
+// deleted keys and aborted records.
 func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
 	l := c.l
 	l.mu.Lock()
@@ -45,15 +46,15 @@ func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
 	return err != nil || end > from
 }
 
-// Bookmark is a bound between two segments that an earlier call has found. The next one begins there, so what it costs does not grow with the log.
-// The zero value is the log's start. It is good for as long as the log's end is not cut off.
+// Bookmark caches a segment boundary that an earlier call has found. The next call starts there, so its cost does not
+// grow with the log. The zero value means the log start offset. A Bookmark is valid until the log is truncated.
 type Bookmark struct {
 	bound offset
-	cfg   *LogConfig // that the bound follows from
+	cfg   *LogConfig // the configuration from which the boundary was derived
 }
 
-// SegmentEnd returns where the segment ends that has the offset from, as Kafka would have it, and the time of its newest record. It returns false if that is
-// the last segment, which still grows.
+// SegmentEnd returns the end offset and the largest timestamp of the Kafka segment that contains the offset from. It
+// returns false if that is the active segment.
 func (c Carried) SegmentEnd(from kafkaproto.Offset, mark *Bookmark) (end kafkaproto.Offset, newest kafkaproto.Timestamp, ok bool, err error) {
 	err = c.walk(from, mark, func(w *segmentWalk) {
 		w.ended = func() bool {
@@ -64,7 +65,7 @@ func (c Carried) SegmentEnd(from kafkaproto.Offset, mark *Bookmark) (end kafkapr
 	return end, newest, ok, err
 }
 
-// Complete returns how many segments that will not grow end behind an offset, and their bytes.
+// Complete returns the number and total size of the closed segments that end above an offset.
 func (c Carried) Complete(from kafkaproto.Offset, mark *Bookmark) (segments int, bytes int64, err error) {
 	err = c.walk(from, mark, func(w *segmentWalk) {
 		segments, bytes = 0, 0
@@ -78,8 +79,8 @@ func (c Carried) Complete(from kafkaproto.Offset, mark *Bookmark) (segments int,
 	return segments, bytes, err
 }
 
-// walk visits the segment that has the offset from, those behind it, and perhaps some before. begin sets ended, and is called again if compaction
-// comes in between.
+// walk visits the segment that contains the offset from, all later ones, and possibly some earlier ones. begin must set
+// segmentWalk.ended. It is called again if the walk restarts because compaction has moved records.
 func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) error {
 	l := c.l
 	for retries := 0; ; retries++ {
@@ -111,7 +112,8 @@ func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) err
 	}
 }
 
-// SizeFrom returns how many bytes of batches lie on this disk from an offset on. If it lies inside an index entry, the whole entry counts.
+// SizeFrom returns the size of the local batches from an offset on. If the offset is inside an index entry, the whole
+// entry counts.
 func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	l := c.l
 	l.mu.Lock()
@@ -134,7 +136,7 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	return n
 }
 
-// ReadOf returns a Read of files that are not the log's. release is called once, by Read.Release.
+// ReadOf returns a Read of spans that do not belong to a log. Read.Release calls release once.
 func ReadOf(spans []env.Span, next kafkaproto.Offset, release func()) *Read {
 	r := &Read{Spans: spans, Next: next, release: release}
 	for _, s := range spans {

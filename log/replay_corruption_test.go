@@ -94,7 +94,7 @@ func failNthRead(w *world, nth int) (failed func() bool) {
 	return func() bool { return reads.Load() >= int64(nth) }
 }
 
-func TestReadErrorAfterAcceptedCorruptionCutsOffNothing(t *testing.T) {
+func TestReadErrorAfterAcceptedCorruptionDiscardsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		base := newWorld(t)
@@ -150,7 +150,7 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				e := w.open(largeWALFiles)
-				from := position(e.write.at.Load()).off()
+				from := position(e.write.publishedEnd.Load()).off()
 				l := mustLog(t, e, topic(1, 0))
 				hit := appendDurably(t, l, 100)
 				appendDurably(t, l, 100)

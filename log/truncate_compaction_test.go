@@ -9,9 +9,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A log is cut while its records are being copied to a sorted file. The index does not know of the cut until the WAL file that says
-// so is sealed, so the sorted file counts with what is void, as one entry with what is not.
-func TestACutDuringACompaction(t *testing.T) {
+// A log is truncated while its records are being copied to a sorted file. The index reflects the truncation only once
+// its WAL file is sealed, so the installed file has an entry with both valid and truncated batches.
+func TestTruncationDuringCompaction(t *testing.T) {
 	for _, at := range []int{1, 7, 40, 41, 79} {
 		testwait.Run(t, fmt.Sprint(at), func(t *testing.T) { cutDuringCompaction(t, offset(at)) })
 	}
@@ -20,7 +20,7 @@ func TestACutDuringACompaction(t *testing.T) {
 func cutDuringCompaction(t *testing.T, at offset) {
 	w := newWorld(t)
 	e := w.open(compacting)
-	const late = 1 << 40 // time of what is cut off
+	const late = 1 << 40 // timestamp of the truncated records
 	for i := range 40 {
 		for n := 1; n <= 6; n++ {
 			s := spec{n: 2, size: 60, text: fmt.Sprintf("%d of %d", i, n), time: int64(i)}
@@ -42,19 +42,19 @@ func cutDuringCompaction(t *testing.T, at offset) {
 			if ends := l.Ends(); ends.Next != at&^1 {
 				t.Fatalf("cut at %d the log ends at %d", at, ends.Next)
 			}
-			for i := range 4 * min(n-1, 1) { // nothing, some, and more than were cut off
+			for i := range 4 * min(n-1, 1) { // none, some, and more than were truncated
 				mustAppend(t, l, spec{n: 1 + 24*(n-2), size: 10, text: fmt.Sprint("after the cut ", i), time: int64(100 + i)})
 			}
 		}
 	}
-	// What the compactor does, with the cut at the last moment before the copies count.
+	// Do the compactor's work, with the truncation just before the copies become valid.
 	c := &e.compact
 	from, _ := c.pick()
-	moves, err := c.plan(from)
-	if err != nil || len(moves) < 3 {
-		t.Fatalf("%d moves, %v", len(moves), err)
+	tasks, err := c.plan(from)
+	if err != nil || len(tasks) < 3 {
+		t.Fatalf("%d moves, %v", len(tasks), err)
 	}
-	f, err := newJob(e, from.kind, false).write(moves, from.bytes)
+	f, err := newJob(e, from.kind, false).write(tasks, from.bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 		}
 	}
 	check("when the copies count", e)
-	for n := 1; n <= 3; n++ { // as a follower does that finds that it has to begin anew there
+	for n := 1; n <= 3; n++ { // like a follower that has to restart at that offset
 		l, _ := e.Log(topic(n, 0))
 		if err := l.Truncate(at &^ 1); err != nil {
 			t.Fatal(err)
@@ -109,9 +109,9 @@ func cutDuringCompaction(t *testing.T, at offset) {
 	}
 }
 
-// The start may lie inside of a batch, and a cut at that batch: what is left of the frame is below the start, and nothing of it stays
-// in the index when the rest of its run is cut off too.
-func TestWhatACutLeavesBelowTheStartIsNotInTheIndex(t *testing.T) {
+// The log start offset may be inside a batch at which the log is truncated. The remainder of the frame is then below
+// the start offset, and must leave the index when the rest of its run is truncated too.
+func TestTruncatedEntryBelowLogStartIsNotIndexed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { compacting(o); o.FileBytes = 1 << 20 })

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/log/internal/ring"
 )
 
-// maxIdleFiles is how many files stay open while nobody reads them.
+// maxIdleFiles is the number of open files above which unreferenced ones are closed.
 const maxIdleFiles = 32
 
 // file is a WAL file, a sorted file or a linked file. Its descriptor is open while there are references, and is closed some time later.
@@ -34,29 +34,29 @@ type file struct {
 	lastUsed atomic.Uint64
 
 	// Guarded by fileTable.mu.
-	handle    env.File
-	spans     spanFile // handle, as readers outside the engine get it
-	ringSpans spanFile // replaces spans for data in the ring
-	unlinked  bool
-	begun     bool // this process created the file
-	listed    bool // a WAL file may list it
+	handle           env.File
+	spans            spanFile // wraps handle for readers outside the engine
+	ringSpans        spanFile // replaces spans for data in the ring
+	unlinked         bool
+	createdByProcess bool // this process created the file
+	listed           bool // a WAL file may list it
 
 	end int64 // where the last frame ends; set by the writer or the replay when the file is full
-	// Sockets may still read the file's bytes without a reference (see recycle.go). lent is the number of such loans that will be
-	// returned, given is set if there was one that will not.
-	lent  atomic.Int32
-	given atomic.Bool
-	reads atomic.Int32 // pins by unreleased Reads
+	// Sockets may still read the file's bytes without a reference (see recycle.go). lent counts the outstanding loans,
+	// and lentForever is set if there was one that is never returned.
+	lent        atomic.Int32
+	lentForever atomic.Bool
+	reads       atomic.Int32 // pins by unreleased Reads
 	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
 	suspectUntil atomic.Int64
 	// Used by the writer and the syncer.
 	dirSynced bool
-	stale     int64 // a reused file still has bytes of its earlier use, up to here
+	staleEnd  int64 // a recycled file has stale bytes up to this position
 	sequence  uint64
 	last      bool // no file follows, because the engine is closed
 }
 
-// fileTable has all files that exist. All kinds share one sequence of numbers.
+// fileTable tracks all existing files. All kinds share one sequence of numbers.
 type fileTable struct {
 	fs        env.FS
 	dir       string
@@ -74,8 +74,8 @@ type fileTable struct {
 	recent  *recentData  // likewise
 }
 
-// errUnlinked says that a file was unlinked after an entry was looked up. Its records are dead, or compaction has copied them to
-// another file. So the caller looks the entry up again.
+// errUnlinked means that a file was unlinked after one of its entries was looked up. Its records are dead, or
+// compaction has copied them to another file, so the caller must repeat the lookup.
 var errUnlinked = errors.New("the file was removed")
 
 // maxRetries is how often a lookup is repeated after errUnlinked.
@@ -142,11 +142,11 @@ func (t *fileTable) acquire(id uint32) (*file, error) {
 }
 
 // acquireFor is acquire for reading an entry. It reports a file that is missing or unreadable.
-func (t *fileTable) acquireFor(of *entry) (*file, error) {
-	f, err := t.acquire(of.file)
+func (t *fileTable) acquireFor(ent *entry) (*file, error) {
+	f, err := t.acquire(ent.file)
 	if err != nil {
-		t.reportLoss(of.file, int64(of.pos), int64(of.length), err)
-		return nil, storage(err)
+		t.reportLoss(ent.file, int64(ent.pos), int64(ent.length), err)
+		return nil, asStorageError(err)
 	}
 	return f, nil
 }
@@ -165,7 +165,7 @@ func unlinkedError(id uint32) error {
 	return fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, errUnlinked)
 }
 
-// openAndRetain opens the file without the lock, so that a slow disk does not hold up the readers of other files.
+// openAndRetain opens the file without the lock, so that a slow disk does not block the readers of other files.
 func (t *fileTable) openAndRetain(f *file) (*file, error) {
 	h, err := t.fs.Open(f.path)
 	t.mu.Lock()
@@ -256,8 +256,8 @@ func (t *fileTable) unlink(id uint32) error {
 	return t.removePaths(f.path)
 }
 
-// removePaths removes files that are not in the table, if they exist. Those that it cannot remove are kept for removeLeftovers: they
-// take space, and may contain deleted records.
+// removePaths removes files that are not in the table, if they exist. It keeps failed removals for removeLeftovers,
+// because those files take space and may contain deleted records.
 func (t *fileTable) removePaths(paths ...string) (err error) {
 	for _, path := range paths {
 		if failed := ignoreMissing(t.fs.Remove(path)); failed != nil {

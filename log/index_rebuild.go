@@ -9,11 +9,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// rebuildMarker is a file that tells the next start to rebuild the index.
+// rebuildMarker is the name of a file that makes the next startup rebuild the index.
 const rebuildMarker = "index.rebuild"
 
-// indexDamage returns err. If err says that the index is damaged, it also makes the next start rebuild the index from the files.
-func (e *Engine) indexDamage(err error) error {
+// handleIndexError returns err unchanged unless it indicates a corrupt index. In that case it schedules a rebuild for
+// the next startup, and returns a storage error that wraps errIndexLost.
+func (e *Engine) handleIndexError(err error) error {
 	if err == nil || !errors.Is(err, pebble.ErrCorruption) && !errors.Is(err, errIndex) && !errors.Is(err, errState) {
 		return err
 	}
@@ -21,10 +22,10 @@ func (e *Engine) indexDamage(err error) error {
 		e.reportRetriable("mark the index as corrupt", werr)
 	}
 	e.reportRetriable("the index is corrupt and will be rebuilt at the next start", err)
-	return storage(fmt.Errorf("%w: %w", errIndexLost, err))
+	return asStorageError(fmt.Errorf("%w: %w", errIndexLost, err))
 }
 
-// dropIndex removes an index that is damaged.
+// dropIndex removes a corrupt index.
 func (e *Engine) dropIndex(reason error) error {
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
@@ -45,21 +46,22 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// markIncomplete makes the next start begin the rebuild again if this one is interrupted. It could not continue: it would take the partial
-// index for a complete one, and miss the sorted files that were not inserted yet.
+// markIncomplete makes the next startup restart the rebuild if this one is interrupted. A rebuild cannot be resumed:
+// the partial index would look complete, and would lack the sorted files that were not inserted yet.
 func (r *replay) markIncomplete() error {
-	if !r.e.fresh || !r.rebuild {
+	if !r.e.emptyIndex || !r.rebuild {
 		return nil
 	}
-	r.marked = true
+	r.hasRebuildMarker = true
 	r.sealEach = true
 	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte("the last rebuild was interrupted\n"))
 }
 
-// unmarkIncomplete ends a rebuild. It first seals the last file, which the replay has left unsealed if it has a torn tail. Until then
-// the index has the runs of sorted files, but log end offsets that may lie below them, and a start from that index would hide those runs.
+// unmarkIncomplete completes a rebuild. It first seals the last file, which the replay has left unsealed if it has a
+// torn tail. Until then the index has the runs of sorted files, but log end offsets that may be below them, and a
+// startup from that index would hide those runs.
 func (r *replay) unmarkIncomplete() error {
-	if !r.marked {
+	if !r.hasRebuildMarker {
 		return nil
 	}
 	for s := &r.e.seal; len(s.full) > 0; {

@@ -1,0 +1,191 @@
+package log
+
+import (
+	"errors"
+	"slices"
+)
+
+// How the replay handles invalid data: it stops at a torn tail, and skips or rejects corruption.
+//
+// Every decision here discards data permanently, because the next seal or the next WAL file records it. So three rules
+// apply:
+//
+//   - Only bytes that were read are evidence. A read error fails the startup, which can be retried.
+//   - A corrupt range is attributed to one log only if the frame's checksum verifies its header. One bad sector covers
+//     frames of many logs, and a flipped bit in a header names the wrong log.
+//   - Each range is decided when the replay reaches it. The error of an earlier startup without AcceptCorruption is not
+//     a complete list: that startup stopped applying frames at the first corruption, and so never saw the offset gaps
+//     and the sorted files after it.
+//
+// Without Options.AcceptCorruption, all corruption fails the startup. With it, the outcome depends on
+// Options.OnlyReplicas, the logs that cannot be repaired from another broker:
+//
+//	corruption                                    outcome
+//	attributed to a log with other replicas       skipped; the log gets a hole or ends early
+//	attributed to an only replica                 the startup fails
+//	a missing or truncated file, logs unknown     the startup fails if there is any only replica
+//	a corrupt range within a file, logs unknown   skipped; only replicas may be in doubt (doubt.go)
+//
+// A missing file is treated strictly because the operator may still restore it. A corrupt range is skipped because one
+// unreplicated topic would otherwise prevent the repair of all other partitions.
+
+var errUnknownFrames = errors.New("the corrupt range may hold frames of any log")
+
+// acceptedLoss tracks the corruption that the replay has accepted so far.
+type acceptedLoss struct {
+	e            *Engine
+	onlyReplicas map[tp]bool
+	corruption   []*CorruptionError // set by reportCorruption
+	recorded     bool               // the loss is stored in meta.properties
+	wasInDoubt   []tp               // the logs that were in doubt before this startup
+	lastUnknown  position           // start of the last skipped range of unknown logs; 0 if there is none
+	lastFrames   map[tp]position    // the last data frame of each log that was applied after such a range
+	withHoles    map[tp]bool        // the logs that received a hole in the current file
+}
+
+func (a *acceptedLoss) init(e *Engine) {
+	*a = acceptedLoss{e: e, onlyReplicas: map[tp]bool{}, lastFrames: map[tp]position{}, withHoles: map[tp]bool{}}
+	for _, id := range e.opts.OnlyReplicas {
+		a.onlyReplicas[id] = true
+	}
+}
+
+// skipUnknown records that frames of any log may be missing at p.
+func (a *acceptedLoss) skipUnknown(p position) { a.lastUnknown = max(a.lastUnknown, p) }
+
+// noteFrame reports whether a data frame is the first of its log after a skipped range of unknown logs.
+func (a *acceptedLoss) noteFrame(h *frameHeader) (first bool) {
+	if a.lastUnknown == 0 {
+		return false
+	}
+	first = a.lastFrames[h.log] < a.lastUnknown && a.lastUnknown < h.at
+	a.lastFrames[h.log] = h.at
+	return first
+}
+
+// accept must be called before each change that discards records. It returns the corruption as an error if it may
+// affect an only replica.
+func (a *acceptedLoss) accept(c *CorruptionError) error {
+	if only := a.onlyReplicas; c.Known && only[c.Log] || !c.Known && len(only) > 0 {
+		return c
+	}
+	return a.record()
+}
+
+// noteInvalid records invalid data, which reportCorruption later classifies as a torn tail or as corruption.
+func (r *replay) noteInvalid(c *CorruptionError) {
+	if len(r.invalid) < maxReportedCorruptions {
+		r.invalid = append(r.invalid, c)
+	}
+}
+
+// noteBadFrame handles the invalid bytes from off up to next, where the next intact frame starts.
+//
+// If only a batch's CRC is wrong (badBatchError), the frame's own checksum has verified the header, so that frame is
+// attributed to its log. All other bytes of the range may have held frames of any log.
+func (r *replay) noteBadFrame(s *scanner, off, next int64, cause error) error {
+	c := s.corruptionAt(off, cause)
+	r.noteInvalid(c)
+	// A verified header also gives the frame's length, and so the position of the frame after it.
+	unknownFrom := off
+	if bad, ok := errors.AsType[*badBatchError](cause); ok && c.Known {
+		unknownFrom += bad.frameSpan
+	}
+	if c.Known && unknownFrom < next {
+		r.noteInvalid(&CorruptionError{File: s.path, Position: unknownFrom, Detail: errUnknownFrames.Error()})
+	}
+	if skip, err := r.skipOrStop(at(s.id, off)); err != nil || !skip {
+		return err
+	}
+	if unknownFrom < next {
+		r.loss.skipUnknown(at(s.id, unknownFrom))
+	}
+	if unknownFrom > off {
+		return r.loss.accept(c)
+	}
+	return r.loss.record()
+}
+
+// noteMissingFrames handles a WAL file that is missing, or whose frames from p on are missing.
+func (r *replay) noteMissingFrames(p position, cause error) error {
+	c := &CorruptionError{File: r.e.filePath(fileWAL, p.file()), Position: p.off(), Detail: cause.Error()}
+	r.noteInvalid(c)
+	if skip, err := r.skipOrStop(p); err != nil || !skip {
+		return err
+	}
+	r.loss.skipUnknown(p)
+	return r.loss.accept(c)
+}
+
+// skipOrStop reports whether the replay continues after invalid data at p. If not, it stops the replay.
+func (r *replay) skipOrStop(p position) (skip bool, err error) {
+	if !r.stopped {
+		skip, err = r.shouldSkip(p)
+	}
+	r.stopped = !skip
+	return skip, err
+}
+
+// shouldSkip reports whether invalid data at p is accepted corruption, as opposed to a torn tail, which is never
+// skipped. D is not final yet, so it reads ahead until a frame proves that p was durable or the WAL ends.
+func (r *replay) shouldSkip(p position) (bool, error) {
+	if !r.e.opts.AcceptCorruption {
+		return false, nil
+	}
+	for _, s := range slices.Concat(r.chain, r.torn) {
+		if s.id < p.file() || r.durable > p {
+			continue
+		}
+		from := int64(0)
+		if s.id == p.file() {
+			from = p.off()
+		}
+		if err := r.scanFrames(s, from, func() bool { return r.durable <= p }); err != nil {
+			return false, err
+		}
+	}
+	return r.durable > p, nil
+}
+
+// scanFrames reads the intact frames after from while more returns true. It applies none of them, but updates D and
+// maxSequence.
+func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error) {
+	if s, err = s.reopen(); err != nil {
+		return err
+	}
+	defer s.close()
+	for more() {
+		if from, err = s.resync(from, s.size); err != nil || from >= s.size {
+			return err
+		}
+		h, _, err := s.frame(from)
+		if err != nil {
+			return err
+		}
+		r.durable = max(r.durable, h.synced)
+		r.maxSequence = max(r.maxSequence, h.sequence)
+	}
+	return nil
+}
+
+// scanTornFile reads a file that is newer than the chain and has no intact first frame. Usually the crash interrupted
+// its creation. None of its frames is applied, but they may prove that this file, or invalid data in an earlier one,
+// was durable.
+func (r *replay) scanTornFile(s *scanner) error {
+	r.e.recovery.Files++
+	r.stopped = true
+	cause := s.firstErr
+	if cause == nil {
+		cause = errFileHeader
+	}
+	c := &CorruptionError{File: s.path, Detail: cause.Error()}
+	r.noteInvalid(c)
+	if err := r.scanFrames(s, 0, func() bool { return true }); err != nil {
+		return err
+	}
+	if !r.e.opts.AcceptCorruption || r.durable <= at(s.id, 0) {
+		return nil
+	}
+	r.loss.skipUnknown(at(s.id, 0))
+	return r.loss.accept(c)
+}
