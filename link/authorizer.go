@@ -12,8 +12,9 @@ import (
 var errNoAuthorizer = errors.New("the source enforces ACLs and this cluster has no authorizer, so every client could read the mirrors: " +
 	"set authorizer.class.name on all nodes of this cluster, or accept that with --skip acls")
 
-// checkAuthorizer returns errNoAuthorizer if the link copies ACLs that this cluster would not enforce. A source with an authorizer and no ACL
-// counts, because it denies by default. Other failures are left to readRules, which sends the same kind of request.
+// checkAuthorizer returns errNoAuthorizer if the link copies ACLs that this cluster would not enforce. That includes a
+// source with an authorizer but no ACLs, because it denies access by default. Other failures are left to readRules,
+// which sends the same kind of request.
 func (s *source) checkAuthorizer(ctx context.Context, l *controller.Link) error {
 	if l.State != controller.LinkFollowing || !s.copies("acls") || s.Config.String("authorizer.class.name") != "" {
 		return nil
@@ -23,7 +24,7 @@ func (s *source) checkAuthorizer(ctx context.Context, l *controller.Link) error 
 	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
 	req.Operation = kmsg.ACLOperationAny
 	req.PermissionType = kmsg.ACLPermissionTypeAny
-	if resp, err := req.RequestWith(ctx, s); err == nil && resp.ErrorCode == 0 { // SECURITY_DISABLED without an authorizer
+	if resp, err := req.RequestWith(ctx, s); err == nil && resp.ErrorCode == 0 { // a source without an authorizer returns SECURITY_DISABLED
 		return errNoAuthorizer
 	}
 	return nil

@@ -10,10 +10,11 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// compactionConfigs decide which records compaction may remove.
+// compactionConfigs are the topic configs that determine which records compaction may remove.
 var compactionConfigs = []string{"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms"}
 
-// runCompactionGrants runs on every broker, because followers compact by themselves.
+// runCompactionGrants calls grantCompaction periodically. It runs on every broker, because followers compact
+// independently of their leader.
 func (s *source) runCompactionGrants(ctx context.Context) {
 	for env.Sleep(ctx, s.Env.Clock, metadataInterval) {
 		if err := s.grantCompaction(ctx); err != nil && ctx.Err() == nil && s.Retrying != nil {
@@ -22,7 +23,9 @@ func (s *source) runCompactionGrants(ctx context.Context) {
 	}
 }
 
-// grantCompaction lets this broker's replicas compact their records, if the source still has the same configs. See partition.CompactionGrant.
+// grantCompaction allows this broker's replicas to compact their records, after it has confirmed that the source has
+// the same compaction configs. Under a stale config a mirror could remove records that the source keeps. See
+// partition.CompactionGrant.
 func (s *source) grantCompaction(ctx context.Context) error {
 	if s.following() == nil {
 		return nil
@@ -41,11 +44,11 @@ func (s *source) grantCompaction(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	if _, err := s.metadata(ctx, []string{s.sourceName(topics[0].Name)}); err != nil { // checks the source's cluster id
+	if _, err := s.metadata(ctx, []string{s.sourceName(topics[0].Name)}); err != nil { // checks the source's cluster ID
 		return err
 	}
-	for some := range slices.Chunk(topics, topicsAtOnce) {
-		configs, err := s.readConfigs(ctx, some, &plan{}) // syncMetadata reports the errors of single topics
+	for chunk := range slices.Chunk(topics, maxTopicsPerRequest) {
+		configs, err := s.readConfigs(ctx, chunk, &plan{}) // syncMetadata reports per-topic errors
 		if err != nil {
 			return err
 		}
@@ -66,7 +69,7 @@ func (s *source) pendingGrants(t *controller.Topic) (grants []partition.Compacti
 	for _, part := range t.Partitions {
 		p, err := s.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID})
 		if err != nil {
-			continue // no replica here
+			continue // no local replica
 		}
 		if g, ok := p.PendingCompaction(); ok {
 			grants = append(grants, g)

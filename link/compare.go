@@ -1,8 +1,20 @@
 package link
 
-// Leader epochs do not identify a history: they repeat after a restore, or when a disk snapshot of the source is put back. So whenever a
-// mirror joins a fetch session, its first fetch overlaps its log, and it appends nothing until the overlap matches. That costs no extra
-// request. A session ends with the source's process, so the result holds as long as the session does. verify.go resolves any doubt.
+// Within one cluster, a leader epoch identifies a history, so a follower detects divergence from epochs alone
+// (KIP-101). Between clusters that is not enough, because epochs repeat when the source is restored from a backup or a
+// disk snapshot. For example:
+//
+//  1. The mirror has copied offsets 0-99, all in epoch 5.
+//  2. The source returns to a snapshot that ends at offset 80, and writes new records at 80-119, again in epoch 5.
+//  3. The mirror fetches offset 100 with last epoch 5. The source reports no divergence, although offsets 80-99 differ.
+//
+// So whenever a mirror joins a fetch session, its first fetch overlaps its own log: it starts at offset 99 in the
+// example. The mirror appends nothing until the overlapping batches match. This costs no extra request. A fetch session
+// ends with the source's process, so the result holds for as long as the session does. If the comparison fails or is
+// inconclusive, verify.go takes over.
+//
+// The comparison does not detect a difference before an identical last batch, except in the last transactions (see
+// restoreMargin).
 
 import (
 	"context"
@@ -21,22 +33,29 @@ import (
 
 var errComparing = errors.New("comparing the log with the source's")
 
-// A restore aborts the transactions that committed just before its point, by rewriting their markers in place. After a jump of the
-// source's leader epoch, the overlap therefore includes the last transactions.
+// A restore aborts the transactions that committed just before its restore point, by rewriting their markers in place.
+// The logs can then differ before an identical last batch. A restore also makes the leader epochs jump, so after such a
+// jump the overlap includes the transactions of the last restoreMargin. It is limited to maxOverlap offsets, and the
+// search for markers gives up after maxMarkerSearch bytes without one.
 const (
 	restoreMargin   = 5 * time.Second
 	maxOverlap      = 100_000  // offsets
 	maxMarkerSearch = 32 << 20 // bytes
 )
 
-// overlap is the part of a mirror's log that has yet to be compared with the source.
+// overlap is the part of a mirror's log that has yet to be compared with the source. It starts at from, and is empty
+// unless pending is set.
 type overlap struct {
 	pending bool
 	from    kafkaproto.Offset
-	// probing: the source's high watermark is below the mirror's end. A fetch there tells a divergence from a new leader that lags.
+	// probing is set while the source's high watermark is below the mirror's log end offset. The next fetch then starts
+	// at the log end offset. A diverged source responds with a diverging epoch, whereas a new leader whose high
+	// watermark merely lags does not.
 	probing bool
 }
 
+// beginComparison sets the overlap to the last record, or to the last transactions if the source's leader epoch has
+// jumped. An empty log has nothing to compare.
 func (m *mirror) beginComparison() error {
 	ends, err := m.Ends()
 	m.overlap = overlap{pending: ends.Start < ends.Next, from: ends.Next - 1}
@@ -48,8 +67,9 @@ func (m *mirror) beginComparison() error {
 	return err
 }
 
-// recentMarkers returns the first of the markers that a restore to the offset end may have rewritten, or end. They are compared before the
-// log is truncated there: the producer state, on which beginComparison relies, does not go back in time with the log.
+// recentMarkers returns the offset of the first marker that a restore to the offset end may have rewritten, or end if
+// there is none. These markers must be compared before the log is truncated to end. Afterwards beginComparison could
+// not find them, because it relies on the producer state, which a truncation does not roll back.
 func (m *mirror) recentMarkers(start, end kafkaproto.Offset) (kafkaproto.Offset, error) {
 	return gapcheck.RecentMarkers(m.readLocal, max(start, end-maxOverlap), end, restoreMargin, maxMarkerSearch)
 }
@@ -61,7 +81,9 @@ func (m *mirror) fetchOffset() kafkaproto.Offset {
 	return m.from
 }
 
-// compareOverlap compares the batches of a fetch response with the log. The overlap may take several responses.
+// compareOverlap compares the batches of a fetch response with the log. The overlap may take several responses. It
+// requests verification if the records conflict, or if the overlap ends without a match of its last batch, which
+// compaction at the source may or may not explain.
 func (m *mirror) compareOverlap(resp *kmsg.FetchResponseTopicPartition) error {
 	probed := m.overlap.probing
 	m.overlap.probing = kafkaproto.Offset(resp.HighWatermark) < m.from
@@ -88,7 +110,7 @@ func (m *mirror) startsLate() bool {
 	return err != nil || m.sourceStart < ends.Start
 }
 
-// compareStarts records the source's log start offset, and compares it with the mirror's if it is new.
+// compareStarts records the source's log start offset and, if it has changed, compares it with the mirror's.
 func (r remote) compareStarts(ctx context.Context, sourceStart kafkaproto.Offset) error {
 	m := r.mirror
 	if sourceStart == m.sourceStart {
@@ -105,8 +127,10 @@ func (r remote) compareStarts(ctx context.Context, sourceStart kafkaproto.Offset
 	return nil
 }
 
-// describeMissing describes the records below the mirror's log start offset that the source still retains, or returns "". They block a
-// switch but not the copy, because the source may be about to delete them too.
+// describeMissing describes the records below the mirror's log start offset that the source still retains within
+// retention.ms, or returns "". This happens if this cluster deleted records while it accepted writes, and the other
+// cluster was then promoted. Such records block a switchover but not the copying, because the source may be about to
+// delete them too.
 func (r remote) describeMissing(ctx context.Context) (string, error) {
 	m := r.mirror
 	ends, err := m.Ends()
@@ -127,7 +151,7 @@ func (r remote) describeMissing(ctx context.Context) (string, error) {
 	return fmt.Sprintf("offsets %d to %d were deleted here, but not at the source", first, ends.Start-1), nil
 }
 
-// topicConfigs has a value for each of contentConfigs.
+// topicConfigs holds a value for each of contentConfigs.
 type topicConfigs map[string]string
 
 func (c topicConfigs) hasPolicy(name string) bool { return strings.Contains(c["cleanup.policy"], name) }
@@ -137,7 +161,7 @@ func (c topicConfigs) millis(name string) int64 {
 	return millis
 }
 
-// copyAgain is the remedy for a mirror that cannot converge to its source.
+// copyAgain returns the remedy for a mirror that cannot converge to its source, for use in error messages.
 func copyAgain(topic string) string {
 	return fmt.Sprintf("delete %s in this cluster to copy it again, which discards the records of all its partitions here", topic)
 }

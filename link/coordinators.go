@@ -8,8 +8,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// renumberCoordinators prepares a switch: no group is to have a coordinator with the id that it has at the source. librdkafka ignores the new address
-// of a coordinator whose id is the same, and a member could lose its session before it learns better (broker/internal/standby).
+// renumberCoordinators prepares a switchover by moving leaders of __consumer_offsets, so that no group's coordinator
+// has the same broker ID in both clusters. librdkafka ignores a coordinator's new address if its ID is unchanged, and a
+// member's session could expire before it notices the move (see broker/internal/standby).
 func (s *source) renumberCoordinators(ctx context.Context) error {
 	topic, ok := s.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
@@ -21,12 +22,12 @@ func (s *source) renumberCoordinators(ctx context.Context) error {
 	}
 	var moves controller.AlterReassignments
 	elect := controller.ElectLeadersTopic{Name: topic.Name}
-	for _, there := range m.Topics[0].Partitions {
-		if there.Partition < 0 || int(there.Partition) >= len(topic.Partitions) {
+	for _, atSource := range m.Topics[0].Partitions {
+		if atSource.Partition < 0 || int(atSource.Partition) >= len(topic.Partitions) {
 			continue
 		}
-		p := topic.Partitions[there.Partition]
-		if order := ledByAnother(p, there.Leader); order != nil {
+		p := topic.Partitions[atSource.Partition]
+		if order := preferOtherLeader(p, atSource.Leader); order != nil {
 			moves.Partitions = append(moves.Partitions, controller.Reassignment{Topic: topic.Name, Partition: p.ID, Replicas: order})
 			elect.Partitions = append(elect.Partitions, p.ID)
 		}
@@ -34,7 +35,7 @@ func (s *source) renumberCoordinators(ctx context.Context) error {
 	if len(moves.Partitions) == 0 {
 		return nil
 	}
-	// The responses for single partitions are not read: one that can't be moved is no reason to give up a switch.
+	// Per-partition errors are ignored, because a partition that cannot be moved is no reason to cancel a switchover.
 	if _, err := s.Quorum.Submit(ctx, moves); err != nil {
 		return err
 	}
@@ -42,8 +43,9 @@ func (s *source) renumberCoordinators(ctx context.Context) error {
 	return err
 }
 
-// ledByAnother returns a partition's replicas in an order that prefers another leader than this broker; nil if it does not lead, or no other can.
-func ledByAnother(p *controller.Partition, broker int32) []int32 {
+// preferOtherLeader returns a partition's replicas in an order that prefers an in-sync replica other than broker. It
+// returns nil if broker is not the leader, the partition is being reassigned, or there is no such replica.
+func preferOtherLeader(p *controller.Partition, broker int32) []int32 {
 	next := slices.IndexFunc(p.Replicas, func(id int32) bool { return id != broker && slices.Contains(p.ISR, id) })
 	if p.Leader != broker || p.Moving() || next < 0 {
 		return nil

@@ -18,14 +18,17 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// copier copies the partitions of a link that this node leads. It gives each to the fetcher of the source's broker that leads it. After any error the
-// fetcher gives it back, and the copier asks the source's metadata again.
+// copier replicates the mirror partitions of one link that this node leads, like Kafka's ReplicaFetcherManager. It
+// assigns each to the fetcher for its leader at the source. After any error the fetcher releases the partition, and the
+// copier refreshes the source's metadata and assigns it again.
+//
+// At any time a mirror is owned by one goroutine: that of the copier, of a fetcher, or of a verification.
 type copier struct {
 	*source
 	wake  chan struct{}
-	bytes atomic.Int64 // fetched so far
+	bytes atomic.Int64 // total bytes fetched
 
-	verifications chan struct{} // a semaphore
+	verifications chan struct{} // semaphore that limits concurrent verifications
 
 	// Owned by the goroutine in run.
 	image    *controller.Image
@@ -36,36 +39,36 @@ type copier struct {
 	mirrors    map[kafkaproto.TopicPartition]*mirror
 	events     []string
 	limiter    ratelimit.Limiter // enforces Bandwidth
-	checkRound int               // incremented when a switch asks the fetchers to confirm their comparisons
+	confirmSeq int               // incremented when a switchover requests confirmation; see fetcher.recompare
 }
 
-// mirror is a partition in one leader epoch of this cluster.
+// mirror is the replication state of one mirror partition, for one leader epoch of this cluster.
 type mirror struct {
 	partition.Mirror
-	place
+	topicPartition
 	sourceID kafkaproto.TopicID
 
 	// copier.mu guards these.
-	fetcher    *fetcher // nil: the copier has it, unless verifying
+	fetcher    *fetcher // if nil and not verifying, the copier owns the mirror
 	verifying  bool
-	err        error // why it is not being copied
+	err        error // why the mirror is not being copied
 	retryAt    time.Time
 	failures   int
 	sourceEnd  kafkaproto.Offset
-	completeAt time.Time // what the source had committed by then is here
-	caughtUp   bool      // so each response of its fetcher that leaves it out moves completeAt
+	completeAt time.Time // the mirror has everything that the source had committed by then
+	caughtUp   bool      // if set, a fetch response that omits the mirror advances completeAt
 	missing    string    // see describeMissing
 
-	// Owned by the goroutine that has the mirror.
+	// Only the goroutine that owns the mirror accesses these.
 	sourceEpoch int32
-	from        kafkaproto.Offset      // where the next fetch begins
-	lastEpoch   kafkaproto.LeaderEpoch // of the record before
+	from        kafkaproto.Offset      // offset of the next record to append
+	lastEpoch   kafkaproto.LeaderEpoch // leader epoch of the record before from
 	sourceStart kafkaproto.Offset
 	lease       gapLease
 	overlap     overlap
-	unverified  bool // it needs verification before the next append
-	verified    bool // it has just passed verification, which replaces the next comparison
-	kept        keptTail
+	unverified  bool // the mirror needs verification before the next append
+	verified    bool // the mirror has just passed verification, so the next comparison is skipped
+	saved       savedTail
 }
 
 var (
@@ -73,7 +76,7 @@ var (
 	errTruncated     = errors.New("log truncated; waiting for a new leader epoch")
 )
 
-// The pause after an error doubles from the first to the second.
+// The backoff after an error doubles from minBackoff to maxBackoff.
 const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = 2 * time.Second
@@ -87,14 +90,15 @@ func (c *copier) run(ctx context.Context) {
 	defer c.all.Wait()
 	for next := maxBackoff; c.wait(ctx, next, c.wake); {
 		c.followImage()
-		var due, cut []*mirror
-		due, cut, next = c.due()
-		c.renewEpochs(ctx, cut)
+		var due, truncated []*mirror
+		due, truncated, next = c.dueMirrors()
+		c.renewEpochs(ctx, truncated)
 		c.assign(ctx, due)
 	}
 }
 
-// followImage finds the partitions that this node leads now.
+// followImage updates the set of mirrors from the current metadata image. It makes fetchers drop the partitions that
+// this node no longer leads in the same epoch.
 func (c *copier) followImage() {
 	image := c.Quorum.Image()
 	if image == c.image {
@@ -103,14 +107,14 @@ func (c *copier) followImage() {
 	c.image = image
 	mirrors := map[kafkaproto.TopicPartition]*mirror{}
 	if l := image.Link(c.opened.Name); l != nil && l.State == controller.LinkFollowing {
-		whole := c.eachLed(mirrorsOf(image, l.Name), func(t *controller.Topic, at place, led partition.Mirror) {
+		allOpen := c.forEachLedPartition(mirrorsOf(image, l.Name), func(t *controller.Topic, at topicPartition, led partition.Mirror) {
 			m := c.mirrors[led.P.ID()] // only this goroutine changes the map
 			if m == nil || m.Mirror != led {
-				m = &mirror{Mirror: led, place: at, sourceID: t.Origin.SourceID, err: errNoResponseYet, sourceEnd: kafkaproto.NoOffset}
+				m = &mirror{Mirror: led, topicPartition: at, sourceID: t.Origin.SourceID, err: errNoResponseYet, sourceEnd: kafkaproto.NoOffset}
 			}
 			mirrors[led.P.ID()] = m
 		})
-		if !whole {
+		if !allOpen {
 			c.image = nil // a log may open later without new metadata
 		}
 	}
@@ -124,26 +128,28 @@ func (c *copier) followImage() {
 	c.mirrors = mirrors
 }
 
-// eachLed visits the partitions of topics that this node leads. It returns false if the log of one is not open.
-func (s *Service) eachLed(topics []*controller.Topic, visit func(*controller.Topic, place, partition.Mirror)) (whole bool) {
-	whole = true
+// forEachLedPartition visits the partitions of the topics that this node leads. It reports whether all their logs are
+// open.
+func (s *Service) forEachLedPartition(topics []*controller.Topic, visit func(*controller.Topic, topicPartition, partition.Mirror)) (allOpen bool) {
+	allOpen = true
 	for _, t := range topics {
 		for _, part := range t.Partitions {
 			if part.Leader != s.NodeID {
 				continue
 			}
 			if p, err := s.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID}); err == nil {
-				visit(t, place{t.Name, int32(part.ID)}, partition.Mirror{P: p, Epoch: part.LeaderEpoch})
+				visit(t, topicPartition{t.Name, int32(part.ID)}, partition.Mirror{P: p, Epoch: part.LeaderEpoch})
 			} else {
-				whole = false
+				allOpen = false
 			}
 		}
 	}
-	return whole
+	return allOpen
 }
 
-// due returns the mirrors that need a fetcher, those that need a leader epoch, and when there will be more.
-func (c *copier) due() (due, cut []*mirror, next time.Duration) {
+// dueMirrors returns the mirrors that need a fetcher, those that need a new leader epoch after a truncation, and the
+// time until the next backoff expires.
+func (c *copier) dueMirrors() (due, truncated []*mirror, next time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, next := c.now(), maxBackoff
@@ -153,28 +159,30 @@ func (c *copier) due() (due, cut []*mirror, next time.Duration) {
 		case m.retryAt.After(now):
 			next = min(next, max(m.retryAt.Sub(now), minBackoff))
 		case errors.Is(m.err, errTruncated):
-			cut = append(cut, m)
+			truncated = append(truncated, m)
 		default:
 			due = append(due, m)
 		}
 	}
-	return due, cut, next
+	return due, truncated, next
 }
 
-func (c *copier) renewEpochs(ctx context.Context, cut []*mirror) {
+// renewEpochs requests new leader epochs for truncated mirrors. A truncated mirror must not append in its old epoch,
+// because a follower's fetch that is still in flight may report the log end offset from before the truncation.
+func (c *copier) renewEpochs(ctx context.Context, truncated []*mirror) {
 	var topics []controller.MirrorTopic
-	for _, m := range cut {
+	for _, m := range truncated {
 		topics = append(topics, controller.MirrorTopic{Name: m.Topic, ID: m.P.ID().Topic, Origin: controller.Origin{Link: c.opened.Name}, Renew: []int32{m.Partition}})
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	err := errors.Join(errTruncated, c.mirrorTopics(ctx, topics))
-	for _, m := range cut {
-		c.failed(m, err) // the new epoch replaces it
+	for _, m := range truncated {
+		c.retryLater(m, err) // followImage replaces m when the new epoch arrives
 	}
 }
 
-// assign gives mirrors to the fetchers of their leaders at the source.
+// assign looks up the mirrors' leaders at the source, and assigns each mirror to the fetcher for its leader.
 func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 	if len(mirrors) == 0 {
 		return
@@ -189,7 +197,7 @@ func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 	resp, err := c.metadata(limited, slices.Compact(names))
 	if err != nil {
 		for _, m := range mirrors {
-			c.failed(m, err)
+			c.retryLater(m, err)
 		}
 		return
 	}
@@ -200,24 +208,27 @@ func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 	}
 	for _, m := range mirrors {
 		if err := c.assignOne(ctx, m, topics[m.Topic]); err != nil {
-			c.failed(m, err)
+			c.retryLater(m, err)
 		}
 	}
-	for _, l := range c.fetchers {
-		signal(l.wake)
+	for _, f := range c.fetchers {
+		signal(f.wake)
 	}
 }
 
+// assignOne hands a mirror to its fetcher, or starts its verification if one was requested. t is the source's metadata
+// for the topic. The mirror waits until its own leader epoch is above the source's: copied batches keep their epochs,
+// and followers reject batches from an epoch later than their own.
 func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataResponseTopic) error {
 	switch {
 	case t == nil || t.ErrorCode == kafkaproto.ErrUnknownTopicOrPartition.Num:
-		return stopped{fmt.Errorf("the source does not have the topic: %s keeps its records until it is deleted here", m.Topic)}
+		return stoppedError{fmt.Errorf("the source does not have the topic: %s keeps its records until it is deleted here", m.Topic)}
 	case t.ErrorCode != 0:
 		return c.sourceError(t.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
 	case t.TopicID != m.sourceID:
 		return errRecreated(m.Topic)
 	case int(m.Partition) >= len(t.Partitions):
-		return stopped{fmt.Errorf("the topic has only %d partitions at the source: add this one there to continue", len(t.Partitions))}
+		return stoppedError{fmt.Errorf("the topic has only %d partitions at the source: add this one there to continue", len(t.Partitions))}
 	}
 	p := &t.Partitions[m.Partition]
 	switch {
@@ -226,13 +237,13 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	case p.LeaderEpoch >= int32(m.Epoch):
 		return fmt.Errorf("waiting for a leader epoch above the source's (%d)", p.LeaderEpoch)
 	}
-	if err := m.fromEnd(); err != nil {
+	if err := m.resetToLogEnd(); err != nil {
 		return err
 	}
 	newLeader := m.sourceEpoch != p.LeaderEpoch
 	m.sourceEpoch = p.LeaderEpoch
 	m.sourceStart = kafkaproto.NoOffset
-	if newLeader { // each replica of the source compacts by itself
+	if newLeader { // each replica of the source compacts independently
 		m.lease = gapLease{}
 	}
 	if m.verified && !newLeader {
@@ -241,11 +252,11 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 		return err
 	}
 	m.verified = false
-	l := c.fetchers[p.Leader]
-	if l == nil {
-		l = newFetcher(c, p.Leader)
-		c.fetchers[p.Leader] = l
-		c.all.Go(func() { l.run(ctx) })
+	f := c.fetchers[p.Leader]
+	if f == nil {
+		f = newFetcher(c, p.Leader)
+		c.fetchers[p.Leader] = f
+		c.all.Go(func() { f.run(ctx) })
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,33 +265,33 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	}
 	if m.unverified {
 		m.verifying = true
-		c.all.Go(func() { remote{c, m, l.broker}.runVerification(ctx) })
+		c.all.Go(func() { remote{c, m, f.broker}.runVerification(ctx) })
 		return nil
 	}
-	m.fetcher = l
-	l.joining = append(l.joining, m)
+	m.fetcher = f
+	f.joining = append(f.joining, m)
 	return nil
 }
 
-// fromEnd has the next fetch begin where the log ends.
-func (m *mirror) fromEnd() error {
+// resetToLogEnd makes the next fetch start at the log end offset.
+func (m *mirror) resetToLogEnd() error {
 	ends, err := m.Ends()
 	m.from, m.lastEpoch = ends.Next, ends.LastEpoch
 	return err
 }
 
-// failed gives a mirror back to the copier, which tries again after a pause.
-func (c *copier) failed(m *mirror, err error) {
+// retryLater returns a mirror to the copier after an error. The copier assigns it again after a backoff.
+func (c *copier) retryLater(m *mirror, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.As(err, &stopped{}) && !errors.As(m.err, &stopped{}) {
+	if errors.As(err, &stoppedError{}) && !errors.As(m.err, &stoppedError{}) {
 		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
 	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, errComparing) &&
 		!errors.Is(err, context.Canceled) {
 		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
 	}
-	m.completeAt = m.complete()
+	m.completeAt = m.completeTime()
 	m.fetcher, m.err, m.caughtUp = nil, err, false
 	m.retryAt = c.now().Add(backoff.Delay(minBackoff, maxBackoff, m.failures))
 	m.failures++
@@ -288,16 +299,17 @@ func (c *copier) failed(m *mirror, err error) {
 	signal(c.wake)
 }
 
-// complete returns the time up to which the mirror has what the source has committed. copier.mu is held.
-func (m *mirror) complete() time.Time {
+// completeTime returns the time up to which the mirror has all records that the source committed. The caller holds
+// copier.mu.
+func (m *mirror) completeTime() time.Time {
 	if m.caughtUp && m.fetcher.sentAt.After(m.completeAt) {
 		return m.fetcher.sentAt
 	}
 	return m.completeAt
 }
 
-// note keeps something that has happened to a log for describe.
-func (c *copier) note(m *mirror, text string) {
+// recordTruncation logs a truncation, and keeps it as an event for `link describe`.
+func (c *copier) recordTruncation(m *mirror, text string) {
 	c.Logger.Warn("mirror truncated", "link", c.opened.Name, "partition", m.String(), "reason", text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -312,8 +324,9 @@ func (c *copier) maxFetchBytes() int32 {
 	return fetchBytes
 }
 
-// pace counts bytes that a fetch has brought, and returns how long the fetcher has to wait to keep the bandwidth.
-func (c *copier) pace(bytes int, sentAt time.Time) time.Duration {
+// throttle accounts for the bytes of a fetch response, and returns how long the caller must wait to stay within the
+// bandwidth limit.
+func (c *copier) throttle(bytes int, sentAt time.Time) time.Duration {
 	c.bytes.Add(int64(bytes))
 	if c.Bandwidth == 0 || bytes == 0 {
 		return 0

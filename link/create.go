@@ -15,23 +15,23 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// connectTimeout limits the first contact with another cluster. It is below the time for which a link waits for a response, so that a source can say
-// that it does not reach this cluster.
+// connectTimeout limits the first contact with another cluster. It is shorter than a link's request timeout, so that a
+// source that cannot reach this cluster has time to report that.
 const connectTimeout = 8 * time.Second
 
-// create checks all that the link will need at the source before it changes anything.
+// create serves `link create`. It checks everything that the link needs at the source before it changes anything.
 func (s *Service) create(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && !r.Force {
 		return nil, fmt.Errorf("link %s exists: use --replace to change its settings or credentials", r.Name)
 	}
-	src, err := s.reach(ctx, r, old)
+	src, err := s.connect(ctx, r, old)
 	if err != nil {
 		return nil, err
 	}
 	defer src.close()
 	l := &src.opened
-	l.Standby, l.Paired = src.whole() && !src.Readable, l.Paired || r.Back != nil
+	l.Standby, l.Paired = src.copiesEverything() && !src.Readable, l.Paired || r.Back != nil
 	if old == nil {
 		l.State = controller.LinkFollowing
 	}
@@ -59,19 +59,19 @@ func (s *Service) create(ctx context.Context, r *request) (any, error) {
 		notes = append(notes, "no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")
 	}
 	if r.DryRun {
-		return done(r, notes...), nil
+		return commandResponse(r, notes...), nil
 	}
 	if err := s.alter(ctx, controller.AlterLink{Link: *l}); err != nil {
 		return nil, err
 	}
-	return done(r, append(notes, lines(src.applyTopics(ctx, p))...)...), nil
+	return commandResponse(r, append(notes, lines(src.applyTopics(ctx, p))...)...), nil
 }
 
-// maxSettings limits the bytes of settings and credentials.
+// maxSettings is the max size in bytes of a link's settings and credentials.
 const maxSettings = 1 << 20
 
-// reach opens the connection that a request describes, and finds out the id of the cluster there. old may be nil.
-func (s *Service) reach(ctx context.Context, r *request, old *controller.Link) (*source, error) {
+// connect connects to the cluster that a request describes, and reads its cluster ID. old is the existing link, or nil.
+func (s *Service) connect(ctx context.Context, r *request, old *controller.Link) (*source, error) {
 	if r.Source == nil {
 		return nil, errors.New("the request names no source")
 	}
@@ -80,7 +80,7 @@ func (s *Service) reach(ctx context.Context, r *request, old *controller.Link) (
 		l = *old
 	}
 	r.Settings.From = r.Source.Bootstrap
-	settings, _ := json.Marshal(r.Settings) // both were JSON before
+	settings, _ := json.Marshal(r.Settings) // both were decoded from JSON
 	secret, _ := json.Marshal(r.Source)
 	if len(settings)+len(secret) > maxSettings {
 		return nil, fmt.Errorf("settings and certificates have more than %d bytes", maxSettings)
@@ -112,11 +112,12 @@ func (s *source) checkMode(old *controller.Link) error {
 	return nil
 }
 
-// firstFetchVersion names topics by id, so that a topic that was re-created can't be taken for the old one.
+// firstFetchVersion is the first Fetch version with topic IDs, which keep a re-created topic from being mistaken for
+// the old one.
 const firstFetchVersion = 13
 
-// checkSource reads all that the link copies, but for records. A topic that can't be copied rejects a new link only: one that exists must be able to
-// get new credentials.
+// checkSource reads everything that the link copies, except records. A topic, ACL or group that cannot be copied is an
+// error only for a new link, because it must always be possible to replace an existing link's credentials.
 func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 	versions, err := maxVersions(ctx, s)
 	if err != nil {
@@ -137,12 +138,13 @@ func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 		_, err = s.groupReader().readGroupConfigs(ctx)
 	}
 	if isNew {
-		err = errors.Join(append(p.refused, err, s.checkAuthorizer(ctx, &s.opened))...)
+		err = errors.Join(append(p.rejected, err, s.checkAuthorizer(ctx, &s.opened))...)
 	}
 	return p, err
 }
 
-// requestPairing has the source store the same link, with the way back. A link that is paired for the first time takes the source's epoch.
+// requestPairing makes the source store the same link, with the connection back to this cluster. A link that is paired
+// for the first time adopts the source's link epoch.
 func (s *source) requestPairing(ctx context.Context, r *request, first bool) error {
 	var epoch int32
 	settings := s.LinkSettings
@@ -157,13 +159,13 @@ func (s *source) requestPairing(ctx context.Context, r *request, first bool) err
 	return err
 }
 
-// pair answers requestPairing with the link's epoch.
+// pair serves requestPairing on the source, and returns the link's epoch.
 func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && (old.Peer != r.Caller || !r.Force && old.State != controller.LinkLeading) {
 		return nil, fmt.Errorf("link %s exists here already (peer cluster %s, state %s)", old.Name, old.Peer, old.State)
 	}
-	src, err := s.reach(ctx, r, old)
+	src, err := s.connect(ctx, r, old)
 	if err != nil {
 		return nil, fmt.Errorf("--back: %w", err)
 	}
@@ -196,7 +198,7 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors, which deletes their records", l.Name, mirrors)
 	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
-	return done(r, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors)), err
+	return commandResponse(r, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors)), err
 }
 
 func mirrorsOf(image *controller.Image, link string) (mirrors []*controller.Topic) {

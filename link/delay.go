@@ -19,12 +19,14 @@ func undelayed() (tags kmsg.Tags) {
 	return tags
 }
 
-// enforcesDelays reports whether this cluster may hold records that are not due.
+// enforcesDelays reports whether this cluster's feature level supports delayed delivery, so that it may store records
+// that are not due.
 func enforcesDelays(image *controller.Image) bool {
 	return image.Features()[controller.StreambusVersion] >= controller.DeliveryDelayLevel
 }
 
-// adaptDelay rejects a mirror's configs if this cluster cannot enforce their delay. There it removes a delay of 0.
+// adaptDelay adapts a mirror's configs to a cluster that cannot enforce delays: it rejects a positive delay, and
+// removes a delay of 0.
 func adaptDelay(configs map[string]string, image *controller.Image) error {
 	if enforcesDelays(image) {
 		return nil

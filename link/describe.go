@@ -12,23 +12,23 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// report is what a broker says of a link, or all brokers together.
+// report is the status of a link, from one broker or merged from all brokers.
 type report struct {
-	Partitions []partitionReport `json:"partitions"`
-	Problems   []string          `json:"problems,omitempty"`
-	Events     []string          `json:"events,omitempty"`
-	Groups     *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
-	silent     error             // of brokers that have not answered
+	Partitions  []partitionReport `json:"partitions"`
+	Problems    []string          `json:"problems,omitempty"`
+	Events      []string          `json:"events,omitempty"`
+	Groups      *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
+	unreachable error             // errors of the brokers that did not respond
 }
 
 type partitionReport struct {
 	wire.LinkPartition
-	Next      int64             `json:"next"` // the log end offset; -1: no leader has told
+	Next      int64             `json:"next"` // log end offset; -1 if no leader has reported it
 	LastEpoch int32             `json:"last_epoch"`
 	LogStart  *int64            `json:"log_start,omitempty"` // nil from earlier releases
 	Open      []openTransaction `json:"open,omitempty"`
 	Missing   string            `json:"missing,omitempty"` // see describeMissing
-	// Unconfirmed: the source has not responded since the last request.Confirm.
+	// Unconfirmed is set if the source has not responded to a fetch since the last request.Confirm.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
@@ -37,12 +37,14 @@ type openTransaction struct {
 	First    int64 `json:"first"`
 }
 
-func (p *partitionReport) place() place { return place{p.Topic, p.Partition} }
+func (p *partitionReport) topicPartition() topicPartition {
+	return topicPartition{p.Topic, p.Partition}
+}
 
-func (r *report) byPlace() map[place]*partitionReport {
-	all := make(map[place]*partitionReport, len(r.Partitions))
+func (r *report) byPartition() map[topicPartition]*partitionReport {
+	all := make(map[topicPartition]*partitionReport, len(r.Partitions))
 	for i := range r.Partitions {
-		all[r.Partitions[i].place()] = &r.Partitions[i]
+		all[r.Partitions[i].topicPartition()] = &r.Partitions[i]
 	}
 	return all
 }
@@ -54,41 +56,42 @@ func (r *report) lag() (lag wire.LinkLag) {
 	return lag
 }
 
-// stoppedNotes names the partitions that need an operator, with the reasons.
+// stoppedNotes lists the partitions that need an operator, with the reasons.
 func (r *report) stoppedNotes() (notes []string) {
 	for _, p := range r.Partitions {
 		if p.State == wire.LinkStopped {
-			notes = append(notes, fmt.Sprintf("mirror %s is stopped: %s", p.place(), p.Error))
+			notes = append(notes, fmt.Sprintf("mirror %s is stopped: %s", p.topicPartition(), p.Error))
 		}
 	}
 	return firstLines(notes)
 }
 
-// incompleteNotes names the partitions that lack records below their log start offsets.
+// incompleteNotes lists the partitions that lack records below their log start offsets.
 func (r *report) incompleteNotes() (notes []string) {
 	for _, p := range r.Partitions {
 		if p.Missing != "" {
-			notes = append(notes, fmt.Sprintf("mirror %s is incomplete: %s: delete them there too, or %s", p.place(), p.Missing, copyAgain(p.Topic)))
+			notes = append(notes, fmt.Sprintf("mirror %s is incomplete: %s: delete them there too, or %s", p.topicPartition(), p.Missing, copyAgain(p.Topic)))
 		}
 	}
 	return firstLines(notes)
 }
 
-// reported returns the topics that reports are about: the mirrors, which during a promotion are topics like all others.
-func reported(image *controller.Image, link string) []*controller.Topic {
+// reportedTopics returns the topics that a report covers, which are the link's mirrors. During a promotion they have
+// already become ordinary topics, so it returns all topics.
+func reportedTopics(image *controller.Image, link string) []*controller.Topic {
 	if l := image.Link(link); l != nil && l.State == controller.LinkPromoting {
 		return slices.Collect(image.Topics())
 	}
 	return mirrorsOf(image, link)
 }
 
-func unknownPartition(at place, why string) partitionReport {
+func unknownPartition(at topicPartition, why string) partitionReport {
 	return partitionReport{Next: -1, LinkPartition: wire.LinkPartition{
 		Topic: at.Topic, Partition: at.Partition, End: -1, SourceEnd: -1, SecondsBehind: -1, State: wire.LinkWaiting, Error: why,
 	}}
 }
 
-// report answers gather.
+// report serves opReport, which gather sends to each broker.
 func (s *Service) report(ctx context.Context, r *request) (any, error) {
 	l, run, err := s.find(ctx, r.Name)
 	if err != nil {
@@ -99,19 +102,20 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 	}
 	if r.Confirm {
 		run.copier.mu.Lock()
-		run.copier.checkRound++
+		run.copier.confirmSeq++
 		run.copier.mu.Unlock()
 	}
-	return run.ownReport(l), nil
+	return run.localReport(l), nil
 }
 
-// ownReport tells of the partitions that this node leads.
-func (r *running) ownReport(l *controller.Link) report {
+// localReport returns the status of the partitions that this node leads. While the link is holding, it waits for
+// appends in progress, so that the end offsets are final.
+func (r *runningLink) localReport(l *controller.Link) report {
 	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
 	if l.State == controller.LinkHolding {
 		endsOf = partition.Mirror.FinalEnds
 	}
-	r.eachLed(reported(r.Quorum.Image(), l.Name), func(_ *controller.Topic, at place, m partition.Mirror) {
+	r.forEachLedPartition(reportedTopics(r.Quorum.Image(), l.Name), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		ends, err := endsOf(m)
 		if err != nil {
 			return
@@ -140,19 +144,19 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 		return
 	}
 	p.SourceEnd, p.RecordsBehind = int64(m.sourceEnd), max(0, int64(m.sourceEnd)-p.End)
-	if at := m.complete(); !at.IsZero() {
+	if at := m.completeTime(); !at.IsZero() {
 		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
 	}
 	p.Missing = m.missing
-	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedRound != c.checkRound
+	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedSeq != c.confirmSeq
 	if m.err == nil {
 		p.State, p.Error = wire.LinkCopying, ""
-	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stopped{}) {
+	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stoppedError{}) {
 		p.State = wire.LinkStopped
 	}
 }
 
-// unfencedBrokers are those that may lead partitions now.
+// unfencedBrokers returns the brokers that may currently lead partitions.
 func unfencedBrokers(image *controller.Image) (ids []int32) {
 	for b := range image.Brokers() {
 		if !b.Fenced {
@@ -162,23 +166,24 @@ func unfencedBrokers(image *controller.Image) (ids []int32) {
 	return ids
 }
 
-// gather asks all brokers. The result has every partition once, in order.
+// gather merges the reports of all unfenced brokers. The result lists every partition once, in order, including those
+// that no leader has reported.
 func (s *source) gather(ctx context.Context) *report {
 	image, all := s.Quorum.Image(), &report{}
 	var mu sync.Mutex
-	inParallel(unfencedBrokers(image), partitionsAtOnce, func(id int32) {
+	inParallel(unfencedBrokers(image), maxConcurrentPartitions, func(id int32) {
 		r, err := callNode[report](ctx, s, id, opReport, request{})
 		mu.Lock()
 		defer mu.Unlock()
-		all.Partitions, all.silent = append(all.Partitions, r.Partitions...), errors.Join(all.silent, err)
+		all.Partitions, all.unreachable = append(all.Partitions, r.Partitions...), errors.Join(all.unreachable, err)
 		all.Problems, all.Events = append(all.Problems, r.Problems...), append(all.Events, r.Events...)
 	})
-	told := all.byPlace()
+	reports := all.byPartition()
 	all.Partitions = nil
-	for _, t := range reported(image, s.opened.Name) {
+	for _, t := range reportedTopics(image, s.opened.Name) {
 		for _, part := range t.Partitions {
-			at := place{t.Name, int32(part.ID)}
-			p := told[at]
+			at := topicPartition{t.Name, int32(part.ID)}
+			p := reports[at]
 			if p == nil {
 				p = new(unknownPartition(at, fmt.Sprintf("its leader in cluster %s (%d) does not serve it", image.ClusterID(), part.Leader)))
 			}
@@ -197,17 +202,17 @@ func (s *Service) describe(ctx context.Context, r *request) (any, error) {
 		}
 	}
 	if len(names) == 0 {
-		return done(r, "this cluster has no link"), nil
+		return commandResponse(r, "this cluster has no link"), nil
 	}
-	answer := &wire.LinkAnswer{}
+	resp := &wire.LinkAnswer{}
 	for _, name := range names {
 		l, run, err := s.find(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		answer.Links = append(answer.Links, run.status(ctx, l, r.Partitions))
+		resp.Links = append(resp.Links, run.status(ctx, l, r.Partitions))
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func (s *source) status(ctx context.Context, l *controller.Link, everyPartition bool) wire.LinkStatus {
@@ -217,7 +222,7 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 	}
 	out := wire.LinkStatus{
 		Name: l.Name, State: string(l.State), Mode: modeOf(l), Epoch: l.Epoch, Peer: l.Peer, Settings: s.LinkSettings, LinkLag: all.lag(),
-		Details: []wire.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.silent)...)), Events: sorted(all.Events),
+		Details: []wire.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.unreachable)...)), Events: sorted(all.Events),
 	}
 	for _, p := range all.Partitions {
 		if everyPartition || p.State != wire.LinkCopying && len(out.Details) < maxLines {
@@ -237,12 +242,13 @@ func modeOf(l *controller.Link) string {
 	return "readable"
 }
 
-// Figures tells metrics of each link: of the partitions that this node leads, the bytes that it has fetched, and the problems that it knows.
-func (s *Service) Figures(tell func(link string, lag wire.LinkLag, bytes int64, problems int)) {
+// Figures reports the metrics of each link, by calling emit with the lag of the partitions that this node leads, the
+// bytes that it has fetched, and the number of problems that it has found.
+func (s *Service) Figures(emit func(link string, lag wire.LinkLag, bytes int64, problems int)) {
 	for _, l := range s.Quorum.Image().Links() {
 		if r := s.runningFor(l); r != nil {
-			own := r.ownReport(l)
-			tell(l.Name, own.lag(), r.copier.bytes.Load(), len(own.Problems))
+			own := r.localReport(l)
+			emit(l.Name, own.lag(), r.copier.bytes.Load(), len(own.Problems))
 		}
 	}
 }

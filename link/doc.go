@@ -1,19 +1,39 @@
-// Package link copies another cluster, Apache Kafka or StreamBus, into this one, and moves the writes between the two. It reads the source as a
-// consumer does, and writes there only what clients send just after a switch (relay.go). It keeps no state of its own: links are in the metadata
-// (controller.Link), and a copy continues where its log ends.
+// Package link implements cluster links. A link mirrors another cluster, Apache Kafka or StreamBus, into this one, and
+// moves the writes between the two.
 //
-// Every broker copies the partitions of mirrors that it leads (copier.go, fetcher.go), and checks them against the source (compare.go, verify.go, gaps.go).
-// The active broker with the lowest id also follows the source's
-// topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller rejects what is out of
-// date.
+// As in Cluster Linking, and unlike in MirrorMaker, brokers copy batches byte for byte. Offsets and leader epochs are
+// preserved, so committed offsets need no translation. A link reads the source as a consumer does, and writes there
+// only the client requests that it relays just after a switchover (relay.go). It has no state of its own: links are
+// stored in the metadata (controller.Link), and a mirror resumes at its log end offset.
 //
-// Paired clusters also copy the topics of their coordinators. To clients, a switch (switch.go) therefore looks like a leader election for
-// every partition: members keep their partitions, and transactions stay open.
+// # Terms
 //
-// node drives it, and broker hands it requests. Read service.go first, then requests.go.
+//   - The source is the other cluster. A mirror is a read-only local copy of one of its topics or partitions.
+//   - A standby is a cluster that mirrors the whole source, and redirects its clients there.
+//   - Paired clusters both store the link, so that its direction can be reversed. They also mirror the internal topics
+//     of the coordinators.
+//   - A switchover (`link switch`) moves the writes to this cluster without losing records. To the clients of paired
+//     clusters it looks like a leader election in every partition: group members keep their assignments, and
+//     transactions stay open.
+//   - A promotion (`link promote`) is a failover. It makes the mirrors writable without the source, and so without the
+//     records that were not copied yet.
+//   - The link epoch increases with each switchover and promotion. Of two paired clusters, the one with the higher
+//     epoch determines the roles.
+//
+// # Structure
+//
+// Every broker copies the mirror partitions that it leads (copier.go, fetcher.go). It checks them for divergence from
+// the source (compare.go, verify.go) and for missed tombstones (gaps.go), and saves records before it truncates them
+// (lost.go). The active broker with the lowest ID also synchronizes topics, configs, ACLs, quotas and committed offsets
+// (sync.go). Two brokers may briefly do so at once, and the controller rejects the stale changes. switch.go, promote.go
+// and peer.go implement switchover, failover and the return of the old primary.
+//
+// Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //
 // Subpackages:
-//   - wire has the messages about links, which package cli shares.
-//   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and markers.
+//
+//   - wire defines the link messages, which package cli shares.
+//   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and
+//     markers.
 //   - internal/offsetlog reads committed offsets from the log of __consumer_offsets, for the report of a promotion.
 package link

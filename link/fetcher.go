@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// fetcher fetches from one broker of the source, as a consumer with a fetch session (KIP-227): a request names only what has changed. It reads
-// uncommitted, so it gets every batch below the high watermark, with the markers of transactions.
+// fetcher fetches from one broker of the source, as a consumer with an incremental fetch session (KIP-227). It uses
+// read_uncommitted, so it receives every batch below the high watermark, including transaction markers.
 type fetcher struct {
 	*copier
 	id     int32
@@ -22,31 +22,33 @@ type fetcher struct {
 
 	// copier.mu guards these.
 	joining, leaving []*mirror
-	sentAt           time.Time // when the last request was sent whose response is in the logs
-	confirmedRound   int       // copier.checkRound before that request
+	sentAt           time.Time // send time of the last request whose response was applied
+	confirmedSeq     int       // copier.confirmSeq before that request
 
-	// Owned by the goroutine in run, by the ids at the source.
+	// Owned by the goroutine in run, and keyed by the source's topic IDs. members are the partitions of the session.
+	// changed and removed are the updates for the next incremental request.
 	members, changed, removed map[kafkaproto.TopicPartition]*mirror
-	starting                  map[kafkaproto.TopicPartition]*mirror // whose log start offset is below the source's
+	startTrailing             map[kafkaproto.TopicPartition]*mirror // members whose log start offset may trail the source's
 	session, sessionEpoch     int32
-	round                     int // the last copier.checkRound that it has seen
+	seenSeq                   int // the last copier.confirmSeq that recompare has seen
 }
 
-// The size of a fetch, and how long the source may wait for records.
+// The max bytes of a fetch, in total and per partition, and its max wait time.
 const (
 	fetchBytes     = 16 << 20
 	partitionBytes = 4 << 20
 	fetchWait      = 250 * time.Millisecond
 )
 
-// partitionsAtOnce is how many logs a fetcher changes at a time. They share writes and syncs.
-const partitionsAtOnce = 64
+// maxConcurrentPartitions is the number of logs that a fetcher changes concurrently, so that they share disk writes and
+// fsyncs.
+const maxConcurrentPartitions = 64
 
 func newFetcher(c *copier, id int32) *fetcher {
 	type set = map[kafkaproto.TopicPartition]*mirror
 	return &fetcher{
-		copier: c, id: id, broker: bounded{c.client.Broker(int(id))}, wake: make(chan struct{}, 1),
-		members: set{}, changed: set{}, removed: set{}, starting: set{},
+		copier: c, id: id, broker: cancellable{c.client.Broker(int(id))}, wake: make(chan struct{}, 1),
+		members: set{}, changed: set{}, removed: set{}, startTrailing: set{},
 	}
 }
 
@@ -54,85 +56,86 @@ func (m *mirror) key() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: m.sourceID, Partition: kafkaproto.PartitionID(m.Partition)}
 }
 
-func (l *fetcher) run(ctx context.Context) {
+func (f *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		l.recompare()
-		if l.updateMembers(); len(l.members) == 0 {
-			l.sessionEpoch = 0
-			l.wait(ctx, time.Hour, l.wake)
+		f.recompare()
+		if f.updateMembers(); len(f.members) == 0 {
+			f.sessionEpoch = 0
+			f.wait(ctx, time.Hour, f.wake)
 			continue
 		}
-		if err := l.fetch(ctx); err != nil {
-			l.sessionEpoch = 0
-			for _, m := range l.members {
-				l.releaseMirror(m, fmt.Errorf("broker %d of the source: %w", l.id, err))
+		if err := f.fetch(ctx); err != nil {
+			f.sessionEpoch = 0
+			for _, m := range f.members {
+				f.releaseMirror(m, fmt.Errorf("broker %d of the source: %w", f.id, err))
 			}
 		}
 	}
 }
 
-// recompare prepares for a switch. The next response confirms the comparisons that were made in its session. Without a session, or with
-// different log start offsets, a mirror is compared again.
-func (l *fetcher) recompare() {
-	l.mu.Lock()
-	round := l.checkRound
-	l.mu.Unlock()
-	if round == l.round {
+// recompare handles a switchover's request to confirm that the mirrors still match the source. A comparison holds for
+// as long as its fetch session, so the session's next response confirms it. A mirror is released and compared again if
+// there is no session, or if its log start offset is above the source's.
+func (f *fetcher) recompare() {
+	f.mu.Lock()
+	seq := f.confirmSeq
+	f.mu.Unlock()
+	if seq == f.seenSeq {
 		return
 	}
-	l.round = round
-	for _, m := range l.members {
-		if !m.overlap.pending && (l.sessionEpoch == 0 || m.startsLate()) {
-			l.releaseMirror(m, errComparing)
+	f.seenSeq = seq
+	for _, m := range f.members {
+		if !m.overlap.pending && (f.sessionEpoch == 0 || m.startsLate()) {
+			f.releaseMirror(m, errComparing)
 		}
 	}
 }
 
-func (l *fetcher) updateMembers() {
-	if len(l.removed) > 0 && len(l.members) > 0 {
+func (f *fetcher) updateMembers() {
+	if len(f.removed) > 0 && len(f.members) > 0 {
 		return // the source must forget a partition before it rejoins, or it may omit it from the response as unchanged
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, m := range l.joining {
-		l.members[m.key()], l.changed[m.key()] = m, m
-		delete(l.removed, m.key())
-		delete(l.starting, m.key())
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, m := range f.joining {
+		f.members[m.key()], f.changed[m.key()] = m, m
+		delete(f.removed, m.key())
+		delete(f.startTrailing, m.key())
 	}
-	for _, m := range l.leaving {
-		l.remove(m)
+	for _, m := range f.leaving {
+		f.remove(m)
 	}
-	l.joining, l.leaving = nil, nil
+	f.joining, f.leaving = nil, nil
 }
 
-func (l *fetcher) remove(m *mirror) {
-	if key := m.key(); l.members[key] == m {
-		delete(l.members, key)
-		delete(l.changed, key)
-		delete(l.starting, key)
-		l.removed[key] = m
+func (f *fetcher) remove(m *mirror) {
+	if key := m.key(); f.members[key] == m {
+		delete(f.members, key)
+		delete(f.changed, key)
+		delete(f.startTrailing, key)
+		f.removed[key] = m
 	}
 }
 
-func (l *fetcher) releaseMirror(m *mirror, err error) {
-	l.remove(m)
-	l.failed(m, err)
+func (f *fetcher) releaseMirror(m *mirror, err error) {
+	f.remove(m)
+	f.retryLater(m, err)
 }
 
-func (l *fetcher) request() *kmsg.FetchRequest {
+func (f *fetcher) request() *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = l.maxFetchBytes()
-	if enforcesDelays(l.Quorum.Image()) {
+	req.MaxBytes = f.maxFetchBytes()
+	if enforcesDelays(f.Quorum.Image()) {
 		req.UnknownTags = undelayed()
 	}
-	if req.SessionID, req.SessionEpoch = l.session, l.sessionEpoch; l.sessionEpoch == 0 {
-		maps.Copy(l.changed, l.members)
-		clear(l.removed)
+	if req.SessionID, req.SessionEpoch = f.session, f.sessionEpoch; f.sessionEpoch == 0 {
+		maps.Copy(f.changed, f.members)
+		clear(f.removed)
 	}
 	index := map[kafkaproto.TopicID]int{}
-	for _, m := range l.changed {
+	for _, m := range f.changed {
 		i, ok := index[m.sourceID]
 		if !ok {
 			i, index[m.sourceID] = len(req.Topics), len(req.Topics)
@@ -143,25 +146,25 @@ func (l *fetcher) request() *kmsg.FetchRequest {
 		p.FetchOffset, p.LastFetchedEpoch = int64(m.fetchOffset()), int32(m.lastEpoch)
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
 	}
-	for _, m := range l.removed {
+	for _, m := range f.removed {
 		req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: m.sourceID, Partitions: []int32{m.Partition}})
 	}
-	clear(l.changed)
-	clear(l.removed)
+	clear(f.changed)
+	clear(f.removed)
 	return req
 }
 
-// fetched is the response for one mirror.
-type fetched struct {
+// partitionResponse is the part of a fetch response for one mirror, and the result of applying it.
+type partitionResponse struct {
 	*kmsg.FetchResponseTopicPartition
 	m   *mirror
 	err error
 }
 
-// fetch sends one request, and returns when its response is in the logs.
-func (l *fetcher) fetch(ctx context.Context) error {
-	sentAt := l.now()
-	resp, err := l.request().RequestWith(ctx, l.broker)
+// fetch runs one fetch cycle: it sends a request, and returns when the response has been written to the logs.
+func (f *fetcher) fetch(ctx context.Context) error {
+	sentAt := f.now()
+	resp, err := f.request().RequestWith(ctx, f.broker)
 	switch {
 	case err != nil:
 		return err
@@ -170,41 +173,41 @@ func (l *fetcher) fetch(ctx context.Context) error {
 	case resp.Version < firstFetchVersion:
 		return kafkaproto.ErrUnsupportedVersion
 	}
-	if l.session, l.sessionEpoch = resp.SessionID, max(l.sessionEpoch+1, 1); resp.SessionID == 0 {
-		l.sessionEpoch = 0 // the source has no room for a session
+	if f.session, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1); resp.SessionID == 0 {
+		f.sessionEpoch = 0 // the source's session cache is full
 	}
-	answers, bytes := l.partitionsIn(resp)
-	inParallel(answers, partitionsAtOnce, func(f *fetched) { f.err = l.take(ctx, f, sentAt) })
-	for _, f := range answers {
-		if f.err != nil {
-			l.releaseMirror(f.m, f.err)
+	parts, bytes := f.partitionsIn(resp)
+	inParallel(parts, maxConcurrentPartitions, func(part *partitionResponse) { part.err = f.applyResponse(ctx, part, sentAt) })
+	for _, part := range parts {
+		if part.err != nil {
+			f.releaseMirror(part.m, part.err)
 		} else {
-			l.changed[f.m.key()], l.starting[f.m.key()] = f.m, f.m
+			f.changed[part.m.key()], f.startTrailing[part.m.key()] = part.m, part.m
 		}
 	}
-	l.followStarts()
-	if resp.ThrottleMillis == 0 { // else the response is empty whatever there is
-		l.mu.Lock()
-		l.sentAt = sentAt
-		l.confirmedRound = l.round
-		l.mu.Unlock()
+	f.followStarts()
+	if resp.ThrottleMillis == 0 { // a throttled response is empty, so it does not show that the mirrors are caught up
+		f.mu.Lock()
+		f.sentAt = sentAt
+		f.confirmedSeq = f.seenSeq
+		f.mu.Unlock()
 	}
-	if pause := l.pace(bytes, sentAt); pause > 0 {
-		env.Sleep(ctx, l.Env.Clock, pause)
+	if pause := f.throttle(bytes, sentAt); pause > 0 {
+		env.Sleep(ctx, f.Env.Clock, pause)
 	}
 	return nil
 }
 
-// partitionsIn returns at most one response for each member, and the bytes of their records.
-func (l *fetcher) partitionsIn(resp *kmsg.FetchResponse) (answers []*fetched, bytes int) {
+// partitionsIn returns at most one response for each member, and the total size of their records.
+func (f *fetcher) partitionsIn(resp *kmsg.FetchResponse) (parts []*partitionResponse, bytes int) {
 	seen := map[*mirror]bool{}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if m := l.members[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]; m != nil && !seen[m] {
-				answers, bytes, seen[m] = append(answers, &fetched{FetchResponseTopicPartition: p, m: m}), bytes+len(p.RecordBatches), true
+			if m := f.members[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]; m != nil && !seen[m] {
+				parts, bytes, seen[m] = append(parts, &partitionResponse{FetchResponseTopicPartition: p, m: m}), bytes+len(p.RecordBatches), true
 			}
 		}
 	}
-	return answers, bytes
+	return parts, bytes
 }

@@ -1,10 +1,15 @@
 package link
 
-// A mirror appends across a compaction gap only if no tombstone or transaction marker that it needs can have expired in the gap.
+// A mirror appends across a compaction gap only if no tombstone or transaction marker that it needs can have expired in
+// the gap.
 //
-// The source keeps both for delete.retention.ms after it removes the records that they apply to. So a mirror that was empty, or was
-// verified against the source (package gapcheck), is safe for that long. With any other gap the fetcher releases the mirror, and verify
-// takes over.
+// For example, the mirror has copied key A at offset 10, and is then disconnected. The source writes a tombstone for A
+// at offset 50, compacts offset 10 away, and later removes the tombstone too. If the mirror simply continued at offset
+// 60, it would keep A forever.
+//
+// The source keeps tombstones and markers for delete.retention.ms after it removes the records that they apply to. A
+// mirror that was empty, or was verified against the source (package gapcheck), is therefore safe for that long;
+// gapLease tracks this period. At any other gap the fetcher releases the mirror, and verify takes over.
 
 import (
 	"context"
@@ -27,11 +32,13 @@ const (
 // gapLease is the period in which a mirror may cross gaps without verification. The zero value has expired.
 type gapLease struct {
 	since           time.Time
-	retentionMillis int64                // delete.retention.ms at that time
-	horizon         kafkaproto.Timestamp // from gapcheck.Check
+	retentionMillis int64                // delete.retention.ms at the start of the lease
+	horizon         kafkaproto.Timestamp // earliest expiry of a needed tombstone or marker; see gapcheck.Check
 }
 
-// covers uses half of the retention, because the source counts it from the start of a compaction pass.
+// covers reports whether the lease is still valid. It lasts for half of the retention, because the source counts the
+// retention from the start of a compaction pass. The lower of the old and the current retention applies, in case the
+// config has changed. It also ends maxClockSkew before the horizon, which the source's clock determines.
 func (g gapLease) covers(now time.Time, retentionMillis int64) bool {
 	return now.Sub(g.since).Milliseconds() < min(g.retentionMillis, retentionMillis)/2 && now.Add(maxClockSkew).UnixMilli() < int64(g.horizon)
 }

@@ -24,10 +24,10 @@ func (gr groupReader) readGroups(ctx context.Context) (consumers, shares map[str
 	consumerNames, shareNames, err := gr.listGroups(ctx)
 	consumers, consumersErr := gr.readOffsets(ctx, consumerNames)
 	shares, sharesErr := gr.readShareOffsets(ctx, shareNames)
-	return consumers, shares, about("groups (or --skip groups)", errors.Join(err, consumersErr, sharesErr))
+	return consumers, shares, wrapError("groups (or --skip groups)", errors.Join(err, consumersErr, sharesErr))
 }
 
-// listGroups returns the selected groups: those that commit offsets, and share groups.
+// listGroups returns the selected groups, split into those that commit offsets and share groups.
 func (gr groupReader) listGroups(ctx context.Context) (consumers, shares []string, err error) {
 	list, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, gr.client)
 	if list == nil {
@@ -56,13 +56,13 @@ func (gr groupReader) coordinatorError(err error) error {
 // readOffsets returns the committed offsets of groups.
 func (gr groupReader) readOffsets(ctx context.Context, names []string) (map[string][]offset, error) {
 	var errs []error
-	var asked []kmsg.OffsetFetchRequestGroup
+	var requested []kmsg.OffsetFetchRequestGroup
 	for _, name := range names {
-		asked = append(asked, kmsg.OffsetFetchRequestGroup{Group: name, MemberEpoch: -1})
+		requested = append(requested, kmsg.OffsetFetchRequestGroup{Group: name, MemberEpoch: -1})
 	}
 	offsets := map[string][]offset{}
-	for some := range slices.Chunk(asked, groupsAtOnce) {
-		resp, err := (&kmsg.OffsetFetchRequest{Groups: some}).RequestWith(ctx, gr.client)
+	for chunk := range slices.Chunk(requested, maxGroupsPerRequest) {
+		resp, err := (&kmsg.OffsetFetchRequest{Groups: chunk}).RequestWith(ctx, gr.client)
 		if errs = append(errs, gr.coordinatorError(err)); resp == nil {
 			continue
 		}
@@ -80,7 +80,7 @@ func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (of
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 && p.Offset >= 0 {
-				offsets = append(offsets, offset{place: place{gr.Rename + t.Topic, p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
+				offsets = append(offsets, offset{topicPartition: topicPartition{gr.Rename + t.Topic, p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
 			}
 		}
 	}
@@ -91,9 +91,9 @@ func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (of
 func (gr groupReader) readShareOffsets(ctx context.Context, names []string) (map[string][]offset, error) {
 	offsets := map[string][]offset{}
 	var errs []error
-	for some := range slices.Chunk(names, groupsAtOnce) {
+	for chunk := range slices.Chunk(names, maxGroupsPerRequest) {
 		req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-		for _, name := range some {
+		for _, name := range chunk {
 			req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
 		}
 		resp, err := req.RequestWith(ctx, gr.client)
@@ -105,7 +105,7 @@ func (gr groupReader) readShareOffsets(ctx context.Context, names []string) (map
 				continue
 			}
 			offsets[g.GroupID], err = gr.startOffsetsOf(g.Topics)
-			errs = append(errs, about("share group "+g.GroupID, errors.Join(err, gr.sourceError(g.ErrorCode, "Describe", "--group "+g.GroupID))))
+			errs = append(errs, wrapError("share group "+g.GroupID, errors.Join(err, gr.sourceError(g.ErrorCode, "Describe", "--group "+g.GroupID))))
 		}
 	}
 	return offsets, errors.Join(errs...)
@@ -114,11 +114,11 @@ func (gr groupReader) readShareOffsets(ctx context.Context, names []string) (map
 func (gr groupReader) startOffsetsOf(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) (offsets []offset, err error) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			at := place{gr.Rename + t.Topic, p.Partition}
+			at := topicPartition{gr.Rename + t.Topic, p.Partition}
 			if p.ErrorCode == 0 && p.StartOffset >= 0 {
-				offsets = append(offsets, offset{place: at, Offset: p.StartOffset, Epoch: -1})
+				offsets = append(offsets, offset{topicPartition: at, Offset: p.StartOffset, Epoch: -1})
 			} else if gr.topics.selects(t.Topic) {
-				err = errors.Join(err, about(at.String(), gr.sourceError(p.ErrorCode, "Describe", "--topic "+t.Topic)))
+				err = errors.Join(err, wrapError(at.String(), gr.sourceError(p.ErrorCode, "Describe", "--topic "+t.Topic)))
 			}
 		}
 	}
@@ -133,9 +133,9 @@ func (gr groupReader) readGroupConfigs(ctx context.Context) (groupConfigs, error
 	names, err := gr.configuredGroups(ctx)
 	errs := []error{err}
 	configs := groupConfigs{}
-	for some := range slices.Chunk(names, groupsAtOnce) {
+	for chunk := range slices.Chunk(names, maxGroupsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
-		for _, name := range some {
+		for _, name := range chunk {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name})
 		}
 		resp, err := req.RequestWith(ctx, gr.client)
@@ -150,13 +150,13 @@ func (gr groupReader) readGroupConfigs(ctx context.Context) (groupConfigs, error
 					set[c.Name] = *c.Value
 				}
 			}
-			if !gr.whole() { // the name may belong to an unrelated topic here
+			if !gr.copiesEverything() { // the name may belong to an unrelated local topic
 				delete(set, deadLetterTopicKey)
 			}
 			configs[r.ResourceName] = set
 		}
 	}
-	return configs, about(groupConfigsHint, errors.Join(errs...))
+	return configs, wrapError(groupConfigsHint, errors.Join(errs...))
 }
 
 // configuredGroups returns the selected groups that may have configs. Kafka has group configs since 4.0, and lists them since 4.1.

@@ -113,7 +113,8 @@ func (c *cluster) beginTransaction(words string) *kgo.Client {
 	return client
 }
 
-// read returns a topic's records as produce takes them. Reading uncommitted includes each transaction marker as MARKER.
+// read returns a topic's records in the format of produce. An uncommitted read includes each transaction marker as
+// MARKER.
 func (c *cluster) read(name string, committed bool) (words []string, err error) {
 	ctx := c.context()
 	topics, err := c.admin.ListTopics(kadm.WithAuthorizedOps(ctx), name) // bypasses the metadata cache
@@ -198,8 +199,8 @@ func (c *cluster) pairWith(source *cluster) {
 	must(c.t, err)
 }
 
-// switchHere retries, because a switch gives up when the machine is overloaded.
-func (c *cluster) switchHere() {
+// switchover retries, because a switchover times out on an overloaded machine.
+func (c *cluster) switchover() {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		_, err := c.command(cli.LinkRequest{Op: "switch"})
@@ -211,8 +212,8 @@ func (c *cluster) switchHere() {
 }
 
 func (c *cluster) describes(text string) error {
-	answer, err := c.command(cli.LinkRequest{Op: "describe"})
-	if got := fmt.Sprintf("%+v", answer); err == nil && !strings.Contains(got, text) {
+	resp, err := c.command(cli.LinkRequest{Op: "describe"})
+	if got := fmt.Sprintf("%+v", resp); err == nil && !strings.Contains(got, text) {
 		return fmt.Errorf("no %q in %s", text, got)
 	}
 	return err

@@ -15,7 +15,8 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// failOver pairs east with a new cluster, and promotes that after it has copied a log. Before east stops, it runs abandoned alone.
+// failOver pairs east with a new cluster, and promotes that cluster after it has copied a log. Before east stops, it
+// runs abandoned in isolation.
 func failOver(east *cluster, copied string, abandoned func()) (west *cluster) {
 	t := east.t
 	t.Helper()
@@ -46,7 +47,7 @@ func (c *cluster) copyAgain(fault string) {
 	}
 	_, err := c.admin.DeleteTopic(c.context(), topic)
 	must(c.t, err)
-	c.switchHere()
+	c.switchover()
 }
 
 func (c *cluster) awaitLost(want string) {
@@ -84,7 +85,7 @@ func TestHarmlessAbandonedCompactionIsTruncated(t *testing.T) {
 	})
 	west.produce(west.client(), "a=3")
 	east.rejoin()
-	east.switchHere()
+	east.switchover()
 	east.awaitLog("b=1 a=3")
 }
 
@@ -109,7 +110,7 @@ func TestExpiredRecordsDoNotBlockSwitch(t *testing.T) {
 	must(t, err)
 	failOver(east, "old a=1", func() { east.deleteRecords(1) })
 	east.rejoin()
-	east.switchHere()
+	east.switchover()
 	east.awaitLog("a=1")
 }
 
@@ -125,7 +126,7 @@ func TestAbandonedCommitIsUndone(t *testing.T) {
 		east.awaitCommitted("a=1 b=1 c=1")
 	})
 	east.rejoin()
-	east.switchHere()
+	east.switchover()
 	east.produce(east.client(), "d=1")
 	east.awaitCommitted("a=1 d=1")
 	east.Node(1).Kill()

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-func TestAPartialLinkGivesRightsOnlyOnWhatItCopies(t *testing.T) {
+func TestPartialLinkGrantsAccessOnlyToMirrors(t *testing.T) {
 	s, err := newSettings(cli.LinkSettings{Rename: "eu.", Groups: "billing|audit"})
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +45,9 @@ func TestAPartialLinkGivesRightsOnlyOnWhatItCopies(t *testing.T) {
 	}
 }
 
-// Another leader may have a shorter tail, or read it in other parts. TOPIC.lost knows repeated batches only if they are the same.
-func TestALostTailIsTheSameHoweverItIsRead(t *testing.T) {
+// Another leader may have a shorter tail, or read it in different chunks. TOPIC.lost detects duplicates only if the
+// batches are identical.
+func TestLostBatchesAreDeterministic(t *testing.T) {
 	var batches [][]byte
 	for i := range 3 {
 		b := kafkaproto.NewBuilder()
@@ -55,7 +56,7 @@ func TestALostTailIsTheSameHoweverItIsRead(t *testing.T) {
 		batch, _ := b.Batch()
 		batches = append(batches, batch)
 	}
-	whole := tail{from: 100, aborted: []log.AbortedTxn{{Producer: 1, First: 110, Last: 130}}}
+	whole := lostRewriter{from: 100, aborted: []log.AbortedTxn{{Producer: 1, First: 110, Last: 130}}}
 	inParts := whole
 	all, err := whole.rewrite(slices.Concat(batches...))
 	var parts []byte
@@ -75,8 +76,8 @@ func TestALostTailIsTheSameHoweverItIsRead(t *testing.T) {
 	}
 }
 
-// The Service has no parts, so it panics if it does anything.
-func FuzzNothingIsDoneWithoutTheRight(f *testing.F) {
+// The Service has no dependencies, so it panics if it executes any request.
+func FuzzUnauthorizedRequestsDoNothing(f *testing.F) {
 	for op := range operations() {
 		f.Add([]byte(`{"op":"` + op + `","name":"l","source":{"password":"secret"}}`))
 	}
@@ -89,12 +90,12 @@ func FuzzNothingIsDoneWithoutTheRight(f *testing.F) {
 	})
 }
 
-// Whoever may alter the cluster could otherwise become a superuser.
-func TestNoUserIsTakenOverIfOneMayNotBeChanged(t *testing.T) {
-	refusals := map[string]error{"root": kafkaproto.ErrClusterAuthorizationFailed}
+// A principal with Alter on the cluster could otherwise become a superuser.
+func TestUserImportRequiresPermissionForEveryUser(t *testing.T) {
+	rejections := map[string]error{"root": kafkaproto.ErrClusterAuthorizationFailed}
 	_, err := (&Service{}).Serve(t.Context(), []byte(`{"op":"users","users":[{"name":"bob"},{"name":"root"}]}`),
-		func(kmsg.ACLOperation, string) error { return nil }, func(name string) error { return refusals[name] })
-	if !errors.Is(err, refusals["root"]) {
+		func(kmsg.ACLOperation, string) error { return nil }, func(name string) error { return rejections[name] })
+	if !errors.Is(err, rejections["root"]) {
 		t.Error(err)
 	}
 }

@@ -1,7 +1,8 @@
 package link
 
-// A mirror has records that its source lacks after an unclean election there, or when it was the source itself and the other cluster was promoted.
-// They were acknowledged, so they go to the same partition of TOPIC.lost before the mirror is truncated or stopped.
+// A mirror has records that its source lacks after an unclean election at the source, or if this cluster accepted
+// writes until the other one was promoted. Producers may have received acknowledgements for them, so they are saved in
+// the same partition of TOPIC.lost before the mirror is truncated or stopped.
 
 import (
 	"context"
@@ -20,39 +21,42 @@ import (
 
 const (
 	lostSuffix = ".lost"
-	// offsetHeader has the offset that a record had; transactionHeader the producer id of one that was part of a transaction.
+	// offsetHeader holds a record's original offset, and transactionHeader the producer ID of a transactional record.
 	offsetHeader      = "streambus.lost.offset"
 	transactionHeader = "streambus.lost.transaction"
-	lostBytes         = 512 << 10 // read at a time
+	lostBytes         = 512 << 10 // bytes per read
 )
 
-// lostBatches are for a partition of TOPIC.lost. Their producer id stands for the cut, and their sequence numbers are distances from it. So what is
-// sent twice, also by the next leader of the mirror, is appended once.
+// lostBatches are batches for a partition of TOPIC.lost. Saving them is idempotent: their producer ID is a hash that
+// identifies the truncation, and their sequence numbers are distances from the truncation offset. A batch that is sent
+// twice, even by the mirror's next leader, is appended once.
 type lostBatches struct {
-	place
+	topicPartition
 	Batches []byte `json:"batches"`
 }
 
-// keptTail is a range of offsets whose records are in TOPIC.lost. A stopped mirror does not send them again with each retry.
-type keptTail struct {
+// savedTail is an offset range whose records are already in TOPIC.lost, so that a stopped mirror does not send them
+// again with each retry.
+type savedTail struct {
 	from, to kafkaproto.Offset
 	records  int
 }
 
-// keepFrom returns when the mirror's records from an offset on are committed in TOPIC.lost.
-func (r remote) keepFrom(ctx context.Context, from kafkaproto.Offset) (records int, err error) {
+// saveLostFrom saves the mirror's records from an offset on in TOPIC.lost, and returns their number once they are
+// committed there. It saves nothing of internal topics.
+func (r remote) saveLostFrom(ctx context.Context, from kafkaproto.Offset) (records int, err error) {
 	m := r.mirror
 	ends, err := m.Ends()
 	from = max(from, ends.Start)
 	switch {
 	case err != nil || kafkaproto.InternalTopic(m.Topic):
 		return 0, err
-	case m.kept.from <= from && m.kept.to == ends.Next:
-		return m.kept.records, nil
+	case m.saved.from <= from && m.saved.to == ends.Next:
+		return m.saved.records, nil
 	case ends.Next-from > math.MaxInt32:
-		return 0, stopped{fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic))}
+		return 0, stoppedError{fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic))}
 	}
-	t := tail{topic: m.sourceID, from: from}
+	t := lostRewriter{topic: m.sourceID, from: from}
 	for at := from; at != kafkaproto.NoOffset; {
 		var batches []byte
 		err := r.awaitLoaded(ctx, func() (err error) {
@@ -70,12 +74,12 @@ func (r remote) keepFrom(ctx context.Context, from kafkaproto.Offset) (records i
 			return 0, fmt.Errorf("keeping offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
 		}
 	}
-	m.kept = keptTail{from, ends.Next, t.records}
+	m.saved = savedTail{from, ends.Next, t.records}
 	return t.records, nil
 }
 
-// tail turns the batches behind a cut into those for TOPIC.lost.
-type tail struct {
+// lostRewriter converts the batches after a truncation offset into batches for TOPIC.lost.
+type lostRewriter struct {
 	topic    kafkaproto.TopicID
 	from     kafkaproto.Offset
 	aborted  []log.AbortedTxn
@@ -83,15 +87,15 @@ type tail struct {
 	records  int
 }
 
-// rewrite leaves out markers, and the records of aborted transactions.
-func (t *tail) rewrite(batches []byte) (out []byte, err error) {
+// rewrite converts batches, and omits markers and the records of aborted transactions.
+func (t *lostRewriter) rewrite(batches []byte) (out []byte, err error) {
 	for len(batches) > 0 && err == nil {
 		var b kafkaproto.Batch
 		if b, batches, err = kafkaproto.NextBatch(batches); err != nil {
 			break
 		}
 		if t.producer == 0 {
-			t.from = min(t.from, b.BaseOffset()) // a cut takes whole batches
+			t.from = min(t.from, b.BaseOffset()) // a truncation removes whole batches
 			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch(), b.CRC()) | 1<<62)
 		}
 		if !log.IsAborted(b, t.aborted) && !b.IsControl() && b.NumRecords() > 0 {
@@ -101,7 +105,7 @@ func (t *tail) rewrite(batches []byte) (out []byte, err error) {
 	return out, err
 }
 
-func (t *tail) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, error) {
+func (t *lostRewriter) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, error) {
 	if err := b.CheckCRC(); err != nil {
 		return nil, err
 	}
@@ -124,27 +128,27 @@ func (t *tail) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, error) {
 func (c *copier) sendLost(ctx context.Context, m *mirror, batches []byte) error {
 	t, err := c.lostTopic(ctx, m)
 	if err == nil {
-		_, err = callNode[any](ctx, c.source, t.Partitions[m.Partition].Leader, opKeep, request{Lost: &lostBatches{place{t.Name, m.Partition}, batches}})
+		_, err = callNode[any](ctx, c.source, t.Partitions[m.Partition].Leader, opSaveLost, request{Lost: &lostBatches{topicPartition{t.Name, m.Partition}, batches}})
 	}
 	return err
 }
 
-// lostTopic returns TOPIC.lost. It creates it, or gives it the mirror's partition.
+// lostTopic returns TOPIC.lost. It creates the topic, or adds partitions to it, if necessary.
 func (c *copier) lostTopic(ctx context.Context, m *mirror) (*controller.Topic, error) {
 	image := c.Quorum.Image()
-	of, ok := image.TopicByID(m.P.ID().Topic)
+	mirrored, ok := image.TopicByID(m.P.ID().Topic)
 	if !ok {
 		return nil, kafkaproto.ErrUnknownTopicID
 	}
 	want := controller.MirrorTopic{
-		Name: m.Topic + lostSuffix, Origin: controller.Origin{Lost: true}, Epochs: make([]int32, len(of.Partitions)), Replicas: int16(len(of.Partitions[0].Replicas)),
+		Name: m.Topic + lostSuffix, Origin: controller.Origin{Lost: true}, Epochs: make([]int32, len(mirrored.Partitions)), Replicas: int16(len(mirrored.Partitions[0].Replicas)),
 		Configs: configChanges(nil, map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "message.timestamp.type": "CreateTime"}),
 	}
 	switch t, exists := image.Topic(want.Name); {
 	case !exists:
 		c.Env.Rand.Read(want.ID[1:])
 	case !t.KeepsLost():
-		return nil, stopped{errors.New("another topic has that name")}
+		return nil, stoppedError{errors.New("another topic has that name")}
 	case int(m.Partition) < len(t.Partitions):
 		return t, nil
 	default:
@@ -154,13 +158,13 @@ func (c *copier) lostTopic(ctx context.Context, m *mirror) (*controller.Topic, e
 	defer cancel()
 	err := c.mirrorTopics(ctx, []controller.MirrorTopic{want})
 	if t, ok := c.Quorum.Image().Topic(want.Name); ok && t.KeepsLost() && int(m.Partition) < len(t.Partitions) {
-		return t, nil // perhaps by another partition
+		return t, nil // another partition's leader may have created it
 	}
 	return nil, errors.Join(errors.New("cannot create the topic"), err)
 }
 
-// keepLost answers sendLost when the batches are committed.
-func (s *Service) keepLost(ctx context.Context, r *request) (any, error) {
+// saveLost serves sendLost on the leader of the TOPIC.lost partition. It returns when the batches are committed.
+func (s *Service) saveLost(ctx context.Context, r *request) (any, error) {
 	if r.Lost == nil {
 		return nil, errMalformed
 	}
@@ -188,10 +192,10 @@ func (s *Service) keepLost(ctx context.Context, r *request) (any, error) {
 	})
 }
 
-// appendLost writes the batches that the partition does not have yet.
+// appendLost appends the batches that the partition does not have yet.
 func (s *Service) appendLost(p *partition.Partition, epoch kafkaproto.LeaderEpoch, batches []byte) error {
-	s.keeping.Lock()
-	defer s.keeping.Unlock()
+	s.lostMu.Lock()
+	defer s.lostMu.Unlock()
 	producers, err := p.Producers()
 	var missing []byte
 	for len(batches) > 0 && err == nil {

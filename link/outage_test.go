@@ -45,7 +45,7 @@ func TestMissedTombstoneStopsMirrorUntilCopiedAgain(t *testing.T) {
 		mirror.awaitLog("b=1 c=1")
 		mirror.awaitOffset("readers", 2)
 	}
-	mirror.switchHere()
+	mirror.switchover()
 }
 
 func TestMissedAbortMarkerStopsMirror(t *testing.T) {
@@ -84,7 +84,7 @@ func TestMirrorContinuesAcrossHarmlessGaps(t *testing.T) {
 				source.produce(source.local, c.written)
 				source.compactTo(c.want)
 			})
-			mirror.switchHere()
+			mirror.switchover()
 			mirror.compactTo(c.want)
 		})
 	}
@@ -139,7 +139,7 @@ func TestPairCopiesOffsetsTopicAgain(t *testing.T) {
 		_, err := west.admin.DeleteTopic(west.context(), kafkaproto.OffsetsTopic)
 		return err
 	})
-	west.switchHere()
+	west.switchover()
 	west.awaitOffset("readers", 1)
 }
 

@@ -12,16 +12,18 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// peerState is what StreamBus tells a link beyond Kafka's protocol. Of Apache Kafka it is empty.
+// peerState is the state that a StreamBus cluster reports to a link, beyond Kafka's protocol. It is empty for Apache
+// Kafka.
 type peerState struct {
 	Cluster string `json:"cluster"`
-	Index   uint64 `json:"index"` // of its metadata
-	// State and Epoch are those of its link with the same name to the cluster that asks; empty without one.
+	Index   uint64 `json:"index"` // Raft index of its metadata
+	// State and Epoch are those of its link with the same name, if that is paired with the calling cluster. Otherwise
+	// they are empty.
 	State controller.LinkState `json:"state,omitempty"`
 	Epoch int32                `json:"epoch,omitempty"`
 
-	// The rest is told only if details are asked for.
-	LeaderEpoch kafkaproto.LeaderEpoch `json:"leader_epoch,omitempty"` // the highest
+	// The remaining fields are set only if details were requested.
+	LeaderEpoch kafkaproto.LeaderEpoch `json:"leader_epoch,omitempty"` // its highest leader epoch
 	Seen        []int64                `json:"seen,omitempty"`
 	Via         map[string][]string    `json:"via,omitempty"` // controller.Origin.Via of its mirrors
 	Lost        []string               `json:"lost,omitempty"`
@@ -39,7 +41,7 @@ func (s *source) readPeerState(ctx context.Context, details bool) (*peerState, e
 	return other, s.checkCluster(other.Cluster)
 }
 
-// servePeerState answers readPeerState.
+// servePeerState serves readPeerState.
 func (s *Service) servePeerState(_ context.Context, r *request) (any, error) {
 	image := s.Quorum.Image()
 	out := peerState{Cluster: image.ClusterID(), Index: image.LastIndex()}
@@ -64,24 +66,32 @@ func (s *Service) servePeerState(_ context.Context, r *request) (any, error) {
 	return out, nil
 }
 
-// peerTimeout limits a question about the state of the other cluster.
+// peerTimeout is the timeout of a request for the other cluster's state.
 const peerTimeout = 3 * time.Second
 
-// syncState finishes what a command has left half done, and what the other cluster of a pair has decided.
+// syncState completes a promotion or ends a hold that a command has left unfinished. In a pair, it also follows the
+// other cluster's switchovers and promotions.
 func (s *source) syncState(ctx context.Context, l *controller.Link) error {
 	switch {
 	case l.State == controller.LinkPromoting:
 		return s.finishPromotion(ctx)
 	case l.State == controller.LinkHolding && s.now().UnixMilli() > l.Deadline:
 		s.Logger.Warn("switch timed out; accepting writes again", "link", l.Name)
-		return s.alter(ctx, turned(l, controller.LinkLeading, l.Epoch))
+		return s.alter(ctx, stateChange(l, controller.LinkLeading, l.Epoch))
 	case l.State == controller.LinkHolding || !l.Paired:
 		return nil
 	}
 	return s.followEpoch(ctx, l)
 }
 
-// followEpoch takes the role that the other cluster leaves to this one, if that has the higher epoch: it has handed over, or was promoted.
+// followEpoch adopts the other cluster's link epoch if that is higher, and takes the opposite role:
+//
+//   - If the other cluster is following, it has handed over the writes in a switchover. This cluster becomes the
+//     leading one.
+//   - Otherwise the other cluster was promoted, and this one becomes its standby. The local topics become mirrors, and
+//     rollBack deals with the records that the other cluster never copied.
+//
+// An equal or lower epoch changes nothing, because it is then the other cluster that has to follow.
 func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
 	limited, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
@@ -97,22 +107,23 @@ func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
 	case other.Epoch <= l.Epoch:
 		return nil
 	case other.State == controller.LinkFollowing:
-		err = s.alter(ctx, turned(l, controller.LinkLeading, other.Epoch))
+		err = s.alter(ctx, stateChange(l, controller.LinkLeading, other.Epoch))
 	default:
 		s.Logger.Warn("peer cluster was promoted; following it", "link", l.Name, "epoch", other.Epoch)
-		c := turned(l, controller.LinkFollowing, other.Epoch)
+		c := stateChange(l, controller.LinkFollowing, other.Epoch)
 		c.PeerEpoch, c.Copied, c.Link.Seen = other.LeaderEpoch, -1, other.Seen
 		err = s.alter(ctx, c)
 	}
-	if errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) { // another broker was faster
+	if errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) { // another broker made the change first
 		s.CatchUp(ctx)
 		return nil
 	}
 	return err
 }
 
-// AskPeers finds out whether the other cluster of a pair was promoted while this node was away. A node calls it before it serves clients. If there is
-// no response the node serves all the same: the loss of a standby must not stop the cluster that it copies.
+// AskPeers checks whether the other cluster of a pair was promoted while this node was down, and makes this cluster
+// follow it if so. A node calls it before it serves clients. If the other cluster does not respond, the node serves
+// clients anyway, because the loss of a standby must not stop its primary.
 func (s *Service) AskPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()

@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// findFollowing is find for the commands that end the following.
-func (s *Service) findFollowing(ctx context.Context, name string) (*controller.Link, *running, error) {
+// findFollowing is find for switchovers and promotions, which require a following link.
+func (s *Service) findFollowing(ctx context.Context, name string) (*controller.Link, *runningLink, error) {
 	l, r, err := s.find(ctx, name)
 	if err == nil && l.State != controller.LinkFollowing {
 		err = fmt.Errorf("link %s is %s here: run the command on the link's destination cluster", name, l.State)
@@ -19,6 +19,22 @@ func (s *Service) findFollowing(ctx context.Context, name string) (*controller.L
 	return l, r, err
 }
 
+// promote serves `link promote`, the failover to this cluster. It needs no response from the source, so it cannot fence
+// the source or wait for missing records. Unless forced, it rejects a reachable source, for which a switchover would
+// lose nothing. It reports the expected loss, and then proceeds as follows:
+//
+//  1. The link changes to LinkPromoting, with the next link epoch. In the same metadata batch the mirrors become
+//     ordinary topics, and their leader epochs jump above any that the source is likely to use. Their leaders abort the
+//     open transactions, because no coordinator will end them.
+//  2. On a standby, committed offsets beyond the end of a log are lowered to that end (see finishPromotion).
+//  3. The link changes to LinkLeading, and a standby starts to serve clients.
+//
+// Step 1 is the decision. If this broker fails after it, syncState completes the other steps on another one.
+//
+// For example, the source fails with offsets 0-119 in leader epoch 5, of which this cluster has copied 0-99. After the
+// promotion, new records start at offset 100 in a much higher epoch. When a paired source returns, it sees the higher
+// link epoch and becomes the standby (see followEpoch). Its first fetch shows that epoch 5 ends at 100, so it saves
+// offsets 100-119 in TOPIC.lost and truncates them (see rollBack).
 func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	l, run, err := s.findFollowing(ctx, r.Name)
 	if err != nil {
@@ -40,7 +56,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 			unknown++
 		}
 		if p.Missing != "" && len(notes) < maxLines {
-			notes = append(notes, fmt.Sprintf("%s is incomplete: %s", p.place(), p.Missing))
+			notes = append(notes, fmt.Sprintf("%s is incomplete: %s", p.topicPartition(), p.Missing))
 		}
 	}
 	if unknown < lag.Partitions {
@@ -55,46 +71,52 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	notes = append(notes, run.registryNotes()...)
 	notes = append(notes, all.abortedNotes()...)
 	lags, groupNotes := run.gatherGroupLags(ctx, all)
-	answer := done(r, append(notes, groupNotes...)...)
-	answer.Groups = lags
-	return answer, run.takeWrites(ctx, r.DryRun)
+	resp := commandResponse(r, append(notes, groupNotes...)...)
+	resp.Groups = lags
+	return resp, run.promoteMirrors(ctx, r.DryRun)
 }
 
-// abortedNotes name the transactions that a promotion aborts. Another partition may have the marker that commits one.
+// abortedNotes lists the transactions that a promotion aborts. Partitions are copied independently, so another
+// partition may already have the commit marker of the same transaction.
 func (r *report) abortedNotes() (notes []string) {
 	for _, p := range r.Partitions {
 		for _, open := range p.Open {
-			notes = append(notes, fmt.Sprintf("aborted in %s: the transaction of producer %d from offset %d on", p.place(), open.Producer, open.First))
+			notes = append(notes, fmt.Sprintf("aborted in %s: the transaction of producer %d from offset %d on", p.topicPartition(), open.Producer, open.First))
 		}
 	}
 	return notes
 }
 
-// takeWrites turns the mirrors into topics, whatever the source does.
-func (s *source) takeWrites(ctx context.Context, dryRun bool) error {
+// promoteMirrors turns the mirrors into writable topics, regardless of the source's state.
+func (s *source) promoteMirrors(ctx context.Context, dryRun bool) error {
 	l, _, err := s.findFollowing(ctx, s.opened.Name)
 	if err != nil {
 		return err
 	}
-	c := turned(l, controller.LinkPromoting, l.Epoch+1)
+	c := stateChange(l, controller.LinkPromoting, l.Epoch+1)
 	c.ValidateOnly = dryRun
 	if err := s.alter(ctx, c); err != nil || dryRun {
 		return err
 	}
 	s.Logger.Info("promoting mirrors", "link", l.Name, "epoch", c.Link.Epoch)
-	return about("the promotion continues in the background; waiting for", s.retry(ctx, 2*nodeTimeout, func() error { return s.finishPromotion(ctx) }))
+	return wrapError("the promotion continues in the background; waiting for", s.retry(ctx, 2*nodeTimeout, func() error { return s.finishPromotion(ctx) }))
 }
 
-// finishPromotion lets the clients of a standby in, once no group is ahead of a log. A copy of __consumer_offsets may be newer than those of topics.
+// finishPromotion lets a promoted standby serve clients, once no group's committed offset is beyond the end of a log.
+//
+// The mirror of __consumer_offsets may be more recent than that of a topic. For example, a group has committed offset
+// 110, but the topic was copied only up to offset 100. The group would skip the first ten records that are produced
+// after the promotion, so its offset is lowered to 100. Every unfenced broker must respond, because any of them may
+// lead a partition or coordinate a group.
 func (s *source) finishPromotion(ctx context.Context) error {
 	l := s.Quorum.Image().Link(s.opened.Name)
 	if l == nil || l.State != controller.LinkPromoting {
 		return nil
 	}
-	all := s.gather(ctx) // a broker that has answered knows of the promotion, and rejects no write any more
+	all := s.gather(ctx) // a broker that has responded has applied the promotion, and accepts writes
 	if l.Standby {
-		if all.silent != nil {
-			return all.silent
+		if all.unreachable != nil {
+			return all.unreachable
 		}
 		ends := all.ends()
 		for _, id := range unfencedBrokers(s.Quorum.Image()) {
@@ -103,14 +125,14 @@ func (s *source) finishPromotion(ctx context.Context) error {
 			}
 		}
 	}
-	return s.alter(ctx, turned(l, controller.LinkLeading, l.Epoch))
+	return s.alter(ctx, stateChange(l, controller.LinkLeading, l.Epoch))
 }
 
-// ends returns where the logs end whose leaders have told.
+// ends returns the log end offsets of the partitions whose leaders have reported them.
 func (r *report) ends() (ends []offset) {
 	for _, p := range r.Partitions {
 		if p.Next >= 0 {
-			end := offset{place: p.place(), Offset: p.Next, Epoch: p.LastEpoch}
+			end := offset{topicPartition: p.topicPartition(), Offset: p.Next, Epoch: p.LastEpoch}
 			if p.LogStart != nil && !kafkaproto.InternalTopic(p.Topic) {
 				end.LogStart = *p.LogStart
 			}
@@ -120,34 +142,35 @@ func (r *report) ends() (ends []offset) {
 	return ends
 }
 
-// limitOffsets lowers the offsets of the groups that this node coordinates to the ends of their logs.
+// limitOffsets serves opLimit. It lowers the committed offsets of the groups that this node coordinates to the log end
+// offsets.
 func (s *Service) limitOffsets(ctx context.Context, r *request) (any, error) {
-	ends := map[place]offset{}
+	ends := map[topicPartition]offset{}
 	for _, end := range r.Ends {
-		ends[end.place] = end
+		ends[end.topicPartition] = end
 	}
 	shards, err := await[[]any](ctx, func(done func(any, error)) {
 		s.Groups.Each(groups.Overview{}, func(values []any, err error) { done(values, err) })
 	})
 	if l := s.Quorum.Image().Link(r.Name); l == nil || l.State != controller.LinkPromoting {
-		return nil, nil // another broker has finished it, and clients may have committed since
+		return nil, nil // another broker has finished the promotion, and clients may have committed since
 	}
 	for _, shard := range shards {
 		overview, _ := shard.([]groups.GroupOverview)
 		for _, g := range overview {
-			err = errors.Join(err, s.writeOffsets(ctx, g.Group, aheadOf(ends, g), func(some []groups.CommitOffset) any {
-				return groups.LimitOffsets{Group: g.Group, Ends: some}
+			err = errors.Join(err, s.writeOffsets(ctx, g.Group, aheadOf(ends, g), func(chunk []groups.CommitOffset) any {
+				return groups.LimitOffsets{Group: g.Group, Ends: chunk}
 			}))
 		}
 	}
 	return nil, err
 }
 
-// aheadOf returns the ends that a group is ahead of.
-func aheadOf(ends map[place]offset, g groups.GroupOverview) (rows []groups.CommitOffset) {
+// aheadOf returns the log end offsets that a group's committed offsets exceed.
+func aheadOf(ends map[topicPartition]offset, g groups.GroupOverview) (rows []groups.CommitOffset) {
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
-			if end, ok := ends[place{t.Topic, int32(p.Partition)}]; ok && int64(p.Offset) > end.Offset {
+			if end, ok := ends[topicPartition{t.Topic, int32(p.Partition)}]; ok && int64(p.Offset) > end.Offset {
 				rows = append(rows, end.commit(t.TopicID))
 			}
 		}

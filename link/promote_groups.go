@@ -1,8 +1,8 @@
 package link
 
-// A promotion reports how far each group's offsets trail. The source is usually gone by then, so the report has only what this cluster
-// knows: how far the offsets are from the ends of the mirrors, and when they were last copied. How many of the records in between the group
-// had processed at the source is unknown.
+// A promotion reports the lag of each group's offsets. The source is usually unreachable by then, so the report uses
+// only local information: how far the offsets are from the ends of the mirrors, and when they were last copied. It is
+// unknown how many of the records in between the group had processed at the source.
 
 import (
 	"cmp"
@@ -29,19 +29,21 @@ const exactlyOnceNote = "exactly-once processing ends at a promotion, because of
 
 // groupReport is a broker's part of the report.
 type groupReport struct {
-	Partitions []int32          `json:"partitions"` // of __consumer_offsets, which the broker has read
-	Groups     []wire.LinkGroup `json:"groups"`     // of those partitions
-	// Ages has the seconds since this broker last copied a group's offsets, whichever broker coordinates the group.
+	Partitions []int32          `json:"partitions"` // the partitions of __consumer_offsets that the broker has read
+	Groups     []wire.LinkGroup `json:"groups"`     // the groups in those partitions
+	// Ages holds the seconds since this broker last copied each group's offsets, whichever broker coordinates the
+	// group.
 	Ages map[string]float64 `json:"ages"`
 }
 
-// copyTimes has, for each group, the start of the last round that copied all its offsets.
+// copyTimes holds, for each group, the start time of the last sync pass that copied all its offsets.
 type copyTimes struct {
 	mu sync.Mutex
 	at map[string]time.Time
 }
 
-// record notes a round. With all set, the round has listed every group of the source, and the others are forgotten.
+// record records a sync pass. If all is set, the pass has listed every group of the source, and other groups are
+// removed.
 func (c *copyTimes) record(began time.Time, listed []string, incomplete map[string]bool, all bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,21 +70,21 @@ func (c *copyTimes) ages(now time.Time) map[string]float64 {
 	return ages
 }
 
-// localGroupLags reads the partitions of __consumer_offsets that this broker leads. It cannot ask the coordinators, because a standby runs none.
-// ends has the mirrors, with offset -1 where the end is unknown.
-func (run *running) localGroupLags(ctx context.Context, ends []offset) *groupReport {
+// localGroupLags computes group lags from the partitions of __consumer_offsets that this broker leads. It reads their
+// logs, because a standby runs no coordinators. ends holds the end offsets of the mirrors, with -1 for an unknown one.
+func (run *runningLink) localGroupLags(ctx context.Context, ends []offset) *groupReport {
 	out := &groupReport{Ages: run.offsetsCopied.ages(run.now())}
 	t, ok := run.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
 		return out
 	}
-	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout-time.Second) // leaves time to respond with what has been read
+	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout-time.Second) // leaves time to respond with a partial result
 	defer cancel()
-	endOf := map[place]int64{}
+	endOf := map[topicPartition]int64{}
 	for _, end := range ends {
-		endOf[end.place] = end.Offset
+		endOf[end.topicPartition] = end.Offset
 	}
-	run.eachLed([]*controller.Topic{t}, func(_ *controller.Topic, at place, m partition.Mirror) {
+	run.forEachLedPartition([]*controller.Topic{t}, func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		offsets, err := offsetlog.Read(ctx, m)
 		if err != nil {
 			run.Logger.Warn("reading group offsets failed", "link", run.opened.Name, "partition", at.String(), "error", err)
@@ -94,29 +96,30 @@ func (run *running) localGroupLags(ctx context.Context, ends []offset) *groupRep
 	return out
 }
 
-// sumGroupLags adds up the offsets in mirrors of the groups that the link copies.
-func (run *running) sumGroupLags(offsets map[offsetlog.Key]int64, ends map[place]int64) []wire.LinkGroup {
-	sums := map[string]wire.LinkGroup{}
+// sumGroupLags sums the lag over the mirror partitions, for each group that the link copies.
+func (run *runningLink) sumGroupLags(offsets map[offsetlog.Key]int64, ends map[topicPartition]int64) []wire.LinkGroup {
+	lags := map[string]wire.LinkGroup{}
 	for key, committed := range offsets {
-		end, mirrored := ends[place{key.Topic, key.Partition}]
+		end, mirrored := ends[topicPartition{key.Topic, key.Partition}]
 		if !mirrored || committed < 0 || !run.groups.selects(key.Group) {
 			continue
 		}
-		sum := sums[key.Group]
-		sum.Group = key.Group
-		sum.Partitions++
+		lag := lags[key.Group]
+		lag.Group = key.Group
+		lag.Partitions++
 		if end < 0 {
-			sum.UnknownPartitions++
+			lag.UnknownPartitions++
 		} else {
-			sum.RecordsBehind += max(0, end-committed)
+			lag.RecordsBehind += max(0, end-committed)
 		}
-		sums[key.Group] = sum
+		lags[key.Group] = lag
 	}
-	return slices.Collect(maps.Values(sums))
+	return slices.Collect(maps.Values(lags))
 }
 
-// gatherGroupLags returns the groups, sorted by name, and notes that explain them and say what is unknown. It never fails a promotion.
-func (run *running) gatherGroupLags(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
+// gatherGroupLags returns the group lags, sorted by name, and notes that explain them and list what is unknown. It
+// never fails a promotion.
+func (run *runningLink) gatherGroupLags(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
 	if !run.opened.Paired && !run.copiesOffsets() {
 		return nil, []string{exactlyOnceNote, "the link copies no offsets (--skip groups), so the source's groups start at their auto.offset.reset"}
 	}
@@ -126,12 +129,12 @@ func (run *running) gatherGroupLags(ctx context.Context, mirrors *report) ([]wir
 	if t, ok := image.Topic(kafkaproto.OffsetsTopic); ok {
 		partitions = len(t.Partitions)
 	}
-	byPlace := mirrors.byPlace()
+	byPartition := mirrors.byPartition()
 	for i := range all.Groups {
 		group := &all.Groups[i]
 		group.SecondsBehind = cmp.Or(all.Ages[group.Group], -1)
 		if run.opened.Paired && partitions > 0 { // a pair copies __consumer_offsets like any topic
-			if p := byPlace[place{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
+			if p := byPartition[topicPartition{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
 				group.SecondsBehind = p.SecondsBehind
 			}
 		}
@@ -155,16 +158,16 @@ func (run *running) gatherGroupLags(ctx context.Context, mirrors *report) ([]wir
 }
 
 // requestGroupLags merges the reports of the brokers that respond.
-func (run *running) requestGroupLags(ctx context.Context, image *controller.Image, mirrors *report) (all groupReport, errs error) {
+func (run *runningLink) requestGroupLags(ctx context.Context, image *controller.Image, mirrors *report) (all groupReport, errs error) {
 	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout)
 	defer cancel()
 	r := request{Groups: true}
 	for _, p := range mirrors.Partitions {
-		r.Ends = append(r.Ends, offset{place: p.place(), Offset: p.End})
+		r.Ends = append(r.Ends, offset{topicPartition: p.topicPartition(), Offset: p.End})
 	}
 	all.Ages = map[string]float64{}
 	var mu sync.Mutex
-	inParallel(unfencedBrokers(image), partitionsAtOnce, func(id int32) {
+	inParallel(unfencedBrokers(image), maxConcurrentPartitions, func(id int32) {
 		part, err := callNode[report](ctx, run.source, id, opReport, r)
 		if err == nil && part.Groups == nil {
 			err = fmt.Errorf("broker %d runs an older release", id)

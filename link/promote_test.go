@@ -10,24 +10,24 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// promotionSays returns an error unless the promotion prints each text, ignoring the widths of columns.
-func (c *cluster) promotionSays(r cli.LinkRequest, texts ...string) (*cli.LinkAnswer, error) {
+// promotionPrints returns an error unless the promotion prints each text, ignoring column widths.
+func (c *cluster) promotionPrints(r cli.LinkRequest, texts ...string) (*cli.LinkAnswer, error) {
 	r.Op = "promote"
-	answer, err := c.command(r)
+	resp, err := c.command(r)
 	if err != nil {
 		return nil, err
 	}
 	var out strings.Builder
-	err = answer.WriteTable(&out)
+	err = resp.WriteTable(&out)
 	for _, text := range texts {
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), text) {
 			err = errors.Join(err, fmt.Errorf("no %q in %s", text, &out))
 		}
 	}
-	return answer, err
+	return resp, err
 }
 
-func TestPromotionReportsHowFarGroupsTrail(t *testing.T) {
+func TestPromotionReportsGroupLag(t *testing.T) {
 	t.Parallel()
 	for name, link := range map[string]func(mirror, source *cluster){
 		"one-way": func(mirror, source *cluster) { mirror.linkTo(source, cli.LinkSettings{}) },
@@ -43,9 +43,9 @@ func TestPromotionReportsHowFarGroupsTrail(t *testing.T) {
 			link(mirror, source)
 			want := []string{"exactly-once processing ends", "twice", "behind 1 2 ", "current 1 0 "}
 			testwait.NoError(t, func() error {
-				answer, err := mirror.promotionSays(cli.LinkRequest{DryRun: true, Force: true}, want...)
-				if err == nil && (answer.Groups[0].SecondsBehind <= 0 || answer.Groups[1].SecondsBehind <= 0) {
-					return fmt.Errorf("an age is unknown: %+v", answer.Groups)
+				resp, err := mirror.promotionPrints(cli.LinkRequest{DryRun: true, Force: true}, want...)
+				if err == nil && (resp.Groups[0].SecondsBehind <= 0 || resp.Groups[1].SecondsBehind <= 0) {
+					return fmt.Errorf("an age is unknown: %+v", resp.Groups)
 				}
 				return err
 			})
@@ -54,10 +54,10 @@ func TestPromotionReportsHowFarGroupsTrail(t *testing.T) {
 			mirror.whileDown(func() { must(t, source.Node(1).Stop(source.context())) })
 			want = append(want, "behind 1 2 unknown", "current 1 0 unknown")
 			testwait.NoError(t, func() error {
-				_, err := mirror.promotionSays(cli.LinkRequest{DryRun: true}, want...)
+				_, err := mirror.promotionPrints(cli.LinkRequest{DryRun: true}, want...)
 				return err
 			})
-			_, err := mirror.promotionSays(cli.LinkRequest{}, want...)
+			_, err := mirror.promotionPrints(cli.LinkRequest{}, want...)
 			must(t, err)
 			mirror.awaitOffset("behind", 1)
 		})

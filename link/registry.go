@@ -1,6 +1,7 @@
 package link
 
-// After the switch of a one-way link the source stays writable. If a schema registry ran on each side, both would assign the same ids.
+// After the switchover of an unpaired link the source stays writable. If a schema registry ran on each side, both would
+// assign the same IDs.
 
 import (
 	"context"
@@ -20,7 +21,8 @@ func (s *source) mirrorsSchemas() bool {
 	return ok && t.MirroredBy() == s.opened.Name
 }
 
-// registryNotes tells the operator how to complete the registry's move. In a pair, the ownership moves with the writes.
+// registryNotes returns instructions for completing the schema registry's move. A pair needs none, because the
+// ownership moves with the writes.
 func (s *source) registryNotes() []string {
 	if s.opened.Paired || !s.mirrorsSchemas() {
 		return nil
@@ -28,7 +30,8 @@ func (s *source) registryNotes() []string {
 	return []string{"the built-in schema registry here is read-only: once no registry writes at the source, run `streambus schema adopt`"}
 }
 
-// checkRegistryBeforeSwitch fails while a registry may write at the source. With force it returns that as a warning among the notes.
+// checkRegistryBeforeSwitch fails while a schema registry may write at the source. With force it returns a warning
+// among the notes instead.
 func (s *source) checkRegistryBeforeSwitch(ctx context.Context, force bool) (notes []string, err error) {
 	if s.mirrorsSchemas() {
 		err = errors.Join(s.checkRegistryOwner(ctx), s.checkRegistryGroups(ctx))
@@ -64,7 +67,8 @@ func (s *source) checkRegistryOwner(ctx context.Context) error {
 	return s.sourceError(resp.Resources[0].ErrorCode, "DescribeConfigs", "--topic "+name)
 }
 
-// checkRegistryListeners finds a built-in registry without a topic. Each side would create one for its first schema, and own it.
+// checkRegistryListeners detects a built-in registry at the source that has no topic yet. Each cluster would create the
+// topic for its first schema, and own it.
 func (s *source) checkRegistryListeners(ctx context.Context) error {
 	cluster, err := s.metadata(ctx, []string{})
 	if err != nil {

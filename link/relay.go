@@ -1,6 +1,7 @@
 package link
 
-// After a switch the cluster that handed over relays some client requests to the active one. broker/internal/standby decides which.
+// After a switchover, the former primary relays some client requests to the new one. broker/internal/standby selects
+// them.
 
 import (
 	"context"
@@ -15,19 +16,21 @@ import (
 )
 
 const (
-	// relayFor is how long after a switch requests are relayed. Clients ask for metadata by themselves after five minutes, and so move without an error.
-	relayFor = 6 * time.Minute
+	// relayPeriod is how long requests are relayed after a switchover. Clients refresh their metadata every five
+	// minutes by default, so within this period they move without seeing an error.
+	relayPeriod = 6 * time.Minute
 	// relayTimeout limits how long one request waits for the other cluster.
 	relayTimeout = 5 * time.Second
-	// leadersAge is how long the other cluster's leaders are believed while they take records.
-	leadersAge = time.Minute
+	// maxLeadersAge is how long the other cluster's partition leaders are cached, as long as they accept records.
+	maxLeadersAge = time.Minute
 )
 
 var errNotTakenOver = errors.New("the other cluster has not taken over yet")
 
 // Relay implements broker.Links.
 func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kmsg.Response, error) {
-	// A request that is cancelled closes the connection that others share, so it continues when its client hangs up.
+	// Cancelling a request would close the connection that others share, so the request continues if its client
+	// disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayTimeout)
 	defer cancel()
 	_, r, err := s.find(ctx, name)
@@ -42,7 +45,7 @@ func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kms
 	}
 	var resp kmsg.Response
 	err = r.whileStandby(ctx, func() (err error) {
-		if resp, err = r.Request(ctx, req); err == nil && notYet(coordinatorError(resp)) {
+		if resp, err = r.Request(ctx, req); err == nil && isTakeoverPending(coordinatorError(resp)) {
 			return errNotTakenOver
 		}
 		return err
@@ -50,7 +53,7 @@ func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kms
 	return resp, err
 }
 
-// whileStandby calls try until it succeeds, ctx ends, or the writes have come back to this cluster.
+// whileStandby calls try until it succeeds, ctx ends, or this cluster accepts writes again.
 func (s *source) whileStandby(ctx context.Context, try func() error) (err error) {
 	_ = s.retry(ctx, relayTimeout, func() error {
 		if err = try(); s.following() == nil {
@@ -61,8 +64,8 @@ func (s *source) whileStandby(ctx context.Context, try func() error) (err error)
 	return err
 }
 
-// notYet reports whether an error may be that of a cluster which is about to take over.
-func notYet(code int16) bool {
+// isTakeoverPending reports whether an error code may come from a cluster that is about to take over.
+func isTakeoverPending(code int16) bool {
 	switch kafkaproto.ErrorForCode(code) {
 	case kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrPolicyViolation, kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorNotAvailable,
 		kafkaproto.ErrCoordinatorLoadInProgress:
@@ -71,7 +74,7 @@ func notYet(code int16) bool {
 	return false
 }
 
-// coordinatorError is the error that a coordinator has for a whole request, if it has one.
+// coordinatorError returns the error code with which a coordinator has rejected a whole request, or 0.
 func coordinatorError(resp kmsg.Response) int16 {
 	switch resp := resp.(type) {
 	case *kmsg.HeartbeatResponse:
@@ -86,109 +89,112 @@ func coordinatorError(resp kmsg.Response) int16 {
 	return 0
 }
 
-// relayProduce gives each batch to its leader. One that no leader has answered for has NOT_LEADER_OR_FOLLOWER. After an error none was written.
+// relayProduce sends each batch to its leader in the other cluster. A batch for which no leader has responded gets
+// NOT_LEADER_OR_FOLLOWER. If relayProduce returns an error, no batch was written.
 func (s *source) relayProduce(ctx context.Context, req *kmsg.ProduceRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
-	var open []relayed
+	var pending []relayedBatch
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		resp.Topics[i].Partitions = make([]kmsg.ProduceResponseTopicPartition, len(t.Partitions))
 		for j := range t.Partitions {
-			answer := &resp.Topics[i].Partitions[j]
-			answer.ErrorCode = kafkaproto.ErrNotLeaderOrFollower.Num
-			open = append(open, relayed{t, t.Partitions[j], answer})
+			resp := &resp.Topics[i].Partitions[j]
+			resp.ErrorCode = kafkaproto.ErrNotLeaderOrFollower.Num
+			pending = append(pending, relayedBatch{t, t.Partitions[j], resp})
 		}
 	}
-	all, age := len(open), leadersAge
+	all, age := len(pending), maxLeadersAge
 	err := s.whileStandby(ctx, func() (err error) {
-		open, err = s.offer(ctx, open, age)
+		pending, err = s.sendToLeaders(ctx, pending, age)
 		age = time.Nanosecond
 		return err
 	})
-	if err != nil && len(open) == all {
+	if err != nil && len(pending) == all {
 		return nil, err
 	}
 	return resp, nil
 }
 
-// relayed is a batch on its way, and the place of its response.
-type relayed struct {
-	topic  *kmsg.ProduceRequestTopic
-	batch  kmsg.ProduceRequestTopicPartition
-	answer *kmsg.ProduceResponseTopicPartition
+// relayedBatch is a batch that is being relayed, with its slot in the response.
+type relayedBatch struct {
+	topic *kmsg.ProduceRequestTopic
+	batch kmsg.ProduceRequestTopicPartition
+	resp  *kmsg.ProduceResponseTopicPartition
 }
 
-// offer sends batches to those who led at most that long ago, and returns the ones that may be sent again.
-func (s *source) offer(ctx context.Context, batches []relayed, age time.Duration) (again []relayed, _ error) {
+// sendToLeaders sends batches to their leaders according to metadata that is at most age old. It returns the batches
+// that are safe to retry.
+func (s *source) sendToLeaders(ctx context.Context, batches []relayedBatch, age time.Duration) (retriable []relayedBatch, _ error) {
 	leaders, err := s.leadersOf(ctx, batches, age)
 	if err != nil {
 		return batches, err
 	}
-	byLeader := map[int32][]relayed{}
+	byLeader := map[int32][]relayedBatch{}
 	for _, b := range batches {
-		if id, ok := leaders[place{b.topic.Topic, b.batch.Partition}]; ok && id >= 0 {
+		if id, ok := leaders[topicPartition{b.topic.Topic, b.batch.Partition}]; ok && id >= 0 {
 			byLeader[id] = append(byLeader[id], b)
 		} else {
-			again = append(again, b)
+			retriable = append(retriable, b)
 		}
 	}
 	var mu sync.Mutex
 	var sending sync.WaitGroup
-	for id, some := range byLeader {
+	for id, chunk := range byLeader {
 		sending.Go(func() {
-			refused := s.produceAt(ctx, id, some)
+			rejected := s.produceAt(ctx, id, chunk)
 			mu.Lock()
 			defer mu.Unlock()
-			again = append(again, refused...)
+			retriable = append(retriable, rejected...)
 		})
 	}
-	if sending.Wait(); len(again) > 0 {
-		return again, fmt.Errorf("%d batches: %w", len(again), errNotTakenOver)
+	if sending.Wait(); len(retriable) > 0 {
+		return retriable, fmt.Errorf("%d batches: %w", len(retriable), errNotTakenOver)
 	}
 	return nil, nil
 }
 
-func (s *source) leadersOf(ctx context.Context, batches []relayed, age time.Duration) (map[place]int32, error) {
-	ask := kmsg.NewPtrMetadataRequest()
+func (s *source) leadersOf(ctx context.Context, batches []relayedBatch, age time.Duration) (map[topicPartition]int32, error) {
+	req := kmsg.NewPtrMetadataRequest()
 	for i, b := range batches {
 		if i == 0 || b.topic != batches[i-1].topic {
-			ask.Topics = append(ask.Topics, kmsg.MetadataRequestTopic{Topic: &b.topic.Topic})
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &b.topic.Topic})
 		}
 	}
-	told, err := await[*kmsg.MetadataResponse](ctx, func(done func(any, error)) {
-		go func() { done(s.client.RequestCachedMetadata(ctx, ask, age)) }()
+	resp, err := await[*kmsg.MetadataResponse](ctx, func(done func(any, error)) {
+		go func() { done(s.client.RequestCachedMetadata(ctx, req, age)) }()
 	})
 	if err != nil {
 		return nil, err
 	}
-	leaders := map[place]int32{}
-	for _, t := range told.Topics {
+	leaders := map[topicPartition]int32{}
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			leaders[place{textOf(t.Topic), p.Partition}] = p.Leader
+			leaders[topicPartition{textOf(t.Topic), p.Partition}] = p.Leader
 		}
 	}
 	return leaders, nil
 }
 
-// produceAt notes the responses of one broker, and returns the batches that it has rejected for now. Without a response none is sent again: it may have
-// been written, and only the producer knows whether it can be repeated.
-func (s *source) produceAt(ctx context.Context, broker int32, batches []relayed) (refused []relayed) {
+// produceAt sends batches to one broker and stores its responses. It returns the batches that the broker has rejected
+// with a retriable error. If there is no response it returns none, because the batches may have been written, and only
+// the producer knows whether a retry is safe.
+func (s *source) produceAt(ctx context.Context, broker int32, batches []relayedBatch) (rejected []relayedBatch) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(relayTimeout.Milliseconds())
 	for _, b := range batches {
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: b.topic.Topic, TopicID: b.topic.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{b.batch}})
 	}
-	resp, err := req.RequestWith(ctx, bounded{s.client.Broker(int(broker))})
+	resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(broker))})
 	if err != nil || len(resp.Topics) != len(batches) {
 		return nil
 	}
 	for i, t := range resp.Topics {
-		if len(t.Partitions) != 1 || notYet(t.Partitions[0].ErrorCode) {
-			refused = append(refused, batches[i])
+		if len(t.Partitions) != 1 || isTakeoverPending(t.Partitions[0].ErrorCode) {
+			rejected = append(rejected, batches[i])
 		} else {
-			*batches[i].answer = t.Partitions[0]
+			*batches[i].resp = t.Partitions[0]
 		}
 	}
-	return refused
+	return rejected
 }

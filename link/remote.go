@@ -16,7 +16,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// remote connects a mirror partition to its leader at the source, outside a fetch session. Its goroutine must own the mirror.
+// remote sends requests for one mirror to its leader at the source, outside a fetch session. The calling goroutine must
+// own the mirror.
 type remote struct {
 	copier *copier
 	mirror *mirror
@@ -50,7 +51,7 @@ func (r remote) fetch(ctx context.Context, from kafkaproto.Offset, lastEpoch kaf
 			return nil, kafkaproto.ErrorForCode(resp.ErrorCode)
 		case len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1:
 			got := &resp.Topics[0].Partitions[0]
-			env.Sleep(ctx, c.Env.Clock, c.pace(len(got.RecordBatches), sentAt))
+			env.Sleep(ctx, c.Env.Clock, c.throttle(len(got.RecordBatches), sentAt))
 			return got, nil
 		case resp.ThrottleMillis == 0:
 			return nil, errors.New("the source's fetch response lacks the partition")
@@ -59,7 +60,7 @@ func (r remote) fetch(ctx context.Context, from kafkaproto.Offset, lastEpoch kaf
 	}
 }
 
-// listOffset returns -1 if no record is as new as the timestamp.
+// listOffset sends a ListOffsets request for the partition. It returns -1 if no record is as recent as the timestamp.
 func (r remote) listOffset(ctx context.Context, timestamp int64) (kafkaproto.Offset, error) {
 	c, m := r.copier, r.mirror
 	p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -84,7 +85,7 @@ func (r remote) configs(ctx context.Context) (topicConfigs, error) {
 	all, err := r.copier.readConfigs(ctx, []controller.MirrorTopic{{Name: r.mirror.Topic}}, &p)
 	configs, ok := all[r.mirror.Topic]
 	if !ok {
-		return nil, errors.Join(append(p.refused, err, errors.New("cannot read the topic's configs at the source"))...)
+		return nil, errors.Join(append(p.rejected, err, errors.New("cannot read the topic's configs at the source"))...)
 	}
 	for _, name := range contentConfigs {
 		if _, set := configs[name]; !set {
@@ -94,10 +95,11 @@ func (r remote) configs(ctx context.Context) (topicConfigs, error) {
 	return configs, nil
 }
 
-// errLoading is an empty read below the log end offset. A broker loads tiered records in the background.
+// errLoading reports an empty read below the log end offset, which happens while a broker loads tiered records in the
+// background.
 var errLoading = errors.New("waiting for records, which may be in tiered storage")
 
-// awaitLoaded repeats a read while it returns errLoading.
+// awaitLoaded retries a read while it returns errLoading, for at most nodeTimeout.
 func (r remote) awaitLoaded(ctx context.Context, read func() error) error {
 	for deadline := r.copier.now().Add(nodeTimeout); ; {
 		if err := read(); !errors.Is(err, errLoading) || r.copier.now().After(deadline) || !env.Sleep(ctx, r.copier.Env.Clock, minBackoff) {
@@ -106,7 +108,7 @@ func (r remote) awaitLoaded(ctx context.Context, read func() error) error {
 	}
 }
 
-// reader reads the source's log.
+// reader returns a reader of the source's log.
 func (r remote) reader(ctx context.Context) gapcheck.Reader {
 	return func(from kafkaproto.Offset) (batches []byte, end kafkaproto.Offset, err error) {
 		err = r.awaitLoaded(ctx, func() error {
@@ -125,7 +127,7 @@ func (r remote) reader(ctx context.Context) gapcheck.Reader {
 	}
 }
 
-// localReader reads the mirror's log, and waits for tiered storage.
+// localReader returns a reader of the mirror's log that waits for tiered storage.
 func (r remote) localReader(ctx context.Context) gapcheck.Reader {
 	return func(from kafkaproto.Offset) (batches []byte, end kafkaproto.Offset, err error) {
 		err = r.awaitLoaded(ctx, func() (err error) {
@@ -136,7 +138,7 @@ func (r remote) localReader(ctx context.Context) gapcheck.Reader {
 	}
 }
 
-// readLocal is a gapcheck.Reader that does not wait.
+// readLocal is a gapcheck.Reader of the mirror's log that does not wait for tiered storage.
 func (m *mirror) readLocal(from kafkaproto.Offset) ([]byte, kafkaproto.Offset, error) {
 	batches, _, err := m.read(from, partitionBytes)
 	if len(batches) == 0 {
@@ -172,7 +174,7 @@ func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.Abort
 		if result.Aborted, err = m.Aborted(from, result.Read.Next); err == nil {
 			ends, err = m.Ends()
 		}
-		if err == nil && from < ends.Local { // local retention has just removed the records, and their transactions with them
+		if err == nil && from < ends.Local { // local retention has just removed the records and their aborted transactions
 			err = errLoading
 		}
 	case len(batches) == 0:

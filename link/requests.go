@@ -15,36 +15,36 @@ import (
 	"github.com/streambus/streambus/peer"
 )
 
-// request is what the command line, the other cluster, or another node of this one asks. It is JSON, which neighbouring releases must understand:
-// fields may be added, and none is renamed.
+// request is a request from the command line, the other cluster, or another node of this cluster. It is sent as JSON
+// between different releases, so fields may be added but never renamed.
 type request struct {
 	wire.LinkRequest
 
-	Caller    string                 `json:"caller,omitempty"`  // the id of the other cluster
-	Version   int64                  `json:"version,omitempty"` // of the link that holds
+	Caller    string                 `json:"caller,omitempty"`  // ID of the calling cluster
+	Version   int64                  `json:"version,omitempty"` // the source link's version during a hold
 	PeerEpoch kafkaproto.LeaderEpoch `json:"peer_epoch,omitempty"`
 	Copied    int32                  `json:"copied,omitempty"`
 	Seen      []int64                `json:"seen,omitempty"`
 
-	Index   uint64              `json:"index,omitempty"`   // of the metadata that the asking node has; the other one waits for it
+	Index   uint64              `json:"index,omitempty"`   // the caller's metadata index, which the receiver waits for
 	Offsets map[string][]offset `json:"offsets,omitempty"` // by group
 	Ends    []offset            `json:"ends,omitempty"`
 	Lost    *lostBatches        `json:"lost,omitempty"`
-	Confirm bool                `json:"confirm,omitempty"` // of opReport: see fetcher.recompare
-	Groups  bool                `json:"groups,omitempty"`  // of opReport: selects the groupReport for Ends
+	Confirm bool                `json:"confirm,omitempty"` // for opReport: see fetcher.recompare
+	Groups  bool                `json:"groups,omitempty"`  // for opReport: selects the groupReport for Ends
 }
 
-// place names a partition as this cluster does.
-type place struct {
+// topicPartition identifies a partition by its topic name in this cluster.
+type topicPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 }
 
-func (p place) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+func (p topicPartition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
 
-// offset is a position in a partition.
+// offset is a committed offset or a log end offset of a partition, with its leader epoch.
 type offset struct {
-	place
+	topicPartition
 	Offset   int64  `json:"offset"`
 	Epoch    int32  `json:"epoch"`
 	Metadata string `json:"metadata,omitempty"`
@@ -58,7 +58,7 @@ func (o offset) commit(topic kafkaproto.TopicID) groups.CommitOffset {
 	}
 }
 
-// Requests of the other cluster, and of other nodes.
+// The operations that the other cluster requests, followed by those that other nodes of this cluster request.
 const (
 	opPeer     = "peer"
 	opPair     = "pair"
@@ -66,17 +66,17 @@ const (
 	opRelease  = "release"
 	opHandOver = "hand-over"
 
-	opReport = "report"
-	opCommit = "commit"
-	opShares = "commit-shares"
-	opLimit  = "limit"
-	opKeep   = "keep"
+	opReport   = "report"
+	opCommit   = "commit"
+	opShares   = "commit-shares"
+	opLimit    = "limit"
+	opSaveLost = "keep"
 )
 
-// operation is a kind of request: the right on the cluster that it needs, and what answers it.
+// operation is a request type: the ACL operation on the cluster that it requires, and its handler.
 type operation struct {
-	needs  kmsg.ACLOperation
-	answer func(*Service, context.Context, *request) (any, error)
+	acl   kmsg.ACLOperation
+	serve func(*Service, context.Context, *request) (any, error)
 }
 
 func operations() map[string]operation {
@@ -84,7 +84,7 @@ func operations() map[string]operation {
 	return map[string]operation{
 		"create":   {alter, (*Service).create},
 		"describe": {describe, (*Service).describe},
-		"switch":   {alter, (*Service).switchHere},
+		"switch":   {alter, (*Service).switchover},
 		"promote":  {alter, (*Service).promote},
 		"delete":   {alter, (*Service).delete},
 		"users":    {alter, (*Service).users},
@@ -97,11 +97,11 @@ func operations() map[string]operation {
 		opCommit:   {node, (*Service).commitOffsets},
 		opShares:   {node, (*Service).commitShareOffsets},
 		opLimit:    {node, (*Service).limitOffsets},
-		opKeep:     {node, (*Service).keepLost},
+		opSaveLost: {node, (*Service).saveLost},
 	}
 }
 
-// Limits of a request.
+// The timeouts for serving a request, and for a call to a single broker.
 const (
 	requestTimeout = time.Minute
 	nodeTimeout    = 10 * time.Second
@@ -109,7 +109,7 @@ const (
 
 // Serve implements broker.Links.
 func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.ACLOperation, string) error, mayAlterUser func(string) error) ([]byte, error) {
-	var head struct { // the rest is read only for who has the right
+	var head struct { // the remainder is decoded only after authorization
 		Op, Name string
 		DryRun   bool `json:"dry_run"`
 	}
@@ -122,7 +122,7 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	if head.DryRun {
 		what += " --dry-run"
 	}
-	if err := authorize(op.needs, what); err != nil {
+	if err := authorize(op.acl, what); err != nil {
 		return nil, err
 	}
 	var r request
@@ -139,20 +139,21 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	if r.Index == 0 || r.Index > s.Quorum.Image().LastIndex() {
 		s.CatchUp(ctx)
 	}
-	var answer any
+	var resp any
 	if err = s.awaitIndex(ctx, r.Index); err == nil {
-		answer, err = op.answer(s, ctx, &r)
+		resp, err = op.serve(s, ctx, &r)
 	}
 	if err != nil {
 		return nil, withCode(err)
 	}
-	return json.Marshal(answer)
+	return json.Marshal(resp)
 }
 
-// errMalformed has nothing of the request, which may have secrets.
+// errMalformed does not quote the request, which may contain secrets.
 var errMalformed = kafkaproto.ErrInvalidRequest.With("malformed link request, or one that this release does not support")
 
-// withCode returns an error whose whole text reaches the client.
+// withCode returns a non-retriable Kafka error whose message is the full text of err, so that all of it reaches the
+// client.
 func withCode(err error) error {
 	kind := kafkaproto.ErrorForCode(kafkaproto.Code(err))
 	if m := kafkaproto.Message(err); m != nil && err.Error() == kind.Name+": "+*m && !kind.Retriable {
@@ -162,25 +163,26 @@ func withCode(err error) error {
 }
 
 // callNode sends a request about this link to a broker of this cluster, which may be this one.
-func callNode[A any](ctx context.Context, s *source, id int32, op string, r request) (answer A, err error) {
+func callNode[A any](ctx context.Context, s *source, id int32, op string, r request) (resp A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	r.Op, r.Name, r.Index = op, s.opened.Name, s.Quorum.Image().LastIndex()
 	if id == s.NodeID {
 		var value any
-		value, err = operations()[op].answer(s.Service, ctx, &r)
-		answer, _ = value.(A)
+		value, err = operations()[op].serve(s.Service, ctx, &r)
+		resp, _ = value.(A)
 	} else {
-		err = extension.Link.Do(ctx, s.Peers.Requestor(id, peer.LinksLane), r, &answer)
+		err = extension.Link.Do(ctx, s.Peers.Requestor(id, peer.LinksLane), r, &resp)
 	}
 	if err != nil {
 		err = fmt.Errorf("broker %d: %w", id, err)
 	}
-	return answer, err
+	return resp, err
 }
 
-// done is the response to a command that changes something: what was done, or in a dry run would be.
-func done(r *request, notes ...string) *wire.LinkAnswer {
+// commandResponse returns the response to a command that changes something. The notes describe what was done, or would
+// be without --dry-run.
+func commandResponse(r *request, notes ...string) *wire.LinkAnswer {
 	if r.DryRun {
 		notes = append([]string{"dry run: nothing was changed. Without --dry-run:"}, notes...)
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/streambus/streambus/shard"
 )
 
-// Quorum is what links need of the metadata quorum.
+// Quorum is the part of the metadata quorum that links use.
 type Quorum interface {
 	Submit(ctx context.Context, c controller.Command) (any, error)
 	Image() *controller.Image
 	Watch(func(*controller.Image, controller.Changes))
 }
 
-// Options are the parts of a Service. All are required.
+// Options are the dependencies of a Service. All are required, unless noted otherwise.
 type Options struct {
 	Env        env.Env
 	Config     *config.Config
@@ -35,7 +35,7 @@ type Options struct {
 	Partitions *partition.Manager
 	Groups     *shard.Host
 	Peers      *peer.Pool
-	// CatchUp returns when this node knows what was decided before, within a bounded time.
+	// CatchUp waits, for a bounded time, until this node has applied the metadata that was committed before the call.
 	CatchUp            func(context.Context)
 	CreateOffsetsTopic func()
 	// CreateShareStateTopic creates the topic of the share coordinators if it is missing. It may be nil.
@@ -44,33 +44,33 @@ type Options struct {
 	Retrying func(operation string, err error, attrs ...any)
 }
 
-// Service does a broker's part of all links.
+// Service runs one broker's share of all links.
 type Service struct {
 	Options
-	changed chan struct{} // the metadata has
-	index   atomic.Uint64 // of that metadata
-	ended   atomic.Bool   // Run has
-	keeping sync.Mutex    // makes looking at TOPIC.lost and appending to it one step
+	changed chan struct{} // signals a metadata change
+	index   atomic.Uint64 // Raft index of the latest change
+	ended   atomic.Bool   // Run has ended
+	lostMu  sync.Mutex    // makes appendLost's duplicate check and append atomic
 
-	mu      sync.Mutex
-	running map[string]*running
+	mu    sync.Mutex
+	links map[string]*runningLink
 }
 
-// running is a link with one set of settings and credentials.
-type running struct {
+// runningLink holds the goroutines of a link for one set of settings and credentials.
+type runningLink struct {
 	*source
 	copier        *copier
 	problems      problems
 	offsetsCopied copyTimes
-	stop          func() // returns when its goroutines have ended
+	stop          func() // stops the goroutines and waits for them
 }
 
-// New returns a Service that does nothing before Run.
+// New returns a Service, which is inactive until Run is called.
 func New(o Options) *Service {
-	return &Service{Options: o, changed: make(chan struct{}, 1), running: map[string]*running{}}
+	return &Service{Options: o, changed: make(chan struct{}, 1), links: map[string]*runningLink{}}
 }
 
-// Run follows the metadata until ctx ends.
+// Run starts and stops links as the metadata changes, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	s.Quorum.Watch(func(next *controller.Image, _ controller.Changes) {
 		s.index.Store(next.LastIndex())
@@ -90,31 +90,31 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// apply starts and stops links. Only its goroutine changes s.running.
+// apply starts and stops links to match a metadata image. Only its goroutine changes s.links.
 func (s *Service) apply(ctx context.Context, image *controller.Image) {
-	for name, r := range s.running {
+	for name, r := range s.links {
 		if l := image.Link(name); l == nil || !r.isFor(l) {
 			s.mu.Lock()
-			delete(s.running, name)
+			delete(s.links, name)
 			s.mu.Unlock()
 			r.stop()
 		}
 	}
 	for _, l := range image.Links() {
-		r := s.running[l.Name]
+		r := s.links[l.Name]
 		if r == nil {
 			r = s.start(ctx, l)
 			s.mu.Lock()
-			s.running[l.Name] = r
+			s.links[l.Name] = r
 			s.mu.Unlock()
 		}
 		signal(r.copier.wake)
 	}
 }
 
-func (s *Service) start(ctx context.Context, l *controller.Link) *running {
+func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &running{source: s.openSource(l)}
+	r := &runningLink{source: s.openSource(l)}
 	r.copier = newCopier(r.source)
 	var all sync.WaitGroup
 	r.stop = func() {
@@ -124,17 +124,17 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *running {
 	}
 	all.Go(func() { r.copier.run(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
-	all.Go(func() { r.repeat(ctx, "state", stateInterval, r.syncState) })
-	all.Go(func() { r.repeat(ctx, "metadata", metadataInterval, r.syncMetadata) })
-	all.Go(func() { r.repeat(ctx, "authorization", metadataInterval, r.checkAuthorizer) })
+	all.Go(func() { r.runPeriodically(ctx, "state", stateInterval, r.syncState) })
+	all.Go(func() { r.runPeriodically(ctx, "metadata", metadataInterval, r.syncMetadata) })
+	all.Go(func() { r.runPeriodically(ctx, "authorization", metadataInterval, r.checkAuthorizer) })
 	all.Go(func() {
-		r.repeat(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
+		r.runPeriodically(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	})
 	return r
 }
 
-// find returns a link as the metadata has it, and what runs for it.
-func (s *Service) find(ctx context.Context, name string) (*controller.Link, *running, error) {
+// find returns a link's metadata and its running instance. It waits until apply has started the link.
+func (s *Service) find(ctx context.Context, name string) (*controller.Link, *runningLink, error) {
 	for {
 		l := s.Quorum.Image().Link(name)
 		if l == nil {
@@ -152,17 +152,17 @@ func (s *Service) find(ctx context.Context, name string) (*controller.Link, *run
 	}
 }
 
-// runningFor returns nil until apply has started the link.
-func (s *Service) runningFor(l *controller.Link) *running {
+// runningFor returns the running instance of a link, or nil until apply has started it.
+func (s *Service) runningFor(l *controller.Link) *runningLink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.running[l.Name]; r != nil && r.isFor(l) {
+	if r := s.links[l.Name]; r != nil && r.isFor(l) {
 		return r
 	}
 	return nil
 }
 
-// awaitIndex returns when this node has applied the metadata up to an index.
+// awaitIndex waits until this node has applied the metadata up to an index.
 func (s *Service) awaitIndex(ctx context.Context, index uint64) error {
 	for s.Quorum.Image().LastIndex() < index {
 		if !env.Sleep(ctx, s.Env.Clock, time.Millisecond) {
@@ -172,7 +172,7 @@ func (s *Service) awaitIndex(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// wait is a sleep that a signal ends early.
+// wait sleeps for d, or until wake is signalled. It returns false if ctx has ended.
 func (s *Service) wait(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := s.Env.Clock.NewTimer(d)
 	defer t.Stop()
@@ -184,9 +184,9 @@ func (s *Service) wait(ctx context.Context, d time.Duration, wake <-chan struct{
 	return ctx.Err() == nil
 }
 
-// retry calls try until it succeeds or the time is over, and returns its last error.
-func (s *Service) retry(ctx context.Context, within time.Duration, try func() error) error {
-	deadline := s.now().Add(within)
+// retry calls try until it succeeds or the timeout expires, and returns its last error.
+func (s *Service) retry(ctx context.Context, timeout time.Duration, try func() error) error {
+	deadline := s.now().Add(timeout)
 	for retries := 0; ; retries++ {
 		delay := backoff.Delay(2*time.Millisecond, 50*time.Millisecond, retries)
 		if err := try(); err == nil || s.now().After(deadline) || !env.Sleep(ctx, s.Env.Clock, delay) {
@@ -197,11 +197,11 @@ func (s *Service) retry(ctx context.Context, within time.Duration, try func() er
 
 func (s *Service) now() time.Time { return s.Env.Clock.Now() }
 
-// submit returns the controller's response to a command.
+// submit submits a command to the controller, and returns its typed result.
 func submit[A any](ctx context.Context, s *Service, c controller.Command) (A, error) {
 	value, err := s.Quorum.Submit(ctx, c)
-	answer, _ := value.(A)
-	return answer, err
+	result, _ := value.(A)
+	return result, err
 }
 
 func (s *Service) alter(ctx context.Context, c controller.AlterLink) error {
@@ -209,8 +209,8 @@ func (s *Service) alter(ctx context.Context, c controller.AlterLink) error {
 	return err
 }
 
-// turned returns the command that gives a link another state.
-func turned(l *controller.Link, state controller.LinkState, epoch int32) controller.AlterLink {
+// stateChange returns the command that sets a link's state and epoch, and clears its deadline.
+func stateChange(l *controller.Link, state controller.LinkState, epoch int32) controller.AlterLink {
 	c := controller.AlterLink{Link: *l}
 	c.Link.State, c.Link.Epoch, c.Link.Deadline = state, epoch, 0
 	return c

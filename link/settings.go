@@ -12,14 +12,14 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// settings are wire.LinkSettings that were checked.
+// settings are validated wire.LinkSettings, with compiled filters.
 type settings struct {
 	wire.LinkSettings
 	topics, groups filter
-	user           string // at the source, for error messages
+	user           string // the link's user at the source, for error messages
 }
 
-// filter selects names. A nil expression includes all, or excludes none.
+// filter selects names. A nil include matches every name, and a nil exclude matches none.
 type filter struct{ include, exclude *regexp.Regexp }
 
 func (f filter) selects(name string) bool {
@@ -29,7 +29,7 @@ func (f filter) selects(name string) bool {
 // filterLimits allow a filter to list thousands of names.
 var filterLimits = regex.Limits{Bytes: 1 << 20, Expansion: 100_000}
 
-// minBandwidth keeps the pause after a batch of 1 MB below two minutes.
+// minBandwidth is the lowest bandwidth limit. It keeps the throttle time after a 1 MB batch below two minutes.
 const minBandwidth = 10_000
 
 func newSettings(given wire.LinkSettings) (settings, error) {
@@ -66,10 +66,10 @@ func newSettings(given wire.LinkSettings) (settings, error) {
 
 func (s *settings) copies(part string) bool { return !slices.Contains(s.Skip, part) }
 
-// whole reports whether all topics and groups are selected, under their own names.
-func (s *settings) whole() bool {
+// copiesEverything reports whether all topics and groups are selected, without renaming.
+func (s *settings) copiesEverything() bool {
 	return s.topics == filter{} && s.groups == filter{} && s.Rename == ""
 }
 
-// sourceName is what the source calls a mirror.
+// sourceName returns the name of a mirror topic at the source.
 func (s *settings) sourceName(mirror string) string { return strings.TrimPrefix(mirror, s.Rename) }

@@ -19,16 +19,16 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// source is the connection to the other cluster of a link, whichever of the two takes the writes.
+// source is the connection to the other cluster of a link, whichever of the two accepts the writes.
 type source struct {
 	*Service
 	settings
-	opened controller.Link // as it was then: its state may have changed since
+	opened controller.Link // the link when it was opened; its state may have changed since
 	client *kgo.Client
-	err    error // why there is no client
+	err    error // set if the client could not be created
 }
 
-// openSource does not connect yet.
+// openSource returns the source of a link. It connects on the first request.
 func (s *Service) openSource(l *controller.Link) *source {
 	src := &source{Service: s, opened: *l}
 	src.err = src.open()
@@ -71,24 +71,25 @@ func (s *source) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	if s.err != nil {
 		return nil, s.err
 	}
-	resp, err := bounded{s.client}.Request(ctx, req)
+	resp, err := cancellable{s.client}.Request(ctx, req)
 	if err != nil {
 		err = fmt.Errorf("no response from %s: %w", strings.Join(s.From, ","), err)
 	}
 	return resp, err
 }
 
-// bounded returns from a request when its context ends. kgo does not while it waits for the first response on a connection.
-type bounded struct{ to kmsg.Requestor }
+// cancellable is a kmsg.Requestor that returns as soon as the context ends. kgo does not do so while it waits for the
+// first response on a connection.
+type cancellable struct{ to kmsg.Requestor }
 
 // Request implements kmsg.Requestor.
-func (b bounded) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (b cancellable) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return await[kmsg.Response](ctx, func(done func(any, error)) {
 		go func() { done(b.to.Request(ctx, req)) }()
 	})
 }
 
-// await starts something that calls back once, and returns its result.
+// await starts an operation that calls back once, and waits for its result or the end of ctx.
 func await[A any](ctx context.Context, start func(done func(any, error))) (none A, _ error) {
 	var value A
 	ended := make(chan error, 1)
@@ -104,7 +105,8 @@ func await[A any](ctx context.Context, start func(done func(any, error))) (none 
 	}
 }
 
-// metadata asks for topics by their names at the source; nil asks for all.
+// metadata requests the metadata of topics by their names at the source, or of all topics if names is nil. It also
+// checks the cluster ID.
 func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if req.IncludeTopicAuthorizedOperations = names == nil; names != nil {
@@ -120,7 +122,7 @@ func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataRe
 	return resp, s.checkCluster(textOf(resp.ClusterID))
 }
 
-// maxVersions returns the highest version that the source supports of each API.
+// maxVersions returns the highest version of each API that the source supports.
 func maxVersions(ctx context.Context, client kmsg.Requestor) (map[kmsg.Key]int16, error) {
 	resp, err := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}).RequestWith(ctx, client)
 	if err != nil {
@@ -136,24 +138,25 @@ func maxVersions(ctx context.Context, client kmsg.Requestor) (map[kmsg.Key]int16
 	return versions, nil
 }
 
-// checkCluster rejects another cluster at the source's address.
+// checkCluster returns an error if a different cluster responds at the source's address.
 func (s *source) checkCluster(id string) error {
 	if want := s.opened.Peer; want != "" && id != want {
-		return stopped{fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want)}
+		return stoppedError{fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want)}
 	}
 	return nil
 }
 
-// stopped is an error that does not pass by itself.
-type stopped struct{ error }
+// stoppedError is an error that persists until an operator acts. A mirror with such an error is reported as stopped.
+type stoppedError struct{ error }
 
-// denied names the ACL that the link's user lacks. resource is as `kafka-acls` takes it.
+// denied returns an error that names the ACL that the link's user lacks. resource is in the syntax of `kafka-acls`.
 func (s *settings) denied(operation, resource string) error {
-	return stopped{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
+	return stoppedError{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
 		strings.Join(s.From, ","), s.user, operation, resource)}
 }
 
-// sourceError is the error for a code in the source's response, nil for 0.
+// sourceError converts an error code in the source's response. It returns nil for 0, and names the missing ACL for an
+// authorization failure.
 func (s *settings) sourceError(code int16, operation, resource string) error {
 	switch err := kafkaproto.ErrorForCode(code); err {
 	case nil:
@@ -166,9 +169,9 @@ func (s *settings) sourceError(code int16, operation, resource string) error {
 }
 
 // callPeer sends a request about this link to the other cluster.
-func (s *source) callPeer(ctx context.Context, op string, r request, answer any) error {
+func (s *source) callPeer(ctx context.Context, op string, r request, resp any) error {
 	r.Op, r.Name, r.Caller = op, s.opened.Name, s.Quorum.Image().ClusterID()
-	err := extension.Link.Do(ctx, s, r, answer)
+	err := extension.Link.Do(ctx, s, r, resp)
 	switch kind, text := extension.BrokerError(err); {
 	case kind == nil:
 		return err
@@ -185,9 +188,10 @@ const forwardTimeout = time.Second
 
 var errBothStandby = errors.New("both clusters are standbys")
 
-// AskSource implements broker.Links.
+// AskSource implements broker.Links. It forwards a client's request from a standby to the source.
 func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) (resp kmsg.Response, err error) {
-	// A request that is cancelled closes the connection that others share, so it continues when its client hangs up.
+	// Cancelling a request would close the connection that others share, so the request continues if its client
+	// disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forwardTimeout)
 	defer cancel()
 	_, r, err := s.find(ctx, name)
@@ -200,7 +204,8 @@ func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) 
 		if _, standby := kafkaproto.Tagged(&m.UnknownTags, kafkaproto.TagStandby); !standby {
 			return m, r.checkCluster(textOf(m.ClusterID))
 		}
-		if s.Quorum.Image().Standby() == nil || !env.Sleep(ctx, s.Env.Clock, 10*time.Millisecond) { // in a switch both are standbys for a moment
+		// During a switchover, both clusters are briefly standbys.
+		if s.Quorum.Image().Standby() == nil || !env.Sleep(ctx, s.Env.Clock, 10*time.Millisecond) {
 			err = errBothStandby
 		}
 	}

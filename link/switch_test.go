@@ -41,7 +41,7 @@ func TestPairedSwitchesKeepEveryWriteOnce(t *testing.T) {
 				err = producer.ProduceSync(ctx, kgo.KeyStringRecord("k", value)).FirstErr()
 			}
 		})
-		next.switchHere()
+		next.switchover()
 		close(switched)
 		writer.Wait()
 		must(t, err)
@@ -59,7 +59,7 @@ func TestPairedSwitchKeepsTransactionsAndGroups(t *testing.T) {
 	east.commit("readers", 1)
 	east.setGroupConfig("readers", "consumer.session.timeout.ms", new("50000"))
 	west.pairWith(east)
-	west.switchHere()
+	west.switchover()
 	west.produce(writer, "b=west")
 	must(t, writer.EndTransaction(west.context(), kgo.TryCommit))
 	west.awaitCommitted("a=east b=west")
@@ -68,7 +68,7 @@ func TestPairedSwitchKeepsTransactionsAndGroups(t *testing.T) {
 
 	west.commit("readers", 2)
 	west.setGroupConfig("readers", "consumer.session.timeout.ms", nil)
-	east.switchHere()
+	east.switchover()
 	east.awaitCommitted("a=east b=west")
 	east.awaitOffset("readers", 2)
 	east.awaitGroupConfigs("readers", "")
@@ -124,7 +124,7 @@ func TestSwitchKeepsShareGroupBacklog(t *testing.T) {
 		return errors.Join(err, equal(groups["workers"].ProtocolType, "share"))
 	})
 	source.setShareOffset("workers", 2)
-	mirror.switchHere()
+	mirror.switchover()
 	worker := mirror.client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("eu."+topic))
 	ctx := mirror.context()
 	var records []*kgo.Record

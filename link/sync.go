@@ -14,16 +14,17 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// The pauses between two looks at the other cluster.
+// The intervals of the periodic sync tasks.
 const (
 	stateInterval    = 500 * time.Millisecond
 	offsetsInterval  = 400 * time.Millisecond
 	metadataInterval = 5 * time.Second
 )
 
-// repeat does work again and again while this broker is the active one with the lowest id, and keeps its last error for describe.
-func (r *running) repeat(ctx context.Context, what string, pause time.Duration, work func(context.Context, *controller.Link) error) {
-	for active := true; active; active = env.Sleep(ctx, r.Env.Clock, pause) {
+// runPeriodically runs a sync task at an interval, but only while this broker is the active one with the lowest ID. It
+// keeps the task's last error for `link describe`.
+func (r *runningLink) runPeriodically(ctx context.Context, task string, interval time.Duration, work func(context.Context, *controller.Link) error) {
+	for active := true; active; active = env.Sleep(ctx, r.Env.Clock, interval) {
 		var err error
 		image := r.Quorum.Image()
 		if l, active := image.Link(r.opened.Name), activeBrokers(image); l != nil && len(active) > 0 && active[0] == r.NodeID {
@@ -31,12 +32,12 @@ func (r *running) repeat(ctx context.Context, what string, pause time.Duration, 
 			err = work(limited, l)
 			cancel()
 		}
-		switch began := r.problems.set(what, lines(err)); {
+		switch began := r.problems.set(task, lines(err)); {
 		case err == nil || ctx.Err() != nil:
 		case r.Retrying != nil:
-			r.Retrying("link_sync_"+what, errors.New(summary(lines(err))), "link", r.opened.Name)
+			r.Retrying("link_sync_"+task, errors.New(summary(lines(err))), "link", r.opened.Name)
 		case began:
-			r.Logger.Warn("link synchronization failed", "link", r.opened.Name, "task", what, "error", summary(lines(err)))
+			r.Logger.Warn("link synchronization failed", "link", r.opened.Name, "task", task, "error", summary(lines(err)))
 		}
 	}
 }
@@ -57,21 +58,21 @@ func (s *source) syncMetadata(ctx context.Context, l *controller.Link) error {
 	}
 	p, err := s.planTopics(ctx)
 	if errors.Is(err, errBothStandby) {
-		return nil // syncState ends that
+		return nil // syncState resolves this
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(append(p.refused, s.applyTopics(ctx, p), s.syncRules(ctx))...)
+	return errors.Join(append(p.rejected, s.applyTopics(ctx, p), s.syncRules(ctx))...)
 }
 
-// problems are the last errors of each kind of work.
+// problems holds the last errors of each sync task.
 type problems struct {
 	mu sync.Mutex
 	of map[string][]string
 }
 
-// set returns true if the work had no problem before, and has one now.
+// set replaces a task's errors, and reports whether the task has just started to fail.
 func (p *problems) set(work string, lines []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,10 +90,10 @@ func (p *problems) all() []string {
 	return slices.Concat(slices.Collect(maps.Values(p.of))...)
 }
 
-// maxLines limits lists that people read.
+// maxLines is the max length of a list in a message for operators.
 const maxLines = 20
 
-// lines returns the first of the errors that are joined in err.
+// lines splits a joined error into at most maxLines lines, plus a count of the omitted ones.
 func lines(err error) []string {
 	if err == nil {
 		return nil

@@ -12,20 +12,22 @@ import (
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
-// contentConfigs decide which records a topic takes and keeps. A mirror gets them also where the source has them from its brokers' defaults:
-// with a shorter retention of its own it would delete what the source keeps.
+// contentConfigs are the configs that determine which records a topic accepts and retains. A mirror copies them even if
+// they are broker defaults at the source. With a shorter default retention of its own, it would delete records that the
+// source keeps.
 var contentConfigs = []string{
 	"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms",
 	"max.message.bytes", "message.timestamp.type", "compression.type",
 }
 
-// ownConfig reports whether a config names brokers or needs an object store. Each cluster has its own.
-func ownConfig(name string) bool {
+// isClusterLocalConfig reports whether a config refers to brokers or to an object store. Such configs are not copied.
+func isClusterLocalConfig(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas") ||
 		config.IsIcebergKey(name)
 }
 
-// readConfigs returns what is to be set on mirrors, by their names. Those of which the source does not tell go to p.refused.
+// readConfigs returns the configs to set on mirrors, by mirror name. It adds the topics whose configs cannot be read or
+// applied to p.rejected.
 func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopic, p *plan) (map[string]map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, t := range topics {
@@ -42,17 +44,17 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 	all := map[string]map[string]string{}
 	for _, r := range resp.Resources {
 		if r.ErrorCode != 0 {
-			p.refused = append(p.refused, about(r.ResourceName, s.sourceError(r.ErrorCode, "DescribeConfigs", "--topic "+r.ResourceName)))
+			p.rejected = append(p.rejected, wrapError(r.ResourceName, s.sourceError(r.ErrorCode, "DescribeConfigs", "--topic "+r.ResourceName)))
 			continue
 		}
 		mirror := s.Rename + r.ResourceName
 		all[mirror] = copiedConfigs(r.Configs, defaults)
 		if err := adaptDelay(all[mirror], s.Quorum.Image()); err != nil {
 			delete(all, mirror)
-			p.refused = append(p.refused, about(r.ResourceName, err))
+			p.rejected = append(p.rejected, wrapError(r.ResourceName, err))
 			continue
 		}
-		if !s.opened.Paired { // the source stays writable after a switch, so its registry could continue
+		if !s.opened.Paired { // the source stays writable after a switchover, so its registry could continue
 			delete(all[mirror], topicconfig.OwnerKey)
 		}
 		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String(registryListenerKey) != "")
@@ -60,11 +62,12 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 	return all, nil
 }
 
-// copiedConfigs leaves out properties and values that this release does not have, such as those of vendors.
+// copiedConfigs selects the source's topic configs to copy: the topic's overrides, and the contentConfigs that differ
+// from the local defaults. It omits names and values that this release does not support, such as vendor extensions.
 func copiedConfigs(source []kmsg.DescribeConfigsResponseResourceConfig, defaults map[string]string) map[string]string {
 	set := map[string]string{}
 	for _, c := range source {
-		if c.Value == nil || ownConfig(c.Name) {
+		if c.Value == nil || isClusterLocalConfig(c.Name) {
 			continue
 		}
 		differs := slices.Contains(contentConfigs, c.Name) && *c.Value != defaults[c.Name]
@@ -75,11 +78,11 @@ func copiedConfigs(source []kmsg.DescribeConfigsResponseResourceConfig, defaults
 	return set
 }
 
-// configChanges returns what turns the configs of a mirror into the wanted ones. A nil value removes one.
+// configChanges returns the changes that turn a mirror's configs into the wanted ones. A nil value removes a config.
 func configChanges(have, want map[string]string) map[string]*string {
 	set := map[string]*string{}
 	for name := range have {
-		if _, stays := want[name]; !stays && !ownConfig(name) {
+		if _, stays := want[name]; !stays && !isClusterLocalConfig(name) {
 			set[name] = nil
 		}
 	}

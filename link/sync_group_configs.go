@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// groupConfigs has the properties that are set on groups, by group.
+// groupConfigs holds the config overrides of groups, by group.
 type groupConfigs map[string]map[string]string
 
 const (
@@ -22,7 +22,7 @@ func hashOfGroupConfig(group, key string) int64 { return ^hashOf("%q %q", group,
 
 func (s *settings) copiesGroupConfigs() bool { return s.copies("groups") && s.copies("group-configs") }
 
-// applyGroupConfigs sets the source's properties, and removes those that are gone there.
+// applyGroupConfigs sets the source's group configs, and removes those that were removed there.
 func (s *source) applyGroupConfigs(ctx context.Context, configs groupConfigs, gone func(int64) bool) error {
 	if !s.copiesGroupConfigs() {
 		return nil
@@ -42,10 +42,10 @@ func (s *source) applyGroupConfigs(ctx context.Context, configs groupConfigs, go
 			continue
 		}
 		if err := s.Config.CheckGroup(want); err != nil {
-			errs = append(errs, about("group "+group, err))
+			errs = append(errs, wrapError("group "+group, err))
 			continue
 		}
 		changes = append(changes, controller.ChangeConfig{Kind: controller.GroupConfig, Name: group, Set: configChanges(have, want)})
 	}
-	return about(groupConfigsHint, errors.Join(append(errs, s.changeConfigs(ctx, changes))...))
+	return wrapError(groupConfigsHint, errors.Join(append(errs, s.changeConfigs(ctx, changes))...))
 }

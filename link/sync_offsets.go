@@ -17,26 +17,28 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// offsetSync commits here what groups have committed at the source. Paired clusters don't need it: they copy __consumer_offsets.
+// offsetSync copies the committed offsets of the source's groups to this cluster. Paired clusters do not need it,
+// because they mirror __consumer_offsets.
 type offsetSync struct {
 	*source
 	committed map[groupPartition]offset
 	since     time.Time
 	copied    *copyTimes // may be nil
-	final     bool       // of a switch: an offset that cannot be copied now is an error
+	final     bool       // set in a switchover, where an offset that cannot be copied is an error
 }
 
 type groupPartition struct {
 	group     string
-	mirror    *controller.Origin // a mirror that is deleted and copied again has the same topic id, but no offsets
+	mirror    *controller.Origin // a mirror that is deleted and copied again has the same topic ID, but no offsets
 	partition int32
 }
 
-// recommitInterval is how often offsets that have not changed are committed again. Their groups have no members here, so they would expire.
+// recommitInterval is how often unchanged offsets are committed again. Their groups have no members in this cluster, so
+// the offsets would otherwise expire.
 const recommitInterval = 10 * time.Minute
 
-// groupsAtOnce is how many groups one request has.
-const groupsAtOnce = 500
+// maxGroupsPerRequest is the max number of groups in one request.
+const maxGroupsPerRequest = 500
 
 func (s *source) copiesOffsets() bool { return !s.opened.Paired && s.copies("groups") }
 
@@ -52,7 +54,7 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	listed := slices.Collect(maps.Keys(consumers))
 	incomplete := map[string]bool{}
 	for group, list := range consumers {
-		incomplete[group] = len(list) == 0 // as after an error of its coordinator
+		incomplete[group] = len(list) == 0 // for example after a coordinator error
 	}
 	err := o.copyOffsets(ctx, opCommit, consumers, incomplete)
 	if o.copied != nil {
@@ -61,14 +63,16 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	return errors.Join(readErr, err, o.copyOffsets(ctx, opShares, shares, map[string]bool{}))
 }
 
-// copyOffsets stores the offsets that have changed, and adds the groups of which it could not store all to incomplete. op is opCommit or opShares.
+// copyOffsets commits the offsets that have changed. It marks a group in incomplete if it could not commit all of them.
+// op is opCommit or opShares.
 func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[string][]offset, incomplete map[string]bool) error {
 	image := o.Quorum.Image()
 	if o.dropCommitted(image, offsets); len(offsets) == 0 {
 		return nil
 	}
-	// After the offsets were read: if the source has re-created a topic before, its mirror is not being copied any more.
-	ends := o.gather(ctx).byPlace()
+	// The mirrors' states are read after the offsets. If the offsets belong to a topic that the source has re-created,
+	// the mirror of the old topic is no longer being copied, and withinCopy omits them.
+	ends := o.gather(ctx).byPartition()
 	for group, list := range offsets {
 		offsets[group] = withinCopy(list, ends)
 		incomplete[group] = len(offsets[group]) < len(list)
@@ -85,22 +89,23 @@ func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[str
 	return err
 }
 
-// withinCopy lowers offsets to the ends of their mirrors: a group that was ahead would skip the first records after a promotion.
-func withinCopy(offsets []offset, ends map[place]*partitionReport) (within []offset) {
+// withinCopy lowers offsets to the high watermarks of their mirrors, because a group that was ahead would skip the
+// first records after a promotion. It omits the offsets of mirrors that are not being copied.
+func withinCopy(offsets []offset, ends map[topicPartition]*partitionReport) (limited []offset) {
 	for _, at := range offsets {
-		end := ends[at.place]
+		end := ends[at.topicPartition]
 		if end == nil || end.State != wire.LinkCopying {
 			continue
 		}
 		if at.Offset > end.End {
 			at.Offset, at.Epoch = end.End, -1
 		}
-		within = append(within, at)
+		limited = append(limited, at)
 	}
-	return within
+	return limited
 }
 
-// key is not ok for the offset of a topic that the link does not copy.
+// key returns the key of an offset in o.committed, or false if the link does not mirror its topic.
 func (o *offsetSync) key(image *controller.Image, group string, at offset) (groupPartition, bool) {
 	t, ok := image.Topic(at.Topic)
 	if !ok || t.MirroredBy() != o.opened.Name {
@@ -109,7 +114,7 @@ func (o *offsetSync) key(image *controller.Image, group string, at offset) (grou
 	return groupPartition{group, t.Origin, at.Partition}, true
 }
 
-// dropCommitted leaves only new offsets of mirrors.
+// dropCommitted removes the offsets that are already committed, and those of topics that the link does not mirror.
 func (o *offsetSync) dropCommitted(image *controller.Image, offsets map[string][]offset) {
 	for group, list := range offsets {
 		offsets[group] = slices.DeleteFunc(list, func(at offset) bool {
@@ -130,31 +135,31 @@ func (o *offsetSync) commit(ctx context.Context, image *controller.Image, op str
 		return kafkaproto.ErrCoordinatorNotAvailable
 	}
 	var errs []error
-	for some := range slices.Chunk(slices.Collect(maps.Keys(offsets)), groupsAtOnce) {
+	for chunk := range slices.Chunk(slices.Collect(maps.Keys(offsets)), maxGroupsPerRequest) {
 		byNode := map[int32]map[string][]offset{}
-		for _, group := range some {
+		for _, group := range chunk {
 			id := t.Partitions[kafkaproto.CoordinatorPartition(group, int32(len(t.Partitions)))].Leader
 			if byNode[id] == nil {
 				byNode[id] = map[string][]offset{}
 			}
 			byNode[id][group] = offsets[group]
 		}
-		for id, its := range byNode {
-			errs = append(errs, o.commitAt(ctx, image, op, id, its))
+		for id, nodeOffsets := range byNode {
+			errs = append(errs, o.commitAt(ctx, image, op, id, nodeOffsets))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op string, node int32, offsets map[string][]offset) error {
-	refused, err := callNode[map[string]string](ctx, o.source, node, op, request{Offsets: offsets})
+	rejected, err := callNode[map[string]string](ctx, o.source, node, op, request{Offsets: offsets})
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for group, list := range offsets {
-		if why, ok := refused[group]; ok {
-			errs = append(errs, about("group "+group, errors.New(why)))
+		if why, ok := rejected[group]; ok {
+			errs = append(errs, wrapError("group "+group, errors.New(why)))
 			continue
 		}
 		for _, at := range list {
@@ -165,23 +170,23 @@ func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op s
 	return errors.Join(errs...)
 }
 
-// commitOffsets answers commitAt with the reasons why groups were refused.
+// commitOffsets serves commitAt. It returns the error of each rejected group.
 func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
 	return s.commitGroups(r, func(group string, rows []groups.CommitOffset) error {
-		return s.writeOffsets(ctx, group, rows, func(some []groups.CommitOffset) any {
-			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: some}
+		return s.writeOffsets(ctx, group, rows, func(chunk []groups.CommitOffset) any {
+			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: chunk}
 		})
 	}), nil
 }
 
 // commitGroups calls write with each group's offsets in the link's mirrors, and returns the errors by group.
 func (s *Service) commitGroups(r *request, write func(group string, rows []groups.CommitOffset) error) map[string]string {
-	image, refused := s.Quorum.Image(), map[string]string{}
+	image, rejected := s.Quorum.Image(), map[string]string{}
 	var mu sync.Mutex
-	inParallel(slices.Collect(maps.Keys(r.Offsets)), groupsAtOnce, func(group string) {
+	inParallel(slices.Collect(maps.Keys(r.Offsets)), maxGroupsPerRequest, func(group string) {
 		var rows []groups.CommitOffset
 		for _, at := range r.Offsets[group] {
-			if t, ok := image.Topic(at.Topic); ok && t.MirroredBy() == r.Name { // not after a promotion
+			if t, ok := image.Topic(at.Topic); ok && t.MirroredBy() == r.Name { // never overwrite offsets after a promotion
 				rows = append(rows, at.commit(t.ID))
 			}
 		}
@@ -195,26 +200,28 @@ func (s *Service) commitGroups(r *request, write func(group string, rows []group
 		if err != nil {
 			mu.Lock()
 			defer mu.Unlock()
-			refused[group] = err.Error()
+			rejected[group] = err.Error()
 		}
 	})
-	return refused
+	return rejected
 }
 
-// offsetsAtOnce is how many offsets fit into one batch of a coordinator, each with the longest metadata.
-const offsetsAtOnce = 200
+// maxOffsetsPerCommit is the number of offsets that fit into one coordinator batch, even with metadata of the max
+// length.
+const maxOffsetsPerCommit = 200
 
-// writeOffsets gives a coordinator on this node the inputs that are made of some offsets each.
+// writeOffsets submits offsets to the group's coordinator on this node, in chunks. input builds the coordinator's input
+// for a chunk.
 func (s *Service) writeOffsets(ctx context.Context, group string, rows []groups.CommitOffset, input func([]groups.CommitOffset) any) error {
 	n, ok := s.Groups.Partitions()
 	if !ok {
 		return kafkaproto.ErrCoordinatorNotAvailable
 	}
-	for some := range slices.Chunk(rows, offsetsAtOnce) {
-		answers, err := await[[]groups.OffsetCommitAnswer](ctx, func(done func(any, error)) {
-			s.Groups.Submit(kafkaproto.CoordinatorPartition(group, n), input(some), done)
+	for chunk := range slices.Chunk(rows, maxOffsetsPerCommit) {
+		results, err := await[[]groups.OffsetCommitAnswer](ctx, func(done func(any, error)) {
+			s.Groups.Submit(kafkaproto.CoordinatorPartition(group, n), input(chunk), done)
 		})
-		for _, a := range answers {
+		for _, a := range results {
 			err = errors.Join(err, a.Err)
 		}
 		if err != nil {
@@ -224,14 +231,14 @@ func (s *Service) writeOffsets(ctx context.Context, group string, rows []groups.
 	return nil
 }
 
-// inParallel calls do for each element, at most so many at a time, and returns when all calls have.
-func inParallel[T any](list []T, most int, do func(T)) {
+// inParallel calls do for each element, with at most limit concurrent calls, and waits for all of them.
+func inParallel[T any](list []T, limit int, do func(T)) {
 	if len(list) == 1 {
 		do(list[0])
 		return
 	}
 	var group errgroup.Group
-	group.SetLimit(most)
+	group.SetLimit(limit)
 	for _, element := range list {
 		group.Go(func() error {
 			do(element)

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// rules are the source's ACLs and quotas, as this cluster is to have them.
+// rules are the source's ACLs and quotas, translated for this cluster.
 type rules struct {
 	acls   []security.ACL
 	quotas map[quota]float64
@@ -27,10 +27,11 @@ type quota struct {
 	kind   security.QuotaKind
 }
 
-// hashOf is stored in controller.Link.Seen, so the texts that it gets must not change.
+// hashOf returns a non-negative hash. Hashes are stored in controller.Link.Seen, so the formats that callers pass must
+// not change.
 func hashOf(format string, values ...any) int64 {
-	sum := sha256.Sum256(fmt.Appendf(nil, format, values...))
-	return int64(binary.BigEndian.Uint64(sum[:]) >> 1)
+	digest := sha256.Sum256(fmt.Appendf(nil, format, values...))
+	return int64(binary.BigEndian.Uint64(digest[:]) >> 1)
 }
 
 func hashOfACL(a *security.ACL) int64 {
@@ -50,7 +51,7 @@ func (s *source) readRules(ctx context.Context) (r rules, err error) {
 	if s.copies("quotas") {
 		r.quotas, quotasErr = s.readQuotas(ctx)
 	}
-	return r, errors.Join(about("ACLs (or --skip acls)", err), about("quotas (or --skip quotas)", quotasErr))
+	return r, errors.Join(wrapError("ACLs (or --skip acls)", err), wrapError("quotas (or --skip quotas)", quotasErr))
 }
 
 func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) {
@@ -73,12 +74,13 @@ func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) 
 	return acls, s.sourceError(resp.ErrorCode, "Describe", "--cluster")
 }
 
-// localACLs returns what an ACL of the source becomes here. A link that copies a part of the source gives nobody a right on anything else: an ACL
-// for many topics becomes one for each mirror, and one for many groups is left out, unless it denies.
+// localACLs translates an ACL of the source into ACLs for this cluster. A link that copies only part of the source must
+// not grant access to anything else. A wildcard or prefixed topic ACL therefore becomes one literal ACL for each
+// matching mirror, and such a group ACL is omitted unless it is a DENY.
 func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local []security.ACL) {
 	prefixed := a.Pattern == kmsg.ACLResourcePatternTypePrefixed
 	switch {
-	case s.whole():
+	case s.copiesEverything():
 		return []security.ACL{a}
 	case a.Resource == kmsg.ACLResourceTypeGroup && s.copies("groups"):
 		if many := prefixed || a.MatchesAllNames(); many && a.Permission == kmsg.ACLPermissionTypeDeny || !many && s.groups.selects(a.Name) {
@@ -119,12 +121,16 @@ func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
 	return quotas, s.sourceError(resp.ErrorCode, "DescribeConfigs", "--cluster")
 }
 
-// syncRules adds what the source has, and removes what it had. ACLs, quotas and group configs that were only ever here stay. The link notes a rule before it is
-// added, and forgets it after it is removed, so that a crash leaves none behind.
+// syncRules copies the source's ACLs, quotas and group configs, and removes those that the source has removed. Those
+// that only ever existed in this cluster stay.
+//
+// controller.Link.Seen distinguishes the two kinds: it holds the hash of each rule that came from the source. A hash is
+// stored before its rule is added, and is removed after its rule is removed, so a crash never leaves a copied rule that
+// looks like a local one.
 func (s *source) syncRules(ctx context.Context) error {
 	before := s.following()
 	r, err := s.readRules(ctx)
-	configs, configsErr := s.groupReader().readGroupConfigs(ctx) // a failure must not hold back ACLs
+	configs, configsErr := s.groupReader().readGroupConfigs(ctx) // a failure must not delay ACLs
 	l := s.following()
 	if err != nil || l == nil || before == nil || l.Epoch != before.Epoch {
 		return err
@@ -143,7 +149,7 @@ func (s *source) syncRules(ctx context.Context) error {
 	}
 	configHashes, _ := slices.BinarySearch(l.Seen, 0)
 	knownConfigs := l.Seen[:configHashes]
-	if configsErr != nil { // unreadable configs are not gone
+	if configsErr != nil { // unreadable configs do not count as removed
 		seen = append(seen, knownConfigs...)
 	}
 	seen = sortedSet(seen)
@@ -152,7 +158,7 @@ func (s *source) syncRules(ctx context.Context) error {
 		_, has := slices.BinarySearch(seen, hash)
 		return had && !has
 	}
-	if err := s.noteSeen(ctx, sortedSet(slices.Concat(seen, l.Seen))); err != nil {
+	if err := s.storeSeen(ctx, sortedSet(slices.Concat(seen, l.Seen))); err != nil {
 		return err
 	}
 	if err := errors.Join(s.applyACLs(ctx, r.acls, gone), s.applyQuotas(ctx, r.quotas, gone)); err != nil {
@@ -161,7 +167,7 @@ func (s *source) syncRules(ctx context.Context) error {
 	if err = s.applyGroupConfigs(ctx, configs, gone); err != nil {
 		seen = sortedSet(slices.Concat(seen, knownConfigs))
 	}
-	return errors.Join(configsErr, err, s.noteSeen(ctx, seen))
+	return errors.Join(configsErr, err, s.storeSeen(ctx, seen))
 }
 
 func sortedSet(hashes []int64) []int64 {
@@ -169,7 +175,7 @@ func sortedSet(hashes []int64) []int64 {
 	return slices.Compact(hashes)
 }
 
-func (s *source) noteSeen(ctx context.Context, seen []int64) error {
+func (s *source) storeSeen(ctx context.Context, seen []int64) error {
 	return s.retry(ctx, stateInterval, func() error {
 		l := s.following()
 		if l == nil || slices.Equal(l.Seen, seen) {
@@ -181,8 +187,8 @@ func (s *source) noteSeen(ctx context.Context, seen []int64) error {
 	})
 }
 
-// rulesAtOnce is how many ACLs or quotas one command changes.
-const rulesAtOnce = 1000
+// maxRulesPerCommand is the max number of ACLs or quotas in one controller command.
+const maxRulesPerCommand = 1000
 
 // applyACLs adds DENYs before ALLOWs. While this cluster rejects a DENY, no change may widen access to that type of resource: new ALLOWs
 // wait, and so does the removal of DENYs.
@@ -193,18 +199,18 @@ func (s *source) applyACLs(ctx context.Context, acls []security.ACL, gone func(i
 	lacksDeny := map[kmsg.ACLResourceType]bool{}
 	for _, deny := range []bool{true, false} {
 		missing := slices.DeleteFunc(slices.Clone(acls), func(a security.ACL) bool { return denies(&a) != deny || lacksDeny[a.Resource] || have.Has(&a) })
-		for some := range slices.Chunk(missing, rulesAtOnce) {
-			answers, err := submit[[]controller.CreateACLAnswer](ctx, s.Service, controller.CreateACLs{ACLs: some})
+		for chunk := range slices.Chunk(missing, maxRulesPerCommand) {
+			results, err := submit[[]controller.CreateACLAnswer](ctx, s.Service, controller.CreateACLs{ACLs: chunk})
 			if err != nil {
 				return err
 			}
-			for i, a := range answers {
-				name := some[i].String()
+			for i, a := range results {
+				name := chunk[i].String()
 				if deny && a.Err != nil {
-					lacksDeny[some[i].Resource] = true
+					lacksDeny[chunk[i].Resource] = true
 					name += " (new ALLOWs wait for it)"
 				}
-				errs = append(errs, about(name, a.Err))
+				errs = append(errs, wrapError(name, a.Err))
 			}
 		}
 	}
@@ -216,8 +222,8 @@ func (s *source) applyACLs(ctx context.Context, acls []security.ACL, gone func(i
 			})
 		}
 	}
-	for some := range slices.Chunk(filters, rulesAtOnce) {
-		_, err := s.Quorum.Submit(ctx, controller.DeleteACLs{Filters: some})
+	for chunk := range slices.Chunk(filters, maxRulesPerCommand) {
+		_, err := s.Quorum.Submit(ctx, controller.DeleteACLs{Filters: chunk})
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -242,11 +248,11 @@ func (s *source) applyQuotas(ctx context.Context, quotas map[quota]float64, gone
 		entities = append(entities, controller.AlterQuota{Entity: e, Changes: values})
 	}
 	var errs []error
-	for some := range slices.Chunk(entities, rulesAtOnce) {
-		answers, err := submit[[]controller.AlterQuotasAnswer](ctx, s.Service, controller.AlterQuotas{Entities: some})
+	for chunk := range slices.Chunk(entities, maxRulesPerCommand) {
+		results, err := submit[[]controller.AlterQuotasAnswer](ctx, s.Service, controller.AlterQuotas{Entities: chunk})
 		errs = append(errs, err)
-		for _, a := range answers {
-			errs = append(errs, about(a.Entity.String(), a.Err))
+		for _, a := range results {
+			errs = append(errs, wrapError(a.Entity.String(), a.Err))
 		}
 	}
 	return errors.Join(errs...)

@@ -25,12 +25,12 @@ func (q *aclQuorum) Image() *controller.Image { return q.image }
 
 func (q *aclQuorum) Submit(_ context.Context, c controller.Command) (_ any, err error) {
 	events := []controller.Event{&controller.FeatureChanged{Name: controller.StreambusVersion, Level: q.level}}
-	var answers []controller.CreateACLAnswer
+	var results []controller.CreateACLAnswer
 	switch c := c.(type) {
 	case controller.CreateACLs:
 		for _, a := range c.ACLs {
 			err := controller.CheckGroupACL(&a, q.level)
-			answers = append(answers, controller.CreateACLAnswer{Err: err})
+			results = append(results, controller.CreateACLAnswer{Err: err})
 			if err == nil {
 				q.ids[a.Principal] = [16]byte([]byte(rand.Text()))
 				events = append(events, &controller.ACLAdded{ID: q.ids[a.Principal], ACL: a})
@@ -42,7 +42,7 @@ func (q *aclQuorum) Submit(_ context.Context, c controller.Command) (_ any, err 
 		}
 	}
 	q.image, _, err = q.image.Replay(events)
-	return answers, err
+	return results, err
 }
 
 func TestRejectedDenyHoldsBackWiderAccess(t *testing.T) {

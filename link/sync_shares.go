@@ -1,7 +1,7 @@
 package link
 
-// Share groups of an unpaired source. Only start offsets are copied, because no client request returns the state of the records above
-// them. Those records are delivered again after a switch.
+// For the share groups of an unpaired source, only start offsets are copied, because no client request returns the
+// state of the records above them. Those records are delivered again after a switchover.
 
 import (
 	"context"
@@ -35,7 +35,7 @@ func (s *Service) commitShareOffsets(ctx context.Context, r *request) (any, erro
 		})
 		for _, t := range altered {
 			for _, p := range t.Partitions {
-				err = errors.Join(err, about(place{t.Name, p.Partition}.String(), p.Err))
+				err = errors.Join(err, wrapError(topicPartition{t.Name, p.Partition}.String(), p.Err))
 			}
 		}
 		return err

@@ -14,19 +14,19 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// plan is what makes the mirrors like the source's topics.
+// plan is the set of changes that make the mirror topics match the source's topics.
 type plan struct {
 	selected int
-	topics   []controller.MirrorTopic // to create, or to give partitions or leader epochs
+	topics   []controller.MirrorTopic // topics to create, or that need more partitions or higher leader epochs
 	configs  []controller.ChangeConfig
 	obsolete []controller.DeleteTopic
-	refused  []error
+	rejected []error
 }
 
-// topicsAtOnce is how many topics one request to the source, or one command, has.
-const topicsAtOnce = 500
+// maxTopicsPerRequest is the max number of topics in one request to the source, or in one controller command.
+const maxTopicsPerRequest = 500
 
-// planTopics reads the source's topics, and changes nothing.
+// planTopics reads the source's topics and returns the plan for them. It changes nothing.
 func (s *source) planTopics(ctx context.Context) (*plan, error) {
 	other, err := s.readPeerState(ctx, true)
 	if err != nil {
@@ -41,12 +41,12 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 	}
 	image, p := s.Quorum.Image(), &plan{}
 	wanted := s.selectTopics(image, m.Topics, other, p)
-	for some := range slices.Chunk(wanted, topicsAtOnce) {
-		configs, err := s.readConfigs(ctx, some, p)
+	for chunk := range slices.Chunk(wanted, maxTopicsPerRequest) {
+		configs, err := s.readConfigs(ctx, chunk, p)
 		if err != nil {
 			return nil, err
 		}
-		for _, t := range some {
+		for _, t := range chunk {
 			if set, ok := configs[t.Name]; ok {
 				p.add(image, t, set)
 			}
@@ -58,7 +58,7 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 	return p, nil
 }
 
-// selectTopics returns the topics that the link is to copy, and adds those that it can't to p.refused.
+// selectTopics returns the topics that the link should copy, and adds those that it cannot copy to p.rejected.
 func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataResponseTopic, other *peerState, p *plan) (wanted []controller.MirrorTopic) {
 	copies := map[kafkaproto.TopicID]*controller.Topic{}
 	for t := range image.Topics() {
@@ -66,7 +66,7 @@ func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataRes
 			copies[t.Origin.SourceID] = t
 		}
 	}
-	brokers := len(slices.Collect(image.Brokers())) // also those that are away: they get their replicas when they are back
+	brokers := len(slices.Collect(image.Brokers())) // includes offline brokers, which get their replicas when they return
 	for i := range topics {
 		t, name := &topics[i], textOf(topics[i].Topic)
 		begun := copies[t.TopicID] != nil && copies[t.TopicID].MirroredBy() == s.opened.Name
@@ -79,7 +79,7 @@ func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataRes
 			m.Origin.Via = slices.Concat(other.Via[name], m.Origin.Via)
 		}
 		if err := s.checkTopic(image, t, &m, copies[t.TopicID]); err != nil {
-			p.refused = append(p.refused, err)
+			p.rejected = append(p.rejected, err)
 			continue
 		}
 		wanted = append(wanted, m)
@@ -93,10 +93,10 @@ func (s *source) mirrorOf(t *kmsg.MetadataResponseTopic, brokers int) controller
 		Name: s.Rename + textOf(t.Topic), ID: t.TopicID, Origin: controller.Origin{Link: s.opened.Name, SourceID: t.TopicID},
 		Replicas: cmp.Or(s.Replicas, int16(max(1, min(len(t.Partitions[0].Replicas), brokers)))), Epochs: make([]int32, len(t.Partitions)),
 	}
-	if s.Rename != "" { // clients know one name for an id
-		sum := sha256.Sum256(append([]byte(s.Rename), t.TopicID[:]...))
-		sum[0] &= 0x7f
-		m.ID = kafkaproto.TopicID(sum[:16])
+	if s.Rename != "" { // clients map an ID to one name, so a renamed mirror needs its own ID
+		digest := sha256.Sum256(append([]byte(s.Rename), t.TopicID[:]...))
+		digest[0] &= 0x7f
+		m.ID = kafkaproto.TopicID(digest[:16])
 	}
 	for _, p := range t.Partitions {
 		if p.Partition >= 0 && int(p.Partition) < len(m.Epochs) {
@@ -106,10 +106,10 @@ func (s *source) mirrorOf(t *kmsg.MetadataResponseTopic, brokers int) controller
 	return m
 }
 
-// checkTopic says why a topic can't be copied. copied is the mirror that it has here, if any.
+// checkTopic returns the reason why a topic cannot be copied, or nil. copied is its existing mirror, if any.
 func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTopic, m *controller.MirrorTopic, copied *controller.Topic) error {
 	name := textOf(t.Topic)
-	here, exists := image.Topic(m.Name)
+	local, exists := image.Topic(m.Name)
 	switch {
 	case slices.Contains(m.Origin.Via, image.ClusterID()):
 		return fmt.Errorf("topic %s came from this cluster, and copying it would create a cycle: exclude it with --exclude-topics", name)
@@ -117,9 +117,9 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 		return fmt.Errorf("topic %s is copied by link %s already, as %s", name, copied.MirroredBy(), copied.Name)
 	case t.AuthorizedOperations >= 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0:
 		return s.denied("Read", "--topic "+name)
-	case copied != nil || exists && here.Internal:
+	case copied != nil || exists && local.Internal:
 		return nil
-	case exists && here.MirroredBy() == s.opened.Name:
+	case exists && local.MirroredBy() == s.opened.Name:
 		return errRecreated(m.Name)
 	case exists:
 		return fmt.Errorf("topic %s exists here with other content: delete it, which loses its records, or use --exclude-topics or --rename", m.Name)
@@ -128,19 +128,19 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 }
 
 func errRecreated(mirror string) error {
-	return stopped{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one, which loses the old topic's records", mirror)}
+	return stoppedError{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one, which loses the old topic's records", mirror)}
 }
 
-// add plans what a mirror lacks.
+// add plans the creation of a mirror, or the partitions, leader epochs and configs that it lacks.
 func (p *plan) add(image *controller.Image, m controller.MirrorTopic, configs map[string]string) {
-	here, exists := image.TopicByID(m.ID)
-	if !exists || here.MirroredBy() == "" {
+	local, exists := image.TopicByID(m.ID)
+	if !exists || local.MirroredBy() == "" {
 		m.Configs = configChanges(nil, configs)
 		p.topics = append(p.topics, m)
 		return
 	}
-	if len(m.Epochs) > len(here.Partitions) ||
-		slices.ContainsFunc(here.Partitions[:len(m.Epochs)], func(p *controller.Partition) bool { return p.NearSource(m.Epochs[p.ID]) }) {
+	if len(m.Epochs) > len(local.Partitions) ||
+		slices.ContainsFunc(local.Partitions[:len(m.Epochs)], func(p *controller.Partition) bool { return p.NearSource(m.Epochs[p.ID]) }) {
 		p.topics = append(p.topics, m)
 	}
 	if set := configChanges(image.Config(controller.TopicConfig, m.Name), configs); len(set) > 0 {
@@ -148,11 +148,12 @@ func (p *plan) add(image *controller.Image, m controller.MirrorTopic, configs ma
 	}
 }
 
-// planInternal looks for topics of coordinators that the source hides, or has dropped at its promotion.
+// planInternal handles the coordinators' topics of a pair. It reports those that the link's user may not read, and
+// deletes the mirror of __transaction_state if the source dropped that topic when it was promoted.
 func (s *source) planInternal(image *controller.Image, wanted []controller.MirrorTopic, other *peerState, p *plan) {
 	for _, name := range other.Internal {
 		if !slices.ContainsFunc(wanted, func(m controller.MirrorTopic) bool { return m.Name == name }) {
-			p.refused = append(p.refused, s.denied("Read", "--topic "+name))
+			p.rejected = append(p.rejected, s.denied("Read", "--topic "+name))
 		}
 	}
 	if t, ok := image.Topic(kafkaproto.TransactionsTopic); ok && t.MirroredBy() != "" && other.State == controller.LinkLeading && !slices.Contains(other.Internal, t.Name) {
@@ -175,11 +176,11 @@ func (s *source) applyTopics(ctx context.Context, p *plan) error {
 
 func (s *source) changeConfigs(ctx context.Context, changes []controller.ChangeConfig) error {
 	var errs []error
-	for some := range slices.Chunk(changes, topicsAtOnce) {
-		answers, err := submit[[]controller.ChangeConfigsAnswer](ctx, s.Service, controller.ChangeConfigs{Resources: some})
+	for chunk := range slices.Chunk(changes, maxTopicsPerRequest) {
+		results, err := submit[[]controller.ChangeConfigsAnswer](ctx, s.Service, controller.ChangeConfigs{Resources: chunk})
 		errs = append(errs, err)
-		for _, a := range answers {
-			errs = append(errs, about(a.Resource.Name, a.Err))
+		for _, a := range results {
+			errs = append(errs, wrapError(a.Resource.Name, a.Err))
 		}
 	}
 	return errors.Join(errs...)
@@ -187,19 +188,19 @@ func (s *source) changeConfigs(ctx context.Context, changes []controller.ChangeC
 
 func (s *source) mirrorTopics(ctx context.Context, topics []controller.MirrorTopic) error {
 	var errs []error
-	for some := range slices.Chunk(topics, topicsAtOnce) {
-		answers, err := submit[[]controller.MirrorTopicAnswer](ctx, s.Service, controller.MirrorTopics{Link: s.opened.Name, Topics: some})
+	for chunk := range slices.Chunk(topics, maxTopicsPerRequest) {
+		results, err := submit[[]controller.MirrorTopicAnswer](ctx, s.Service, controller.MirrorTopics{Link: s.opened.Name, Topics: chunk})
 		if err != nil {
 			return err
 		}
-		for i, a := range answers {
-			errs = append(errs, about(some[i].Name, a.Err))
+		for i, a := range results {
+			errs = append(errs, wrapError(chunk[i].Name, a.Err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// following returns the link as it is now; nil unless it follows.
+// following returns the link's current metadata, or nil unless the link is following.
 func (s *source) following() *controller.Link {
 	if l := s.Quorum.Image().Link(s.opened.Name); l != nil && l.State == controller.LinkFollowing {
 		return l
@@ -207,8 +208,8 @@ func (s *source) following() *controller.Link {
 	return nil
 }
 
-// about puts a name before an error, which may be nil.
-func about(name string, err error) error {
+// wrapError prefixes an error with a name. It returns nil for a nil error.
+func wrapError(name string, err error) error {
 	if err == nil {
 		return nil
 	}

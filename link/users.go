@@ -11,11 +11,12 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// users stores SCRAM keys that the command line has read from Kafka's metadata. Kafka's own request takes a salted password, which can't be had from
-// them.
+// users serves `link users`. It stores SCRAM keys that the command line has read from Kafka's metadata log.
+// AlterUserScramCredentials cannot do that, because it needs the salted password, which cannot be derived from the
+// keys.
 func (s *Service) users(ctx context.Context, r *request) (any, error) {
 	notes := []string{fmt.Sprintf("Kafka's metadata has %d SCRAM credentials", len(r.Users))}
-	byMechanism := map[security.ScramMechanism][]controller.ScramSet{} // a command may name a user once
+	byMechanism := map[security.ScramMechanism][]controller.ScramSet{} // a command may name each user only once
 	for _, u := range r.Users {
 		m := security.ScramMechanism(u.Mechanism)
 		if !m.Known() || len(u.Salt) == 0 || len(u.StoredKey) == 0 || len(u.StoredKey) != len(u.ServerKey) {
@@ -31,17 +32,17 @@ func (s *Service) users(ctx context.Context, r *request) (any, error) {
 		}})
 	}
 	if slices.Sort(notes[1:]); r.DryRun {
-		return done(r, notes...), nil
+		return commandResponse(r, notes...), nil
 	}
 	var errs []error
 	for _, all := range byMechanism {
-		for some := range slices.Chunk(all, rulesAtOnce) {
-			answers, err := submit[[]controller.AlterScramAnswer](ctx, s, controller.AlterScramCredentials{Set: some})
+		for chunk := range slices.Chunk(all, maxRulesPerCommand) {
+			results, err := submit[[]controller.AlterScramAnswer](ctx, s, controller.AlterScramCredentials{Set: chunk})
 			errs = append(errs, err)
-			for _, a := range answers {
-				errs = append(errs, about("user "+a.Name, a.Err))
+			for _, a := range results {
+				errs = append(errs, wrapError("user "+a.Name, a.Err))
 			}
 		}
 	}
-	return done(r, notes...), errors.Join(errs...)
+	return commandResponse(r, notes...), errors.Join(errs...)
 }

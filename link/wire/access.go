@@ -15,7 +15,8 @@ import (
 	"github.com/streambus/streambus/security/kerberos"
 )
 
-// LinkAccess is how brokers reach another cluster. It has the contents of files, because they are on the machine of the command line.
+// LinkAccess holds the addresses and credentials with which brokers connect to another cluster. It carries the contents
+// of files rather than their paths, because the files are on the machine that runs the command line.
 type LinkAccess struct {
 	Bootstrap  []string `json:"bootstrap"`
 	TLS        bool     `json:"tls,omitempty"`
@@ -32,14 +33,14 @@ type LinkAccess struct {
 	Kerberos *LinkKerberos `json:"kerberos,omitempty"`
 }
 
-// LinkKerberos has the settings of GSSAPI, with the contents of their files.
+// LinkKerberos holds the GSSAPI settings, with the contents of their files.
 type LinkKerberos struct {
 	Keytab  []byte `json:"keytab,omitempty"`
 	Service string `json:"service"`
 	Config  string `json:"config"`
 }
 
-// Options returns those of a link's client. It reads no file.
+// Options returns the options of a link's client. It reads no files.
 func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 	seeds, err := clientconfig.Addresses(a.Bootstrap, clientconfig.ProtocolOf(a.TLS, a.Mechanism != "" || a.User != ""))
 	if err != nil {

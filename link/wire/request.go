@@ -1,29 +1,29 @@
-// Package wire has the messages about cluster links that the command line and brokers exchange as JSON, in a private call
-// (internal/extension). Neighbouring releases must understand each other, so fields may be added but never renamed. The package does no I/O.
-// Package cli exports the same types under the same names. Read request.go first.
+// Package wire defines the cluster link messages that the command line and brokers exchange as JSON, in a private
+// request (internal/extension). Adjacent releases must interoperate, so fields may be added but never renamed. The
+// package does no I/O. Package cli exports the same types under the same names. Read request.go first.
 package wire
 
-// LinkRequest is a request of `streambus link` to a broker. It has passwords and keys, and must not be printed.
+// LinkRequest is a request from `streambus link` to a broker. It contains passwords and keys, and must not be printed.
 type LinkRequest struct {
 	Op     string `json:"op"` // the name of the command
 	Name   string `json:"name,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
-	// Force has create and users replace what is there, promote continue although the source answers, switch although a schema
-	// registry writes there, and delete remove the mirrors.
+	// Force overrides a safety check. create and users replace existing entries, promote proceeds although the source
+	// is reachable, switch proceeds although a schema registry writes at the source, and delete removes the mirrors.
 	Force bool `json:"force,omitempty"`
 
 	Settings LinkSettings `json:"settings,omitzero"`
 	Source   *LinkAccess  `json:"source,omitempty"`
-	Back     *LinkAccess  `json:"back,omitempty"` // how the source reaches this cluster
+	Back     *LinkAccess  `json:"back,omitempty"` // how the source connects to this cluster
 
-	Partitions bool  `json:"partitions,omitempty"` // describe tells of each partition
-	MaxLag     int64 `json:"max_lag,omitempty"`    // of switch, in records
-	HoldMillis int64 `json:"hold_ms,omitempty"`    // of switch: how long clients may wait
+	Partitions bool  `json:"partitions,omitempty"` // for describe: list every partition
+	MaxLag     int64 `json:"max_lag,omitempty"`    // for switch: max lag in records
+	HoldMillis int64 `json:"hold_ms,omitempty"`    // for switch: max time that clients wait
 
 	Users []LinkUser `json:"users,omitempty"`
 }
 
-// LinkUser is what a broker keeps of a password for SCRAM (RFC 5802).
+// LinkUser is a user's stored SCRAM credential (RFC 5802).
 type LinkUser struct {
 	Name       string `json:"name"`
 	Mechanism  int8   `json:"mechanism"`
@@ -33,19 +33,20 @@ type LinkUser struct {
 	ServerKey  []byte `json:"server_key"`
 }
 
-// LinkSettings say what a link copies. Filters are regular expressions for whole names; empty ones select all, and exclude none.
+// LinkSettings specify what a link copies. Filters are regular expressions that match whole names. An empty filter
+// selects everything, or excludes nothing.
 type LinkSettings struct {
 	From          []string `json:"from"` // LinkAccess.Bootstrap, for describe
 	Topics        string   `json:"topics,omitempty"`
 	ExcludeTopics string   `json:"exclude_topics,omitempty"`
 	Groups        string   `json:"groups,omitempty"`
 	ExcludeGroups string   `json:"exclude_groups,omitempty"`
-	Rename        string   `json:"rename,omitempty"`    // put before the names of topics
-	Skip          []string `json:"skip,omitempty"`      // of LinkParts
-	Bandwidth     int64    `json:"bandwidth,omitempty"` // bytes per second and broker; 0: no limit
-	Replicas      int16    `json:"replicas,omitempty"`  // 0: as many as at the source, or as there are brokers
+	Rename        string   `json:"rename,omitempty"`    // prefix for the names of mirror topics
+	Skip          []string `json:"skip,omitempty"`      // elements of LinkParts
+	Bandwidth     int64    `json:"bandwidth,omitempty"` // bytes per second and broker; 0 means no limit
+	Replicas      int16    `json:"replicas,omitempty"`  // 0 means the source's, limited to the number of brokers
 	Readable      bool     `json:"readable,omitempty"`
 }
 
-// LinkParts are what a link copies beside topics.
+// LinkParts are the kinds of metadata that a link copies besides topics.
 var LinkParts = []string{"acls", "groups", "group-configs", "quotas"}

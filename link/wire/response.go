@@ -1,13 +1,13 @@
 package wire
 
-// LinkAnswer is the response to every command about links.
+// LinkAnswer is the response to every link command.
 type LinkAnswer struct {
 	Links  []LinkStatus `json:"links,omitempty"`
-	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be
-	Groups []LinkGroup  `json:"groups,omitempty"` // of promote
+	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be in a dry run
+	Groups []LinkGroup  `json:"groups,omitempty"` // set by promote
 }
 
-// LinkGroup says how far the offsets that a link has copied for a consumer group trail.
+// LinkGroup describes the lag of the offsets that a link has copied for a consumer group.
 type LinkGroup struct {
 	Group      string `json:"group"`
 	Partitions int    `json:"partitions"` // mirrored partitions in which it has an offset
@@ -25,25 +25,26 @@ type LinkStatus struct {
 	State    string       `json:"state"` // following, promoting, leading or holding
 	Mode     string       `json:"mode"`  // readable, standby or paired
 	Epoch    int32        `json:"epoch"`
-	Peer     string       `json:"peer"` // the id of the other cluster
+	Peer     string       `json:"peer"` // ID of the other cluster
 	Settings LinkSettings `json:"settings"`
 	LinkLag
-	// Details has all partitions if they were asked for, else the first of those that are not being copied.
+	// Details lists all partitions if the request specified that, and otherwise the first few that are not being
+	// copied.
 	Details  []LinkPartition `json:"details"`
-	Problems []string        `json:"problems"` // why something else than records is not copied
-	Events   []string        `json:"events"`   // the last logs that were cut, since their leaders' nodes started
+	Problems []string        `json:"problems"` // errors in copying anything other than records
+	Events   []string        `json:"events"`   // recent truncations, since their leaders' nodes started
 }
 
-// LinkLag sums up partitions.
+// LinkLag is the total lag of a set of partitions.
 type LinkLag struct {
 	Partitions    int     `json:"partitions"`
 	Stalled       int     `json:"stalled"` // partitions that are not being copied
 	Stopped       int     `json:"stopped"` // stalled partitions that need an operator
 	RecordsBehind int64   `json:"records_behind"`
-	SecondsBehind float64 `json:"seconds_behind"` // of the one that is furthest behind
+	SecondsBehind float64 `json:"seconds_behind"` // max over the partitions
 }
 
-// Add counts a partition.
+// Add adds a partition to the totals.
 func (l *LinkLag) Add(p *LinkPartition) {
 	l.Partitions++
 	if p.State != LinkCopying {
@@ -55,21 +56,22 @@ func (l *LinkLag) Add(p *LinkPartition) {
 	l.RecordsBehind, l.SecondsBehind = l.RecordsBehind+p.RecordsBehind, max(l.SecondsBehind, p.SecondsBehind)
 }
 
-// States of a mirror's partition.
+// The states of a mirror partition.
 const (
 	LinkCopying = "copying"
-	LinkWaiting = "waiting" // for something that passes by itself, such as an election
+	LinkWaiting = "waiting" // for a transient condition, such as an election
 	LinkStopped = "stopped" // until an operator acts
 )
 
-// LinkPartition is a partition of a mirror.
+// LinkPartition is the status of a mirror partition.
 type LinkPartition struct {
 	Topic         string `json:"topic"`
 	Partition     int32  `json:"partition"`
-	End           int64  `json:"end"`        // the high watermark here
-	SourceEnd     int64  `json:"source_end"` // the source's, when it answered last; -1: it has not
+	End           int64  `json:"end"`        // local high watermark
+	SourceEnd     int64  `json:"source_end"` // the source's last reported high watermark, or -1
 	RecordsBehind int64  `json:"records_behind"`
-	// SecondsBehind: what the source had committed so long ago is here. During the first copy it is the age of the last record. -1: unknown.
+	// SecondsBehind is the lag in time: the mirror has everything that the source had committed that long ago. During
+	// the first copy it is the age of the last record. It is -1 if unknown.
 	SecondsBehind float64 `json:"seconds_behind"`
 	State         string  `json:"state"`
 	Error         string  `json:"error,omitempty"`

@@ -40,7 +40,7 @@ func leavesGap(b kafkaproto.Batch, from kafkaproto.Offset) bool {
 	return b.BaseOffset() > from || b.NumRecords() <= b.LastOffsetDelta()
 }
 
-// Reader returns batches of a log from an offset on, of which the last may be partial, and the log's current end.
+// Reader returns a log's batches from an offset on, and its current end offset. The last batch may be partial.
 type Reader func(from kafkaproto.Offset) (batches []byte, end kafkaproto.Offset, err error)
 
 // cursor iterates over the batches of a log.
@@ -52,7 +52,7 @@ type cursor struct {
 	current  kafkaproto.Batch // see seek
 }
 
-// next returns nil at the end of the log.
+// next returns the next batch after verifying its checksum, or nil at the end of the log.
 func (c *cursor) next() (kafkaproto.Batch, error) {
 	for refilled := false; c.offset < c.end; {
 		b, rest, err := kafkaproto.NextBatch(c.buffered)

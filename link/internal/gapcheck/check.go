@@ -24,7 +24,7 @@ type Input struct {
 	Start, End kafkaproto.Offset
 	// Aborted reports whether a transactional batch of the mirror is aborted there.
 	Aborted func(kafkaproto.Batch) (bool, error)
-	// Open has the first offsets of the transactions that are open at End.
+	// Open holds the first offsets of the transactions that are open at End.
 	Open map[kafkaproto.ProducerID]kafkaproto.Offset
 	// RetainedSince is now minus delete.retention.ms: no marker written later can have expired.
 	RetainedSince kafkaproto.Timestamp
@@ -32,8 +32,12 @@ type Input struct {
 	MaxKeys int
 }
 
-// Check returns an error that wraps ErrExpired if continuing the copy would not converge to the source. Otherwise it returns the earliest
-// delete horizon among the tombstones and markers that the mirror still needs.
+// Check returns an error that wraps ErrExpired if continuing the copy would not converge to the source. Otherwise it
+// returns the earliest delete horizon among the tombstones and markers that the mirror still needs.
+//
+// For example, the mirror has key A at offset 10, and the source no longer has that offset. A later committed value or
+// tombstone for A at the source explains the difference, and the mirror will copy it. If the source has no record for
+// A, a tombstone has expired, and the mirror would keep A forever.
 func Check(in Input) (kafkaproto.Timestamp, error) {
 	return checkShard(&in, shard{seed: maphash.MakeSeed(), count: 1})
 }
@@ -68,7 +72,7 @@ func checkShard(in *Input, s shard) (kafkaproto.Timestamp, error) {
 // keyOffsets maps the hash of a key to its latest offset.
 type keyOffsets map[uint64]kafkaproto.Offset
 
-// transaction is open at the end of the mirror.
+// transaction is a transaction that is open at the end of the mirror.
 type transaction struct {
 	first       kafkaproto.Offset
 	unexplained keyOffsets
@@ -83,7 +87,7 @@ type pass struct {
 	unexplained keyOffsets // committed records that only the mirror has
 	open        map[kafkaproto.ProducerID]*transaction
 	uncommitted map[kafkaproto.ProducerID]keyOffsets // source records that explain a key once they commit
-	newest      kafkaproto.Timestamp                 // in the mirror
+	newest      kafkaproto.Timestamp                 // max timestamp in the mirror
 	gap         bool                                 // the source lacks an offset between End and the current batch
 	horizon     kafkaproto.Timestamp
 }
@@ -120,7 +124,7 @@ func (p *pass) run() error {
 	return nil
 }
 
-// settled reports whether the rest of the source cannot change the result.
+// settled reports whether the remainder of the source cannot change the result.
 func (p *pass) settled() bool {
 	for _, t := range p.open {
 		if len(t.unexplained) > 0 || !t.retained && !t.ended {
@@ -130,7 +134,7 @@ func (p *pass) settled() bool {
 	return len(p.unexplained) == 0
 }
 
-// verdict is the result at the end of the source.
+// verdict returns the result once the end of the source is reached.
 func (p *pass) verdict() error {
 	for producer, t := range p.open {
 		if len(t.unexplained) > 0 || !t.retained && !t.ended && p.gap {
@@ -256,9 +260,11 @@ func (p *pass) sourceMarker(b kafkaproto.Batch) error {
 	if t == nil {
 		return nil
 	}
-	// The mirror will apply this marker to t, although it may belong to a later transaction of the producer. An abort only hides records
-	// that the source has removed anyway. A commit is wrong if t's own marker was an abort in the gap. Only time can rule that out; if
-	// timestamps mislead, t's keys must still be superseded, so the latest values are right.
+	// The mirror will apply this marker to t, although it may belong to a later transaction of the producer. An abort
+	// only hides records that the source has removed anyway. A commit is wrong if t's own marker was an abort that
+	// expired in the gap. That is possible only if the source has none of t's batches, there is a gap, and the mirror's
+	// newest record is old enough for a later marker to have expired. Even if the timestamps mislead, t's keys must
+	// still be superseded, so the latest values are correct.
 	t.ended = true
 	p.dependOn(b)
 	if kind == kafkaproto.ControlAbort {

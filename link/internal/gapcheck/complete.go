@@ -12,7 +12,7 @@ import (
 // ErrIncomplete means that the mirror lacks a record that the source must keep.
 var ErrIncomplete = errors.New("was compacted away here, but is still needed at the source")
 
-// Prefix is the part of a mirror, from Start to End, that the copy would continue.
+// Prefix is the part of a mirror, from Start to End, after which copying would continue.
 type Prefix struct {
 	Mirror, Source Reader
 	Start, End     kafkaproto.Offset
@@ -38,14 +38,14 @@ func CheckComplete(in Prefix) error {
 
 // writes are records of the source that become visible together.
 type writes struct {
-	missing     keyOffsets        // from the mirror, and not superseded so far
+	missing     keyOffsets        // absent from the mirror, and not superseded so far
 	superseding keyOffsets        // later records with the keys of missing ones
-	required    kafkaproto.Offset // of a missing record that nothing may supersede, or NoOffset
+	required    kafkaproto.Offset // a missing record that is too new for compaction, or NoOffset
 }
 
 func newWrites() *writes { return &writes{keyOffsets{}, keyOffsets{}, kafkaproto.NoOffset} }
 
-// anyMissing returns NoOffset if nothing is missing.
+// anyMissing returns the offset of any missing record, or NoOffset.
 func (w *writes) anyMissing() kafkaproto.Offset {
 	for _, offset := range w.missing {
 		return offset
@@ -53,7 +53,7 @@ func (w *writes) anyMissing() kafkaproto.Offset {
 	return w.required
 }
 
-// completeness reads both logs once, in offset order.
+// completeness is one pass of CheckComplete. It reads both logs once, in offset order.
 type completeness struct {
 	*Prefix
 	shard     shard
@@ -181,7 +181,7 @@ func (p *completeness) isMissing(key uint64) bool {
 	return ok
 }
 
-// supersede applies a committed record.
+// supersede applies a committed record, which supersedes the earlier missing ones with its key.
 func (p *completeness) supersede(key uint64, offset kafkaproto.Offset) {
 	if p.committed.missing[key] < offset {
 		delete(p.committed.missing, key)

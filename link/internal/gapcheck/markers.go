@@ -8,9 +8,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// RecentMarkers returns the offset of the first transaction marker that was written within a margin of the last one between start and
-// end, or end if there is none. It searches backwards, and gives up after about maxBytes without a marker. Only the timestamps of
-// markers count, because clients choose the others.
+// RecentMarkers finds the last transaction marker between start and end, and returns the offset of the first marker
+// that was written within margin of it. It returns end if there is no marker. It searches backwards, and gives up after
+// about maxBytes without a marker. Only the timestamps of markers count, because clients choose the others.
 func RecentMarkers(read Reader, start, end kafkaproto.Offset, margin time.Duration, maxBytes int) (kafkaproto.Offset, error) {
 	first := end
 	newest := kafkaproto.NoTimestamp

@@ -45,7 +45,7 @@ func Read(ctx context.Context, m partition.Mirror) (map[Key]int64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(batches) == 0 { // compaction has removed the rest
+		if len(batches) == 0 { // compaction has removed the remaining records
 			break
 		}
 	}
