@@ -14,15 +14,15 @@ const (
 	AcksAll    int16 = -1
 )
 
-// Admit returns nil if an append with these acks may begin. The error is INVALID_REQUIRED_ACKS for an unknown value, and
-// NOT_ENOUGH_REPLICAS for acks=all if the ISR has fewer members than min.insync.replicas.
+// Admit returns nil if the leader may accept an append with these acks. It returns INVALID_REQUIRED_ACKS for an unknown
+// value, and NOT_ENOUGH_REPLICAS for acks=all if the ISR has fewer members than min.insync.replicas.
 func (l *Leader) Admit(acks int16) error {
 	switch acks {
 	case AcksNone, AcksLeader:
 		return nil
 	case AcksAll:
 		if l.underMinInSync() {
-			return kafkaproto.ErrNotEnoughReplicas.With("the ISR has %d members, min.insync.replicas is %d", l.inSync, l.rules.MinInSync)
+			return kafkaproto.ErrNotEnoughReplicas.With("the ISR has %d members, min.insync.replicas is %d", l.isrSize, l.rules.MinInSync)
 		}
 		return nil
 	default:
@@ -30,22 +30,33 @@ func (l *Leader) Admit(acks int16) error {
 	}
 }
 
-// Target returns the offset up to which appends with these acks may be answered now: those whose next offset is at or below it. For acks=1
-// it is the leader's own end (Leader.End). For acks=all it is the high watermark, or the lowest end in the ISR if that is
-// lower. The two differ when a topic has just become durable: a retry of a record that was visible before is then answered only when the
-// record is flushed. The caller answers acks=0 without asking.
+// Target returns the offset up to which appends with these acks may be acknowledged now. An append is complete when the
+// offset after its last record is at or below Target. Together with Outcome, this is Kafka's
+// Partition.checkEnoughReplicasReachOffset. The caller does not use Target for acks=0.
+//
+// For acks=1, Target is the leader's own counted offset (Leader.End). For acks=all, it is the lower of two offsets:
+//
+//   - The high watermark, because only committed records may be acknowledged.
+//   - The lowest counted offset in the ISR. This is usually at or above the high watermark. But the high watermark
+//     never falls, so it can be ahead after the rules have become stricter, or while a member has not yet fetched from
+//     this leader.
+//
+// For example, a topic with the flush policy "interval" has the high watermark 100, and its ISR has synced up to 80.
+// The topic changes to "always", and a producer then retries the batch at offset 90. The batch stays visible to
+// consumers, but the acknowledgement now promises durability. Target is 80, so the retry waits for the next sync.
 func (l *Leader) Target(acks int16) kafkaproto.Offset {
 	if acks == AcksAll {
 		if planted.Is(planted.AcksBeforeFlush) {
 			return l.lowestWritten()
 		}
-		return min(l.high, l.isrEnd)
+		return min(l.highWatermark, l.isrEnd)
 	}
 	return l.End()
 }
 
-// Outcome returns the error for an append with these acks that has reached its target: NOT_ENOUGH_REPLICAS_AFTER_APPEND if
-// the ISR has shrunk below min.insync.replicas meanwhile. The records stay in either case.
+// Outcome returns the error for an append with these acks that has reached its Target: NOT_ENOUGH_REPLICAS_AFTER_APPEND
+// if the ISR has shrunk below min.insync.replicas since Admit, and otherwise nil. The records stay in the log in either
+// case.
 func (l *Leader) Outcome(acks int16) error {
 	if acks == AcksAll && l.underMinInSync() {
 		return kafkaproto.ErrNotEnoughReplicasAfterAppend
@@ -53,7 +64,7 @@ func (l *Leader) Outcome(acks int16) error {
 	return nil
 }
 
-// lowestWritten serves planted.AcksBeforeFlush only.
+// lowestWritten is used only by the injected bug planted.AcksBeforeFlush.
 func (l *Leader) lowestWritten() kafkaproto.Offset {
 	queued := Leader{replicas: slices.Clone(l.replicas)}
 	for i := range queued.replicas {

@@ -11,17 +11,17 @@ import (
 // Deprecated: A leader takes [kafkaproto.Positions].
 var UnknownEnds = Ends{Written: kafkaproto.NoOffset, Flushed: kafkaproto.NoOffset}
 
-// buffered returns the positions of a log that has all queued records in the file.
+// buffered converts e to the positions of a log whose queued records are all in the file.
 func (e Ends) buffered() kafkaproto.Positions {
 	return kafkaproto.Positions{
 		Queued: kafkaproto.QueuedOffset(e.Written), InFile: kafkaproto.InFileOffset(e.Written), Durable: kafkaproto.DurableOffset(e.Flushed),
 	}
 }
 
-// Deprecated: Use [Leader.ReportPositions]. Report takes e.Written for the position in the file.
+// Deprecated: Use [Leader.ReportPositions]. Report treats e.Written as the in-file position.
 func (l *Leader) Report(id int32, e Ends) bool { return l.ReportPositions(id, e.buffered()) }
 
-// Deprecated: Use [ISR.RecordFetch]. Fetched takes e.Written for the position in the file.
+// Deprecated: Use [ISR.RecordFetch]. Fetched treats e.Written as the in-file position.
 func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leaderEnd kafkaproto.Offset) (newRegistration bool, err error) {
 	return s.RecordFetch(now, id, brokerEpoch, e.buffered(), leaderEnd)
 }

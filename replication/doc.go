@@ -1,8 +1,21 @@
-// Package replication makes the decisions of replication: how far the high watermark may rise, when an append is answered, which replicas
-// are in the ISR, and where a follower truncates its log. It is pure: its input is offsets, epochs and times, its output is decisions. It
-// never waits, locks, reads a clock or touches a log. Package partition calls it with the ends of the logs, which the storage engine and
-// the followers' fetches report.
+// Package replication makes the decisions of partition replication: how far the high watermark may advance, when an
+// append is acknowledged, which replicas are in the ISR, and where a follower truncates its log. In Kafka, this logic
+// is in Partition, Replica and AbstractFetcherThread.
 //
-// Read leader.go first: a Leader is the state of a partition's leader. isr.go decides which replicas leave and join the ISR, follower.go
-// what a follower fetches and where it truncates its log, acks.go when an append is answered, epochs.go where two logs diverge.
+// The package is pure: its inputs are offsets, epochs and times, and its outputs are decisions. It never waits, locks,
+// reads a clock or touches a log. Package partition drives it with the log positions that the storage engine and the
+// followers' fetches report.
+//
+// Kafka has one log end offset per replica. StreamBus has three positions (kafkaproto.Positions): queued, in the file,
+// and durable. Followers fetch up to the queued one. The topic's flush policy selects which of the other two is the
+// replica's counted offset, on which acknowledgements and the high watermark depend (countedOffset).
+//
+// Read leader.go first, for the high watermark. Then:
+//
+//   - acks.go decides when an append is acknowledged.
+//   - isr.go decides which replicas leave and join the ISR.
+//   - follower.go decides what a follower fetches, and how it handles the response.
+//   - epochs.go finds the offset at which two logs diverge.
+//   - authority.go decides whether a leader may serve while the controller is unreachable.
+//   - nearest.go selects the follower from which a consumer reads.
 package replication

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestTheHighWatermarkFallsBeforeTheLogIsCut(t *testing.T) {
+func TestHighWatermarkFallsBeforeTruncation(t *testing.T) {
 	f := Follow(1, 5, LocalLog{Ends: Ends{Written: 40, Flushed: 40}, Start: 10}, 30, Backoff{})
 	for _, c := range []struct{ to, high kafkaproto.Offset }{{35, 30}, {20, 20}, {25, 20}, {3, 10}} {
 		f.Cutting(c.to)

@@ -9,17 +9,18 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// AnyBrokerEpoch stands for an unknown broker epoch. It is accepted in place of any other (KIP-903).
+// AnyBrokerEpoch represents an unknown broker epoch. It matches every other epoch (KIP-903).
 const AnyBrokerEpoch int64 = -1
 
-// Peer is a broker with a replica of the partition, as the metadata has it.
+// Peer is the metadata of a broker that has a replica of the partition.
 type Peer struct {
 	ID     int32
-	Epoch  int64 // of its registration
+	Epoch  int64 // broker epoch
 	Active bool  // neither fenced nor shutting down
 }
 
-// ISRMember is a member of a proposed ISR: a broker and the epoch of its registration with which it has fetched.
+// ISRMember is a member of a proposed ISR: a broker, and the broker epoch with which it has fetched. The controller
+// uses the epoch to detect that the broker has restarted since, and may have lost records (KIP-903).
 type ISRMember struct {
 	ID    int32
 	Epoch int64
@@ -28,18 +29,19 @@ type ISRMember struct {
 // Proposal is an ISR that a leader proposes to the controller (AlterPartition).
 type Proposal struct {
 	LeaderEpoch    kafkaproto.LeaderEpoch
-	PartitionEpoch int32 // of the state that the proposal changes
+	PartitionEpoch int32 // the version of the partition state on which the proposal is based
 	ISR            []ISRMember
 	Joins, Leaves  []int32
 }
 
-// Decided is a decision of the controller on a partition.
+// Decided is the state of a partition as the controller has committed it.
 type Decided struct {
 	Assignment
 	PartitionEpoch int32
 }
 
-// View is the input for decisions on the ISR at one moment.
+// View is a snapshot of the inputs for ISR decisions. LeaderEnd is the leader's queued position, EpochStart is the
+// start offset of the leader epoch, and High is the high watermark. Durable and MinInSync are the topic's Rules.
 type View struct {
 	Now        time.Time
 	Lag        time.Duration // replica.lag.time.max.ms
@@ -49,34 +51,38 @@ type View struct {
 	Durable    bool
 	Peers      []Peer
 	MinInSync  int
-	// Slow are the replicas, possibly including the leader, whose disks sync far more slowly than others.
+	// Slow lists the replicas, possibly including the leader, whose disks sync far more slowly than those of other
+	// brokers.
 	Slow []int32
 }
 
-// tracked is a follower with the times at which it fetched and was caught up.
-type tracked struct {
-	id          int32
-	brokerEpoch int64
-	positions   kafkaproto.Positions // of its last fetch
-	caughtUp    time.Time            // the last time at which its log is known to have had all records of the leader's
-	fetched     time.Time            // its last fetch, not counting repetitions while it was behind
-	leaderEnd   kafkaproto.Offset    // the leader's end at that fetch
-	toFile      flushTimer
-	toDurable   flushTimer
-	// removed is set from its removal from the ISR until its next fetch. applying is set by a fetch, until Propose has considered it.
-	removed, applying bool
+// followerProgress is what the leader has learned from one follower's fetches. It corresponds to Kafka's ReplicaState.
+type followerProgress struct {
+	id                 int32
+	brokerEpoch        int64
+	positions          kafkaproto.Positions // reported in its last fetch
+	lastCaughtUpTime   time.Time            // when it is last known to have had all of the leader's records
+	lastFetchTime      time.Time            // ignores repeated fetch offsets while it is behind
+	lastFetchLeaderEnd kafkaproto.Offset    // the leader's queued position at lastFetchTime
+	toFile             flushTimer
+	toDurable          flushTimer
+	// removed is set from the follower's removal from the ISR until its next fetch. joinCandidate is set by each fetch,
+	// and cleared when Propose has considered that fetch.
+	removed, joinCandidate bool
 }
 
-// queued returns the offset from which the follower last fetched.
-func (t *tracked) queued() kafkaproto.Offset { return kafkaproto.Offset(t.positions.Queued) }
+// queued returns the follower's last fetch offset.
+func (t *followerProgress) queued() kafkaproto.Offset { return kafkaproto.Offset(t.positions.Queued) }
 
-// flushTimer measures how long a follower's queued records take to reach a later position.
+// flushTimer measures how long a follower's queued records take to reach the file, or to become durable. It times one
+// offset, target, at a time.
 type flushTimer struct {
 	target kafkaproto.Offset
-	since  time.Time     // when it reported target as queued; zero if everything has reached the position
-	took   time.Duration // to reach the previous target
+	since  time.Time     // when the follower reported target as queued; zero if no record is outstanding
+	took   time.Duration // how long the previous target took
 }
 
+// observe updates the timer with the positions of a fetch. reached is the position that the timer measures.
 func (f *flushTimer) observe(now time.Time, queued, reached kafkaproto.Offset) {
 	switch pending := !f.since.IsZero(); {
 	case pending && reached < min(f.target, queued):
@@ -92,78 +98,107 @@ func (f *flushTimer) observe(now time.Time, queued, reached kafkaproto.Offset) {
 	}
 }
 
-// flush returns the timer of the position that counts.
-func (t *tracked) flush(v View) *flushTimer {
+// flush returns the timer for the follower's counted offset.
+func (t *followerProgress) flush(v View) *flushTimer {
 	if v.Durable {
 		return &t.toDurable
 	}
 	return &t.toFile
 }
 
-// ISR decides for the leader which replicas should leave the ISR and which may join, in one leader epoch. One proposal is in flight at a
-// time. Until the controller's answer or newer metadata arrives, the leader does not know whether the old ISR or the proposed one is valid.
-// Meanwhile the replicas of CountedToo count for the high watermark in addition to the ISR. The zero value proposes nothing. It is not safe
-// for concurrent use.
+// ISR decides, for a leader in one leader epoch, which replicas should leave the ISR and which may join it. It
+// corresponds to maybeShrinkIsr, maybeExpandIsr and the pending partition states of Kafka's Partition.
+//
+// The invariant is that every replica that the controller considers in sync has all committed records, because the
+// controller may elect any of them. Only the controller changes the ISR. The leader sends it a Proposal, one at a time.
+// Until the response or newer metadata arrives, the leader does not know whether the old or the proposed ISR is in
+// effect. The high watermark therefore waits for the union of both, the maximal ISR (KIP-497):
+//
+//   - A replica that is leaving counts until the controller has confirmed its removal. Otherwise it could be elected
+//     without the records that were committed in the meantime.
+//   - A replica that is joining counts from the moment of the proposal (CountedToo), because the controller may already
+//     have added it.
+//
+// For example, broker 1 leads with the ISR {1, 2} and the high watermark 100. Broker 3 reaches offset 100, so 1
+// proposes {1, 2, 3}. The controller commits that, but its response is delayed. Brokers 1 and 2 now reach 110. If 1
+// acknowledged those records and failed, the controller could elect 3, and offsets 100 to 109 would be lost. So the
+// high watermark stays at 100 until 3 has them too.
+//
+// The zero value proposes nothing. An ISR is not safe for concurrent use.
 type ISR struct {
-	self    int32
-	decided Decided // the last decision that is known
-	pending *Proposal
-	tracked []tracked
+	self      int32
+	decided   Decided // the latest known decision of the controller
+	pending   *Proposal
+	followers []followerProgress
 }
 
-// NewISR returns the state at the beginning of a leader epoch. Members of the ISR have View.Lag to catch up, as have replicas that join it
-// later.
+// NewISR returns the state at the start of a leader epoch. Each member of the ISR has View.Lag to catch up, as does
+// each replica that joins later.
 func NewISR(self int32, d Decided, now time.Time) ISR {
 	s := ISR{self: self}
 	s.applyDecision(d, now)
 	return s
 }
 
-// Members returns the ISR of the last known decision.
+// Members returns the ISR of the latest known decision.
 func (s *ISR) Members() []int32 { return s.decided.ISR }
 
-// PartitionEpoch returns the partition epoch of that decision.
+// PartitionEpoch returns the partition epoch of the latest known decision.
 func (s *ISR) PartitionEpoch() int32 { return s.decided.PartitionEpoch }
 
-// Pending returns the proposal in flight, nil if there is none.
+// Pending returns the proposal in flight, or nil if there is none.
 func (s *ISR) Pending() *Proposal { return s.pending }
 
-// applyDecision replaces the known decision, and ends the proposal in flight. Replicas that stay keep their state.
+// applyDecision replaces the known decision and clears the proposal in flight. Replicas that remain assigned keep their
+// progress.
 func (s *ISR) applyDecision(d Decided, now time.Time) {
-	next := make([]tracked, 0, len(d.Replicas))
+	next := make([]followerProgress, 0, len(d.Replicas))
 	for _, id := range d.Replicas {
 		if id == s.self {
 			continue
 		}
-		t := tracked{id: id, brokerEpoch: AnyBrokerEpoch, positions: unknownPositions, leaderEnd: kafkaproto.NoOffset}
+		t := followerProgress{id: id, brokerEpoch: AnyBrokerEpoch, positions: unknownPositions, lastFetchLeaderEnd: kafkaproto.NoOffset}
 		if known := s.find(id); known != nil {
 			t = *known
 		}
-		if slices.Contains(d.ISR, id) && !slices.Contains(s.decided.ISR, id) && now.After(t.caughtUp) {
-			// A replica may join before it has reached the leader's end. Without this it would have to leave again at once.
-			t.caughtUp = now
+		if slices.Contains(d.ISR, id) && !slices.Contains(s.decided.ISR, id) && now.After(t.lastCaughtUpTime) {
+			// A replica may join before it has reached the leader's log end offset. Without this grace period, it would
+			// be removed again immediately.
+			t.lastCaughtUpTime = now
 		}
 		if !slices.Contains(d.ISR, id) && slices.Contains(s.decided.ISR, id) {
 			t.removed = true
 		}
 		next = append(next, t)
 	}
-	s.decided, s.tracked, s.pending = d, next, nil
+	s.decided, s.followers, s.pending = d, next, nil
 }
 
-func (s *ISR) find(id int32) *tracked {
-	for i := range s.tracked {
-		if s.tracked[i].id == id {
-			return &s.tracked[i]
+func (s *ISR) find(id int32) *followerProgress {
+	for i := range s.followers {
+		if s.followers[i].id == id {
+			return &s.followers[i]
 		}
 	}
 	return nil
 }
 
-// RecordFetch records a follower's fetch: the epoch of its broker's registration (AnyBrokerEpoch if unknown), the positions of its log, and the
-// leader's queued position. newRegistration is set if the broker has registered again since its last fetch. The caller must then call Leader.Forget,
-// because the ends that the leader knows may be too high. A fetch of an older registration is refused with NOT_LEADER_OR_FOLLOWER, and the
-// caller must ignore its ends.
+// RecordFetch records a follower's fetch: its broker epoch (AnyBrokerEpoch if unknown), the positions of its log, and
+// the leader's queued position. It corresponds to Kafka's Replica.updateFetchStateOrThrow.
+//
+// newRegistration is true if the broker has registered again since its last fetch. The caller must then call
+// Leader.Forget, because a restart may have shortened the follower's log. A fetch with an older broker epoch is
+// rejected with NOT_LEADER_OR_FOLLOWER, and the caller must ignore its positions.
+//
+// A follower is caught up now if it fetches at the leader's log end offset. Under constant writes that may never
+// happen, so a second rule applies: a follower that has reached the log end offset that the leader had at its previous
+// fetch was caught up at the time of that fetch. For example:
+//
+//	time   fetch offset   leader's end   result
+//	1 s    90             100            remember (1 s, 100)
+//	2 s    100            130            caught up as of 1 s; remember (2 s, 130)
+//	3 s    100            150            repeated offset; keep (2 s, 130)
+//	4 s    130            170            caught up as of 2 s; remember (4 s, 170)
 func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkaproto.Positions, leaderEnd kafkaproto.Offset) (newRegistration bool, err error) {
 	t := s.find(id)
 	if t == nil {
@@ -173,50 +208,63 @@ func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkapro
 		return false, kafkaproto.ErrNotLeaderOrFollower.With("broker %d fetched with broker epoch %d, expected %d", id, brokerEpoch, t.brokerEpoch)
 	}
 	if newRegistration = t.brokerEpoch != AnyBrokerEpoch && brokerEpoch > t.brokerEpoch; newRegistration {
-		*t = tracked{id: id, positions: unknownPositions, leaderEnd: kafkaproto.NoOffset}
+		*t = followerProgress{id: id, positions: unknownPositions, lastFetchLeaderEnd: kafkaproto.NoOffset}
 	}
 	p = p.Ordered()
 	queued := kafkaproto.Offset(p.Queued)
 	switch {
 	case queued >= leaderEnd:
-		t.caughtUp = now
-	case t.leaderEnd >= 0 && queued >= t.leaderEnd && t.fetched.After(t.caughtUp):
-		t.caughtUp = t.fetched
+		t.lastCaughtUpTime = now
+	case t.lastFetchLeaderEnd >= 0 && queued >= t.lastFetchLeaderEnd && t.lastFetchTime.After(t.lastCaughtUpTime):
+		t.lastCaughtUpTime = t.lastFetchTime
 	}
 	t.removed = false
-	t.applying = true
+	t.joinCandidate = true
 	t.toFile.observe(now, queued, kafkaproto.Offset(p.InFile))
 	t.toDurable.observe(now, queued, kafkaproto.Offset(p.Durable))
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
-	// A pipelined fetch repeats the offset while the records up to t.leaderEnd are in transit. If it raised t.leaderEnd, a follower of a
-	// busy partition would never reach it.
-	if repeated := queued == t.queued() && queued < t.leaderEnd; !repeated {
-		t.fetched, t.leaderEnd = now, max(t.leaderEnd, leaderEnd)
+	// A pipelined fetch repeats its offset while the records up to t.lastFetchLeaderEnd are in transit. If such a fetch
+	// raised that target, the follower of a busy partition would never reach it.
+	if repeated := queued == t.queued() && queued < t.lastFetchLeaderEnd; !repeated {
+		t.lastFetchTime, t.lastFetchLeaderEnd = now, max(t.lastFetchLeaderEnd, leaderEnd)
 	}
 	t.positions = p
 	return newRegistration, nil
 }
 
-// keepsUp returns whether a replica has all records of the leader, or had them less than View.Lag ago.
-func (t *tracked) keepsUp(v View) bool {
-	return t.queued() == v.LeaderEnd || !t.caughtUp.IsZero() && v.Now.Sub(t.caughtUp) <= v.Lag
+// isCaughtUp reports whether a replica has all of the leader's records, or had them within the last View.Lag. The first
+// term keeps the follower of an idle partition in the ISR: its fetches skip the partition, so lastCaughtUpTime does not
+// advance.
+func (t *followerProgress) isCaughtUp(v View) bool {
+	return t.queued() == v.LeaderEnd || !t.lastCaughtUpTime.IsZero() && v.Now.Sub(t.lastCaughtUpTime) <= v.Lag
 }
 
-// flushStalled returns whether a replica has kept records short of the position that counts for View.Lag. A follower with a hung disk
-// still fetches into its page cache or its ring, and so keeps up, but the high watermark waits for it.
-func (t *tracked) flushStalled(v View) bool {
+// flushStalled reports whether a replica has had queued records that have not reached its counted offset for longer
+// than View.Lag. A follower with a hung disk still fetches into its page cache or its write buffer, so it appears
+// caught up while the high watermark waits for it.
+func (t *followerProgress) flushStalled(v View) bool {
 	since := t.flush(v).since
 	return !since.IsZero() && v.Now.Sub(since) > v.Lag
 }
 
-// fellBehind returns whether a member has to leave the ISR.
-func (t *tracked) fellBehind(v View) bool {
-	return !t.keepsUp(v) || t.flushStalled(v) && v.High < t.queued()
+// isOutOfSync reports whether a member must leave the ISR. There are two reasons:
+//
+//   - It has not been caught up for View.Lag, as in Kafka.
+//   - Its flush has stalled, and it has queued records above the high watermark. If the high watermark already covers
+//     all of its records, the stall delays no commit, and removing it would only reduce redundancy.
+func (t *followerProgress) isOutOfSync(v View) bool {
+	return !t.isCaughtUp(v) || t.flushStalled(v) && v.High < t.queued()
 }
 
-// eligible returns whether a replica's broker may be in an ISR, and whether the replica flushes and has fetched since it was removed
-// and since its broker last registered.
-func (t *tracked) eligible(v View) bool {
+// eligible reports whether a replica may join the ISR, regardless of how far its log reaches. All of the following must
+// hold:
+//
+//   - It has fetched since it was last removed. Its earlier positions do not show that it is still running.
+//   - Its broker is active. The controller would reject a fenced or shutting-down broker (KIP-841).
+//   - It has fetched with the broker's current epoch. Positions from before a restart may describe records that it has
+//     lost (KIP-903).
+//   - Its flush has not stalled, or it would block the high watermark and be removed again.
+func (t *followerProgress) eligible(v View) bool {
 	if t.removed && !planted.Is(planted.JoinsWithoutFetch) {
 		return false
 	}
@@ -224,46 +272,59 @@ func (t *tracked) eligible(v View) bool {
 	return i >= 0 && v.Peers[i].Active && (t.brokerEpoch == AnyBrokerEpoch || t.brokerEpoch == v.Peers[i].Epoch) && !t.flushStalled(v)
 }
 
-// hasCommitted returns whether a replica has all committed records: up to the high watermark, and up to the start of the leader epoch,
-// because earlier leaders may have committed those. They must have reached the position that counts, or a crash would
-// leave a member of the ISR without them.
-func (t *tracked) hasCommitted(v View) bool {
+// hasCommitted reports whether a replica has all committed records, which it needs to join the ISR. It corresponds to
+// Kafka's Partition.isFollowerInSync. The replica must have fetched in this epoch, and must have reached two offsets:
+//
+//   - The high watermark, below which this leader has committed records.
+//   - The start offset of the leader epoch, because an earlier leader may have committed records up to there. For
+//     example, the old leader has committed up to 100, but the new one, whose epoch starts at 100, has only learned the
+//     high watermark 40. A replica at 60 is above that high watermark, yet lacks 40 committed records.
+//
+// The comparison uses the counted offset and not the fetch offset. Otherwise a crash could leave a member of the ISR
+// without committed records.
+func (t *followerProgress) hasCommitted(v View) bool {
 	if planted.Is(planted.JoinsBehind) {
-		return !t.fetched.IsZero()
+		return !t.lastFetchTime.IsZero()
 	}
-	return counted(t.positions, v.Durable) >= max(v.High, v.EpochStart) && !t.fetched.IsZero()
+	return countedOffset(t.positions, v.Durable) >= max(v.High, v.EpochStart) && !t.lastFetchTime.IsZero()
 }
 
-// Propose returns a proposal if the ISR should change, and false if it should not or if a proposal is in flight already. The returned
-// proposal is then in flight.
+// Propose returns a proposal if the ISR should change, and marks it as in flight. It returns false if no change is
+// needed, or if a proposal is already in flight. One proposal can both shrink and expand the ISR:
 //
-// A replica joins only in response to a fetch, and each fetch is considered once. The ends of an older fetch do not show that the
-// follower is still there: they keep satisfying hasCommitted while the partition is idle, or while it is under min ISR and the high
-// watermark stands still. A follower outside the ISR is read in each of its fetch requests, so it applies again within
-// replica.fetch.wait.max.ms.
+//   - The leader always stays.
+//   - A member leaves if it is out of sync (isOutOfSync), or if it has a slow disk and the ISR can do without it
+//     (excludedSlow).
+//   - Any other replica joins if it has just fetched, is eligible, has all committed records, and is not excluded as
+//     slow.
+//
+// A replica joins only in response to a fetch, and each fetch is considered once. The positions of an older fetch do
+// not show that the follower is still running: they keep satisfying hasCommitted while the partition is idle, or while
+// it is under min ISR and the high watermark cannot advance. The leader reads the partition in every fetch request of a
+// follower outside the ISR, so a live one becomes a candidate again within replica.fetch.wait.max.ms.
 func (s *ISR) Propose(v View) (Proposal, bool) {
 	if s.pending != nil {
 		return Proposal{}, false
 	}
 	p := Proposal{LeaderEpoch: s.decided.Epoch, PartitionEpoch: s.decided.PartitionEpoch}
-	spared := s.spared(v)
+	excluded := s.excludedSlow(v)
 	for _, id := range s.decided.Replicas {
-		t, in := s.find(id), slices.Contains(s.decided.ISR, id)
+		t, inISR := s.find(id), slices.Contains(s.decided.ISR, id)
 		switch {
 		case t == nil:
 			p.ISR = append(p.ISR, ISRMember{id, s.selfEpoch(v)})
-		case in && (t.fellBehind(v) || slices.Contains(spared, id)):
+		case inISR && (t.isOutOfSync(v) || slices.Contains(excluded, id)):
 			p.Leaves = append(p.Leaves, id)
-		case in:
+		case inISR:
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
-		case slices.Contains(spared, id):
-		case (t.applying || planted.Is(planted.JoinsWithoutFetch)) && t.eligible(v) && t.hasCommitted(v):
+		case slices.Contains(excluded, id):
+		case (t.joinCandidate || planted.Is(planted.JoinsWithoutFetch)) && t.eligible(v) && t.hasCommitted(v):
 			p.Joins = append(p.Joins, id)
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
 		}
 	}
-	for i := range s.tracked {
-		s.tracked[i].applying = false
+	for i := range s.followers {
+		s.followers[i].joinCandidate = false
 	}
 	if len(p.Joins)+len(p.Leaves) == 0 {
 		return Proposal{}, false
@@ -272,21 +333,25 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 	return p, true
 }
 
-// minWithoutSlow is the smallest ISR that can spare a slow replica, even if min.insync.replicas is 1. With an ISR of one, acknowledged
-// records would be on a single disk: losing it would lose them, and the partition would be offline whenever that broker is. A failure may
-// force that risk on a partition. Lower latency is no reason to choose it while a second replica works.
+// minWithoutSlow is the minimum size of an ISR from which slow replicas are excluded, even if min.insync.replicas is 1.
+// With an ISR of one, acknowledged records would be on a single disk: losing it would lose them, and the partition
+// would be offline whenever that broker is. A failure may force that risk on a partition, but lower latency does not
+// justify it while a second replica works.
 const minWithoutSlow = 2
 
-// spared returns the slow replicas if the ISR can do without them, because enough of its other members keep up. They then leave the ISR,
-// do not join it, and hold back no high watermark. Otherwise they are followers like any other. It is all or none: writes wait for the
-// slowest member, so removing only some would cost redundancy and gain nothing.
-func (s *ISR) spared(v View) []int32 {
+// excludedSlow returns the slow replicas if the ISR has enough other members that are in sync. The returned replicas
+// leave the ISR, do not join it, and do not delay the high watermark. Otherwise it returns nil, and slow replicas are
+// treated like any other follower.
+//
+// It returns all slow replicas or none. Writes wait for the slowest member, so removing only some would reduce
+// redundancy and gain nothing. A topic that is not durable does not wait for syncs, so it excludes none.
+func (s *ISR) excludedSlow(v View) []int32 {
 	if len(v.Slow) == 0 || !v.Durable {
 		return nil
 	}
 	fast := 0
 	for _, id := range s.decided.ISR {
-		if t := s.find(id); !slices.Contains(v.Slow, id) && (t == nil || !t.fellBehind(v)) {
+		if t := s.find(id); !slices.Contains(v.Slow, id) && (t == nil || !t.isOutOfSync(v)) {
 			fast++
 		}
 	}
@@ -305,29 +370,44 @@ func (s *ISR) selfEpoch(v View) int64 {
 	return AnyBrokerEpoch
 }
 
-// CountedToo returns the replicas for Leader.CountToo: they are not in the known ISR, but the high watermark must wait for them. These are
-// the replicas that the proposal in flight adds, because they may be in the ISR already (the maximal ISR of KIP-497). And these are the
-// replicas that have caught up and are about to join: else the high watermark could always rise before they reach it.
+// CountedToo returns the replicas outside the known ISR for which the high watermark must also wait. The caller passes
+// them to Leader.CountToo. There are two kinds:
+//
+//   - Replicas that the proposal in flight adds. The controller may already have added them, so safety requires this
+//     (the maximal ISR, see ISR).
+//   - Replicas that are caught up and eligible, and so are about to join. Under constant writes, the high watermark
+//     could otherwise always advance before they reach it, and they would never join. This is not needed for safety, so
+//     it does not apply to a replica with a slow disk.
 func (s *ISR) CountedToo(v View) []int32 {
 	var out []int32
-	spared := s.spared(v)
-	for i := range s.tracked {
-		t := &s.tracked[i]
+	excluded := s.excludedSlow(v)
+	for i := range s.followers {
+		t := &s.followers[i]
 		if slices.Contains(s.decided.ISR, t.id) {
 			continue
 		}
 		joins := s.pending != nil && slices.Contains(s.pending.Joins, t.id)
-		slowDisk := t.flush(v).took > v.Lag // waiting for it would stall writes again after each of its syncs
-		if joins || t.keepsUp(v) && t.eligible(v) && !slowDisk && !slices.Contains(spared, t.id) {
+		slowDisk := t.flush(v).took > v.Lag // waiting for it would stall writes during each of its syncs
+		if joins || t.isCaughtUp(v) && t.eligible(v) && !slowDisk && !slices.Contains(excluded, t.id) {
 			out = append(out, t.id)
 		}
 	}
 	return out
 }
 
-// Answered handles the controller's answer to a proposal: a decision, or an error. If changed is set, the caller must pass the ISR to the
-// Leader (Assign, CountToo). If retry is set, the caller must send the same proposal again, because the controller may or may not have
-// executed it. With other errors the proposal stays in flight until newer metadata arrives (Decide).
+// Answered handles the controller's response to the proposal p: the decision d, or an error. It ignores a response to
+// any proposal other than the one in flight. If changed is true, the caller must update the Leader (Assign, then
+// CountToo). If retry is true, the caller must send the same proposal again.
+//
+// The leader may drop a proposal only when it knows the outcome, because dropping it shrinks the maximal ISR. As in
+// Kafka's Partition.handleAlterPartitionError, there are three kinds of error:
+//
+//   - INELIGIBLE_REPLICA and OPERATION_NOT_ATTEMPTED guarantee that the proposal had no effect. It is dropped.
+//   - Errors such as INVALID_UPDATE_VERSION and FENCED_LEADER_EPOCH indicate that the leader's state is stale, possibly
+//     because an earlier attempt of this very proposal succeeded. A retry cannot succeed, so the proposal stays in
+//     flight until newer metadata arrives (Decide).
+//   - After any other error, such as a timeout, the controller may or may not have applied the proposal. It stays in
+//     flight and is retried.
 func (s *ISR) Answered(p Proposal, d Decided, err error, now time.Time) (changed, retry bool) {
 	if s.pending == nil || p.LeaderEpoch != s.pending.LeaderEpoch || p.PartitionEpoch != s.pending.PartitionEpoch {
 		return false, false
@@ -340,7 +420,7 @@ func (s *ISR) Answered(p Proposal, d Decided, err error, now time.Time) (changed
 		s.applyDecision(d, now)
 		return true, false
 	case errors.Is(err, kafkaproto.ErrIneligibleReplica), errors.Is(err, kafkaproto.ErrOperationNotAttempted):
-		s.pending = nil // these errors guarantee that the proposal has changed nothing, and never will
+		s.pending = nil // the proposal has had no effect, and never will
 		return true, false
 	case oneOf(err, kafkaproto.ErrUnknownTopicOrPartition, kafkaproto.ErrUnknownTopicID, kafkaproto.ErrFencedLeaderEpoch,
 		kafkaproto.ErrInvalidUpdateVersion, kafkaproto.ErrInvalidRequest, kafkaproto.ErrNewLeaderElected):
@@ -354,8 +434,9 @@ func oneOf(err error, kinds ...error) bool {
 	return slices.ContainsFunc(kinds, func(k error) bool { return errors.Is(err, k) })
 }
 
-// Decide applies a decision from the metadata, and returns whether it is of the same leader epoch and newer than the known one. It then also
-// ends the proposal in flight, because the decision shows its result.
+// Decide applies a decision from the metadata if it belongs to the same leader epoch and is newer than the known one,
+// and reports whether it did. That also clears the proposal in flight: the partition epoch has advanced, so the
+// controller has either applied the proposal or will reject it.
 func (s *ISR) Decide(d Decided, now time.Time) bool {
 	if d.Epoch != s.decided.Epoch || d.PartitionEpoch <= s.decided.PartitionEpoch {
 		return false

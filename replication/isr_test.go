@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A follower whose fsync hangs keeps fetching into its page cache. It must not hold the high watermark beyond replica.lag.time.max.ms.
+// A follower whose fsync hangs keeps fetching into its page cache. It must not block the high watermark for longer than
+// replica.lag.time.max.ms.
 func TestFollowerWithStalledFlushLeavesISR(t *testing.T) {
 	for _, c := range []struct {
 		name                     string

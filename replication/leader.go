@@ -7,19 +7,23 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Ends are the queued position and the durable position of a follower's own log. Flushed never exceeds Written. A leader needs the
-// position between them too, so it takes kafkaproto.Positions.
+// Ends holds the queued position (Written) and the durable position (Flushed) of a follower's own log. Flushed never
+// exceeds Written. A leader also needs the in-file position, so it takes kafkaproto.Positions.
 type Ends struct {
 	Written kafkaproto.Offset
 	Flushed kafkaproto.Offset
 }
 
-// unknownPositions are those of a replica that has not fetched in the leader's epoch.
+// unknownPositions are the positions of a replica that has not fetched in the current leader epoch.
 var unknownPositions = kafkaproto.Positions{Queued: -1, InFile: -1, Durable: -1}
 
-// counted returns the offset up to which a replica's records count for acknowledgements and the high watermark. This is the only place
-// that chooses between the positions. The queued one never counts, because it may not survive kill -9.
-func counted(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
+// countedOffset returns a replica's counted offset: the offset below which its records count for acknowledgements and
+// the high watermark. That is the durable position under the flush policy "always", and otherwise the in-file position,
+// which equals Kafka's log end offset.
+//
+// The queued position never counts, because queued records may exist only in the memory of the process and would not
+// survive kill -9. No other function chooses between the positions.
+func countedOffset(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
 	if durable {
 		return kafkaproto.Offset(p.Durable)
 	}
@@ -28,14 +32,14 @@ func counted(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
 
 // Rules are the settings of a topic that decide when a record is committed.
 type Rules struct {
-	// Durable is set under the flush policy `always`: a record counts for a replica when it is durable there. Under `interval` and
-	// `never`, and in Kafka, it counts when it is in the file.
+	// Durable is set under the flush policy "always", where a record counts for a replica once it is synced there.
+	// Under "interval" and "never", as in Kafka, it counts once it is in the file.
 	Durable bool
-	// MinInSync is min.insync.replicas. As in Kafka, a number above that of the replicas means all replicas.
+	// MinInSync is min.insync.replicas. As in Kafka, a value above the number of replicas means all replicas.
 	MinInSync int
 }
 
-// Assignment is the controller's decision on a partition's replicas.
+// Assignment is the leader epoch, the replicas and the ISR of a partition, as the controller has decided them.
 type Assignment struct {
 	Epoch    kafkaproto.LeaderEpoch
 	Replicas []int32
@@ -47,10 +51,11 @@ type Start struct {
 	Self int32
 	Assignment
 	Rules
-	// Positions are those of its own log, Next is the offset that the epoch's first record will get.
+	// Positions are the positions of the leader's own log. Next is the offset that the first record of the epoch will
+	// get.
 	Positions kafkaproto.Positions
 	Next      kafkaproto.Offset
-	// LogStart is the log start offset, KnownHighWatermark the last high watermark that it knew, or -1.
+	// LogStart is the log start offset. KnownHighWatermark is the last high watermark that the replica knew, or -1.
 	LogStart           kafkaproto.Offset
 	KnownHighWatermark kafkaproto.Offset
 
@@ -62,27 +67,29 @@ type Start struct {
 type replica struct {
 	id        int32
 	inSync    bool
-	countsToo bool // the high watermark waits for it, though it is not in the ISR; see CountToo
+	countsToo bool // not in the ISR, but the high watermark waits for it; see CountToo
 	positions kafkaproto.Positions
-	start     kafkaproto.Offset // its log start offset; -1: not reported in this epoch
-	maxStart  kafkaproto.Offset // the highest that it has reported
+	start     kafkaproto.Offset // its log start offset; -1 until it is reported in this epoch
+	maxStart  kafkaproto.Offset // the highest log start offset that it has reported
 	offer     Offer
 }
 
-// Leader is the state of a partition's leader in one leader epoch. The zero value has no replicas. It is not safe for concurrent use.
+// Leader is the state of a partition's leader in one leader epoch. It tracks the positions of all replicas, and derives
+// the high watermark from them (advance). The zero value has no replicas. A Leader is not safe for concurrent use.
 type Leader struct {
-	self       int32
-	epoch      kafkaproto.LeaderEpoch
-	epochStart kafkaproto.Offset
-	rules      Rules
-	inSync     int32
-	high       kafkaproto.Offset // never falls
-	isrEnd     kafkaproto.Offset // the lowest end in the ISR; may fall when the ISR or the rules change
-	replicas   []replica
+	self          int32
+	epoch         kafkaproto.LeaderEpoch
+	epochStart    kafkaproto.Offset
+	rules         Rules
+	isrSize       int32
+	highWatermark kafkaproto.Offset // never falls
+	isrEnd        kafkaproto.Offset // the lowest counted offset in the ISR; may fall when the ISR or the rules change
+	replicas      []replica
 }
 
-// Lead begins a leader epoch. If the leader is the only member of the ISR, the high watermark starts at its own end. Else it starts at the
-// last one that the leader knew, and rises when the other members have fetched in this epoch, because their ends are unknown before.
+// Lead starts a leader epoch. If the leader is the only member of the ISR and min.insync.replicas allows it, the high
+// watermark starts at the leader's own counted offset. Otherwise it starts at the last high watermark that the replica
+// knew. It advances once all other members have fetched in this epoch, because their positions are unknown until then.
 func Lead(s Start) Leader {
 	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, rules: s.Rules}
 	l.setReplicas(s.Assignment)
@@ -92,31 +99,33 @@ func Lead(s Start) Leader {
 	if own := l.find(s.Self); own != nil {
 		own.positions = s.Positions
 	}
-	// The known high watermark may be above the log's end, after a crash that lost records that were not flushed. It may be below the log
-	// start offset, because it is saved only from time to time. Between the two it is used even if the records are not flushed, because
-	// consumers have seen them.
-	l.high = max(min(s.KnownHighWatermark, kafkaproto.Offset(s.Positions.Queued)), s.LogStart)
+	// The known high watermark may be above the log end offset, after a crash that lost unflushed records. It may be
+	// below the log start offset, because it is checkpointed only periodically. Within those bounds it applies even if
+	// the records are not flushed, because consumers have seen them.
+	l.highWatermark = max(min(s.KnownHighWatermark, kafkaproto.Offset(s.Positions.Queued)), s.LogStart)
 	l.advance()
 	return l
 }
 
-// Assign changes the replicas and the ISR within the epoch, and returns whether the high watermark rose.
+// Assign changes the replicas and the ISR within the epoch, and reports whether the high watermark advanced.
 func (l *Leader) Assign(a Assignment) bool {
 	l.setReplicas(a)
 	return l.advance()
 }
 
-// Configure changes the rules, and returns whether the high watermark rose. It never falls: visible records stay visible.
+// Configure changes the rules, and reports whether the high watermark advanced. Stricter rules do not lower it: visible
+// records stay visible.
 func (l *Leader) Configure(r Rules) bool {
 	l.rules = r
 	return l.advance()
 }
 
-// CountToo sets the replicas that count for the high watermark in addition to the ISR (ISR.CountedToo). They may be in the ISR already
-// without this leader knowing it, or are about to join. They never count for min.insync.replicas. Each call replaces the earlier set, so
-// the high watermark may rise; CountToo returns whether it did.
+// CountToo sets the replicas outside the ISR for which the high watermark also waits (ISR.CountedToo). They are about
+// to join the ISR, or may have joined without the leader knowing it yet. They never count towards min.insync.replicas.
+// Each call replaces the previous set, so the high watermark may advance. CountToo reports whether it did.
 //
-// When the ISR changes, call Assign first. Else a replica that has just joined would not count between the two calls.
+// When the ISR changes, call Assign first. Otherwise a replica that has just joined would be in neither set between the
+// two calls, and the high watermark could pass it.
 func (l *Leader) CountToo(ids []int32) bool {
 	for i := range l.replicas {
 		r := &l.replicas[i]
@@ -125,8 +134,8 @@ func (l *Leader) CountToo(ids []int32) bool {
 	return l.advance()
 }
 
-// Forget resets the positions of a replica to unknown. It is called when the replica's broker has registered again, because its log may have
-// become shorter.
+// Forget resets a follower's positions to unknown. The caller uses it when the follower's broker has registered again,
+// because its log may have become shorter.
 func (l *Leader) Forget(id int32) {
 	if r := l.find(id); r != nil && id != l.self {
 		r.positions, r.start, r.offer = unknownPositions, kafkaproto.NoOffset, Offer{}
@@ -134,8 +143,9 @@ func (l *Leader) Forget(id int32) {
 	}
 }
 
-// ReportPositions records the positions of a replica, which may be the leader's own, and returns whether the high watermark rose. Reports
-// may arrive out of order, so lower positions than the known ones are ignored. So are brokers that have no replica of the partition.
+// ReportPositions records the positions of a replica, which may be the leader itself, and reports whether the high
+// watermark advanced. Reports may arrive out of order, so it ignores positions below the known ones. It also ignores
+// brokers that have no replica of the partition.
 func (l *Leader) ReportPositions(id int32, p kafkaproto.Positions) bool {
 	r := l.find(id)
 	if r == nil {
@@ -148,8 +158,9 @@ func (l *Leader) ReportPositions(id int32, p kafkaproto.Positions) bool {
 	return (r.inSync || r.countsToo) && l.advance()
 }
 
-// ReportStart records the log start offset of a follower, and returns whether it is the first or the highest so far. After a follower
-// has changed its session, two of its fetches may wait with different offsets. If every change counted, they would wake each other forever.
+// ReportStart records a follower's log start offset, and reports whether it is the first or the highest so far. After a
+// follower has changed its fetch session, two of its fetches may be waiting with different offsets. If every change
+// returned true, they would wake each other forever.
 func (l *Leader) ReportStart(id int32, start kafkaproto.Offset) bool {
 	r := l.find(id)
 	if r == nil || r.start == start {
@@ -162,8 +173,9 @@ func (l *Leader) ReportStart(id int32, start kafkaproto.Offset) bool {
 	return rose
 }
 
-// LowWatermark returns the lowest log start offset among the leader (own) and the followers that are alive. No replica that may lead next
-// has records below it. It is -1 until all of these followers have reported theirs in this epoch.
+// LowWatermark returns the lowest log start offset among the leader (own) and the live followers. No replica that may
+// become the next leader has records below it. It is -1 until all of these followers have reported their log start
+// offset in this epoch.
 func (l *Leader) LowWatermark(own kafkaproto.Offset, alive func(id int32) bool) kafkaproto.Offset {
 	low := own
 	for i := range l.replicas {
@@ -175,39 +187,44 @@ func (l *Leader) LowWatermark(own kafkaproto.Offset, alive func(id int32) bool) 
 }
 
 // HighWatermark returns the high watermark: consumers see the records below it. It never falls within a leader epoch.
-func (l *Leader) HighWatermark() kafkaproto.Offset { return l.high }
+func (l *Leader) HighWatermark() kafkaproto.Offset { return l.highWatermark }
 
-// Epoch is the leader epoch.
+// Epoch returns the leader epoch.
 func (l *Leader) Epoch() kafkaproto.LeaderEpoch { return l.epoch }
 
-// EpochStart returns the offset at which the epoch began: the log's end at that time.
+// EpochStart returns the start offset of the leader epoch, which is the log end offset at the time that the epoch
+// began.
 func (l *Leader) EpochStart() kafkaproto.Offset { return l.epochStart }
 
-// CaughtUp returns whether the high watermark has reached the start of the epoch. Until then consumers may have seen a higher one from an
-// earlier leader, so ListOffsets can't answer "latest" (OFFSET_NOT_AVAILABLE, KIP-207). After a restart this also happens to a leader that
-// is the only member of the ISR: the records that recovery finds at the end of the log count as flushed only after a sync.
-func (l *Leader) CaughtUp() bool { return l.high >= l.epochStart || planted.Is(planted.LatestTooEarly) }
+// CaughtUp reports whether the high watermark has reached the start offset of the epoch. Until then, consumers may have
+// seen a higher one from an earlier leader, so ListOffsets for the latest offset fails with OFFSET_NOT_AVAILABLE
+// (KIP-207). After a restart, this also applies to a leader that is the only member of the ISR: the records that
+// recovery finds at the end of the log count as durable only after a sync.
+func (l *Leader) CaughtUp() bool {
+	return l.highWatermark >= l.epochStart || planted.Is(planted.LatestTooEarly)
+}
 
-// Follows returns whether the broker has a replica of the partition and is not the leader.
+// Follows reports whether the broker is a follower: it has a replica of the partition and is not the leader.
 func (l *Leader) Follows(id int32) bool { return id != l.self && l.find(id) != nil }
 
-// End returns the leader's own end: the durable position if the topic is durable, else the one in the file.
+// End returns the leader's own counted offset: its durable position if the topic is durable, and otherwise its in-file
+// position.
 func (l *Leader) End() kafkaproto.Offset {
 	if own := l.find(l.self); own != nil {
-		return l.endThatCounts(own.positions)
+		return l.countedEnd(own.positions)
 	}
 	return kafkaproto.NoOffset
 }
 
-// Durable returns whether only flushed records count, on the leader and on the followers.
+// Durable reports whether only synced records count, on the leader and on the followers.
 func (l *Leader) Durable() bool { return l.rules.Durable }
 
-// endThatCounts applies the leader's rules to the positions of any replica.
-func (l *Leader) endThatCounts(p kafkaproto.Positions) kafkaproto.Offset {
+// countedEnd returns the counted offset of any replica under the leader's rules.
+func (l *Leader) countedEnd(p kafkaproto.Positions) kafkaproto.Offset {
 	if planted.Is(planted.HighFromWritten) {
 		return kafkaproto.Offset(p.Queued)
 	}
-	return counted(p, l.rules.Durable)
+	return countedOffset(p, l.rules.Durable)
 }
 
 func (l *Leader) find(id int32) *replica {
@@ -219,45 +236,65 @@ func (l *Leader) find(id int32) *replica {
 	return nil
 }
 
-// setReplicas changes the replicas. Those that stay keep their ends.
+// setReplicas replaces the replicas and the ISR. Replicas that remain assigned keep their positions.
 func (l *Leader) setReplicas(a Assignment) {
 	next := make([]replica, 0, len(a.Replicas))
-	l.inSync = 0
+	l.isrSize = 0
 	for _, id := range a.Replicas {
 		r := replica{id: id, inSync: slices.Contains(a.ISR, id), positions: unknownPositions, start: kafkaproto.NoOffset}
 		if known := l.find(id); known != nil {
 			r.positions, r.countsToo, r.start, r.offer = known.positions, known.countsToo, known.start, known.offer
 		}
 		if r.inSync {
-			l.inSync++
+			l.isrSize++
 		}
 		next = append(next, r)
 	}
 	l.replicas = next
 }
 
-// advance raises the high watermark to the lowest end among the ISR and the replicas of CountToo, and returns whether it rose. While the ISR
-// has fewer members than min.insync.replicas, the high watermark does not move (KIP-966): records on so few replicas are not committed.
+// advance raises the high watermark if it can, and reports whether it did. It corresponds to Kafka's
+// Partition.maybeIncrementLeaderHW.
+//
+// The new high watermark is the lowest counted offset among the ISR and the replicas of CountToo, because the
+// controller may elect any of them. A replica that has not fetched in this epoch has the offset -1, and so blocks it.
+// The high watermark stays unchanged in two cases:
+//
+//   - The new value is not higher. Consumers may have read up to the current one, so it must not fall when a replica
+//     that is further behind starts to count, or when the rules become stricter.
+//   - The ISR has fewer members than min.insync.replicas. Records on so few replicas are not committed, even with
+//     acks=1. This also guarantees that the replicas that leave such an ISR still have all committed records, which
+//     makes them eligible leader replicas (ELR, KIP-966).
+//
+// For example:
+//
+//	replica               queued   in file   durable
+//	1 (leader)            120      120       110
+//	2 (in the ISR)        120      115       100
+//	3 (about to join)     105      105       90
+//
+// Under the flush policy "always", the high watermark advances to 90, or to 100 if replica 3 stops counting. Under
+// "interval" or "never", it advances to 105, or to 115 without replica 3.
 func (l *Leader) advance() bool {
 	l.isrEnd = l.lowestEnd(false)
 	to := l.lowestEnd(true)
-	if to <= l.high || l.underMinInSync() {
+	if to <= l.highWatermark || l.underMinInSync() {
 		return false
 	}
-	l.high = to
+	l.highWatermark = to
 	return true
 }
 
-// lowestEnd returns the lowest end in the ISR, and with more set among the replicas of CountToo as well. It is -1 if there are none, or if
-// one of the ends is unknown.
-func (l *Leader) lowestEnd(more bool) kafkaproto.Offset {
+// lowestEnd returns the lowest counted offset in the ISR. If includeJoining is set, it also considers the replicas of
+// CountToo. The result is -1 if there are no such replicas, or if the position of one is unknown.
+func (l *Leader) lowestEnd(includeJoining bool) kafkaproto.Offset {
 	lowest, found := kafkaproto.NoOffset, false
 	for i := range l.replicas {
 		r := &l.replicas[i]
-		if !r.inSync && !(more && r.countsToo) {
+		if !r.inSync && !(includeJoining && r.countsToo) {
 			continue
 		}
-		if end := l.endThatCounts(r.positions); !found || end < lowest {
+		if end := l.countedEnd(r.positions); !found || end < lowest {
 			lowest, found = end, true
 		}
 	}
@@ -265,5 +302,5 @@ func (l *Leader) lowestEnd(more bool) kafkaproto.Offset {
 }
 
 func (l *Leader) underMinInSync() bool {
-	return int(l.inSync) < min(l.rules.MinInSync, len(l.replicas))
+	return int(l.isrSize) < min(l.rules.MinInSync, len(l.replicas))
 }

@@ -10,25 +10,24 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The model is three replicas of a partition, a controller and a network that loses, delays and reorders everything. Logs
-// are slices; power cuts take what is not flushed. It checks what replication exists for: a committed offset never
-// changes and is never lost, and no high watermark stands above an end of the ISR: the flushed one under `always`, else the
-// written one.
+// The model has three replicas of a partition, a controller, and a network that loses, delays and reorders messages.
+// Logs are slices, and a power failure removes their unflushed records. The model checks two invariants: a committed
+// record is never changed or lost, and the high watermark never exceeds the counted offset of a member of the ISR.
 
-// plant is a bug that the model must find.
+// plant is an injected bug that the model must detect.
 type plant int
 
 const (
 	noPlant          plant = iota
-	noTruncation           // a follower does not say which epoch its last record has, and so is never told to truncate
+	noTruncation           // a follower omits its last fetched epoch, and so never truncates
 	writtenIsFlushed       // a follower reports its written end as flushed
-	noHold                 // replicas of a proposal in flight don't count for the high watermark
-	shrinkAtOnce           // the leader takes a shrunk ISR for decided when it proposes it
-	noForget               // ends of a registration before a power cut go on counting
-	anyBroker              // whose fetches were counted is not told with a proposal
-	oldAnswers             // an answer is taken whatever was asked
+	noMaximalISR           // replicas of a proposal in flight do not count for the high watermark
+	shrinkAtOnce           // the leader applies a smaller ISR as soon as it proposes it
+	noForget               // positions from before a power failure still count
+	anyBroker              // a proposal omits the broker epochs
+	staleResponses         // a follower accepts responses to stale requests
 	highAtEnd              // a new leader begins with the high watermark at its own end
-	holdFirst              // a replica that joins is let go before it is a member
+	countTooFirst          // a joining replica stops counting before it is a member
 	joinsBehind            // a replica joins the ISR without having reached the high watermark
 )
 
@@ -45,7 +44,7 @@ type node struct {
 	log         []entry
 	flushed     kafkaproto.Offset
 	remembered  kafkaproto.Offset // high watermark on disk
-	seen        Decided           // metadata as far as the node knows it
+	seen        Decided           // the metadata that the node has seen
 	seenLeader  int32
 	peers       []Peer // likewise
 	leads       bool
@@ -65,9 +64,9 @@ type fetchMessage struct {
 	fetch Fetch
 }
 
-type answerMessage struct {
-	asked   Fetch
-	answer  FetchAnswer
+type responseMessage struct {
+	req     Fetch
+	resp    FetchAnswer
 	records []entry
 }
 
@@ -91,10 +90,10 @@ type model struct {
 	net       []message
 	decided   Decided
 	leader    int32
-	epochs    int64 // of registrations
+	epochs    int64 // broker epochs
 	values    int
 	committed []entry
-	elections int // percent of steps; a leader that lasts meets other trouble than many that don't
+	elections int // percent of steps; long and short leaderships expose different bugs
 	fault     string
 }
 
@@ -128,14 +127,14 @@ func (n *node) local() LocalLog {
 
 func (n *node) ends() Ends { return Ends{Written: kafkaproto.Offset(len(n.log)), Flushed: n.flushed} }
 
-// endOfEpoch is the largest epoch at or below e with its end, of those that have records and the one that the
-// node leads.
+// endOfEpoch returns the largest epoch at or below e with its end offset. It considers the epochs that have records,
+// and the one in which the node leads.
 func (n *node) endOfEpoch(e kafkaproto.LeaderEpoch) EpochEnd {
 	found := EpochEnd{Epoch: -1, End: -1}
 	for i, r := range n.log {
 		if r.epoch > e {
 			if !found.Known() {
-				return EpochEnd{Epoch: e, End: kafkaproto.Offset(i)} // as the log's table of epochs does
+				return EpochEnd{Epoch: e, End: kafkaproto.Offset(i)} // like the log's leader epoch cache
 			}
 			found.End = kafkaproto.Offset(i)
 			return found
@@ -154,7 +153,7 @@ func (m *model) fail(format string, args ...any) {
 	}
 }
 
-// run takes steps until a check fails, and says what failed.
+// run executes steps until a check fails, and returns a description of the failure.
 func (m *model) run(steps int) string {
 	for range steps {
 		m.step()
@@ -182,7 +181,7 @@ func (m *model) step() {
 	case k < 84:
 		m.flush(n)
 	case k < 91:
-		m.judge(n)
+		m.proposeISR(n)
 	case k < 95:
 		m.inform(n)
 	case k < 95+m.elections:
@@ -202,7 +201,7 @@ func (m *model) send(to int32, what any) {
 	}
 }
 
-// deliver takes any message: most often hands it over, sometimes twice, sometimes never.
+// deliver picks a random message. It usually delivers it once, but may duplicate or drop it.
 func (m *model) deliver() {
 	i := m.rng.IntN(len(m.net))
 	msg := m.net[i]
@@ -224,10 +223,10 @@ func (m *model) deliver() {
 	switch w := msg.what.(type) {
 	case fetchMessage:
 		m.serve(n, w)
-	case answerMessage:
-		m.take(n, w)
+	case responseMessage:
+		m.handleResponse(n, w)
 	case decisionMessage:
-		m.answered(n, w)
+		m.handleDecision(n, w)
 	}
 }
 
@@ -248,33 +247,33 @@ func (m *model) fetch(n *node) {
 
 // serve is the leader's part of a fetch.
 func (m *model) serve(n *node, w fetchMessage) {
-	a := answerMessage{asked: w.fetch}
+	a := responseMessage{req: w.fetch}
 	end := kafkaproto.Offset(len(n.log))
 	switch err := CheckEpoch(w.fetch.CurrentEpoch, n.seen.Epoch); {
 	case err != nil:
-		a.answer.Err = err
+		a.resp.Err = err
 	case !n.leads:
-		a.answer.Err = kafkaproto.ErrNotLeaderOrFollower
+		a.resp.Err = kafkaproto.ErrNotLeaderOrFollower
 	default:
 		if w.fetch.LastEpoch >= 0 {
 			if mine := n.endOfEpoch(w.fetch.LastEpoch); Diverges(w.fetch.LastEpoch, w.fetch.Offset, mine) {
-				a.answer.Diverging = &mine
+				a.resp.Diverging = &mine
 				break
 			}
 		}
 		if w.fetch.Offset > end {
-			a.answer.Err = kafkaproto.ErrOffsetOutOfRange
+			a.resp.Err = kafkaproto.ErrOffsetOutOfRange
 			break
 		}
 		m.count(n, w)
 		a.records = slices.Clone(n.log[w.fetch.Offset:min(end, w.fetch.Offset+kafkaproto.Offset(1+m.rng.IntN(4)))])
-		a.answer.Records = len(a.records) > 0
-		a.answer.HighWatermark = n.leader.HighWatermark()
+		a.resp.Records = len(a.records) > 0
+		a.resp.HighWatermark = n.leader.HighWatermark()
 	}
 	m.send(w.from, a)
 }
 
-// count takes a fetch as word of how far its replica is.
+// count records the follower's positions from a fetch.
 func (m *model) count(n *node, w fetchMessage) {
 	ends := Ends{Written: w.fetch.Offset, Flushed: w.fetch.FlushedEnd}
 	fresh, err := n.isr.Fetched(m.now, w.from, w.epoch, ends, kafkaproto.Offset(len(n.log)))
@@ -286,11 +285,11 @@ func (m *model) count(n *node, w fetchMessage) {
 	}
 	m.hold(n)
 	n.leader.Report(w.from, ends)
-	m.rose(n)
+	m.checkHighWatermark(n)
 }
 
 func (m *model) hold(n *node) {
-	if m.plant == noHold {
+	if m.plant == noMaximalISR {
 		return
 	}
 	n.leader.CountToo(n.isr.CountedToo(m.view(n)))
@@ -308,23 +307,23 @@ func (m *model) view(n *node) View {
 	return v
 }
 
-// take is the follower's part of an answer.
-func (m *model) take(n *node, w answerMessage) {
+// handleResponse is the follower's handling of a fetch response.
+func (m *model) handleResponse(n *node, w responseMessage) {
 	if n.leads {
 		return
 	}
 	f := &n.follower
-	if d := w.answer.Diverging; d != nil {
-		w.answer.Mine = n.endOfEpoch(d.Epoch)
+	if d := w.resp.Diverging; d != nil {
+		w.resp.Mine = n.endOfEpoch(d.Epoch)
 	}
-	asked := w.asked
+	req := w.req
 	if m.plant == noTruncation {
-		asked.LastEpoch = f.log.LastEpoch
+		req.LastEpoch = f.log.LastEpoch
 	}
-	if m.plant == oldAnswers {
-		asked = f.fetch()
+	if m.plant == staleResponses {
+		req = f.fetch()
 	}
-	switch a := f.Answered(m.now, asked, w.answer); a.Do {
+	switch a := f.Answered(m.now, req, w.resp); a.Do {
 	case DoAppend:
 		n.log = append(n.log, w.records...)
 		f.Appended(n.local())
@@ -335,10 +334,10 @@ func (m *model) take(n *node, w answerMessage) {
 		n.cut(a.To)
 		f.Truncated(n.local())
 	case DoAskOffsets:
-		l := m.node(asked.Leader)
+		l := m.node(req.Leader)
 		f.LeaderOffsets(m.now, f.Epoch(), 0, kafkaproto.Offset(len(l.log)))
 	}
-	if f.doing == DoTruncate || f.doing == DoAskOffsets {
+	if f.action == DoTruncate || f.action == DoAskOffsets {
 		m.fail("replica %d is out of range of a log that lost nothing", n.id)
 	}
 	n.remembered = max(n.remembered, f.HighWatermark())
@@ -373,11 +372,11 @@ func (m *model) moved(n *node) {
 		return
 	}
 	n.leader.Report(n.id, n.ends())
-	m.rose(n)
+	m.checkHighWatermark(n)
 }
 
-// rose checks what a leader shows.
-func (m *model) rose(n *node) {
+// checkHighWatermark checks the records that a leader exposes.
+func (m *model) checkHighWatermark(n *node) {
 	high := n.leader.HighWatermark()
 	n.remembered = max(n.remembered, high)
 	for o := range min(int(high), len(m.committed)) {
@@ -403,16 +402,16 @@ func (m *model) rose(n *node) {
 	}
 }
 
-// judge lets a leader look after its ISR.
-func (m *model) judge(n *node) {
+// proposeISR lets a leader propose a change of its ISR.
+func (m *model) proposeISR(n *node) {
 	if !n.up || !n.leads {
 		return
 	}
 	m.hold(n)
-	m.rose(n)
+	m.checkHighWatermark(n)
 	p, ok := n.isr.Propose(m.view(n))
 	if !ok && n.isr.Pending() != nil {
-		p, ok = *n.isr.Pending(), true // sent again: nobody knows what came of it
+		p, ok = *n.isr.Pending(), true // sent again, because its outcome is unknown
 	}
 	if !ok {
 		return
@@ -422,7 +421,7 @@ func (m *model) judge(n *node) {
 		a := n.seen.Assignment
 		a.ISR = slices.DeleteFunc(slices.Clone(a.ISR), func(id int32) bool { return slices.Contains(p.Leaves, id) })
 		n.leader.Assign(a)
-		m.rose(n)
+		m.checkHighWatermark(n)
 	}
 	m.send(0, proposalMessage{n.id, p})
 }
@@ -458,7 +457,7 @@ func (m *model) eligible(p Proposal) bool {
 	return true
 }
 
-func (m *model) answered(n *node, w decisionMessage) {
+func (m *model) handleDecision(n *node, w decisionMessage) {
 	if !n.leads {
 		return
 	}
@@ -468,14 +467,14 @@ func (m *model) answered(n *node, w decisionMessage) {
 }
 
 func (m *model) assigned(n *node) {
-	if m.plant == holdFirst {
+	if m.plant == countTooFirst {
 		m.hold(n)
 	}
 	a := n.seen.Assignment
 	a.ISR = n.isr.Members()
 	n.leader.Assign(a)
 	m.hold(n)
-	m.rose(n)
+	m.checkHighWatermark(n)
 }
 
 // inform lets a node see the newest metadata.
@@ -522,7 +521,7 @@ func (m *model) lead(n *node) {
 	n.leader = Lead(Start{
 		Self: n.id, Assignment: n.seen.Assignment, Rules: m.rules, Own: n.ends(), Next: kafkaproto.Offset(len(n.log)), KnownHighWatermark: known,
 	})
-	m.rose(n)
+	m.checkHighWatermark(n)
 }
 
 // elect makes another member of the ISR the leader.
@@ -541,8 +540,8 @@ func (m *model) elect() {
 	m.decided.PartitionEpoch++
 }
 
-// crash takes a node down, and up again: a new registration. Under `always` the power goes, else only if others hold what
-// is committed. The node leaves the ISR if anyone else is in it.
+// crash restarts a node with a new registration. Under "always" the crash is a power failure. Under other policies it
+// is one only if other nodes have the committed records. The node leaves the ISR unless it is the only member.
 func (m *model) crash(n *node) {
 	if n.up {
 		n.up = false
@@ -591,8 +590,8 @@ func TestCommittedOffsetsSurviveAnything(t *testing.T) {
 
 func TestTheModelFindsBugs(t *testing.T) {
 	names := map[plant]string{
-		noTruncation: "no truncation", writtenIsFlushed: "written is flushed", noHold: "no hold", shrinkAtOnce: "shrink at once",
-		noForget: "no forget", anyBroker: "any broker", oldAnswers: "old answers", highAtEnd: "high at end", joinsBehind: "joins behind", holdFirst: "hold first",
+		noTruncation: "no truncation", writtenIsFlushed: "written is flushed", noMaximalISR: "no hold", shrinkAtOnce: "shrink at once",
+		noForget: "no forget", anyBroker: "any broker", staleResponses: "old answers", highAtEnd: "high at end", joinsBehind: "joins behind", countTooFirst: "hold first",
 	}
 	for bug, name := range names {
 		t.Run(name, func(t *testing.T) {

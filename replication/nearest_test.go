@@ -15,7 +15,7 @@ func TestNearestReplica(t *testing.T) {
 		l.ReportOffer(id, Offer{Serves: id != 5, From: 10 * kafkaproto.Offset(id)})
 	}
 	l.Forget(6)
-	l.Assign(a) // keeps what is known
+	l.Assign(a) // keeps the known positions
 	for _, c := range []struct {
 		name   string
 		offset kafkaproto.Offset

@@ -25,7 +25,7 @@ func TestLeaderCountsThePositionOfItsRules(t *testing.T) {
 }
 
 // An earlier leader may have committed the records between the high watermark and the start of the epoch.
-func TestReplicaJoinsWhenTheStartOfTheEpochHasReachedThePositionThatCounts(t *testing.T) {
+func TestReplicaJoinsWhenCountedOffsetReachesEpochStart(t *testing.T) {
 	for _, c := range []struct {
 		durable   bool
 		positions kafkaproto.Positions

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// followerScript tells the story of a follower. Its log is a list of runs epoch:records.
+// followerScript runs a script against a Follower. Its log is a list of runs epoch:records.
 //
 //	follow leader=1 epoch=3 log=1:10,2:5 [flushed=n] [start=n] [high=n]
 //	next [now=ms]
@@ -21,7 +21,7 @@ import (
 //	flushed end=n
 //	failed [now=ms]
 //
-// answer carries out what it is told to do.
+// The answer command delivers a response and executes the resulting action.
 type followerScript struct {
 	f   Follower
 	log []kafkaproto.LeaderEpoch
@@ -47,7 +47,7 @@ func (s *followerScript) run(t *testing.T, d *datadriven.TestData) string {
 		return fmt.Sprintf("fetch from leader %d in epoch %d: offset %d after epoch %d, flushed %d, starts at %d\n",
 			f.Leader, f.CurrentEpoch, f.Offset, f.LastEpoch, f.FlushedEnd, f.LogStart)
 	case "answer":
-		return s.answer(t, d) + s.state()
+		return s.respond(t, d) + s.state()
 	case "offsets":
 		a := s.f.LeaderOffsets(moment(t, d), s.f.Epoch(), offset(t, d, "start", 0), offset(t, d, "end", 0))
 		return s.act(a, nil) + s.state()
@@ -83,10 +83,10 @@ func (s *followerScript) local() LocalLog {
 	return s.LocalLog
 }
 
-func (s *followerScript) answer(t *testing.T, d *datadriven.TestData) string {
-	asked := s.f.fetch()
+func (s *followerScript) respond(t *testing.T, d *datadriven.TestData) string {
+	req := s.f.fetch()
 	if d.HasArg("late") {
-		asked.CurrentEpoch--
+		req.CurrentEpoch--
 	}
 	a := FetchAnswer{HighWatermark: offset(t, d, "high", 0), LogStart: offset(t, d, "start", 0)}
 	records := runs(t, d, "records")
@@ -98,7 +98,7 @@ func (s *followerScript) answer(t *testing.T, d *datadriven.TestData) string {
 	if d.HasArg("error") {
 		a.Err = errorNamed(t, d)
 	}
-	return s.act(s.f.Answered(moment(t, d), asked, a), records)
+	return s.act(s.f.Answered(moment(t, d), req, a), records)
 }
 
 func (s *followerScript) endOfEpoch(e kafkaproto.LeaderEpoch) EpochEnd {
@@ -145,8 +145,8 @@ func (s *followerScript) state() string {
 	return out + "\n"
 }
 
-// isrScript tells the story of a leader that looks after its ISR; the lag is 1000 ms, and every broker's epoch is its id
-// times 10 unless broker says else.
+// isrScript runs a script against a Leader and its ISR. The lag is 1000 ms, and every broker's epoch is its id
+// times 10 unless the broker command changes it.
 //
 //	lead replicas=(1,2,3) isr=(1,2) end=n [start=n] [high=n] [min=n] [durable]     (epoch 5, self 1, partition epoch 1)
 //	produce end=written/flushed
@@ -284,7 +284,7 @@ func moment(t *testing.T, d *datadriven.TestData) time.Time {
 	return time.UnixMilli(int64(offset(t, d, "now", 0)))
 }
 
-// runs reads epoch:n,epoch:n as the epoch of each record.
+// runs parses epoch:n,epoch:n and returns the epoch of each record.
 func runs(t *testing.T, d *datadriven.TestData, key string) []kafkaproto.LeaderEpoch {
 	var all string
 	var out []kafkaproto.LeaderEpoch

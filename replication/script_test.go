@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The scripts in testdata/leader tell the story of one leader each; -rewrite writes what it says.
+// The scripts in testdata/leader each drive one Leader. The flag -rewrite updates their expected output.
 //
 //	lead self=1 epoch=3 replicas=(1,2,3) isr=(1,2) own=written/flushed next=n [start=n] [known=n] [min=n] [durable]
 //	report id=2 ends=written/flushed

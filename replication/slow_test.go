@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestSlowReplicasStayOutOfAnISRThatCanSpareThem(t *testing.T) {
+func TestSlowReplicasAreExcludedFromLargeEnoughISR(t *testing.T) {
 	type ids = []int32
 	for name, c := range map[string]struct {
 		replicas, isr, slow ids
