@@ -10,90 +10,100 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// pending is an append that is not finished. Two things have to happen, in either order: the log no longer needs the bytes
-// (written), and the caller is answered (answer). After both the struct goes back to the pool.
-type pending struct {
-	p        *Partition
-	acks     int16
-	next     kafkaproto.Offset // the offset after the append's last record
-	deadline time.Duration     // as Manager.elapsed counts
-	release  func()
-	done     func(AppendResult)
-	result   AppendResult
-	times    *AppendTimes // nil for most
-	logDone  func(error)  // p.written, bound once
+// pendingAppend is an append in progress. While it waits for its acks, it corresponds to Kafka's DelayedProduce for one
+// partition.
+//
+// Two events must occur, in either order: the log releases the record bytes (onWritten), and the caller gets its result
+// (complete). Each drops one reference, and the struct returns to the pool after both.
+type pendingAppend struct {
+	p          *Partition
+	acks       int16
+	nextOffset kafkaproto.Offset // the offset after the append's last record
+	deadline   time.Duration     // on the clock of Manager.elapsed
+	release    func()
+	done       func(AppendResult)
+	result     AppendResult
+	times      *AppendTimes // nil unless the append is traced
+	logDone    func(error)  // the method value onWritten, allocated once per pooled struct
 
-	unwrittenIn  *log.Log      // the log whose bytes this append's goroutine has to write inline; nil: none
-	withNextSync bool          // the bytes may be written as late as the next sync, because nobody can read them before
-	publisher    log.Publisher // AppendRequest.Here
-	client       bool          // from a producer: it counts as a Produce request
-	duplicate    bool          // the log already has these records; it keeps no bytes and does not call logDone
-	failures     uint32        // Partition.failures when the log received the append
+	inlineLog     *log.Log      // the log that this append's goroutine must write inline, or nil
+	deferToSync   bool          // the write may wait for the next sync, because no reader can see the records earlier
+	publisher     log.Publisher // AppendRequest.Here
+	client        bool          // sent by a producer, so it counts as a Produce request
+	duplicate     bool          // the log already has these records, so it keeps no bytes and does not call logDone
+	writeFailures uint32        // Partition.writeFailures when the log received the append
 
-	endsLeft atomic.Int32 // how many of the two have not happened yet
+	refs atomic.Int32 // how many of the two events are outstanding
 
-	// p.mu guards the rest.
-	prev, succ *pending
-	failed     error // the log could not write it
+	// p.mu guards the remaining fields.
+	prev, succ *pendingAppend
+	writeErr   error // set if the log could not write the records
 }
 
-var pendings sync.Pool
+var pendingAppendPool sync.Pool
 
-func newPending(p *Partition, r *AppendRequest) *pending {
-	pd, ok := pendings.Get().(*pending)
+func newPendingAppend(p *Partition, r *AppendRequest) *pendingAppend {
+	pd, ok := pendingAppendPool.Get().(*pendingAppend)
 	if !ok {
-		pd = new(pending)
-		pd.logDone = pd.written
+		pd = new(pendingAppend)
+		pd.logDone = pd.onWritten
 	}
 	pd.p, pd.acks, pd.release, pd.done, pd.publisher = p, r.Acks, r.Release, r.Done, r.Here
 	pd.deadline = p.manager.elapsed() + max(r.Timeout, 0)
 	pd.result, pd.times = emptyResult, r.Times
-	pd.endsLeft.Store(2)
+	pd.refs.Store(2)
 	if pd.client = r.Client; pd.client {
 		p.topic.Load().traffic.produces.Add(1)
 	}
 	return pd
 }
 
-// end is called when the log no longer needs the bytes, and when the caller is answered. The second call frees the struct.
-func (pd *pending) end() {
-	if pd.endsLeft.Add(-1) > 0 {
+// unref drops one of the two references. The second call returns the struct to the pool.
+func (pd *pendingAppend) unref() {
+	if pd.refs.Add(-1) > 0 {
 		return
 	}
-	*pd = pending{logDone: pd.logDone}
-	pendings.Put(pd)
+	*pd = pendingAppend{logDone: pd.logDone}
+	pendingAppendPool.Put(pd)
 }
 
-// free gives the caller's bytes back.
-func (pd *pending) free() {
+// releaseRecords returns the record bytes to the caller, at most once.
+func (pd *pendingAppend) releaseRecords() {
 	if pd.release != nil {
 		pd.release()
 		pd.release = nil
 	}
 }
 
-// written is called by the log when it no longer needs the bytes: they are written, or err says why they never will be.
-func (pd *pending) written(err error) {
-	pd.free()
+// onWritten is the log's callback for the append. The log no longer needs the bytes: it has written them, or err is the
+// reason that it never will.
+func (pd *pendingAppend) onWritten(err error) {
+	pd.releaseRecords()
 	if err != nil {
-		pd.p.notWritten(pd, storageError(err))
+		pd.p.failUnwritten(pd, storageError(err))
 	} else if pd.times != nil {
 		pd.times.Written.Store(pd.p.manager.now().UnixNano())
 	}
-	pd.end()
+	pd.unref()
 }
 
-// notWritten fails an append that the log could not write, for example because the disk is full. The log then gives the same offsets
-// to other records, so retries that wait for these offsets fail too: the log never calls back for a duplicate, which would be
-// acknowledged for another producer's record. The log takes no new appends until it has reported all that failed.
-func (p *Partition) notWritten(pd *pending, err error) {
+// failUnwritten fails an append that the log accepted but could not write, for example because the disk is full.
+//
+// The log assigns the same offsets to later records, so waiting duplicates of unwritten batches must fail too. The log
+// never calls back for a duplicate. For example, producer A's batch gets offset 10, and A's retry waits for offset 10
+// as a duplicate. The write fails, and producer B's batch gets offset 10. Once that is committed, A's retry would be
+// acknowledged for B's record.
+//
+// The log accepts no new appends until it has reported all failed ones. A duplicate that is not queued yet detects the
+// failure through writeFailures (canComplete).
+func (p *Partition) failUnwritten(pd *pendingAppend, err error) {
 	written := p.log().Ends().Written
-	var failed ackChain
+	var failed completionList
 	p.mu.Lock()
-	p.failures++
-	pd.failed = err
+	p.writeFailures++
+	pd.writeErr = err
 	for i := range p.acks {
-		for w := p.acks[i].last; w != nil && w.next > written; {
+		for w := p.acks[i].last; w != nil && w.nextOffset > written; {
 			prev := w.prev
 			if w == pd || w.duplicate {
 				p.acks[i].remove(w)
@@ -104,28 +114,29 @@ func (p *Partition) notWritten(pd *pending, err error) {
 		}
 	}
 	p.mu.Unlock()
-	failed.finish()
+	failed.completeAll()
 }
 
-// refuse answers an append with an error. The log has not accepted it.
-func (pd *pending) refuse(err error) {
-	pd.free()
+// reject completes an append that the log has not accepted with an error. It also drops the log's reference.
+func (pd *pendingAppend) reject(err error) {
+	pd.releaseRecords()
 	pd.p.mu.Lock()
 	leader := pd.p.metadataLeader
 	pd.p.mu.Unlock()
 	pd.result = emptyResult
 	pd.result.Err, pd.result.RecordErrors = err, recordErrors(err)
 	pd.result.LeaderID, pd.result.LeaderEpoch = leader.id, leader.epoch
-	if answerHasLogStart(err) {
+	if errorIncludesLogStart(err) {
 		pd.result.LogStart = pd.p.log().Ends().Start
 	}
-	pd.endsLeft.Add(-1)
-	pd.answer()
+	pd.refs.Add(-1)
+	pd.complete()
 }
 
-// answerHasLogStart returns whether Kafka's answer has the log start offset with this error. It has for errors of the records and of
-// their producer: the producer can see from it that its earlier records have been deleted.
-func answerHasLogStart(err error) bool {
+// errorIncludesLogStart reports whether Kafka's produce response includes the log start offset with this error. It does
+// for validation errors and producer state errors, so that the producer can detect that its earlier records have been
+// deleted.
+func errorIncludesLogStart(err error) bool {
 	switch kafkaproto.Code(err) {
 	case kafkaproto.ErrInvalidRecord.Num, kafkaproto.ErrInvalidTimestamp.Num,
 		kafkaproto.ErrOutOfOrderSequenceNumber.Num, kafkaproto.ErrInvalidProducerEpoch.Num:
@@ -134,41 +145,56 @@ func answerHasLogStart(err error) bool {
 	return false
 }
 
-// answer calls the caller back. With acks=0 it does so for errors only.
-func (pd *pending) answer() {
+// complete passes the result to the caller's callback. With acks=0, it does so only for an error. The caller holds no
+// lock.
+func (pd *pendingAppend) complete() {
 	if pd.client && pd.result.Err != nil {
 		pd.p.topic.Load().traffic.failedProduces.Add(1)
 	}
 	if pd.done != nil && (pd.acks != replication.AcksNone || pd.result.Err != nil) {
 		pd.done(pd.result)
 	}
-	pd.end()
+	pd.unref()
 }
 
-// await answers the append now if it can be answered, else it queues the append until its acks are complete.
-func (p *Partition) await(pd *pending) {
+// completeOrEnqueue completes the append now if its acks are satisfied. Otherwise it queues the append until they are
+// (takeCompleted), or until its timeout (expire). It corresponds to tryCompleteElseWatch of Kafka's purgatory.
+func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 	p.mu.Lock()
-	if !p.answerReady(pd) {
-		p.acks[queueOf(pd.acks)].insert(pd)
-		p.watch(pd.deadline)
+	if !p.canComplete(pd) {
+		p.acks[ackQueueIndex(pd.acks)].insert(pd)
+		p.watchDeadline(pd.deadline)
 		p.mu.Unlock()
 		return
 	}
 	p.mu.Unlock()
-	pd.answer()
+	pd.complete()
 }
 
-// answerReady returns whether the append can be answered now. If so, it has set the append's error. p.mu is held.
-func (p *Partition) answerReady(pd *pending) bool {
+// canComplete reports whether the append's result is known and, if so, sets its error. It corresponds to Kafka's
+// DelayedProduce.tryComplete. p.mu is held. The order of the cases matters:
+//
+//  1. The log could not write the records. Their offsets are reused, so reaching them proves nothing.
+//  2. The append is a duplicate, and a write has failed since the log received it. The original may be among the lost
+//     records (failUnwritten).
+//  3. acks=0 waits for nothing.
+//  4. This node no longer leads, or its log directory has failed. p.leader is stale, and a new leader may truncate the
+//     records. The result names the current leader.
+//  5. The records have reached the offset that the acks require (replication.Leader.Target).
+//  6. The leader has lost its authority (authority.go), so the append would probably wait for its timeout. This comes
+//     after case 5, because records that have reached their target are acknowledged even without a lease.
+//
+// An error does not imply that the records are lost. In cases 4 and 6 they may still be committed, as in Kafka.
+func (p *Partition) canComplete(pd *pendingAppend) bool {
 	switch {
-	case pd.failed != nil:
-		pd.result.Err = pd.failed
-	case pd.duplicate && pd.failures != p.failures:
+	case pd.writeErr != nil:
+		pd.result.Err = pd.writeErr
+	case pd.duplicate && pd.writeFailures != p.writeFailures:
 		pd.result.Err = kafkaproto.ErrKafkaStorageError.With("the original of this retried batch may not have been written")
 	case pd.acks == replication.AcksNone:
 	case p.unavailable != nil:
 		pd.result.Err, pd.result.LeaderID, pd.result.LeaderEpoch = p.unavailable, p.metadataLeader.id, p.metadataLeader.epoch
-	case pd.next <= p.leader.Target(pd.acks):
+	case pd.nextOffset <= p.leader.Target(pd.acks):
 		pd.result.Err = p.leader.Outcome(pd.acks)
 	case p.manager.authority.suspended(p):
 		pd.result.Err = errUnconfirmedLeader
@@ -178,55 +204,58 @@ func (p *Partition) answerReady(pd *pending) bool {
 	return true
 }
 
-// queueOf returns the index in Partition.acks of the queue in which an append waits.
-func queueOf(acks int16) int {
+// ackQueueIndex returns the index in Partition.acks of the queue in which an append waits.
+func ackQueueIndex(acks int16) int {
 	if acks == replication.AcksAll {
 		return 1
 	}
 	return 0
 }
 
-// takeAnswered removes the appends that can be answered from their queues. p.mu is held.
-func (p *Partition) takeAnswered() ackChain {
-	var chain ackChain
+// takeCompleted removes the appends that can complete from their queues. Each queue is sorted by offset, so the scan
+// stops at the first append that must keep waiting. p.mu is held.
+func (p *Partition) takeCompleted() completionList {
+	var completed completionList
 	for i := range p.acks {
 		q := &p.acks[i]
-		for pd := q.first; pd != nil && p.answerReady(pd); pd = q.first {
+		for pd := q.first; pd != nil && p.canComplete(pd); pd = q.first {
 			q.remove(pd)
-			chain.add(pd)
+			completed.add(pd)
 		}
 	}
-	return chain
+	return completed
 }
 
-// expire removes the appends that have timed out from their queues. Their records stay in the log and may still be committed. next is
-// the earliest deadline of those that still wait, 0 if there are none. p.mu is held.
-func (p *Partition) expire(now time.Duration) (chain ackChain, next time.Duration) {
+// expire removes the appends that have timed out from their queues. Their records stay in the log and may still be
+// committed. next is the earliest deadline of the remaining appends, or 0 if there are none. p.mu is held.
+func (p *Partition) expire(now time.Duration) (completed completionList, next time.Duration) {
 	for i := range p.acks {
 		for pd := p.acks[i].first; pd != nil; {
 			succ := pd.succ
 			if pd.deadline <= now {
 				p.acks[i].remove(pd)
 				pd.result.Err = kafkaproto.ErrRequestTimedOut
-				chain.add(pd)
+				completed.add(pd)
 			} else if next == 0 || pd.deadline < next {
 				next = pd.deadline
 			}
 			pd = succ
 		}
 	}
-	return chain, next
+	return completed, next
 }
 
-// ackQueue holds the appends that wait for one kind of acks, sorted by their next offset.
+// ackQueue holds the waiting appends with one value of acks, sorted by their next offset. It is the partition's produce
+// purgatory.
 type ackQueue struct {
-	first, last *pending
+	first, last *pendingAppend
 }
 
-// insert keeps the queue sorted by next offset. It searches from the end, where all appends belong except duplicates.
-func (q *ackQueue) insert(pd *pending) {
+// insert adds an append in offset order. It searches from the tail, where almost all appends other than duplicates
+// belong.
+func (q *ackQueue) insert(pd *pendingAppend) {
 	at := q.last
-	for at != nil && at.next > pd.next {
+	for at != nil && at.nextOffset > pd.nextOffset {
 		at = at.prev
 	}
 	pd.prev = at
@@ -242,7 +271,7 @@ func (q *ackQueue) insert(pd *pending) {
 	}
 }
 
-func (q *ackQueue) remove(pd *pending) {
+func (q *ackQueue) remove(pd *pendingAppend) {
 	if pd.prev == nil {
 		q.first = pd.succ
 	} else {
@@ -256,12 +285,13 @@ func (q *ackQueue) remove(pd *pending) {
 	pd.prev, pd.succ = nil, nil
 }
 
-// ackChain is a list of appends that were removed from a queue. They are answered when Partition.mu is released.
-type ackChain struct {
-	first, last *pending
+// completionList is a list of appends that were removed from a queue. The caller completes them after releasing
+// Partition.mu.
+type completionList struct {
+	first, last *pendingAppend
 }
 
-func (c *ackChain) add(pd *pending) {
+func (c *completionList) add(pd *pendingAppend) {
 	if c.last == nil {
 		c.first = pd
 	} else {
@@ -270,11 +300,11 @@ func (c *ackChain) add(pd *pending) {
 	c.last = pd
 }
 
-func (c ackChain) finish() {
+func (c completionList) completeAll() {
 	for pd := c.first; pd != nil; {
 		succ := pd.succ
 		pd.succ = nil
-		pd.answer()
+		pd.complete()
 		pd = succ
 	}
 }

@@ -10,24 +10,26 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// AppendRequest asks for record batches to be appended.
+// AppendRequest is a request to append record batches.
 type AppendRequest struct {
-	// Records are whole batches of format v2. They are stamped in place, and belong to the partition until Release.
+	// Records holds whole batches of format v2. The log assigns their offsets and leader epoch in place. They belong to
+	// the partition until Release is called.
 	Records []byte
 	Acks    int16         // 0, 1 or -1
-	Timeout time.Duration // of acks 1 and -1
-	// CurrentLeaderEpoch is the epoch that the caller believes in, -1 for none.
+	Timeout time.Duration // how long acks=1 and acks=all may wait
+	// CurrentLeaderEpoch is the leader epoch that the caller expects, or -1 to skip the check.
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch
 
-	// Client is set for what a producer sent, with the Version of its Produce request: from 3 on exactly one batch is
-	// allowed, below 7 zstd is not, from 12 on the broker adds the partition to the transaction.
+	// Client is set for records from a producer, and Version is the version of its Produce request. Version 3 and later
+	// allow exactly one batch, 7 and later allow zstd, and with 12 and later the broker adds the partition to the
+	// transaction.
 	Client          bool
 	Version         int16
 	TransactionalID string
-	GatherQuestions bool // VerifyRequest.Gather
+	GatherQuestions bool // allows batching of transaction verifications; see VerifyRequest.Gather
 
-	// Here is set if the caller's goroutine may write a small append to the log inline. It is called before the records become
-	// visible. nil: the log's writer writes them.
+	// Here is set if the caller's goroutine may write a small append to the log inline. It is notified just before the
+	// records become visible. If it is nil, the log's writer goroutine writes them.
 	Here log.Publisher
 
 	// Schemas validates a client's schema ids if the topic requires it. Nil if the broker has no schema registry.
@@ -42,19 +44,19 @@ type AppendRequest struct {
 
 	// Release is called once, when Records is no longer needed. May be nil.
 	Release func()
-	// Done is called once with the answer; for acks=0 only if there is an error. It may come before Append returns or
-	// later from any goroutine, the storage engine's too, so it must not block. May be nil.
+	// Done is called once with the result; for acks=0, only if there is an error. It may be called before Append
+	// returns, or later from any goroutine, including the storage engine's, so it must not block. May be nil.
 	Done func(AppendResult)
 }
 
-// AppendResult is the answer to an append.
+// AppendResult is the result of an append.
 type AppendResult struct {
 	Err           error
-	BaseOffset    kafkaproto.Offset    // of the first record; of the first attempt for a duplicate; -1 with an error
+	BaseOffset    kafkaproto.Offset    // offset of the first record, or of the original for a duplicate; -1 if rejected
 	LogAppendTime kafkaproto.Timestamp // -1 if the topic keeps the producer's timestamps
-	LogStart      kafkaproto.Offset    // -1 with errors, but for those of the records and their producer
+	LogStart      kafkaproto.Offset    // -1 if rejected, except for validation and producer state errors
 	RecordErrors  []kafkaproto.RecordError
-	LeaderID      int32 // with an error, who leads as far as this node knows; else -1
+	LeaderID      int32 // the leader according to the metadata if the append was rejected or leadership was lost; else -1
 	LeaderEpoch   kafkaproto.LeaderEpoch
 }
 
@@ -63,23 +65,37 @@ var emptyResult = AppendResult{
 	LeaderID: -1, LeaderEpoch: kafkaproto.NoLeaderEpoch,
 }
 
-// Append validates the batches, appends them, and answers when the acks are complete: at once for acks=0, when the leader has the
-// records for acks=1, when the high watermark has passed them for acks=all. A duplicate gets the offset of the original, and is
-// answered when the original may be. After Timeout the answer is REQUEST_TIMED_OUT, and the records stay in the log. Append may block
-// while the engine has too much to write.
+// Append validates the batches, appends them to the leader's log, and calls r.Done when the acks are satisfied. It
+// corresponds to Kafka's ReplicaManager.appendRecords for one partition. It may block while the storage engine has a
+// write backlog.
+//
+// An append with acks=all takes these steps:
+//
+//  1. admit checks leadership, the leader epoch and min.insync.replicas, and validate checks the batches.
+//  2. appendToLog queues the batches in the log, which checks sequence numbers and assigns offsets. The first batch of
+//     a transaction is verified with its coordinator beforehand (appendVerified).
+//  3. completeOrEnqueue puts the append in an ackQueue.
+//  4. The storage engine reports the leader's new positions (logMoved), which wakes the waiting fetches of the
+//     followers. Their next fetches report their own positions (updateFollowerState).
+//  5. Each report may advance the high watermark. Once that has passed the records, takeCompleted removes the append
+//     from its queue, and the reporting goroutine calls r.Done.
+//
+// With acks=1, the append waits only for the leader's own position, and with acks=0 for nothing. flush.go describes
+// which position counts. A duplicate gets the offset of the original, and waits until that offset satisfies its acks.
+// After r.Timeout the result is REQUEST_TIMED_OUT, and the records stay in the log.
 func (p *Partition) Append(r AppendRequest) {
-	pd := newPending(p, &r)
+	pd := newPendingAppend(p, &r)
 	now := p.manager.now()
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
 		if r.Client && errors.Is(err, kafkaproto.ErrNotEnoughReplicas) {
 			p.log().Refused(r.Records)
 		}
-		pd.refuse(err)
+		pd.reject(err)
 		return
 	}
 	t := p.topic.Load()
-	if t.mirror { // before a transaction's coordinator is asked; appendToLog looks again
-		pd.refuse(refuseMirror(p.log(), r.Records))
+	if t.mirror { // reject before contacting a transaction coordinator; appendToLog checks again
+		pd.reject(rejectMirrorWrite(p.log(), r.Records))
 		return
 	}
 	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
@@ -90,11 +106,11 @@ func (p *Partition) Append(r AppendRequest) {
 		if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrRecordListTooLarge) {
 			t.traffic.bytesRejected.Add(uint64(len(r.Records)))
 		}
-		pd.refuse(err)
+		pd.reject(err)
 		return
 	}
 	if len(data) > 0 && &data[0] != &r.Records[0] {
-		pd.free() // the batches were rebuilt in other memory
+		pd.releaseRecords() // the batches were rebuilt in new memory
 	}
 	a := log.Append{
 		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: t.logAppendTime,
@@ -104,7 +120,7 @@ func (p *Partition) Append(r AppendRequest) {
 		a.Origin = log.OriginCoordinator
 	}
 	if batch := kafkaproto.Batch(data); r.Client && batch.IsTransactional() && batch.ProducerID() >= 0 {
-		if r.Version >= addsPartitions {
+		if r.Version >= produceAddsPartitions {
 			a.TransactionVersion = 2
 		}
 		p.appendVerified(pd, a, &r)
@@ -113,8 +129,10 @@ func (p *Partition) Append(r AppendRequest) {
 	p.submit(pd, a)
 }
 
-// admit makes the checks that do not need the batches: leadership, leader epoch, and the size of the ISR.
-func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
+// admit performs the checks that do not depend on the batches. In order, it checks the value of acks, leadership, the
+// request's leader epoch, the leader's authority (authority.go), the two conditions that block writes temporarily, and
+// min.insync.replicas.
+func (p *Partition) admit(acks int16, requestEpoch kafkaproto.LeaderEpoch) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if acks < replication.AcksAll || acks > replication.AcksLeader {
@@ -123,90 +141,93 @@ func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
 	if p.unavailable != nil {
 		return p.unavailable
 	}
-	if err := replication.CheckEpoch(asked, p.metadataLeader.epoch); err != nil {
+	if err := replication.CheckEpoch(requestEpoch, p.metadataLeader.epoch); err != nil {
 		return err
 	}
-	if p.manager.authority.of(p) != replication.Confirmed {
+	if p.manager.authority.evaluate(p) != replication.Confirmed {
 		return errUnconfirmedLeader
 	}
 	if p.tiering.Load().mustWait() {
-		return errStoreFirst
+		return errAwaitingTieredStorage
 	}
-	if p.topic.Load().held {
-		return errHeld
+	if p.topic.Load().writesBlocked {
+		return errImportRollback
 	}
 	return p.leader.Admit(acks)
 }
 
-// errHeld is an error after which clients try again, so they go on if the way back is cancelled.
-var errHeld error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes during streambus import back")
+// errImportRollback rejects writes during a rollback to Apache Kafka. Its code is retriable, so producers continue if
+// the rollback is cancelled.
+var errImportRollback error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes during streambus import back")
 
-// submit appends the batches, and answers when the acks are complete.
-func (p *Partition) submit(pd *pending, a log.Append) {
+// submit appends the batches, and completes the append when its acks are satisfied.
+func (p *Partition) submit(pd *pendingAppend, a log.Append) {
 	p.finishAppend(pd, p.appendToLog(pd, a))
 }
 
-// finishAppend must follow appendToLog, with its error. It writes the bytes if the log has left that to this goroutine, and answers now or
-// when the acks are complete. The caller holds no lock.
-func (p *Partition) finishAppend(pd *pending, err error) {
-	if held := pd.unwrittenIn; held != nil {
-		pd.unwrittenIn = nil
-		if pd.withNextSync {
-			held.LeaveForSync(pd.publisher)
+// finishAppend must be called after appendToLog, with its error. It performs the inline write, if the log has left one
+// to this goroutine, and then completes or queues the append. It is separate from appendToLog because the write and the
+// completion run callbacks, so the caller must hold no lock.
+func (p *Partition) finishAppend(pd *pendingAppend, err error) {
+	if inlineLog := pd.inlineLog; inlineLog != nil {
+		pd.inlineLog = nil
+		if pd.deferToSync {
+			inlineLog.LeaveForSync(pd.publisher)
 		} else {
-			held.WriteInline(pd.publisher)
+			inlineLog.WriteInline(pd.publisher)
 		}
 	}
 	if err != nil {
-		pd.refuse(err)
+		pd.reject(err)
 		return
 	}
 	if pd.duplicate {
-		pd.free() // the log has kept no bytes and will not call logDone
-		pd.endsLeft.Add(-1)
+		pd.releaseRecords() // the log keeps no bytes of a duplicate and will not call logDone
+		pd.refs.Add(-1)
 	}
-	p.await(pd)
+	p.completeOrEnqueue(pd)
 }
 
-// appendToLog appends the batches to the log, under the current leader epoch. The caller must call finishAppend next. After an error
-// the log has none of the batches.
-func (p *Partition) appendToLog(pd *pending, a log.Append) error {
-	p.role.RLock()
-	defer p.role.RUnlock()
+// appendToLog appends the batches to the log under the current leader epoch. Leadership may have changed since admit,
+// so it checks again under roleMu, which keeps the epoch fixed until the log has accepted the batches. After an error,
+// the log has none of them. The caller must call finishAppend next.
+func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
+	p.roleMu.RLock()
+	defer p.roleMu.RUnlock()
 	p.mu.Lock()
 	unavailable := p.unavailable
-	a.Epoch, pd.failures = p.metadataLeader.epoch, p.failures
-	pd.withNextSync = p.insync == nil && pd.acks != replication.AcksNone && p.leader.Durable()
+	a.Epoch, pd.writeFailures = p.metadataLeader.epoch, p.writeFailures
+	pd.deferToSync = p.isrState == nil && pd.acks != replication.AcksNone && p.leader.Durable()
 	p.mu.Unlock()
 	if unavailable != nil {
 		return unavailable
 	}
 	l := p.log()
 	if p.topic.Load().mirror {
-		return refuseMirror(l, a.Data)
+		return rejectMirrorWrite(l, a.Data)
 	}
 	if p.topic.Load().registryOwned && !kafkaproto.Batch(a.Data).IsControl() {
 		return errRegistryOwned
 	}
-	done, err := l.Append(a)
+	appended, err := l.Append(a)
 	if err != nil {
 		return appendError(err)
 	}
 	if a.Inline {
-		pd.unwrittenIn = l
+		pd.inlineLog = l
 	}
-	pd.next = done.Last + 1
-	pd.result.BaseOffset, pd.result.LogAppendTime, pd.result.LogStart = done.First, done.LogAppendTime, done.LogStart
-	if pd.duplicate = done.Duplicate; !done.Duplicate {
-		p.topic.Load().traffic.appended(done.First, pd.next, len(a.Data))
+	pd.nextOffset = appended.Last + 1
+	pd.result.BaseOffset, pd.result.LogAppendTime, pd.result.LogStart = appended.First, appended.LogAppendTime, appended.LogStart
+	if pd.duplicate = appended.Duplicate; !appended.Duplicate {
+		p.topic.Load().traffic.appended(appended.First, pd.nextOffset, len(a.Data))
 		if pd.times != nil {
-			pd.times.noteAppended(p, pd.next)
+			pd.times.noteAppended(p, pd.nextOffset)
 		}
 	}
 	return nil
 }
 
-// appendError gives an error of the log a Kafka code. Errors of the sequence checks have theirs already.
+// appendError maps an error of the log to a Kafka error. Errors of the sequence checks already have a code.
 func appendError(err error) error {
 	if kafkaproto.Code(err) != kafkaproto.ErrUnknownServerError.Num {
 		return err

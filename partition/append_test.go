@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-func TestAppendRefusesWhatKafkaRefuses(t *testing.T) {
+func TestAppendRejectsInvalidBatchesLikeKafka(t *testing.T) {
 	n := startNode(t, "always")
 	plain := n.one("plain", "max.message.bytes", "200", "segment.bytes", "1048576")
 	compacted := n.one("compacted", "cleanup.policy", "compact")
@@ -67,7 +67,7 @@ func TestAppendRefusesWhatKafkaRefuses(t *testing.T) {
 	}
 }
 
-func TestRecordsThatAreRefusedAreNamed(t *testing.T) {
+func TestRejectedRecordsAreIdentified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "cleanup.policy", "compact")
@@ -100,7 +100,7 @@ func at(ts kafkaproto.Timestamp) []byte {
 	return out
 }
 
-func TestAcksZeroIsNotAnsweredAndStillValidatedAndWritten(t *testing.T) {
+func TestAcksZeroIsValidatedAndWrittenWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -194,7 +194,7 @@ func TestCompressionTypeOfTheTopicIsApplied(t *testing.T) {
 	}
 }
 
-func TestRecompressedBatchMustFitToo(t *testing.T) {
+func TestRecompressedBatchMustFitMaxMessageBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "compression.type", "uncompressed", "max.message.bytes", "500")
@@ -203,7 +203,7 @@ func TestRecompressedBatchMustFitToo(t *testing.T) {
 	})
 }
 
-func TestConfigChangesHoldForTheNextAppend(t *testing.T) {
+func TestConfigChangesApplyToNextAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -230,20 +230,20 @@ func TestIdempotentProducersSequence(t *testing.T) {
 	})
 }
 
-// FuzzAppend sends anything as records: nothing panics, and what is stored is a batch.
+// FuzzAppend appends arbitrary bytes. Nothing may panic, and any stored data must be a valid batch.
 func FuzzAppend(f *testing.F) {
 	f.Add(batch("a", "b"), int16(13))
 	f.Add(build(codec(kafkaproto.CodecGzip), "a"), int16(2))
 	f.Add(build(producer(1, 0, 0, true), "a"), int16(13))
 	f.Add([]byte{}, int16(3))
 	n := startNode(f, "never")
-	keep, anew := n.one("keep"), n.one("anew", "compression.type", "gzip")
+	keep, recompress := n.one("keep"), n.one("anew", "compression.type", "gzip")
 	f.Fuzz(func(t *testing.T, records []byte, version int16) {
 		fixed := slices.Clone(records)
-		if len(fixed) > kafkaproto.BatchHeaderLen { // past the checksum, to what is behind it
+		if len(fixed) > kafkaproto.BatchHeaderLen { // fix the checksum, to reach the later checks
 			binary.BigEndian.PutUint32(fixed[17:], crc32.Checksum(fixed[kafkaproto.PrefixLen:], crc32.MakeTable(crc32.Castagnoli)))
 		}
-		for _, p := range []*Partition{keep, anew} {
+		for _, p := range []*Partition{keep, recompress} {
 			for _, bytes := range [][]byte{records, fixed} {
 				r := n.request(p, AppendRequest{Records: slices.Clone(bytes), Acks: 1, Timeout: time.Hour, Client: true, Version: version, CurrentLeaderEpoch: -1})
 				r.t = t
@@ -253,7 +253,7 @@ func FuzzAppend(f *testing.F) {
 	})
 }
 
-func TestRefusedRecordsAreAnsweredWithTheLogStart(t *testing.T) {
+func TestRejectedAppendReturnsLogStartOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -264,9 +264,9 @@ func TestRefusedRecordsAreAnsweredWithTheLogStart(t *testing.T) {
 		gap := n.send(p, -1, build(producer(7, 0, 5, false), "b")).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
 		corrupt := batch("c")
 		corrupt[len(corrupt)-1] ^= 1
-		damaged := n.send(p, -1, corrupt).waitErr(kafkaproto.ErrCorruptMessage)
-		if gap.LogStart != 1 || damaged.LogStart != -1 {
-			t.Fatalf("log start %d after a gap, %d after a wrong checksum", gap.LogStart, damaged.LogStart)
+		mutated := n.send(p, -1, corrupt).waitErr(kafkaproto.ErrCorruptMessage)
+		if gap.LogStart != 1 || mutated.LogStart != -1 {
+			t.Fatalf("log start %d after a gap, %d after a wrong checksum", gap.LogStart, mutated.LogStart)
 		}
 	})
 }

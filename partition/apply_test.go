@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-func TestPartitionsThatAreNotHere(t *testing.T) {
+func TestErrorsForPartitionsWithoutLocalReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
@@ -54,7 +54,7 @@ func TestPartitionsAreAdded(t *testing.T) {
 	})
 }
 
-func TestDeletedTopicAnswersAllWhoWait(t *testing.T) {
+func TestTopicDeletionFailsWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -86,7 +86,7 @@ func TestDeletedTopicAnswersAllWhoWait(t *testing.T) {
 	})
 }
 
-func TestLeaderElsewhereAnswersAllWhoWait(t *testing.T) {
+func TestLeaderChangeFailsWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -106,7 +106,7 @@ func TestLeaderElsewhereAnswersAllWhoWait(t *testing.T) {
 	})
 }
 
-func TestEveryStartIsANewEpochAndKeepsWhatWasAcknowledged(t *testing.T) {
+func TestRestartBeginsNewEpochAndKeepsAcknowledgedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
@@ -125,23 +125,23 @@ func TestEveryStartIsANewEpochAndKeepsWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-func TestLogsThatTheMetadataDoesNotKnowAreQuarantined(t *testing.T) {
+func TestUnknownLogsAreQuarantined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("known")
-		stranger := kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
-		if _, err := n.engine.CreateLog(stranger, log.LogConfig{}); err != nil {
+		unknown := kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
+		if _, err := n.engine.CreateLog(unknown, log.LogConfig{}); err != nil {
 			t.Fatal(err)
 		}
 		n.restart()
-		if !slices.Equal(n.strange, []kafkaproto.TopicPartition{stranger}) {
-			t.Fatalf("quarantined: %v", n.strange)
+		if !slices.Equal(n.quarantined, []kafkaproto.TopicPartition{unknown}) {
+			t.Fatalf("quarantined: %v", n.quarantined)
 		}
 		n.send(n.partition(p.id.Topic, 0), -1, batch("a")).waitOK()
 	})
 }
 
-func TestFailedDirectoryAnswersStorageErrors(t *testing.T) {
+func TestFailedDirectoryReturnsStorageErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -158,7 +158,7 @@ func TestFailedDirectoryAnswersStorageErrors(t *testing.T) {
 	})
 }
 
-func TestFullDiskRefusesAppendsAndStillReads(t *testing.T) {
+func TestFullDiskRejectsAppendsAndServesReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -171,12 +171,12 @@ func TestFullDiskRefusesAppendsAndStillReads(t *testing.T) {
 		n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
 		sees(t, p, 1, "a")
 		n.faults.Set(env.FaultHooks{})
-		n.untilRoom(p, batch("d"))
+		n.appendAfterSpaceCheck(p, batch("d"))
 		sees(t, p, 2, "a", "d")
 	})
 }
 
-func TestWhatAFullDiskLeftUndoneIsDoneWhenThereIsRoom(t *testing.T) {
+func TestLogOperationsAreRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		old := n.one("old")
@@ -196,23 +196,23 @@ func TestWhatAFullDiskLeftUndoneIsDoneWhenThereIsRoom(t *testing.T) {
 		if _, there := n.engine.Log(old.id); err != nil || there {
 			t.Fatalf("new topic: %v, logs: %v", err, n.engine.Logs())
 		}
-		n.untilRoom(n.partition(id, 0), batch("a"))
+		n.appendAfterSpaceCheck(n.partition(id, 0), batch("a"))
 	})
 }
 
-func TestAFullDiskPutsLogsThatNobodyKnowsAsideWhenThereIsRoom(t *testing.T) {
+func TestQuarantineIsRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
-		known, stranger := n.one("known"), kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
-		if _, err := n.engine.CreateLog(stranger, log.LogConfig{}); err != nil {
+		known, unknown := n.one("known"), kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
+		if _, err := n.engine.CreateLog(unknown, log.LogConfig{}); err != nil {
 			t.Fatal(err)
 		}
-		n.quiet.Store(true)
+		n.allowOffline.Store(true)
 		n.faults.Change(func(h *env.FaultHooks) {
 			h.WriteVAt = func(string, int64, int) (int, error) { return 0, syscall.ENOSPC }
 		})
 		n.manager.Apply(n.img, controller.Changes{All: true}) // as at a start
-		if _, there := n.engine.Log(stranger); !there {
+		if _, there := n.engine.Log(unknown); !there {
 			t.Fatal("it was put aside on a full disk")
 		}
 		n.faults.Set(env.FaultHooks{})
@@ -222,7 +222,7 @@ func TestAFullDiskPutsLogsThatNobodyKnowsAsideWhenThereIsRoom(t *testing.T) {
 	})
 }
 
-func TestRetentionOfNothingKeepsNothingOld(t *testing.T) {
+func TestZeroRetentionDeletesOldRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		for _, key := range []string{"retention.ms", "retention.bytes"} {
@@ -282,8 +282,8 @@ func TestPartitionItselfIsSmall(t *testing.T) {
 			for i := range kept {
 				var id kafkaproto.TopicPartition
 				binary.BigEndian.PutUint64(id.Topic[8:], uint64(i+1))
-				kept[i] = n.manager.newPartition(id, *p.at.Load(), p.topic.Load())
-				kept[i].lead(decidedOf(part))
+				kept[i] = n.manager.newPartition(id, *p.location.Load(), p.topic.Load())
+				kept[i].becomeLeader(decidedOf(part))
 			}
 			per = int64(heapInUse()-before) / count
 		}
@@ -295,7 +295,7 @@ func TestPartitionItselfIsSmall(t *testing.T) {
 	})
 }
 
-// A registration may say that a crash cost nothing only if no topic here is flushed later than it is acknowledged.
+// A registration may report that a crash lost nothing only if every local topic is flushed before it is acknowledged.
 func TestABrokerFlushesOnlyIfAllItsTopicsDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")

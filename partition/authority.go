@@ -11,36 +11,42 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// authorityCheckInterval is how often the leaders of a broker without a lease are checked for waiting requests that must fail.
+// authorityCheckInterval is how often a broker without a lease checks its leaders for waiting requests that must fail.
 const authorityCheckInterval = 250 * time.Millisecond
 
 var errUnconfirmedLeader error = kafkaproto.ErrNotLeaderOrFollower.With("this broker reaches neither the controller nor the partition's other replicas")
 
 // Leaderships counts the partitions that a broker without a lease leads.
 type Leaderships struct {
-	Unreplicated int // that need no lease
-	Confirmed    int // by their other replicas
-	Suspended    int // that reject writes: replication.Unconfirmed or replication.Isolated
+	Unreplicated int // partitions without other replicas, which need no lease
+	Confirmed    int // partitions that the state of their other replicas confirms
+	Suspended    int // partitions that reject writes: replication.Unconfirmed or replication.Isolated
 }
 
-// authorityChecker applies replication.Authority to the partitions that this node leads. Writes check it when they arrive. Requests that
-// already wait, and reads, which are too frequent to check the lease, rely on a timer that runs while there is no lease.
+// authorityChecker decides whether the leaders on this node may serve after the broker's lease has expired.
+// replication.Authority has the rule and its proof. This type supplies the evidence: the followers' fetch sessions, and
+// refused connections.
+//
+// Each write evaluates the rule when it arrives (admit). Requests that are already waiting, and reads, which are too
+// frequent to check the lease, use a cached result (suspended). A timer refreshes that result while there is no lease.
 type authorityChecker struct {
 	m             *Manager
 	stopped       func(broker int32) bool // Options.Stopped
 	quorumStopped func() bool             // Options.QuorumStopped
-	// contactTimeout is how long a fetch counts. It is shorter than a session, so that a leader that is cut off from all other nodes at
-	// once stops before the controller replaces it.
+	// contactTimeout is how long a fetch counts as evidence that a follower still follows. It is 3/4 of a session
+	// timeout, so that a leader that loses contact with all other nodes at once stops before the controller replaces
+	// it. But it is at least three times replica.fetch.wait.max.ms, because an idle follower fetches only once per that
+	// interval.
 	contactTimeout time.Duration
 
-	mu     sync.Mutex // takes no other lock
+	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it
 	timer  env.Timer
 	closed bool
 
-	reported leaseState // belongs to the timer
+	reported leaseState // accessed only by the timer
 }
 
-// leaseState is what Events.LeaseChanged reports changes of.
+// leaseState is the state whose changes Events.LeaseChanged reports.
 type leaseState struct {
 	expired, suspended bool
 }
@@ -49,13 +55,14 @@ func contactTimeout(c *config.Config) time.Duration {
 	return max(c.Duration("broker.session.timeout.ms")*3/4, 3*c.Duration("replica.fetch.wait.max.ms"))
 }
 
-// LeaseExpired reports whether the controller may have replaced this broker for being silent. m is nil on a node without a broker.
+// LeaseExpired reports whether the controller may have replaced this broker for missing heartbeats. m is nil on a node
+// without a broker.
 func (m *Manager) LeaseExpired() bool {
 	return m != nil && m.lease != nil && !m.now().Before(m.lease())
 }
 
-// Authority returns what this node may do as the leader of a partition. It is Confirmed for a partition that the node does not lead, whose
-// requests fail for that reason.
+// Authority returns which requests this node may serve as the leader of a partition. It returns Confirmed for a
+// partition that the node does not lead, because those requests fail anyway.
 func (m *Manager) Authority(id kafkaproto.TopicPartition) replication.Authority {
 	p, err := m.Partition(id)
 	if err != nil {
@@ -63,10 +70,11 @@ func (m *Manager) Authority(id kafkaproto.TopicPartition) replication.Authority 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return m.authority.of(p)
+	return m.authority.evaluate(p)
 }
 
-// Leaderships returns false while the broker holds a lease, which confirms all of them.
+// Leaderships counts the partitions that this node leads, by authority. While the broker holds a lease, which confirms
+// all of them, it returns zero counts and false.
 func (m *Manager) Leaderships() (l Leaderships, leaseExpired bool) {
 	if !m.LeaseExpired() {
 		return l, false
@@ -74,9 +82,11 @@ func (m *Manager) Leaderships() (l Leaderships, leaseExpired bool) {
 	return m.authority.updateAll(), true
 }
 
-// of returns the current authority of a partition. p.mu is held.
-func (a *authorityChecker) of(p *Partition) replication.Authority {
-	s := p.insync
+// evaluate returns the current authority of a partition. It returns Confirmed without applying the rule in three cases:
+// the partition has no other replica that could be elected, its requests already fail with p.unavailable, or the lease
+// is valid. p.mu is held.
+func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
+	s := p.isrState
 	if s == nil || p.unavailable != nil || !a.m.LeaseExpired() {
 		return replication.Confirmed
 	}
@@ -96,20 +106,22 @@ func (a *authorityChecker) of(p *Partition) replication.Authority {
 	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
 }
 
-// suspended is a cheaper check than of. It notices a loss of authority only after the next update, but its return at once. p.mu is held.
+// suspended reports whether the leader lacks authority, and is cheaper than evaluate. It detects a loss of authority
+// only after the next updateAndUnlock, but detects its return immediately. p.mu is held.
 func (a *authorityChecker) suspended(p *Partition) bool {
-	s := p.insync
+	s := p.isrState
 	if s == nil || !s.suspended {
 		return false
 	}
-	s.suspended = a.of(p) != replication.Confirmed
+	s.suspended = a.evaluate(p) != replication.Confirmed
 	return s.suspended
 }
 
-// updateAndUnlock fails the waiting writes and wakes the waiting fetches of a partition that has lost its authority. It releases p.mu,
-// and returns how the partition counts.
+// updateAndUnlock evaluates a partition's authority and caches the result. If the authority was lost, it fails the
+// waiting appends and wakes the waiting fetches. It releases p.mu, and returns the partition's contribution to
+// Leaderships.
 func (a *authorityChecker) updateAndUnlock(p *Partition) (l Leaderships) {
-	s := p.insync
+	s := p.isrState
 	if s == nil || p.unavailable != nil {
 		if p.unavailable == nil {
 			l.Unreplicated++
@@ -118,7 +130,7 @@ func (a *authorityChecker) updateAndUnlock(p *Partition) (l Leaderships) {
 		return l
 	}
 	was := s.suspended
-	s.suspended = a.of(p) != replication.Confirmed
+	s.suspended = a.evaluate(p) != replication.Confirmed
 	if s.suspended {
 		l.Suspended++
 	} else {

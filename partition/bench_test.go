@@ -14,8 +14,8 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// BenchmarkAppend is the cost of the way from the broker to the log's queue and of the answer, with eight requests on
-// their way. The disk is memory.
+// BenchmarkAppend measures the path from the broker to the log's queue and back, with eight requests in flight. The
+// disk is in memory.
 func BenchmarkAppend(b *testing.B) {
 	for _, c := range []struct {
 		name    string
@@ -97,9 +97,9 @@ func BenchmarkReadAtEnd(b *testing.B) {
 	}
 }
 
-// BenchmarkValidate is what a batch costs before it is appended.
+// BenchmarkValidate measures the validation of a batch.
 func BenchmarkValidate(b *testing.B) {
-	t := &topic{keepCodec: true}
+	t := &topicSettings{keepCodec: true}
 	t.config.TimestampAfterMax, t.config.TimestampBeforeMax = time.Hour, 1<<63-1
 	t.config.MaxMessageBytes = 1 << 20
 	for _, n := range []int{10, 1000} {
@@ -120,7 +120,8 @@ func BenchmarkValidate(b *testing.B) {
 	}
 }
 
-// BenchmarkStart is what a node with 100,000 topics does between its metadata and its first answer. The disk is memory.
+// BenchmarkStart measures the work of a node with 100,000 topics between loading its metadata and serving its first
+// request. The disk is in memory.
 func BenchmarkStart(b *testing.B) {
 	const topics = 100_000
 	n := startNode(b, "never")

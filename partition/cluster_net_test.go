@@ -13,21 +13,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// fakeNet decides what becomes of messages. Node 0 is the controller.
+// fakeNet delays and drops messages. Node 0 is the controller.
 type fakeNet struct {
-	mu   sync.Mutex
-	rng  *rand.Rand
-	cut  [4]bool // from everyone else
-	dead [4]bool // refuses connections
-	drop int     // percent of answers that get lost
-	slow time.Duration
+	mu       sync.Mutex
+	rng      *rand.Rand
+	isolated [4]bool // isolated from all other nodes
+	dead     [4]bool // refuses connections
+	drop     int     // percent of responses that are lost
+	slow     time.Duration
 
 	fetches, named int // requests, and partitions in them
-	// holds, if not nil, says whether the answers of a lane wait until heldUntil is closed.
-	holds     func(lane int) bool
-	heldUntil chan struct{}
+	// blocksLane, if not nil, reports whether the responses on a lane wait until heldUntil is closed.
+	blocksLane func(lane int) bool
+	heldUntil  chan struct{}
 
-	last map[connection]turn // of the latest request
+	last map[connection]requestSlot // of the latest request
 }
 
 type connection struct {
@@ -35,51 +35,51 @@ type connection struct {
 	lane     int
 }
 
-// turn keeps the requests of a connection in order, and their responses.
-type turn struct{ admitted, answered chan struct{} }
+// requestSlot keeps the requests and the responses of a connection in order.
+type requestSlot struct{ admitted, responded chan struct{} }
 
-func (f *fakeNet) nextTurn(c connection) (previous, own turn) {
+func (f *fakeNet) nextTurn(c connection) (previous, own requestSlot) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.last == nil {
-		f.last = map[connection]turn{}
+		f.last = map[connection]requestSlot{}
 	}
 	previous, ok := f.last[c]
 	if !ok {
 		done := make(chan struct{})
 		close(done)
-		previous = turn{done, done}
+		previous = requestSlot{done, done}
 	}
-	f.last[c] = turn{make(chan struct{}), make(chan struct{})}
+	f.last[c] = requestSlot{make(chan struct{}), make(chan struct{})}
 	return previous, f.last[c]
 }
 
 func (f *fakeNet) isCut(a, b int32) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.cut[a] || f.cut[b]
+	return f.isolated[a] || f.isolated[b]
 }
 
 func (f *fakeNet) isolate(node int32, cut bool) {
 	f.mu.Lock()
-	f.cut[node] = cut
+	f.isolated[node] = cut
 	f.mu.Unlock()
 }
 
-// stop cuts a node off in a way that the others can tell from a network partition.
+// stop makes a node refuse connections, which the others can distinguish from a network partition.
 func (f *fakeNet) stop(node int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.cut[node], f.dead[node] = true, true
+	f.isolated[node], f.dead[node] = true, true
 }
 
-func (f *fakeNet) refuses(node int32) bool {
+func (f *fakeNet) isDead(node int32) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.dead[node]
 }
 
-// fate is how long a message takes and whether it gets lost.
+// fate returns the delay of a message and whether it is lost.
 func (f *fakeNet) fate() (delay time.Duration, lost bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,7 +100,7 @@ func (f *fakeNet) count(req *kmsg.FetchRequest) {
 
 var errNet = errors.New("the network has lost it")
 
-// link is a node's Peers. Requests and answers go through their encoding, and an answer's bytes are spoilt when it is
+// link is a node's Peers. It encodes and decodes requests and responses, and overwrites a response's bytes when it is
 // released.
 type link struct{ n *clusterNode }
 
@@ -121,15 +121,15 @@ func (l link) travel(ctx context.Context) error {
 func (l link) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(Fetched)) {
 	previous, own := l.n.c.net.nextTurn(connection{l.n.id, node, lane})
 	go func() {
-		defer close(own.answered)
+		defer close(own.responded)
 		<-previous.admitted
 		admitted := sync.OnceFunc(func() { close(own.admitted) })
 		resp, release, err := l.fetch(ctx, node, req, admitted)
 		admitted()
-		<-previous.answered
+		<-previous.responded
 		net := &l.n.c.net
 		net.mu.Lock()
-		held, until := net.holds != nil && net.holds(lane), net.heldUntil
+		held, until := net.blocksLane != nil && net.blocksLane(lane), net.heldUntil
 		net.mu.Unlock()
 		if held {
 			select {
@@ -147,16 +147,16 @@ func (l link) fetch(ctx context.Context, node int32, req *kmsg.FetchRequest, adm
 		return nil, nil, errNet
 	}
 	l.n.c.net.count(req)
-	var asked kmsg.FetchRequest
+	var decoded kmsg.FetchRequest
 	req.Version = 18
-	asked.Version = 18
-	if err := asked.ReadFrom(req.AppendTo(nil)); err != nil {
+	decoded.Version = 18
+	if err := decoded.ReadFrom(req.AppendTo(nil)); err != nil {
 		return nil, nil, err
 	}
 	to.outside.RLock()
 	server := to.fetches
 	to.outside.RUnlock()
-	given := server.serve(ctx, l.n, &asked, admitted)
+	given := server.serve(ctx, l.n, &decoded, admitted)
 	if given == nil || l.n.c.net.isCut(l.n.id, node) {
 		return nil, nil, errNet
 	}
@@ -197,7 +197,7 @@ func (l link) Do(_ context.Context, node int32, _ int, req kmsg.Request) (kmsg.R
 	return resp, nil
 }
 
-// fetchServer is a leader's side of Fetch with sessions, as the broker has it.
+// fetchServer is the leader's side of Fetch with sessions, modelled on the broker's.
 type fetchServer struct {
 	n        *clusterNode
 	over     chan struct{}
@@ -206,10 +206,10 @@ type fetchServer struct {
 	last     int32
 	sessions map[int32]*served
 
-	offset atomic.Int64 // the last that a request has named
+	offset atomic.Int64 // the last fetch offset
 }
 
-// served is a session.
+// served is a fetch session.
 type served struct {
 	epoch int32
 	parts map[kafkaproto.TopicPartition]*servedPart
@@ -221,8 +221,8 @@ type served struct {
 }
 
 type servedPart struct {
-	asked  kmsg.FetchRequestTopicPartition
-	report kafkaproto.FollowerReport // as asked says
+	req    kmsg.FetchRequestTopicPartition
+	report kafkaproto.FollowerReport // decoded from the request
 	high   kafkaproto.Offset
 	tiered kafkaproto.Offset
 	start  int64
@@ -256,7 +256,7 @@ func (s *fetchServer) open(req *kmsg.FetchRequest) (session *served, id int32, c
 	return session, req.SessionID, 0
 }
 
-// serve answers; nil if the node is down.
+// serve returns the response, or nil if the node is down.
 func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.FetchRequest, admitted func()) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	session, id, code := s.open(req)
@@ -272,7 +272,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), nil)
 	resp.SessionID = id
 	session.reportOnly = session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
-	knowsAllFlushed := s.n.id != 2 // that one is of an earlier release
+	knowsAllFlushed := s.n.id != 2 // node 2 acts like an earlier release
 	if knowsAllFlushed && req.SessionEpoch == 0 {
 		resp.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
 		resp.UnknownTags.Set(kafkaproto.TagPipelined, nil)
@@ -282,7 +282,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 		for _, p := range t.Partitions {
 			key := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}
 			s.offset.Store(p.FetchOffset)
-			session.parts[key] = &servedPart{asked: p, report: kafkaproto.ReadFollowerReport(&p, allFlushed), high: -1}
+			session.parts[key] = &servedPart{req: p, report: kafkaproto.ReadFollowerReport(&p, allFlushed), high: -1}
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -313,7 +313,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 			return nil
 		}
 		if enough || last {
-			session.sentRecords = withRecords(resp.Topics) > 0
+			session.sentRecords = countWithRecords(resp.Topics) > 0
 			session.contact.Responding(time.Now())
 			return resp
 		}
@@ -332,7 +332,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	}
 }
 
-// look reads all partitions, and says whether there is enough to answer. Neither node may be down.
+// look reads all partitions, and reports whether there is enough data to respond. Neither node may be down.
 func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRequest, resp *kmsg.FetchResponse, last bool) (enough, ok bool) {
 	from.outside.RLock()
 	defer from.outside.RUnlock()
@@ -343,13 +343,13 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	}
 	resp.Topics = nil
 	for key, part := range session.parts {
-		out, told := s.read(key, part, req, &session.contact)
+		out, ready := s.read(key, part, req, &session.contact)
 		if session.reportOnly {
 			out.RecordBatches = nil
 		}
-		enough = enough || told
+		enough = enough || ready
 		tiered := kafkaproto.TaggedOffset(&out.UnknownTags, kafkaproto.TagTieredEnd)
-		if told || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered || out.LogStartOffset != part.start) {
+		if ready || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered || out.LogStartOffset != part.start) {
 			part.start = out.LogStartOffset
 			part.high, part.tiered = kafkaproto.Offset(out.HighWatermark), tiered
 			if out.ErrorCode != 0 {
@@ -361,7 +361,7 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	return enough, true
 }
 
-func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req *kmsg.FetchRequest, contact *FollowerSession) (out kmsg.FetchResponseTopicPartition, told bool) {
+func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req *kmsg.FetchRequest, contact *FollowerSession) (out kmsg.FetchResponseTopicPartition, ready bool) {
 	out = kmsg.NewFetchResponseTopicPartition()
 	out.Partition = int32(key.Partition)
 	out.HighWatermark = -1
@@ -371,10 +371,10 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 		return out, true
 	}
 	r := ReadRequest{
-		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
-		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
+		Offset: kafkaproto.Offset(part.req.FetchOffset), MaxBytes: int(part.req.PartitionMaxBytes), MinOneBatch: true,
+		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.req.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.req.LastFetchedEpoch),
 		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, Report: part.report,
-		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags), Session: contact,
+		FollowerStart: kafkaproto.Offset(part.req.LogStartOffset), Offer: OfferIn(&part.req.UnknownTags), Session: contact,
 	}
 	res := p.Read(r)
 	out.HighWatermark, out.LogStartOffset = int64(res.HighWatermark), int64(res.LogStart)
@@ -392,7 +392,7 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 	if res.SyncRequired {
 		out.UnknownTags.Set(kafkaproto.TagSyncRequired, nil)
 	}
-	told = res.Read.Bytes > 0 || res.SyncIsDue(part.report)
+	ready = res.Read.Bytes > 0 || res.SyncIsDue(part.report)
 	out.RecordBatches = bytesOf(s.n.c.t, res)
-	return out, told
+	return out, ready
 }

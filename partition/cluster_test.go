@@ -24,8 +24,8 @@ import (
 	"github.com/streambus/streambus/tier/carrier"
 )
 
-// testCluster is three nodes in one process: real engines on disks in memory, a network that a test can cut, and the real
-// controller machine, which tells all nodes that it can reach.
+// testCluster runs three nodes in one process, with real storage engines on in-memory disks, a network that a test can
+// partition, and the real controller state machine, which sends metadata to all reachable nodes.
 type testCluster struct {
 	t      testing.TB
 	policy string
@@ -34,7 +34,7 @@ type testCluster struct {
 	timeout time.Duration // of appends
 	bucket  *objstore.Mem // nil: there is no object store
 	net     fakeNet
-	nodes   [4]*clusterNode // by id; 0 is nobody
+	nodes   [4]*clusterNode // indexed by ID; 0 is unused
 
 	mu      sync.Mutex // the controller; taken before any node's
 	machine *controller.Machine
@@ -42,8 +42,8 @@ type testCluster struct {
 	topics  byte
 }
 
-// clusterNode is one of them. alive is what the outside sees: a node that is being crashed does nothing any more, though its
-// goroutines may still run for a moment.
+// clusterNode is a node of a testCluster. alive is its externally visible state: a crashing node has no further
+// effects, though its goroutines may run for a moment longer.
 type clusterNode struct {
 	c       *testCluster
 	id      int32
@@ -56,7 +56,7 @@ type clusterNode struct {
 	carrier *carrier.Carrier
 	manager *Manager
 	retried sync.Map // operations that Events.Retrying has reported
-	missed  bool     // images, while it was cut off
+	missed  bool     // it has missed images while it was isolated
 
 	set   []string  // overrides the cluster's properties at the next start
 	walIO log.WALIO // likewise
@@ -64,7 +64,7 @@ type clusterNode struct {
 	frozen       bool // it gets no metadata, but reaches the other brokers
 	leaseExpired atomic.Bool
 
-	outside sync.RWMutex // held to read while something is done that others see
+	outside sync.RWMutex // held for reading during externally visible actions
 	alive   bool
 	fetches *fetchServer
 }
@@ -104,7 +104,7 @@ func startClusterWith(t testing.TB, bucket *objstore.Mem, policy string, set ...
 	return c
 }
 
-// command has the controller decide, and tells the nodes.
+// command submits a command to the controller, and sends the new metadata to the nodes.
 func (c *testCluster) command(cmd controller.Command) (any, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,7 +143,7 @@ func (c *testCluster) image() *controller.Image {
 	return c.img
 }
 
-// see has a node follow the metadata, if it hears of it.
+// see applies new metadata to a node, if the node can receive it.
 func (n *clusterNode) see(next *controller.Image, changes controller.Changes) {
 	if n == nil || n.manager == nil {
 		return
@@ -208,7 +208,7 @@ func (n *clusterNode) start() {
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
 		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
-		Lease: n.lease, Stopped: n.c.net.refuses,
+		Lease: n.lease, Stopped: n.c.net.isDead,
 		Events: Events{
 			Offline:  func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) },
 			Retrying: func(operation string, _ error, _ ...any) { n.retried.Store(operation, true) },
@@ -219,7 +219,8 @@ func (n *clusterNode) start() {
 	n.c.do(controller.UnfenceBroker{ID: n.id, Epoch: n.epoch})
 }
 
-// crash ends a node at once: as kill -9 does, or with a power cut, which takes what was not synced. The controller sees it.
+// crash stops a node immediately, as kill -9 does or, with power, as a power failure that loses unsynced data. The
+// controller detects it.
 func (n *clusterNode) crash(power bool) {
 	n.c.t.Helper()
 	kept := 100
@@ -284,11 +285,11 @@ func (c *testCluster) create(name string, replicas [][]int32, configs ...string)
 	for i := 0; i+1 < len(configs); i += 2 {
 		create.Configs[configs[i]] = &configs[i+1]
 	}
-	answers := c.do(controller.CreateTopics{Topics: []controller.CreateTopic{create}, IDs: []kafkaproto.TopicID{id}}).([]controller.CreateTopicAnswer)
-	if answers[0].Err != nil {
-		c.t.Fatal(answers[0].Err)
+	results := c.do(controller.CreateTopics{Topics: []controller.CreateTopic{create}, IDs: []kafkaproto.TopicID{id}}).([]controller.CreateTopicAnswer)
+	if results[0].Err != nil {
+		c.t.Fatal(results[0].Err)
 	}
-	return answers[0].ID
+	return results[0].ID
 }
 
 func (c *testCluster) state(id kafkaproto.TopicPartition) *controller.Partition {
@@ -317,13 +318,13 @@ func (c *testCluster) on(node int32, id kafkaproto.TopicPartition) *Partition {
 	return p
 }
 
-// ack is the answer to an append, if the node lived to give it.
+// ack is the result of an append, if the node survived to return it.
 type ack struct {
 	AppendResult
 	lost bool
 }
 
-// produceTo appends at one node and waits for the answer.
+// produceTo appends on one node and waits for the result.
 func (c *testCluster) produceTo(node int32, id kafkaproto.TopicPartition, acks int16, records []byte) ack {
 	p := c.on(node, id)
 	if p == nil {
@@ -364,7 +365,7 @@ func (c *testCluster) mustProduce(id kafkaproto.TopicPartition, values ...string
 	return 0
 }
 
-// tick lets some time pass for others.
+// tick lets other goroutines make progress.
 func tick() { <-time.After(5 * time.Millisecond) }
 
 // inSync waits until the ISR has these members.
@@ -373,7 +374,7 @@ func (c *testCluster) inSync(id kafkaproto.TopicPartition, members int) {
 	testwait.Until(c.t, fmt.Sprintf("%d replicas of %v in sync", members, id.Partition), func() bool { return len(c.state(id).ISR) == members })
 }
 
-// content is all that a node's log has up to an offset.
+// content returns the bytes of a node's log up to an offset.
 func (c *testCluster) content(node int32, id kafkaproto.TopicPartition, upTo kafkaproto.Offset) []byte {
 	c.t.Helper()
 	p := c.on(node, id)

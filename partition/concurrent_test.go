@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// TestProduceFetchAndDeleteAtOnce has producers, tailing consumers and a metadata that deletes and makes topics at the
-// same time. Each consumer must see each producer's acknowledged records in order, without holes, until the topic goes.
+// TestProduceFetchAndDeleteAtOnce runs producers and tailing consumers while topics are deleted and created. Each
+// consumer must see each producer's acknowledged records in order and without gaps, until the topic is deleted.
 func TestProduceFetchAndDeleteAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
@@ -44,7 +44,7 @@ func TestProduceFetchAndDeleteAtOnce(t *testing.T) {
 	})
 }
 
-// untilMoved waits until it is enough, looking whenever the partition has moved.
+// untilMoved waits until enough returns true, and calls it whenever the partition changes.
 func untilMoved(p *Partition, enough func() bool) {
 	fired := make(chan struct{}, 1)
 	w := NewWaiter(func() { signal(fired) })

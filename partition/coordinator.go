@@ -6,56 +6,58 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// These are the methods for a coordinator whose records are in the partition. The coordinator passes the leader epoch in which it was
-// loaded to each of them. In any other epoch they fail, because another leader may have appended records that the coordinator does not
-// know.
+// This file has the methods for a coordinator that stores its records in the partition. The coordinator passes the
+// leader epoch in which it loaded its state. The methods fail in any other epoch, because another leader may have
+// appended records that the coordinator has not seen.
 
-// CoordinatorAppend asks for a coordinator's batches to be appended.
+// CoordinatorAppend is a request to append a coordinator's batches.
 type CoordinatorAppend struct {
-	// Records are whole batches of format v2, made by this process: they are not validated. They are stamped in place,
-	// and belong to the partition until Written.
+	// Records holds whole batches of format v2. This process has built them, so they are not validated. The log assigns
+	// their offsets in place. They belong to the partition until Written is called.
 	Records []byte
 	Epoch   kafkaproto.LeaderEpoch
-	// TransactionVersion is that of a transaction's marker (Marker.Version); 0 for records.
+	// TransactionVersion is Marker.Version for a transaction marker, and 0 for records.
 	TransactionVersion int16
-	// Inline has the caller's goroutine write small batches itself. The caller must hold no lock.
+	// Inline lets the caller's goroutine write small batches itself. The caller must hold no lock.
 	Inline bool
-	// Continued says that somebody goes on as soon as the records are written, and appends what is flushed with them.
+	// Continued indicates that a dependent append follows as soon as these records are written, and shares their sync.
+	// The write is therefore not deferred until the next sync.
 	Continued bool
-	// Unawaited says that nobody waits until the records are committed.
+	// Unawaited indicates that no request waits for the records to be committed, so their sync may be delayed.
 	Unawaited bool
-	// Written is called once if there was no error, when the bytes are no longer needed: nil, or why they were not
-	// written (a full disk, a failed directory). Nil means only queued: see Committed.
-	// It may come before AppendRecords returns, from the engine's writer,
-	// so it must not block.
+	// Written is called once, unless AppendRecords returns an error, when the log no longer needs the bytes. Its
+	// argument is nil, or the reason that they were not written (a full disk, a failed directory). Nil means only that
+	// they are queued: see Committed. The storage engine's writer may call it before AppendRecords returns, so it must
+	// not block.
 	Written func(error)
 }
 
-// AppendRecords appends batches and returns their offsets without waiting for the acks: from base up to, but not including, next. They are
+// AppendRecords appends batches without waiting for acks, and returns their offset range [base, next). They are
 // committed when the high watermark reaches next (Committed). The errors are those of an append with acks=all:
-// NOT_LEADER_OR_FOLLOWER and the errors of other epochs, NOT_ENOUGH_REPLICAS, RECORD_LIST_TOO_LARGE,
-// KAFKA_STORAGE_ERROR. It may block while the engine is behind.
+// NOT_LEADER_OR_FOLLOWER, the leader epoch errors, NOT_ENOUGH_REPLICAS, RECORD_LIST_TOO_LARGE and KAFKA_STORAGE_ERROR.
+// It may block while the storage engine has a write backlog.
 func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Offset, err error) {
-	l, done, err := r.appendTo(p)
+	l, appended, err := r.appendTo(p)
 	switch {
 	case err != nil:
 		return kafkaproto.NoOffset, kafkaproto.NoOffset, err
-	case r.Inline && !r.Continued && p.flushedAlone():
+	case r.Inline && !r.Continued && p.isUnreplicatedDurable():
 		l.LeaveForSync(nil)
 	case r.Inline:
 		l.WriteInline(nil)
 	}
-	return done.First, done.Last + 1, nil
+	return appended.First, appended.Last + 1, nil
 }
 
-// appendTo gives the batches to the partition's log, which it returns: with Inline they are to be written there.
+// appendTo queues the batches in the partition's log. It returns that log, on which the caller must perform the write
+// if Inline is set.
 func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, error) {
-	p.role.RLock()
-	defer p.role.RUnlock()
+	p.roleMu.RLock()
+	defer p.roleMu.RUnlock()
 	return r.appendLocked(p)
 }
 
-// appendLocked is appendTo with p.role held.
+// appendLocked is appendTo with p.roleMu held.
 func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, error) {
 	t := p.topic.Load()
 	if n := len(r.Records); n > t.segmentBytes() {
@@ -68,7 +70,7 @@ func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, 
 		return nil, log.Appended{}, ErrMirror
 	}
 	l := p.log()
-	done, err := l.Append(log.Append{
+	appended, err := l.Append(log.Append{
 		Data: r.Records, Epoch: r.Epoch, LogAppendTime: t.logAppendTime, Now: kafkaproto.Timestamp(p.manager.now().UnixMilli()),
 		Origin: log.OriginCoordinator, TransactionVersion: r.TransactionVersion, Inline: r.Inline, Unawaited: r.Unawaited,
 		Done: func(err error) {
@@ -81,49 +83,53 @@ func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, 
 	if err != nil {
 		return nil, log.Appended{}, appendError(err)
 	}
-	t.traffic.appended(done.First, done.Last+1, len(r.Records))
-	return l, done, nil
+	t.traffic.appended(appended.First, appended.Last+1, len(r.Records))
+	return l, appended, nil
 }
 
-// flushedAlone returns whether nobody reads or acknowledges records before this node has flushed them.
-func (p *Partition) flushedAlone() bool {
+// isUnreplicatedDurable reports whether the partition has no followers and counts only durable records. If so, records
+// are neither read nor acknowledged before this node has synced them.
+func (p *Partition) isUnreplicatedDurable() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.insync == nil && p.leader.Durable()
+	return p.isrState == nil && p.leader.Durable()
 }
 
-// Precedes returns whether records that are appended to q can't outlive those that were written to p before: no other node has a replica of
-// either partition, and one write-ahead log keeps both in the order of their writes.
+// Precedes reports whether records that are appended to q can survive a crash only if those written to p before them
+// survive too. That holds if no other node has a replica of either partition, and one write-ahead log stores both in
+// write order.
 func (p *Partition) Precedes(q *Partition) bool {
-	return p.Dir() == q.Dir() && p.isOnlyHere() && q.isOnlyHere()
+	return p.Dir() == q.Dir() && p.isSoleReplica() && q.isSoleReplica()
 }
 
-func (p *Partition) isOnlyHere() bool {
+func (p *Partition) isSoleReplica() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unavailable == nil && p.insync == nil && p.move == nil
+	return p.unavailable == nil && p.isrState == nil && p.move == nil
 }
 
-// Full returns whether a coordinator's appends fail because the disk is full, including the coordinators' share of the reserve.
+// Full reports whether a coordinator's appends fail because the disk is full, including the coordinators' share of the
+// reserve.
 func (p *Partition) Full() bool {
 	e := p.Dir().Engine
 	return e != nil && e.Disk().Exhausted
 }
 
-// Committed is the high watermark, while this node leads in that epoch.
+// Committed returns the high watermark. It fails unless this node leads in the given epoch.
 func (p *Partition) Committed(epoch kafkaproto.LeaderEpoch) (kafkaproto.Offset, error) {
 	v := p.snapshot(epoch)
 	return v.high, v.err
 }
 
-// LogEnds are the ends of the log, while this node leads in that epoch.
+// LogEnds returns the offsets of the log. It fails unless this node leads in the given epoch.
 func (p *Partition) LogEnds(epoch kafkaproto.LeaderEpoch) (log.Ends, error) {
 	v := p.snapshot(epoch)
 	return p.log().Ends(), v.err
 }
 
-// ReadLog reads whole batches from an offset on, up to the written end, whether they are committed or not. A coordinator loads its state
-// with it. At the end of the log the read is empty. The caller releases the read. cursor may be nil.
+// ReadLog reads whole batches from an offset up to the queued position, whether or not they are committed. A
+// coordinator uses it to load its state. At the end of the log the read is empty. The caller releases the read. cursor
+// may be nil.
 func (p *Partition) ReadLog(epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset, maxBytes int, cursor *log.Cursor) (*log.Read, error) {
 	if v := p.snapshot(epoch); v.err != nil {
 		return nil, v.err

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// coordinate appends as a coordinator of an epoch does. written gets what becomes of it.
+// coordinate appends as the coordinator of an epoch. written receives the result of the write.
 func coordinate(p *Partition, epoch kafkaproto.LeaderEpoch, records []byte) (base, next kafkaproto.Offset, written chan error, err error) {
 	written = make(chan error, 1)
 	base, next, err = p.AppendRecords(CoordinatorAppend{Records: records, Epoch: epoch, Written: func(err error) { written <- err }})
@@ -80,7 +80,7 @@ func TestACoordinatorOfAnotherEpochCanNeitherAppendNorRead(t *testing.T) {
 	})
 }
 
-func TestACoordinatorsAppendNeedsReplicasInSyncAndRoom(t *testing.T) {
+func TestCoordinatorAppendNeedsMinISRAndDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "segment.bytes", "1048576")
@@ -97,14 +97,14 @@ func TestACoordinatorsAppendNeedsReplicasInSyncAndRoom(t *testing.T) {
 	})
 }
 
-func TestACoordinatorIsToldOfRecordsThatCouldNotBeWritten(t *testing.T) {
+func TestCoordinatorIsNotifiedOfWriteFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.faults.Change(func(h *env.FaultHooks) {
 			h.WriteVAt = func(_ string, _ int64, n int) (int, error) {
 				if n < 8<<10 {
-					return n, nil // the WAL's own, which may still come since the topic was made
+					return n, nil // a write of the WAL itself, left over from the topic's creation
 				}
 				return 0, syscall.ENOSPC
 			}
@@ -119,7 +119,7 @@ func TestACoordinatorIsToldOfRecordsThatCouldNotBeWritten(t *testing.T) {
 	})
 }
 
-func TestACoordinatorReadsWhatIsNotCommitted(t *testing.T) {
+func TestCoordinatorReadsUncommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -147,7 +147,7 @@ func TestACoordinatorReadsWhatIsNotCommitted(t *testing.T) {
 	})
 }
 
-func TestWhatOneDirectoryKeepsInOrderOnThisNodeAloneIsFlushedInOrder(t *testing.T) {
+func TestPrecedesRequiresSoleReplicasInOneDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		id := n.topic("t", 4)

@@ -11,32 +11,36 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// checkedBytes is how much of its log a leader checks, from the offset at which a follower found damage. One fetch may return that much.
-const checkedBytes = 4 << 20
+// corruptionCheckBytes is how much of a log is verified, starting at a suspect offset. One fetch may return that much.
+const corruptionCheckBytes = 4 << 20
 
-// maxSuspects bounds the offsets that wait to be checked. More are ignored: the follower reports its one again.
+// maxSuspects limits the offsets that wait to be verified. Further ones are dropped, and the follower reports them
+// again.
 const maxSuspects = 1000
 
-// suspects are offsets at which a log may be damaged: a follower has received records whose CRC is wrong, a read has failed, or the engine
-// has made a hole. One goroutine checks them, while there are any. If a log is damaged, the goroutine asks the controller to remove the
-// replica from the ISR, and to elect another leader if this node leads. That begins a new leader epoch, in which this node is a
-// follower: it truncates the log before the damage and fetches the rest again (following.start).
-type suspects struct {
-	m             *Manager
-	refetches     sync.Map // *Partition to *refetch
-	unprovenStart bool     // Options.Unproven
+// corruptionChecker verifies suspect offsets, and starts the repair of corrupt replicas. An offset is suspect if a
+// follower has received a batch with a wrong CRC there, a read has failed, or the storage engine has marked a range as
+// unreadable (a hole). One goroutine runs while there is work.
+//
+// If a log is corrupt, the goroutine requests the controller to remove the replica from the ISR, and to elect another
+// leader if this node leads. That begins a new leader epoch, in which this node is a follower: it truncates the log
+// before the corruption and fetches the remainder again (followerState.start).
+type corruptionChecker struct {
+	m            *Manager
+	refetches    sync.Map // *Partition to *refetch
+	uncleanStart bool     // Options.Unproven
 
 	mu      sync.Mutex
 	waiting map[*Partition]kafkaproto.Offset
 	offline []kafkaproto.TopicPartition // replicas in directories that are offline
 	running bool
 	closed  bool
-	ended   sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
-// add has the log checked at an offset. Any goroutine may call it. On a node without a cluster it does nothing, because no other replica
-// could replace the records.
-func (s *suspects) add(p *Partition, at kafkaproto.Offset) {
+// add schedules the verification of a log at an offset. Any goroutine may call it. It does nothing on a node without a
+// cluster, because no other replica could replace the records.
+func (s *corruptionChecker) add(p *Partition, at kafkaproto.Offset) {
 	if s.m.quorum == nil {
 		return
 	}
@@ -54,17 +58,17 @@ func (s *suspects) add(p *Partition, at kafkaproto.Offset) {
 	s.startWorker()
 }
 
-// startWorker starts the goroutine unless it runs already. s.mu is held.
-func (s *suspects) startWorker() {
+// startWorker starts the goroutine unless it is already running. s.mu is held.
+func (s *corruptionChecker) startWorker() {
 	if !s.running {
 		s.running = true
-		s.ended.Go(s.run)
+		s.wg.Go(s.run)
 	}
 }
 
-// reportOffline tells the controller which replicas have a directory that is offline, so that others lead. Partitions that no other replica
-// can lead are left out.
-func (s *suspects) reportOffline(ids []kafkaproto.TopicPartition) {
+// reportOffline notifies the controller of replicas whose directory is offline, so that it elects other leaders. It
+// omits partitions that no other replica can lead.
+func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 	if s.m.quorum == nil {
 		return
 	}
@@ -78,7 +82,8 @@ func (s *suspects) reportOffline(ids []kafkaproto.TopicPartition) {
 	s.startWorker()
 }
 
-// replaceable returns the partitions that this node leads or is in sync for, and that an active broker could lead instead.
+// replaceable returns those of the partitions for which this node is the leader or in the ISR, and which another active
+// broker could lead.
 func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto.TopicPartition) {
 	m.mu.RLock()
 	image := m.image
@@ -96,25 +101,25 @@ func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto
 	return out
 }
 
-func (s *suspects) run() {
+func (s *corruptionChecker) run() {
 	for {
 		s.mu.Lock()
-		places, offline := s.waiting, s.offline
+		suspects, offline := s.waiting, s.offline
 		s.waiting, s.offline = nil, nil
-		if len(places)+len(offline) == 0 || s.closed {
+		if len(suspects)+len(offline) == 0 || s.closed {
 			s.running = false
 			s.mu.Unlock()
 			return
 		}
 		s.mu.Unlock()
-		var damaged []kafkaproto.TopicPartition
-		for p, at := range places {
-			if p.damagedAt(at) {
-				damaged = append(damaged, p.id)
+		var corrupt []kafkaproto.TopicPartition
+		for p, at := range suspects {
+			if p.needsRepairAt(at) {
+				corrupt = append(corrupt, p.id)
 			}
 		}
-		if len(damaged) > 0 {
-			s.reportDamaged(damaged)
+		if len(corrupt) > 0 {
+			s.reportCorrupt(corrupt)
 		}
 		if len(offline) > 0 && s.submit(offline) != nil {
 			s.m.env.Clock.AfterFunc(s.m.replica.backoff, func() { s.reportOffline(offline) })
@@ -122,24 +127,25 @@ func (s *suspects) run() {
 	}
 }
 
-// damagedAt checks the log from an offset on. It returns false if there is no damage, or no other replica that could replace the records.
-func (p *Partition) damagedAt(at kafkaproto.Offset) bool {
+// needsRepairAt verifies the log from an offset, and reports whether it is corrupt and another replica could replace
+// the records.
+func (p *Partition) needsRepairAt(at kafkaproto.Offset) bool {
 	p.mu.Lock()
-	leads := p.leading && p.unavailable == nil && p.insync != nil
-	follows := p.follows != nil
+	leads := p.leading && p.unavailable == nil && p.isrState != nil
+	follows := p.follower != nil
 	p.mu.Unlock()
 	if !follows && (!leads || len(p.manager.replaceable([]kafkaproto.TopicPartition{p.id})) == 0) {
 		return false
 	}
-	if _, _, known := p.manager.suspects.firstDamaged(p); known {
+	if _, _, known := p.manager.corruption.firstCorrupt(p); known {
 		return true
 	}
-	return errors.Is(p.log().CheckAt(at, checkedBytes), log.ErrCorrupt)
+	return errors.Is(p.log().CheckAt(at, corruptionCheckBytes), log.ErrCorrupt)
 }
 
-// reportDamaged has the controller elect other leaders. If no other replica is in sync, this node stays the leader, and the damaged
-// records can't be read.
-func (s *suspects) reportDamaged(ids []kafkaproto.TopicPartition) {
+// reportCorrupt requests the controller to remove corrupt replicas from their ISRs and to elect other leaders. If no
+// other replica is in sync, this node remains the leader, and the corrupt records stay unreadable.
+func (s *corruptionChecker) reportCorrupt(ids []kafkaproto.TopicPartition) {
 	err := s.submit(ids)
 	if f := s.m.events.Damaged; f != nil {
 		f(ids, err)
@@ -153,24 +159,24 @@ func (s *suspects) reportDamaged(ids []kafkaproto.TopicPartition) {
 	}
 }
 
-func (s *suspects) submit(ids []kafkaproto.TopicPartition) error {
+func (s *corruptionChecker) submit(ids []kafkaproto.TopicPartition) error {
 	self, _ := s.m.broker(s.m.nodeID)
 	ctx, cancel := context.WithTimeout(s.m.ctx, s.m.replica.lag)
 	defer cancel()
 	_, err := s.m.quorum.Submit(ctx, controller.ReplicasDamaged{BrokerID: s.m.nodeID, BrokerEpoch: self.Epoch, Partitions: ids})
-	s.m.retrying("report_offline_replicas", err, "partitions", len(ids))
+	s.m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
 	return err
 }
 
-// Suspect has a log checked and repaired in which the scrubber or a read has found damage at an offset. Any goroutine may call it, also
-// for a log that this node no longer has.
+// Suspect schedules the verification and repair of a log in which the scrubber or a read has found corruption at an
+// offset. Any goroutine may call it, even for a log that this node no longer has.
 func (m *Manager) Suspect(id kafkaproto.TopicPartition, from kafkaproto.Offset) {
 	if p, err := m.Partition(id); err == nil {
-		m.suspects.add(p, from)
+		m.corruption.add(p, from)
 	}
 }
 
-// inISR returns whether this node is in the partition's ISR, according to the metadata.
+// inISR reports whether this node is in the partition's ISR, according to the metadata.
 func (m *Manager) inISR(id kafkaproto.TopicPartition) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -178,9 +184,9 @@ func (m *Manager) inISR(id kafkaproto.TopicPartition) bool {
 	return ok && slices.Contains(p.ISR, m.nodeID)
 }
 
-func (s *suspects) close() {
+func (s *corruptionChecker) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	s.ended.Wait()
+	s.wg.Wait()
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// deadlines ends appends whose acks are not complete in time, for all partitions with one timer. The heap has one entry for each
-// partition in which appends wait, with the earliest deadline at the time of the entry. So at the usual timeout of 30 s a busy
-// partition costs one entry every 30 s, and an idle one none.
+// deadlines times out the waiting appends of all partitions with one timer. The heap has one entry for each partition
+// with waiting appends, which holds the partition's earliest deadline at the time of insertion. So with the usual
+// timeout of 30 s, a busy partition costs one entry every 30 s, and an idle one costs none.
 type deadlines struct {
 	clock   env.Clock
-	elapsed func() time.Duration // never 0; monotonic, so setting the clock does not change it
+	elapsed func() time.Duration // monotonic, and never 0
 
-	mu     sync.Mutex // taken with a partition's mu held; takes none itself
+	mu     sync.Mutex // acquired under Partition.mu; no other lock is acquired under it
 	heap   deadlineHeap
 	timer  env.Timer
-	armed  time.Duration // when the timer fires, 0 if it does not
+	armed  time.Duration // when the timer fires; 0 if it is not set
 	closed bool
 }
 
@@ -27,7 +27,7 @@ type deadline struct {
 	p  *Partition
 }
 
-// add calls p.overdue at that time.
+// add schedules a call of p.expireOverdue at the given time.
 func (d *deadlines) add(p *Partition, at time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -38,7 +38,7 @@ func (d *deadlines) add(p *Partition, at time.Duration) {
 	d.arm()
 }
 
-// arm sets the timer to the first deadline.
+// arm sets the timer to the earliest deadline. d.mu is held.
 func (d *deadlines) arm() {
 	if len(d.heap) == 0 || (d.armed != 0 && d.armed <= d.heap[0].at) {
 		return
@@ -52,7 +52,7 @@ func (d *deadlines) arm() {
 	}
 }
 
-// run is called by the timer. It ends the appends that have timed out.
+// run is the timer's callback. It fails the appends that have timed out.
 func (d *deadlines) run() {
 	now := d.elapsed()
 	var due []deadline
@@ -66,7 +66,7 @@ func (d *deadlines) run() {
 	}
 	d.mu.Unlock()
 	for _, e := range due {
-		e.p.overdue(e.at, now)
+		e.p.expireOverdue(e.at, now)
 	}
 }
 
@@ -79,30 +79,30 @@ func (d *deadlines) close() {
 	}
 }
 
-// watch makes sure that overdue is called for p at the given time or earlier. p.mu is held.
-func (p *Partition) watch(at time.Duration) {
-	if p.watched != 0 && p.watched <= at {
+// watchDeadline ensures that expireOverdue is called for p no later than the given time. p.mu is held.
+func (p *Partition) watchDeadline(at time.Duration) {
+	if p.nextDeadline != 0 && p.nextDeadline <= at {
 		return
 	}
-	p.watched = at
+	p.nextDeadline = at
 	p.manager.deadlines.add(p, at)
 }
 
-// overdue ends the appends that have timed out. at is the time of the heap's entry. If it is not p.watched, an earlier entry has
-// replaced this one, and overdue does nothing.
-func (p *Partition) overdue(at, now time.Duration) {
+// expireOverdue fails the appends that have timed out. at is the time of the heap entry. If it differs from
+// p.nextDeadline, an earlier entry has superseded this one, and expireOverdue does nothing.
+func (p *Partition) expireOverdue(at, now time.Duration) {
 	p.mu.Lock()
-	if p.watched != at {
+	if p.nextDeadline != at {
 		p.mu.Unlock()
 		return
 	}
-	p.watched = 0
-	chain, next := p.expire(now)
+	p.nextDeadline = 0
+	expired, next := p.expire(now)
 	if next != 0 {
-		p.watch(next)
+		p.watchDeadline(next)
 	}
 	p.mu.Unlock()
-	chain.finish()
+	expired.completeAll()
 }
 
 // deadlineHeap implements heap.Interface, ordered by time.

@@ -2,12 +2,14 @@ package partition
 
 // Delayed topics (delivery.delay.ms).
 //
-// The due offset is where the first batch begins that is younger than the delay. For consumers it replaces the high watermark and caps the
-// last stable offset, in reads and in ListOffsets. A delayed partition therefore looks like an ordinary one whose records arrive later.
+// The due offset is the base offset of the first batch that is younger than the delay. For consumers, it replaces the
+// high watermark and caps the last stable offset, both in reads and in ListOffsets. A delayed partition therefore looks
+// like an ordinary one whose records arrive later.
 //
-// The due offset follows from the timestamps in the log and the local clock, so nothing is stored or replicated. A replica caches it
-// together with the time at which it next moves, and searches the time index only then. That search sets a timer, which fires the waiters.
-// Their reads cause the next search, so a partition without readers does no work.
+// The due offset is derived from the timestamps in the log and the local clock, so nothing is stored or replicated. A
+// replica caches it together with the time at which it next advances, and searches the time index only after that time.
+// The search sets a timer, which fires the waiters. Their reads trigger the next search, so a partition without readers
+// does no work.
 
 import (
 	"errors"
@@ -23,28 +25,28 @@ import (
 // maxCleanupGrace bounds the time that consumers get to read a due record before retention or compaction may remove it.
 const maxCleanupGrace = 5 * time.Minute
 
-// minAge is how long cleanup spares the topic's records; 0 without a delay.
-func (t *topic) minAge() time.Duration { return t.delay + min(t.delay, maxCleanupGrace) }
+// minAge returns how long the topic's records are exempt from retention and compaction. It is 0 without a delay.
+func (t *topicSettings) minAge() time.Duration { return t.delay + min(t.delay, maxCleanupGrace) }
 
 // dueTime adds the delay to a timestamp, unless that is unknown.
-func (t *topic) dueTime(appended kafkaproto.Timestamp) kafkaproto.Timestamp {
+func (t *topicSettings) dueTime(appended kafkaproto.Timestamp) kafkaproto.Timestamp {
 	if appended < 0 {
 		return appended
 	}
 	return appended + kafkaproto.Timestamp(t.delay.Milliseconds())
 }
 
-// DeliveryGate stands between a partition's log and its consumers, and holds back the records that are not due.
+// DeliveryGate filters the reads of consumers, and withholds the records that are not yet due.
 type DeliveryGate struct {
 	p     *Partition
 	cache *dueCache // guarded by p.mu; nil unless the topic is delayed
 }
 
-// duePosition is a due offset, and when it moves.
+// duePosition is a due offset, and the time at which it next advances.
 type duePosition struct {
 	offset kafkaproto.Offset
 	next   kafkaproto.Timestamp // when the batch at offset is due; 0 if no waiting batch is known
-	// follower is set if the search ignored the records that only the object store has.
+	// follower is set if the search was a follower's, and so ignored the records that are only in tiered storage.
 	follower bool
 }
 
@@ -55,7 +57,7 @@ type dueCache struct {
 	mu sync.Mutex // held during a search; locked before Partition.mu
 	duePosition
 
-	// Guarded by Partition.mu, so that a change of the role never waits for a search.
+	// Partition.mu guards timer and wakeAt, so that a change of role never waits for a search.
 	timer  env.Timer
 	wakeAt kafkaproto.Timestamp // 0: the timer is not set
 }
@@ -63,8 +65,8 @@ type dueCache struct {
 // Delayed reports whether the topic has a delivery delay.
 func (g *DeliveryGate) Delayed() bool { return g.p.topic.Load().delay > 0 }
 
-// due returns the due offset, which is at most high. With an error it is a lower bound. After carrier.ErrLoading, the waiters fire
-// when the search can continue.
+// due returns the due offset, which is at most high. With an error, the offset is a lower bound. After
+// carrier.ErrLoading, the waiters fire when the search can continue.
 func (g *DeliveryGate) due(high kafkaproto.Offset) (duePosition, error) {
 	p := g.p
 	delay := p.topic.Load().delay
@@ -88,7 +90,7 @@ func (g *DeliveryGate) due(high kafkaproto.Offset) (duePosition, error) {
 	return duePosition{min(c.offset, high), c.next, c.follower}, err
 }
 
-// reset forgets the due offset. A pending timer fires now, so that its waiters set a new one. p.mu is held.
+// reset discards the cached due offset. A pending timer fires now, so that its waiters set a new one. p.mu is held.
 func (g *DeliveryGate) reset() {
 	if c := g.cache; c != nil && c.wakeAt != 0 {
 		c.timer.Reset(0)
@@ -154,14 +156,14 @@ func (c *dueCache) advanceTiered(p *Partition, q log.BatchSearch, local kafkapro
 	return err
 }
 
-// stopAt records the first waiting batch. Its timestamp was rounded down, so it waits one more millisecond.
+// stopAt records the first batch that is not due. Its timestamp was rounded down, so it waits one more millisecond.
 func (c *dueCache) stopAt(young log.TimestampOffset) {
 	c.offset = young.Offset
 	c.next = young.Timestamp + kafkaproto.Timestamp(c.delay.Milliseconds()) + 1
 }
 
-// setTimer makes the waiters fire when the next batch is due. If the timer is still set for another batch, they have missed a move of the
-// due offset, and fire now.
+// setTimer makes the waiters fire when the next batch is due. If the timer is still set for another batch, they have
+// missed an advance of the due offset, so they fire now.
 func (c *dueCache) setTimer(p *Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -193,10 +195,10 @@ func (g *DeliveryGate) read(r *ReadRequest, res *ReadResult) (atEnd bool) {
 		due, err = g.due(res.HighWatermark)
 	}
 	if due.follower && r.Offset < p.log().Ends().Local { // leadership was lost during this read
-		res.Err = notLeader
+		res.Err = errNotLeader
 		return false
 	}
-	if err == nil { // else the end is unknown, and a lower bound would signal the end of the partition
+	if err == nil { // otherwise the due offset is a lower bound, which would falsely signal the end of the partition
 		// A consumer is past the due offset if the delay was raised. It must not see a negative lag.
 		res.HighWatermark = min(res.HighWatermark, max(due.offset, r.Offset))
 		res.LastStable = min(res.LastStable, res.HighWatermark)
@@ -229,7 +231,7 @@ func (g *DeliveryGate) awaitDue(high kafkaproto.Offset) (kafkaproto.Offset, erro
 		w.Arm()
 		switch due, err = g.due(high); {
 		case due.follower:
-			return kafkaproto.NoOffset, notLeader
+			return kafkaproto.NoOffset, errNotLeader
 		case err == nil:
 			return due.offset, nil
 		case !errors.Is(err, carrier.ErrLoading):
@@ -243,8 +245,9 @@ func (g *DeliveryGate) awaitDue(high kafkaproto.Offset) (kafkaproto.Offset, erro
 	}
 }
 
-// Waiting describes the offsets between the due offset and the high watermark. It returns false unless this node leads a delayed
-// partition. It does not wait for the object store: records that it cannot examine yet count as waiting, and as due now.
+// Waiting describes the records between the due offset and the high watermark. It returns false unless this node leads
+// a delayed partition. It does not wait for the object store: records that it cannot examine yet count as waiting, and
+// as due now.
 func (g *DeliveryGate) Waiting() (kafkaproto.Waiting, bool) {
 	p := g.p
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)

@@ -1,14 +1,21 @@
-// Package partition implements the replicas of this node: append, read, offsets, the high watermark, and waiting for it. It connects
-// the logs (package log) with the decisions of package replication. A Partition is one replica; the Manager has all of them, and
-// changes them as the metadata image changes.
+// Package partition implements the replicas of this node: appends, reads, offset lookups, acknowledgements and
+// replication. It connects the logs (package log) with the pure decisions of package replication. A Partition is one
+// replica, like Kafka's Partition. The Manager, like Kafka's ReplicaManager, owns all of them and updates them when the
+// metadata image changes. A fetcher is Kafka's ReplicaFetcherThread.
 //
-// It does not know the wire protocol, and it holds no lock while it calls back. Its callers are the broker's connections (Append,
-// Read, Wait), coordinators (coordinator.go), the storage engine's writer and syncer (Partition.logMoved), and the quorum's watcher
-// (Manager.Apply). Partitions that other nodes lead are fetched by a few goroutines for each of these nodes, whatever the number of
-// partitions. An idle partition has no goroutine and no timer, so a node can have ten thousand of them.
+// The package is driven by the broker's connections (Append, Read, Wait), the coordinators (coordinator.go), the
+// storage engine's writer and syncer (Partition.logMoved), and the metadata watcher (Manager.Apply). It does not decode
+// client requests, and it holds no lock while it runs their callbacks. A few fetchers per leader node replicate all
+// followed partitions. An idle partition has no goroutine and no timer, so a node can have ten thousand of them.
 //
-// Read partition.go first (the state and its locks), then append.go and acks.go for appends, read.go for reads, and apply.go for how
-// partitions are opened and deleted; insync.go for how a leader changes its ISR, following.go and fetch_lane.go for followers.
+// Read partition.go first, for the state and its locks. Then:
+//
+//   - Produce: append.go (Partition.Append lists the steps), acks.go and flush.go.
+//   - Fetch: read.go and waiter.go.
+//   - A change of leader: apply.go, then becomeLeader in partition.go and becomeFollower in following.go.
+//   - ISR changes: insync.go and proposals.go.
+//   - Followers: fetchers.go, fetch_cycle.go, fetch_response.go and following_truncate.go.
+//   - Serving without a controller: authority.go.
 //
 // Package internal/slowdisk decides whether a log directory is far slower than its peers.
 package partition

@@ -23,7 +23,7 @@ func untilWritten(t *testing.T, p *Partition, upTo kafkaproto.Offset) {
 	testwait.Idle(t, "the records are written", func() bool { return p.log().Ends().Written >= upTo })
 }
 
-// sees checks what a consumer is shown: the end, and the values from the beginning on.
+// sees checks the end offset and all values that are visible to a consumer.
 func sees(t *testing.T, p *Partition, end kafkaproto.Offset, want ...string) {
 	t.Helper()
 	res := p.Read(fetch(0))
@@ -48,7 +48,7 @@ func sees(t *testing.T, p *Partition, end kafkaproto.Offset, want ...string) {
 	}
 }
 
-func TestAlwaysShowsNothingBeforeItIsFlushed(t *testing.T) {
+func TestAlwaysHidesUnflushedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -77,7 +77,7 @@ func TestAlwaysShowsNothingBeforeItIsFlushed(t *testing.T) {
 	})
 }
 
-func TestNeverAndIntervalShowWhatIsWritten(t *testing.T) {
+func TestNeverAndIntervalExposeWrittenRecords(t *testing.T) {
 	for _, policy := range []string{"never", "interval"} {
 		testwait.Run(t, policy, func(t *testing.T) {
 			n := startNode(t, policy)
@@ -105,7 +105,7 @@ func TestFlushMessagesOneMeansAlwaysForTheTopic(t *testing.T) {
 	})
 }
 
-func TestRetryOfWhatIsNotYetDurableWaits(t *testing.T) {
+func TestDuplicateWaitsUntilOriginalIsDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -170,7 +170,7 @@ func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
 		first.waitErr(kafkaproto.ErrKafkaStorageError)
 		retry.waitErr(kafkaproto.ErrKafkaStorageError)
 		n.faults.Set(env.FaultHooks{})
-		n.untilRoom(p, batch("b"))
+		n.appendAfterSpaceCheck(p, batch("b"))
 		sees(t, p, 1, "b")
 		if res := n.send(p, replication.AcksAll, slices.Clone(records)).waitOK(); res.BaseOffset != 1 {
 			t.Fatalf("the retry got offset %d", res.BaseOffset)
@@ -178,14 +178,14 @@ func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
 	})
 }
 
-// untilRoom appends after the engine's next check of the free space.
-func (n *testNode) untilRoom(p *Partition, records []byte) {
+// appendAfterSpaceCheck appends after the engine's next check of the free space.
+func (n *testNode) appendAfterSpaceCheck(p *Partition, records []byte) {
 	n.t.Helper()
 	n.advance(time.Second)
 	n.send(p, replication.AcksAll, records).waitOK()
 }
 
-func TestWhatWasAcknowledgedSurvivesACrash(t *testing.T) {
+func TestAcknowledgedRecordsSurviveCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for seed := range uint64(8) {
 			n := startNode(t, "always")
@@ -211,7 +211,7 @@ func TestWhatWasAcknowledgedSurvivesACrash(t *testing.T) {
 	})
 }
 
-// crash has the power fail: of what was not synced any part is lost. Then the node starts again.
+// crash simulates a power failure, which loses any part of the unsynced data, and restarts the node.
 func (n *testNode) crash(seed uint64) {
 	n.t.Helper()
 	left := n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(seed, 1))})

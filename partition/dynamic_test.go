@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// setOnBrokers does what a node does when something is set on all brokers.
+// setOnBrokers applies a cluster-wide dynamic broker config, as a node does.
 func (n *testNode) setOnBrokers(key, value string) {
 	n.t.Helper()
 	if bad := n.manager.config.SetDynamic(config.Dynamic{Cluster: map[string]string{key: value}}); bad != nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// A follower that took its leader's retention for an explicit deletion would rewrite its files for the deletion deadline.
-func TestFollowersTellRetentionFromDeleteRecords(t *testing.T) {
+// A follower that mistook its leader's retention for an explicit deletion would rewrite its files to meet the deletion
+// deadline.
+func TestFollowersDistinguishRetentionFromDeleteRecords(t *testing.T) {
 	t.Parallel()
 	for limit, expired := range map[string]bool{"0": true, "1000000": false} {
 		testwait.Run(t, "retention.bytes="+limit, func(t *testing.T) {

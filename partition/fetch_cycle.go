@@ -2,17 +2,26 @@ package partition
 
 // Pipelined replication
 //
-// A follower fetches again as soon as it has queued a response, so one sync covers all records that arrived during the previous one. Each
-// request reports the positions of its logs (follower_report.go), and the queued one never counts for the high watermark.
+// A fetcher repeats one fetch cycle: it sends a request, appends the records of the response, and reports the new
+// positions of its logs in the next request (follower_report.go). It sends that request as soon as the records are
+// queued, without waiting for their sync, so one sync covers all records that arrived during the previous one. This is
+// safe because the queued position never counts for the high watermark.
 //
-// When a sync ends, a request is usually waiting at the leader. The lane sends a second one with the new flushed ends, which replaces it.
-// If the second request crosses a response with records, the follower still uses that response (following.sentIn), and the leader does not
-// send the records again (kafkaproto.TagPipelined).
+// When a sync ends, a request is usually waiting at the leader. The fetcher sends a second request with the new durable
+// positions, which makes the leader complete the first. If the second request crosses a response with records, the
+// follower still uses that response (followerState.sentInRequest), and the leader does not send the records again
+// (kafkaproto.TagPipelined). For example, with a leader that has synced offsets 100 to 109:
 //
-// If that second request is still in flight when the next records arrive, the follower does not fetch again at once, but when its response
-// or the sync has ended. Fetching would take the last free slot, and the report of the sync would wait for up to a round trip.
+//	request 1   offset 100, durable 100   returns records 100 to 109; the follower queues them
+//	request 2   offset 110, durable 100   waits at the leader; the high watermark stays at 100
+//	request 3   offset 110, durable 110   sent after the sync; the high watermark advances to 110
 //
-// This needs a session, and a leader that knows the tag. Otherwise the lane waits for the sync before it fetches again (awaitFlushed).
+// If the second request is still in flight when the next records arrive, the follower delays its next fetch until that
+// response arrives or the sync ends (awaitsSync). An immediate fetch would occupy the last free slot, and the report of
+// the sync would wait for up to a round trip.
+//
+// Pipelining requires a fetch session, and a leader that supports the tag. Otherwise the fetcher waits for the sync
+// before it fetches again (awaitFlushed).
 
 import (
 	"maps"
@@ -31,152 +40,160 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// round is the state of a lane between fetches. The lane's goroutine holds mu except while it waits. Meanwhile the goroutine that
-// receives a small answer may handle it inline and send the next request, which saves three switches of goroutine.
+// fetchCycle is the state that a fetcher carries from one request to the next: its partitions, its fetch session
+// (KIP-227), and its requests in flight. The fetcher's goroutine holds mu except while it waits. During that wait, the
+// goroutine that receives a small response may handle it inline and send the next request, which saves three goroutine
+// switches.
 //
-// Two rules apply. An answer is handled inline only if no earlier answer is unhandled, so answers are handled in order. And only the
-// lane's goroutine has the retry timer, so an inline handler that delays a partition must wake that goroutine.
-type round struct {
-	*lane
-	mu      sync.Mutex // before every other lock of a lane or a partition
-	all     map[kafkaproto.TopicPartition]*following
-	dirty   []*following // to be named in the next request, because what they fetch has changed
-	delayed []*following // not fetched until their retryAt, after an error or by the throttle
-	forget  []kafkaproto.TopicPartition
+// Two rules apply. A response is handled inline only if no earlier one is unhandled, which preserves their order. And
+// only the fetcher's goroutine has the retry timer, so an inline handler that delays a partition must wake that
+// goroutine.
+type fetchCycle struct {
+	*fetcher
+	mu         sync.Mutex // acquired before every other lock of a fetcher or a partition
+	partitions map[kafkaproto.TopicPartition]*followerState
+	dirty      []*followerState // partitions whose fetch state has changed, for the next request
+	delayed    []*followerState // partitions that wait for their retryAt, after an error or because of the throttle
+	forget     []kafkaproto.TopicPartition
 
-	session             int32 // 0: none
-	epoch               int32 // of the session's next request
-	sessionless         bool  // the leader has refused to open a session
-	allFlushed          bool  // the leader of this session knows kafkaproto.TagAllFlushed
-	pipelined           bool  // it knows kafkaproto.TagPipelined
+	session             int32 // fetch session ID; 0 if there is none
+	sessionEpoch        int32 // session epoch of the next request
+	sessionless         bool  // the leader has declined to create a session
+	allFlushed          bool  // the leader of this session supports kafkaproto.TagAllFlushed
+	pipelined           bool  // it supports kafkaproto.TagPipelined
 	awaitsSync          bool  // the last free slot is reserved for the report of a sync
 	partitionsInSession int
-	sessionCount        int // sessions so far, the current one included
+	sessionGeneration   int // incremented when a session ends, to recognize stale responses
 	requests            int64
-	inFlight            int // of this session
-	inFlightBefore      int // of earlier sessions
-	answers             chan fetchAnswer
-	unhandled           atomic.Int32 // answers that the lane's goroutine has to handle, or is handling
-	retryAt             time.Time    // after a failure of the whole lane
+	inFlight            int // requests of the current session
+	staleInFlight       int // requests of earlier sessions
+	responses           chan fetchResult
+	unhandled           atomic.Int32 // responses that were handed to the fetcher's goroutine and that it has not picked up
+	retryAt             time.Time    // end of the backoff after a failure of the whole fetcher
 	failures            int
 }
 
-// fetchAnswer is the answer to one request.
-type fetchAnswer struct {
+// fetchResult is the response to one request, or its error.
+type fetchResult struct {
 	Fetched
-	request      int64
-	sessionCount int // of the round, when the request was sent
-	full         bool
+	request           int64
+	sessionGeneration int // fetchCycle.sessionGeneration when the request was sent
+	full              bool
 }
 
-// maxInFlight bounds the requests of a session without an answer. While the leader holds back its answer to the first one until there
-// are records, a second one with changes makes it answer the first. maxUnanswered bounds the requests of all sessions together.
+// maxInFlight limits the outstanding requests of one session. The leader delays its response to the first until there
+// are records, or until a second request arrives. maxTotalInFlight limits the outstanding requests of all sessions
+// together.
 const (
-	maxInFlight   = 2
-	maxUnanswered = 4
+	maxInFlight      = 2
+	maxTotalInFlight = 4
 )
 
-func (l *lane) run() {
-	r := &round{lane: l, all: make(map[kafkaproto.TopicPartition]*following), answers: make(chan fetchAnswer, maxUnanswered)}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// run is the fetcher's goroutine. It returns when the fetcher has no partitions and no session left, or the Manager
+// closes.
+func (fr *fetcher) run() {
+	fc := &fetchCycle{fetcher: fr, partitions: make(map[kafkaproto.TopicPartition]*followerState), responses: make(chan fetchResult, maxTotalInFlight)}
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
 	defer func() {
-		l.cancel()
-		for range r.inFlight + r.inFlightBefore {
-			if a := <-r.answers; a.Release != nil {
-				a.Release()
+		fr.cancel()
+		for range fc.inFlight + fc.staleInFlight {
+			if result := <-fc.responses; result.Release != nil {
+				result.Release()
 			}
 		}
 	}()
-	for l.ctx.Err() == nil {
-		r.collect()
-		if len(r.all) == 0 && r.session == 0 && r.inFlight+r.inFlightBefore == 0 && l.m.fetchers.removeIfEmpty(l) {
+	for fr.ctx.Err() == nil {
+		fc.applyQueued()
+		if len(fc.partitions) == 0 && fc.session == 0 && fc.inFlight+fc.staleInFlight == 0 && fr.m.fetchers.removeIfEmpty(fr) {
 			return
 		}
-		now := l.m.now()
-		if !now.Before(r.retryAt) {
-			r.send(now)
+		now := fr.m.now()
+		if !now.Before(fc.retryAt) {
+			fc.send(now)
 		}
-		r.wait(now)
+		fc.wait(now)
 	}
 }
 
-// wait releases the lock until an answer, a queued partition or a retry is due. It handles at most one answer.
-func (r *round) wait(now time.Time) {
+// wait releases the lock until a response arrives, a partition is queued, or a retry is due. It handles at most one
+// response.
+func (fc *fetchCycle) wait(now time.Time) {
 	var timer env.Timer
 	var due <-chan time.Time
-	if at := r.nextRetry(now); !at.IsZero() {
-		timer = r.m.env.Clock.NewTimer(max(at.Sub(now), 0))
+	if at := fc.nextRetry(now); !at.IsZero() {
+		timer = fc.m.env.Clock.NewTimer(max(at.Sub(now), 0))
 		defer timer.Stop()
 		due = timer.C()
 	}
 	select {
-	case a := <-r.answers: // checked first, because select chooses at random, and tests need a fixed order
-		r.handleQueued(a)
+	case result := <-fc.responses: // checked first, because select chooses at random and tests need a fixed order
+		fc.handleQueued(result)
 		return
 	default:
 	}
-	var a fetchAnswer
-	came := false
-	r.mu.Unlock()
+	var result fetchResult
+	received := false
+	fc.mu.Unlock()
 	select {
-	case <-r.wake:
-	case a = <-r.answers:
-		came = true
+	case <-fc.wake:
+	case result = <-fc.responses:
+		received = true
 	case <-due:
-	case <-r.ctx.Done():
+	case <-fc.ctx.Done():
 	}
-	r.mu.Lock()
-	if came {
-		r.handleQueued(a)
+	fc.mu.Lock()
+	if received {
+		fc.handleQueued(result)
 	}
 }
 
-// handleQueued handles an answer that arrived has handed over.
-func (r *round) handleQueued(a fetchAnswer) {
-	r.unhandled.Add(-1)
-	r.answered(a)
+// handleQueued handles a response that onResponse has handed to the fetcher's goroutine.
+func (fc *fetchCycle) handleQueued(result fetchResult) {
+	fc.unhandled.Add(-1)
+	fc.handleResponse(result)
 }
 
-// arrived handles an answer inline if it is small and the lane's goroutine waits. Else it hands the answer over to that goroutine.
-func (r *round) arrived(a fetchAnswer) {
-	if r.unhandled.Load() == 0 && r.mu.TryLock() {
-		quick := r.unhandled.Load() == 0 && r.quick(&a)
-		if quick {
-			r.answered(a)
-			now := r.m.now()
-			if !now.Before(r.retryAt) {
-				r.send(now)
+// onResponse is the callback of a fetch request. It handles the response inline if it is small and the fetcher's
+// goroutine is waiting. Otherwise it hands the response to that goroutine.
+func (fc *fetchCycle) onResponse(result fetchResult) {
+	if fc.unhandled.Load() == 0 && fc.mu.TryLock() {
+		handled := fc.unhandled.Load() == 0 && fc.canHandleInline(&result)
+		if handled {
+			fc.handleResponse(result)
+			now := fc.m.now()
+			if !now.Before(fc.retryAt) {
+				fc.send(now)
 			}
-			if !r.nextRetry(now).IsZero() {
-				signalOne(r.wake) // to set its timer
+			if !fc.nextRetry(now).IsZero() {
+				signalOne(fc.wake) // so that it sets its timer
 			}
 		}
-		r.mu.Unlock()
-		if quick {
+		fc.mu.Unlock()
+		if handled {
 			return
 		}
 	}
-	r.unhandled.Add(1)
-	r.answers <- a // there is room
+	fc.unhandled.Add(1)
+	fc.responses <- result // never blocks: the capacity is maxTotalInFlight
 }
 
-// quick returns whether an answer can be handled inline: no log has to be truncated, none needs a flush before the next fetch, and at
-// most a few records have to be written.
-func (r *round) quick(a *fetchAnswer) bool {
-	if r.ctx.Err() != nil || a.sessionCount != r.sessionCount || a.full || a.Err != nil || a.Response.ErrorCode != 0 {
+// canHandleInline reports whether a response can be handled inline: it has no errors, no log must be truncated or
+// synced before the next fetch, and its records total at most log.MaxInline bytes.
+func (fc *fetchCycle) canHandleInline(result *fetchResult) bool {
+	if fc.ctx.Err() != nil || result.sessionGeneration != fc.sessionGeneration || result.full || result.Err != nil || result.Response.ErrorCode != 0 {
 		return false
 	}
 	bytes := 0
-	for i := range a.Response.Topics {
-		t := &a.Response.Topics[i]
+	for i := range result.Response.Topics {
+		t := &result.Response.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			f := r.all[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]
+			f := fc.partitions[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]
 			if f == nil || p.ErrorCode != 0 || p.DivergingEpoch.Epoch >= 0 {
 				return false
 			}
-			if !r.pipelined && len(p.RecordBatches) > 0 && f.p.topic.Load().rules.Durable {
+			if !fc.pipelined && len(p.RecordBatches) > 0 && f.p.topic.Load().rules.Durable {
 				return false
 			}
 			bytes += len(p.RecordBatches)
@@ -185,12 +202,13 @@ func (r *round) quick(a *fetchAnswer) bool {
 	return bytes <= log.MaxInline
 }
 
-// nextRetry returns when the lane or a delayed partition may fetch again; zero if nothing is delayed.
-func (r *round) nextRetry(now time.Time) (at time.Time) {
-	if r.retryAt.After(now) {
-		return r.retryAt // until then the lane sends nothing
+// nextRetry returns when the fetcher or a delayed partition may fetch again. It returns the zero time if nothing is
+// delayed.
+func (fc *fetchCycle) nextRetry(now time.Time) (at time.Time) {
+	if fc.retryAt.After(now) {
+		return fc.retryAt // the fetcher sends nothing until then
 	}
-	for _, f := range r.delayed {
+	for _, f := range fc.delayed {
 		if t := f.retryAt(); at.IsZero() || t.Before(at) {
 			at = t
 		}
@@ -198,212 +216,221 @@ func (r *round) nextRetry(now time.Time) (at time.Time) {
 	return at
 }
 
-func (f *following) retryAt() time.Time {
+func (f *followerState) retryAt() time.Time {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
-	if at := f.f.RetryAt(); at.After(f.throttledUntil) {
+	if at := f.machine.RetryAt(); at.After(f.throttledUntil) {
 		return at
 	}
 	return f.throttledUntil
 }
 
-// collect applies what was queued since the last call: partitions that were added, removed or changed. It also ends delays that are over.
-func (r *round) collect() {
-	todo, removed, added := r.takeQueued()
-	r.awaitsSync = r.awaitsSync && len(todo)+len(removed) == 0
-	var leaving []*following
+// applyQueued processes the partitions that were added, removed or changed since the last call. It also resumes the
+// partitions whose delay has elapsed.
+func (fc *fetchCycle) applyQueued() {
+	todo, removed, added := fc.takeQueued()
+	fc.awaitsSync = fc.awaitsSync && len(todo)+len(removed) == 0
+	var leaving []*followerState
 	for _, f := range todo {
-		if !f.current() || !f.started && !f.start() {
+		if !f.isCurrent() || !f.started && !f.start() {
 			continue // it is no longer followed, or its log still has appends to write
 		}
-		if r.m.fetchers.laneOf(f) != r.id {
+		if fc.m.fetchers.fetcherFor(f) != fc.id {
 			leaving = append(leaving, f)
 			continue
 		}
-		if r.all[f.key()] != f {
-			r.all[f.key()] = f
-			r.delay(f, r.m.now()) // a backoff that began in another lane continues
+		if fc.partitions[f.key()] != f {
+			fc.partitions[f.key()] = f
+			fc.delay(f, fc.m.now()) // a backoff that began in another fetcher continues
 		}
-		r.includeInNext(f)
+		fc.includeInNext(f)
 	}
-	r.handOver(leaving)
+	fc.handOver(leaving)
 	for _, f := range removed {
-		r.removeFromSession(f)
-		if r.all[f.key()] == f {
-			delete(r.all, f.key())
+		fc.removeFromSession(f)
+		if fc.partitions[f.key()] == f {
+			delete(fc.partitions, f.key())
 		}
 	}
 	if added {
-		r.retryAt = time.Time{} // the leader may just have started, so its earlier errors don't count
+		fc.retryAt = time.Time{} // the leader may have just started, so its earlier errors do not count
 	}
-	now := r.m.now()
-	still := r.delayed[:0]
-	for _, f := range r.delayed {
+	now := fc.m.now()
+	still := fc.delayed[:0]
+	for _, f := range fc.delayed {
 		if f.retryAt().After(now) {
 			still = append(still, f)
 		} else {
-			r.includeInNext(f)
+			fc.includeInNext(f)
 		}
 	}
-	clear(r.delayed[len(still):])
-	r.delayed = still
+	clear(fc.delayed[len(still):])
+	fc.delayed = still
 }
 
-// handOver passes partitions that have joined or left the ISR to their new lanes. No response is being handled, so no append or truncation
-// is in progress, and this lane ignores the partitions in later responses.
-func (r *round) handOver(leaving []*following) {
+// handOver transfers partitions that have joined or left the ISR to their new fetchers. No response is being handled,
+// so no append or truncation is in progress. This fetcher ignores the partitions in later responses.
+func (fc *fetchCycle) handOver(leaving []*followerState) {
 	if len(leaving) == 0 {
 		return
 	}
 	for _, f := range leaving {
-		r.removeFromSession(f)
-		delete(r.all, f.key())
+		fc.removeFromSession(f)
+		delete(fc.partitions, f.key())
 		f.dirty = false
-		f.sentIn = math.MaxInt64 // no request of the new lane has named it
+		f.sentInRequest = math.MaxInt64 // no request of the new fetcher has included it yet
 	}
-	gone := func(f *following) bool { return r.all[f.key()] != f }
-	r.dirty = slices.DeleteFunc(r.dirty, gone)
-	r.delayed = slices.DeleteFunc(r.delayed, gone)
+	gone := func(f *followerState) bool { return fc.partitions[f.key()] != f }
+	fc.dirty = slices.DeleteFunc(fc.dirty, gone)
+	fc.delayed = slices.DeleteFunc(fc.delayed, gone)
 	for _, f := range leaving {
-		r.m.fetchers.transfer(f)
+		fc.m.fetchers.transfer(f)
 	}
 }
 
-// includeInNext makes the next request name the partition.
-func (r *round) includeInNext(f *following) {
+// includeInNext adds the partition to the next request.
+func (fc *fetchCycle) includeInNext(f *followerState) {
 	if !f.dirty {
 		f.dirty = true
-		r.dirty = append(r.dirty, f)
+		fc.dirty = append(fc.dirty, f)
 	}
 }
 
 // removeFromSession removes a partition from the session. The next request lists it under the forgotten topics.
-func (r *round) removeFromSession(f *following) {
+func (fc *fetchCycle) removeFromSession(f *followerState) {
 	if f.inSession {
 		f.inSession = false
-		r.partitionsInSession--
-		r.forget = append(r.forget, f.key())
+		fc.partitionsInSession--
+		fc.forget = append(fc.forget, f.key())
 	}
 }
 
-// delay removes a partition from the session until its retry time, or for the rest of the leader epoch if it was fenced. In the session
-// it would make the leader answer every fetch at once with its error, and the lane would fetch without a pause.
-func (r *round) delay(f *following, now time.Time) {
-	r.removeFromSession(f)
+// delay removes a partition from the session until its retry time or, if it was fenced, for the remainder of the leader
+// epoch. If it stayed in the session, the leader would respond to every fetch immediately with its error, and the
+// fetcher would spin.
+func (fc *fetchCycle) delay(f *followerState, now time.Time) {
+	fc.removeFromSession(f)
 	if f.retryAt().After(now) {
-		r.delayed = append(r.delayed, f)
+		fc.delayed = append(fc.delayed, f)
 	}
 }
 
-// endSession forgets the session: the next request names every partition and asks for a new one.
-func (r *round) endSession() {
-	r.session, r.epoch, r.sessionless, r.allFlushed, r.partitionsInSession = 0, 0, false, false, 0
-	r.pipelined = false
-	r.sessionCount++
-	r.forget = nil
-	r.inFlightBefore, r.inFlight = r.inFlightBefore+r.inFlight, 0
-	for _, f := range r.all {
+// endSession discards the fetch session. The next request is a full fetch, which lists every partition and requests a
+// new session.
+func (fc *fetchCycle) endSession() {
+	fc.session, fc.sessionEpoch, fc.sessionless, fc.allFlushed, fc.partitionsInSession = 0, 0, false, false, 0
+	fc.pipelined = false
+	fc.sessionGeneration++
+	fc.forget = nil
+	fc.staleInFlight, fc.inFlight = fc.staleInFlight+fc.inFlight, 0
+	for _, f := range fc.partitions {
 		f.inSession = false
 	}
 }
 
-// failed pauses the whole lane, after a failure that does not belong to one partition.
-func (r *round) failed(err error) {
-	r.m.retrying("replica_fetch", err, "leader", r.id.node)
-	r.endSession()
-	r.retryAt = r.m.now().Add(backoff.Delay(minBackoff, r.m.replica.backoff, r.failures))
-	r.failures++
+// backOff ends the session and pauses the whole fetcher, after a failure that is not specific to one partition.
+func (fc *fetchCycle) backOff(err error) {
+	fc.m.reportRetry("replica_fetch", err, "leader", fc.id.node)
+	fc.endSession()
+	fc.retryAt = fc.m.now().Add(backoff.Delay(minBackoff, fc.m.replica.backoff, fc.failures))
+	fc.failures++
 }
 
-// send sends the next request, if there is anything to fetch and not too many requests are in flight.
-func (r *round) send(now time.Time) {
-	changed := len(r.dirty)+len(r.forget) > 0
-	if r.inFlight >= maxInFlight || r.inFlight+r.inFlightBefore >= maxUnanswered || r.inFlight > 0 && (r.session == 0 || !changed || r.awaitsSync) {
+// send sends the next request, if there is anything to fetch and the in-flight limits allow it. While a request is in
+// flight, it sends a second one only if:
+//
+//   - There is a session. Only a request of the same session makes the leader complete the waiting one.
+//   - A partition has changed. Otherwise the waiting request is up to date.
+//   - The slot is not reserved for the report of a sync (awaitsSync).
+func (fc *fetchCycle) send(now time.Time) {
+	changed := len(fc.dirty)+len(fc.forget) > 0
+	if fc.inFlight >= maxInFlight || fc.inFlight+fc.staleInFlight >= maxTotalInFlight || fc.inFlight > 0 && (fc.session == 0 || !changed || fc.awaitsSync) {
 		return
 	}
-	req := r.request(now)
+	req := fc.request(now)
 	if req == nil {
 		return
 	}
-	a := fetchAnswer{request: r.requests, sessionCount: r.sessionCount, full: r.session == 0}
-	if !a.full {
-		if r.epoch++; r.epoch <= 0 {
-			r.epoch = 1
+	result := fetchResult{request: fc.requests, sessionGeneration: fc.sessionGeneration, full: fc.session == 0}
+	if !result.full {
+		if fc.sessionEpoch++; fc.sessionEpoch <= 0 {
+			fc.sessionEpoch = 1
 		}
 	}
-	r.inFlight++
-	if r.partitionsInSession == 0 { // the request makes the leader forget the last ones, and so the session
-		r.endSession()
+	fc.inFlight++
+	if fc.partitionsInSession == 0 { // the request removes the last partitions, which closes the session on the leader
+		fc.endSession()
 	}
-	r.m.peers.Fetch(r.ctx, r.id.node, FetchLane+r.id.number, req, func(got Fetched) {
-		a.Fetched = got
-		r.arrived(a)
+	fc.m.peers.Fetch(fc.ctx, fc.id.node, FetchLane+fc.id.number, req, func(got Fetched) {
+		result.Fetched = got
+		fc.onResponse(result)
 	})
 }
 
-// request builds the next Fetch request; nil if there is nothing to fetch.
-func (r *round) request(now time.Time) *kmsg.FetchRequest {
-	r.requests++
-	full := r.session == 0
-	topics := fetchTopics{allFlushed: r.allFlushed}
+// request builds the next Fetch request. It returns nil if there is nothing to fetch.
+func (fc *fetchCycle) request(now time.Time) *kmsg.FetchRequest {
+	fc.requests++
+	full := fc.session == 0
+	topics := fetchTopics{allFlushed: fc.allFlushed}
 	if full {
-		for _, id := range slices.SortedFunc(maps.Keys(r.all), kafkaproto.TopicPartition.Compare) {
-			r.addToRequest(&topics, r.all[id], now)
+		for _, id := range slices.SortedFunc(maps.Keys(fc.partitions), kafkaproto.TopicPartition.Compare) {
+			fc.addToRequest(&topics, fc.partitions[id], now)
 		}
 	} else {
-		for _, f := range r.dirty {
-			if r.all[f.key()] == f {
-				r.addToRequest(&topics, f, now)
+		for _, f := range fc.dirty {
+			if fc.partitions[f.key()] == f {
+				fc.addToRequest(&topics, f, now)
 			}
 		}
 	}
-	for _, f := range r.dirty {
+	for _, f := range fc.dirty {
 		f.dirty = false
 	}
-	clear(r.dirty)
-	r.dirty = r.dirty[:0]
-	if full && r.partitionsInSession == 0 {
+	clear(fc.dirty)
+	fc.dirty = fc.dirty[:0]
+	if full && fc.partitionsInSession == 0 {
 		return nil
 	}
-	s := &r.m.replica
+	s := &fc.m.replica
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = r.m.nodeID
-	self, _ := r.m.broker(r.m.nodeID)
-	req.ReplicaState.ID, req.ReplicaState.Epoch = r.m.nodeID, self.Epoch
+	req.ReplicaID = fc.m.nodeID
+	self, _ := fc.m.broker(fc.m.nodeID)
+	req.ReplicaState.ID, req.ReplicaState.Epoch = fc.m.nodeID, self.Epoch
 	req.MinBytes, req.MaxBytes = s.minBytes, s.responseSize
-	if (!full || r.sessionless) && r.partitionsInSession > 0 {
+	// The request that opens a session must not wait, because no partition can be added before its response.
+	if (!full || fc.sessionless) && fc.partitionsInSession > 0 {
 		req.MaxWaitMillis = int32(s.wait.Milliseconds())
-	} // the request that opens a session does not wait at the leader: nothing can be added to the session before its answer
-	req.SessionID, req.SessionEpoch = r.session, r.epoch
-	if r.inFlight+r.inFlightBefore == 0 {
+	}
+	req.SessionID, req.SessionEpoch = fc.session, fc.sessionEpoch
+	if fc.inFlight+fc.staleInFlight == 0 {
 		req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 	}
-	if r.pipelined && r.inFlight > 0 {
+	if fc.pipelined && fc.inFlight > 0 {
 		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
 	}
-	if req.Topics = topics.list; r.allFlushed {
+	if req.Topics = topics.list; fc.allFlushed {
 		req.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
 	}
 	if !full {
-		r.forget = slices.DeleteFunc(r.forget, func(id kafkaproto.TopicPartition) bool {
-			f := r.all[id]
-			return f != nil && f.inSession // named again; the leader handles forgotten partitions last
+		fc.forget = slices.DeleteFunc(fc.forget, func(id kafkaproto.TopicPartition) bool {
+			f := fc.partitions[id]
+			return f != nil && f.inSession // added again; the leader applies the forgotten partitions last
 		})
-		req.ForgottenTopics = forgotten(r.forget)
+		req.ForgottenTopics = forgotten(fc.forget)
 	}
-	r.forget = nil
+	fc.forget = nil
 	return req
 }
 
 // addToRequest adds a partition to a request, if it may be fetched now.
-func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
+func (fc *fetchCycle) addToRequest(topics *fetchTopics, f *followerState, now time.Time) {
 	next, report, ok := f.nextFetch(now)
 	if !ok {
 		return
 	}
 	if wait := f.throttleWait(now); wait > 0 {
 		f.throttledUntil = now.Add(wait)
-		r.delay(f, now)
+		fc.delay(f, now)
 		return
 	}
 	f.noteReported(report)
@@ -411,14 +438,15 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 	high := f.knownHighWatermark()
 	f.p.mu.Unlock()
 	f.sent.FlushedEnd = next.FlushedEnd
-	if flushOnly := r.pipelined && f.inSession && f.sent == next; !flushOnly {
-		f.sent, f.sentIn = next, r.requests
+	// A request that differs only in its report keeps sentInRequest, so that records already in transit are still used.
+	if flushOnly := fc.pipelined && f.inSession && f.sent == next; !flushOnly {
+		f.sent, f.sentInRequest = next, fc.requests
 	}
 	if !f.inSession {
 		f.inSession = true
-		r.partitionsInSession++
+		fc.partitionsInSession++
 	}
-	p := topics.add(f, next, high, r.m.replica.partitionSize)
+	p := topics.add(f, next, high, fc.m.replica.partitionSize)
 	setReportTags(&p.UnknownTags, report)
 }
 
@@ -430,7 +458,7 @@ type fetchTopics struct {
 }
 
 // add adds a partition, and returns it. The pointer is valid until the next call.
-func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) *kmsg.FetchRequestTopicPartition {
+func (t *fetchTopics) add(f *followerState, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) *kmsg.FetchRequestTopicPartition {
 	id := f.key()
 	i, ok := t.at[id.Topic]
 	if !ok {
@@ -451,10 +479,10 @@ func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.
 		p.UnknownTags.Set(kafkaproto.TagFlushedEnd, be64(int64(next.FlushedEnd)))
 	}
 	p.HighWatermark = int64(high)
-	f.offerReads(&p.UnknownTags)
-	if f.suspect >= 0 {
-		p.UnknownTags.Set(kafkaproto.TagCorruptAt, be64(int64(f.suspect)))
-		f.suspect = kafkaproto.NoOffset
+	f.advertiseReads(&p.UnknownTags)
+	if f.corruptAt >= 0 {
+		p.UnknownTags.Set(kafkaproto.TagCorruptAt, be64(int64(f.corruptAt)))
+		f.corruptAt = kafkaproto.NoOffset
 	}
 	partitions := append(t.list[i].Partitions, p)
 	t.list[i].Partitions = partitions

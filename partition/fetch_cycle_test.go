@@ -8,10 +8,11 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// A leader acknowledges by the flushed end, so it must read the true one whether or not it knows kafkaproto.TagAllFlushed.
-func TestAFetchLeavesOutTheFlushedEndOnlyWhereTheLeaderCanTellIt(t *testing.T) {
+// A leader acknowledges records by the flushed end, so it must decode the true value whether or not it supports
+// kafkaproto.TagAllFlushed.
+func TestFetchOmitsFlushedEndOnlyIfLeaderCanInferIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &following{p: startNode(t, "always").one("t"), suspect: kafkaproto.NoOffset}
+		f := &followerState{p: startNode(t, "always").one("t"), corruptAt: kafkaproto.NoOffset}
 		for _, c := range []struct {
 			allFlushed bool
 			flushed    kafkaproto.Offset

@@ -11,17 +11,17 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// TestWhichAnswersAreTakenInAtOnce: those by whoever brings them that wait for nothing but a small write.
-func TestWhichAnswersAreTakenInAtOnce(t *testing.T) {
+// A response is handled inline only if it waits for nothing but a small write.
+func TestOnlySmallResponsesAreHandledInline(t *testing.T) {
 	id := func(i kafkaproto.PartitionID) kafkaproto.TopicPartition {
 		return kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: i}
 	}
-	r := &round{lane: &lane{ctx: context.Background()}, sessionCount: 1, all: make(map[kafkaproto.TopicPartition]*following)}
-	const durable = 2 // this partition's topic is
+	r := &fetchCycle{fetcher: &fetcher{ctx: context.Background()}, sessionGeneration: 1, partitions: make(map[kafkaproto.TopicPartition]*followerState)}
+	const durable = 2 // the partition whose topic is durable
 	for i := range kafkaproto.PartitionID(3) {
 		p := &Partition{id: id(i)}
-		p.topic.Store(&topic{rules: replication.Rules{Durable: i == durable}})
-		r.all[id(i)] = &following{p: p}
+		p.topic.Store(&topicSettings{rules: replication.Rules{Durable: i == durable}})
+		r.partitions[id(i)] = &followerState{p: p}
 	}
 	small, half := make([]byte, 1000), make([]byte, log.MaxInline/2)
 	with := func(partition int32, records []byte, change ...func(*kmsg.FetchResponseTopicPartition)) kmsg.FetchResponseTopicPartition {
@@ -50,21 +50,21 @@ func TestWhichAnswersAreTakenInAtOnce(t *testing.T) {
 		"an error":                          {parts{with(0, small), with(1, nil, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = 1 })}, false},
 		"an epoch after which logs diverge": {parts{with(0, nil, func(p *kmsg.FetchResponseTopicPartition) { p.DivergingEpoch.Epoch = 3 })}, false},
 	} {
-		a := fetchAnswer{sessionCount: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{}}}
+		a := fetchResult{sessionGeneration: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{}}}
 		if len(c.parts) > 0 {
 			a.Response.Topics = []kmsg.FetchResponseTopic{{TopicID: id(0).Topic, Partitions: c.parts}}
 		}
-		if got := r.quick(&a); got != c.want {
+		if got := r.canHandleInline(&a); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	for name, a := range map[string]fetchAnswer{
-		"of an earlier session":     {sessionCount: 0, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
-		"the session's first":       {sessionCount: 1, full: true, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
-		"an error of the session":   {sessionCount: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{ErrorCode: 71}}},
-		"no answer of the leader's": {sessionCount: 1, Fetched: Fetched{Err: context.Canceled}},
+	for name, a := range map[string]fetchResult{
+		"of an earlier session":     {sessionGeneration: 0, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
+		"the session's first":       {sessionGeneration: 1, full: true, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
+		"an error of the session":   {sessionGeneration: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{ErrorCode: 71}}},
+		"no answer of the leader's": {sessionGeneration: 1, Fetched: Fetched{Err: context.Canceled}},
 	} {
-		if r.quick(&a) {
+		if r.canHandleInline(&a) {
 			t.Errorf("%s is taken in at once", name)
 		}
 	}

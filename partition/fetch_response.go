@@ -18,70 +18,72 @@ import (
 
 func be64(v int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(v)) }
 
-// appending is a partition whose records are being written to the log.
-type appending struct {
-	f       *following
-	written chan error // receives the result of the write; has room for one
+// followerAppend is a write of fetched records that is in progress.
+type followerAppend struct {
+	f       *followerState
+	written chan error // receives the result of the write; has capacity 1
 }
 
-// truncating is a partition whose log must be truncated or replaced.
-type truncating struct {
-	f       *following
+// followerTruncation is a partition whose log must be truncated or replaced.
+type followerTruncation struct {
+	f       *followerState
 	action  replication.Action
-	discard bool // replace the log by an empty one, instead of the action
+	discard bool // replace the log with an empty one, and ignore action
 }
 
-// answered handles the answer to a request. When it returns, the records are written to the logs. The next request tells the leader
-// the new ends.
-func (r *round) answered(a fetchAnswer) {
-	if a.Release != nil {
-		defer a.Release() // by then all appends are written, so nothing refers to the answer's memory
+// handleResponse handles the result of a fetch request. When it returns, the logs have queued the records and all
+// truncations are complete. The next request reports the new positions to the leader.
+func (fc *fetchCycle) handleResponse(result fetchResult) {
+	if result.Release != nil {
+		defer result.Release() // all appends are written by then, so nothing references the response buffer
 	}
-	if a.sessionCount != r.sessionCount {
-		r.inFlightBefore--
+	if result.sessionGeneration != fc.sessionGeneration {
+		fc.staleInFlight--
 		return
 	}
-	r.inFlight--
-	r.awaitsSync = false
-	if a.Err != nil {
-		r.failed(a.Err)
+	fc.inFlight--
+	fc.awaitsSync = false
+	if result.Err != nil {
+		fc.backOff(result.Err)
 		return
 	}
-	if a.Response.ErrorCode != 0 {
-		r.failed(kafkaproto.ErrorForCode(a.Response.ErrorCode)) // the leader has ended the session, or has received two requests in the wrong order
+	if result.Response.ErrorCode != 0 {
+		fc.backOff(kafkaproto.ErrorForCode(result.Response.ErrorCode)) // the leader has closed the session, or received two requests out of order
 		return
 	}
-	r.answeredAt.Store(int64(r.m.elapsed()))
-	if !a.full || a.Response.SessionID == 0 {
-		r.failures = 0 // only the second answer of a session counts as a success: a leader that has no room for sessions may end each one at once
+	fc.lastResponseAt.Store(int64(fc.m.elapsed()))
+	if !result.full || result.Response.SessionID == 0 {
+		// Only the second response of a session counts as a success, because a leader with a full session cache may
+		// evict each new session immediately.
+		fc.failures = 0
 	}
-	if a.full {
-		r.session, r.epoch, r.sessionless = a.Response.SessionID, 1, a.Response.SessionID == 0
-		r.allFlushed = !r.sessionless && kafkaproto.HasTag(&a.Response.UnknownTags, kafkaproto.TagAllFlushed)
-		r.pipelined = !r.sessionless && kafkaproto.HasTag(&a.Response.UnknownTags, kafkaproto.TagPipelined)
+	if result.full {
+		fc.session, fc.sessionEpoch, fc.sessionless = result.Response.SessionID, 1, result.Response.SessionID == 0
+		fc.allFlushed = !fc.sessionless && kafkaproto.HasTag(&result.Response.UnknownTags, kafkaproto.TagAllFlushed)
+		fc.pipelined = !fc.sessionless && kafkaproto.HasTag(&result.Response.UnknownTags, kafkaproto.TagPipelined)
 	}
-	var appends []appending
-	var cuts []truncating
-	inline := withRecords(a.Response.Topics) == 1
-	for i := range a.Response.Topics {
-		t := &a.Response.Topics[i]
+	var appends []followerAppend
+	var truncations []followerTruncation
+	inline := countWithRecords(result.Response.Topics) == 1
+	for i := range result.Response.Topics {
+		t := &result.Response.Topics[i]
 		for j := range t.Partitions {
-			f := r.all[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(t.Partitions[j].Partition)}]
+			f := fc.partitions[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(t.Partitions[j].Partition)}]
 			if f == nil {
 				continue
 			}
-			if f.sentIn > a.request {
-				continue // a later request has fetched from another offset, so these records could leave a gap
+			if f.sentInRequest > result.request {
+				continue // a later request has a different fetch offset, so these records could leave a gap
 			}
-			r.partition(f, &t.Partitions[j], inline, &appends, &cuts)
+			fc.handlePartition(f, &t.Partitions[j], inline, &appends, &truncations)
 		}
 	}
-	r.finishAppends(appends)
-	r.finishCuts(cuts)
+	fc.finishAppends(appends)
+	fc.runTruncations(truncations)
 }
 
-// withRecords returns how many partitions of an answer have records.
-func withRecords(topics []kmsg.FetchResponseTopic) (n int) {
+// countWithRecords returns how many partitions of a response have records.
+func countWithRecords(topics []kmsg.FetchResponseTopic) (n int) {
 	for i := range topics {
 		for j := range topics[i].Partitions {
 			if len(topics[i].Partitions[j].RecordBatches) > 0 {
@@ -92,126 +94,127 @@ func withRecords(topics []kmsg.FetchResponseTopic) (n int) {
 	return n
 }
 
-// partition handles the answer for one partition: it appends the records, or adds the partition to cuts if the log has to be truncated.
-// inline is set if no other partition of the answer has records: they are then written on this goroutine.
-func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inline bool, appends *[]appending, cuts *[]truncating) {
-	now := r.m.now()
-	answer, records := f.answer(p)
+// handlePartition handles the response for one partition, like Kafka's ReplicaFetcherThread.processPartitionData. It
+// starts to append the records and adds the partition to appends, or adds it to truncations if the log must be
+// truncated. inline is set if no other partition of the response has records, in which case this goroutine writes them.
+func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTopicPartition, inline bool, appends *[]followerAppend, truncations *[]followerTruncation) {
+	now := fc.m.now()
+	resp, records := f.decodeResponse(p)
 	if p.UnknownTags.Len() > 0 {
-		f.tieredTo(kafkaproto.TaggedOffset(&p.UnknownTags, kafkaproto.TagTieredEnd))
+		f.noteTieredEnd(kafkaproto.TaggedOffset(&p.UnknownTags, kafkaproto.TagTieredEnd))
 	}
 	f.noteSyncRequired(&p.UnknownTags)
-	if errors.Is(answer.Err, kafkaproto.ErrCorruptMessage) && p.ErrorCode == 0 {
-		f.suspect = f.sent.Offset
+	if errors.Is(resp.Err, kafkaproto.ErrCorruptMessage) && p.ErrorCode == 0 {
+		f.corruptAt = f.sent.Offset
 	}
-	if answer.Err == nil && answer.Diverging == nil {
-		answer.Err = f.dropUnverified(answer.LogStart)
+	if resp.Err == nil && resp.Diverging == nil {
+		resp.Err = f.dropUnverifiableLog(resp.LogStart)
 	}
-	var do replication.Action
+	var action replication.Action
 	failed := false
 	f.update(func(rf *replication.Follower) {
-		do = rf.Answered(now, f.sent, answer)
-		failed = do.Do == replication.DoStop || rf.RetryAt().After(now)
+		action = rf.Answered(now, f.sent, resp)
+		failed = action.Do == replication.DoStop || rf.RetryAt().After(now)
 	})
-	switch do.Do {
+	switch action.Do {
 	case replication.DoAppend:
-		if f.missesTombstones(records, answer.HighWatermark, now) {
-			f.report(errMissesTombstones)
-			*cuts = append(*cuts, truncating{f: f, discard: true})
+		if f.missesTombstones(records, resp.HighWatermark, now) {
+			f.reportError(errMissesTombstones)
+			*truncations = append(*truncations, followerTruncation{f: f, discard: true})
 			return
 		}
 		if f.throttled() {
-			r.m.throttles.incoming.took(len(records), now)
+			fc.m.throttles.incoming.record(len(records), now)
 		}
-		t := appending{f, make(chan error, 1)}
-		held, err := f.append(records, inline, func(err error) { t.written <- err })
+		t := followerAppend{f, make(chan error, 1)}
+		inlineLog, err := f.append(records, inline, func(err error) { t.written <- err })
 		if errors.Is(err, log.ErrFull) {
-			err = errors.Join(err, f.advanceStart()) // the records that the leader has deleted may be what fills the disk
+			err = errors.Join(err, f.advanceStart()) // records that the leader has already deleted may be filling the disk
 		}
 		if err != nil {
-			f.failed(now, err)
-			r.delay(f, now)
+			f.backOff(now, err)
+			fc.delay(f, now)
 			return
 		}
-		if held != nil {
-			held.WriteInline(nil)
+		if inlineLog != nil {
+			inlineLog.WriteInline(nil)
 		}
 		f.p.topic.Load().traffic.replicationBytesIn.Add(uint64(len(records)))
 		*appends = append(*appends, t)
 	case replication.DoTruncate, replication.DoReset, replication.DoAskOffsets, replication.DoAdopt:
-		*cuts = append(*cuts, truncating{f: f, action: do})
+		*truncations = append(*truncations, followerTruncation{f: f, action: action})
 	default:
 		if failed {
-			f.report(answer.Err)
-			r.delay(f, now)
+			f.reportError(resp.Err)
+			fc.delay(f, now)
 			return
 		}
-		if r.followStart(f, now) && !r.nothingToFetch(f) {
-			r.includeInNext(f)
+		if fc.followStart(f, now) && !fc.nothingToFetch(f) {
+			fc.includeInNext(f)
 		}
 	}
 }
 
-// followStart follows the leader's log start offset. If that fails, it schedules a retry and returns false: the leader sends nothing more
-// for an idle partition.
-func (r *round) followStart(f *following, now time.Time) bool {
+// followStart advances the log start offset to the leader's. If that fails, it schedules a retry and returns false. The
+// retry is needed because the leader sends nothing more for an idle partition.
+func (fc *fetchCycle) followStart(f *followerState, now time.Time) bool {
 	err := f.advanceStart()
 	if err != nil {
-		f.failed(now, err)
-		r.delay(f, now)
+		f.backOff(now, err)
+		fc.delay(f, now)
 	}
 	return err == nil
 }
 
-// nothingToFetch returns whether the partition can't be fetched now, or would be fetched with the same values as last time. The next request
-// then need not name it.
-func (r *round) nothingToFetch(f *following) bool {
-	next, report, ok := f.nextFetch(r.m.now())
+// nothingToFetch reports whether the partition cannot be fetched now, or would be fetched with the same values as last
+// time. The next incremental request can then omit it.
+func (fc *fetchCycle) nothingToFetch(f *followerState) bool {
+	next, report, ok := f.nextFetch(fc.m.now())
 	return !ok || next == f.sent && report == f.reported
 }
 
-// answer decodes a leader's answer for a partition.
-func (f *following) answer(p *kmsg.FetchResponseTopicPartition) (replication.FetchAnswer, []byte) {
-	a := replication.FetchAnswer{HighWatermark: kafkaproto.Offset(p.HighWatermark), LogStart: kafkaproto.Offset(p.LogStartOffset)}
+// decodeResponse decodes the leader's response for the partition, and returns the records that can be appended.
+func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (replication.FetchAnswer, []byte) {
+	resp := replication.FetchAnswer{HighWatermark: kafkaproto.Offset(p.HighWatermark), LogStart: kafkaproto.Offset(p.LogStartOffset)}
 	if p.ErrorCode != 0 {
-		a.Err = kafkaproto.ErrorForCode(p.ErrorCode)
-		return a, nil
+		resp.Err = kafkaproto.ErrorForCode(p.ErrorCode)
+		return resp, nil
 	}
 	if d := p.DivergingEpoch; d.Epoch >= 0 && d.EndOffset >= 0 {
-		a.Diverging = &replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(d.Epoch), End: kafkaproto.Offset(d.EndOffset)}
-		a.Mine.Epoch, a.Mine.End = f.p.log().EndOfEpoch(a.Diverging.Epoch)
-		return a, nil
+		resp.Diverging = &replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(d.Epoch), End: kafkaproto.Offset(d.EndOffset)}
+		resp.Mine.Epoch, resp.Mine.End = f.p.log().EndOfEpoch(resp.Diverging.Epoch)
+		return resp, nil
 	}
-	records, err := usable(p.RecordBatches, f.sent)
-	a.Err, a.Records = err, len(records) > 0
-	return a, records
+	records, err := appendableBatches(p.RecordBatches, f.sent)
+	resp.Err, resp.Records = err, len(records) > 0
+	return resp, records
 }
 
-// usable checks the batches of an answer, and returns those that can be appended. It leaves out batches below the fetched offset, a last
-// batch that is incomplete, and batches of a leader epoch that this node does not know yet.
-func usable(records []byte, asked replication.Fetch) ([]byte, error) {
+// appendableBatches verifies the batches of a fetch response, and returns those that can be appended. It omits batches
+// below the fetch offset, an incomplete last batch, and batches of a leader epoch that this node does not know yet.
+func appendableBatches(records []byte, req replication.Fetch) ([]byte, error) {
 	from, to := 0, 0
-	for rest := records; len(rest) > 0; {
-		if len(rest) < kafkaproto.PrefixLen {
+	for remaining := records; len(remaining) > 0; {
+		if len(remaining) < kafkaproto.PrefixLen {
 			break
 		}
-		if size := 12 + int64(int32(binary.BigEndian.Uint32(rest[8:]))); size > int64(len(rest)) {
+		if size := 12 + int64(int32(binary.BigEndian.Uint32(remaining[8:]))); size > int64(len(remaining)) {
 			break
 		}
-		b, tail, err := kafkaproto.NextBatch(rest)
+		b, tail, err := kafkaproto.NextBatch(remaining)
 		if err == nil {
 			err = b.CheckCRC()
 		}
 		if err != nil {
 			if to > from {
-				break // the batches before it are good, and the next fetch begins with this one
+				break // the preceding batches are valid, and the next fetch starts with this one
 			}
 			return nil, kafkaproto.ErrCorruptMessage.With("%w", err)
 		}
-		if b.PartitionLeaderEpoch() > asked.CurrentEpoch {
+		if b.PartitionLeaderEpoch() > req.CurrentEpoch {
 			break
 		}
-		if rest = tail; b.LastOffset() < asked.Offset {
+		if remaining = tail; b.LastOffset() < req.Offset {
 			from = len(records) - len(tail)
 		}
 		to = len(records) - len(tail)
@@ -219,36 +222,36 @@ func usable(records []byte, asked replication.Fetch) ([]byte, error) {
 	return records[from:to], nil
 }
 
-// finishAppends waits until the records are written. Without pipelining it also waits until those of durable topics are flushed, so
-// that the next fetch reports both ends.
-func (r *round) finishAppends(appends []appending) {
-	now := r.m.now()
+// finishAppends waits until the logs have queued the records. Without pipelining, it also waits until the records of
+// durable topics are synced, so that the next fetch reports both positions.
+func (fc *fetchCycle) finishAppends(appends []followerAppend) {
+	now := fc.m.now()
 	errs := make([]error, len(appends))
 	if !planted.Is(planted.FollowerTellsEarly) {
 		for i, t := range appends {
 			errs[i] = <-t.written
 		}
-		if !r.pipelined {
-			r.awaitFlushed(appends, errs)
+		if !fc.pipelined {
+			fc.awaitFlushed(appends, errs)
 		}
 	}
 	for i, t := range appends {
 		if errs[i] != nil {
-			t.f.failed(now, errs[i])
-			r.delay(t.f, now)
+			t.f.backOff(now, errs[i])
+			fc.delay(t.f, now)
 			continue
 		}
 		local := t.f.p.localLog()
-		r.awaitsSync = r.awaitsSync || r.pipelined && r.inFlight > 0 && t.f.p.topic.Load().rules.Durable
+		fc.awaitsSync = fc.awaitsSync || fc.pipelined && fc.inFlight > 0 && t.f.p.topic.Load().rules.Durable
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
-		if r.followStart(t.f, now) {
-			r.includeInNext(t.f)
+		if fc.followStart(t.f, now) {
+			fc.includeInNext(t.f)
 		}
 	}
 }
 
-// awaitFlushed waits until the appends to durable topics are flushed, or replica.fetch.wait.max.ms has passed.
-func (r *round) awaitFlushed(appends []appending, errs []error) {
+// awaitFlushed waits until the appends to durable topics are synced, for at most replica.fetch.wait.max.ms.
+func (fc *fetchCycle) awaitFlushed(appends []followerAppend, errs []error) {
 	var timer env.Timer
 	for i, t := range appends {
 		p := t.f.p
@@ -256,88 +259,89 @@ func (r *round) awaitFlushed(appends []appending, errs []error) {
 			continue
 		}
 		if timer == nil {
-			timer = r.m.env.Clock.NewTimer(max(r.m.replica.wait, time.Millisecond))
+			timer = fc.m.env.Clock.NewTimer(max(fc.m.replica.wait, time.Millisecond))
 			defer timer.Stop()
 		}
-		for to := p.log().Ends().Written; p.log().Ends().Flushed < to && t.f.current() && p.Dir().Failed() == nil; {
+		for to := p.log().Ends().Written; p.log().Ends().Flushed < to && t.f.isCurrent() && p.Dir().Failed() == nil; {
 			select {
-			case <-r.moved:
+			case <-fc.logMoved:
 			case <-timer.C():
 				return
-			case <-r.ctx.Done():
+			case <-fc.ctx.Done():
 				return
 			}
 		}
 	}
 }
 
-// maxTruncations is how many logs are truncated at the same time. They share their syncs.
+// maxTruncations is how many logs a fetcher truncates concurrently. They share their syncs.
 const maxTruncations = 16
 
-// finishCuts truncates the logs, and returns when all are done.
-func (r *round) finishCuts(cuts []truncating) {
-	now := r.m.now()
+// runTruncations truncates the logs, and returns when all are done.
+func (fc *fetchCycle) runTruncations(truncations []followerTruncation) {
+	now := fc.m.now()
 	var group errgroup.Group
 	group.SetLimit(maxTruncations)
-	for _, c := range cuts {
+	for _, c := range truncations {
 		group.Go(func() error {
-			r.cut(now, c)
+			fc.runTruncation(now, c)
 			return nil
 		})
 	}
 	_ = group.Wait() // each follower handles its own error
-	for _, c := range cuts {
+	for _, c := range truncations {
 		if c.f.retryAt().After(now) {
-			r.delay(c.f, now)
+			fc.delay(c.f, now)
 		} else {
-			r.includeInNext(c.f)
+			fc.includeInNext(c.f)
 		}
 	}
 }
 
-func (r *round) cut(now time.Time, c truncating) {
+// runTruncation executes one truncation. If the action requires it, it first requests the leader's offsets.
+func (fc *fetchCycle) runTruncation(now time.Time, c followerTruncation) {
 	if c.discard {
-		r.m.replaceLog(c.f, 0)
+		fc.m.replaceLog(c.f, 0)
 		return
 	}
-	do := c.action
-	if do.Do == replication.DoAdopt {
-		r.adopt(now, c.f)
+	action := c.action
+	if action.Do == replication.DoAdopt {
+		fc.adoptTieredState(now, c.f)
 		return
 	}
-	if do.Do == replication.DoAskOffsets {
-		start, end, err := r.askOffsets(c.f)
+	if action.Do == replication.DoAskOffsets {
+		start, end, err := fc.listOffsetRange(c.f)
 		if err != nil {
-			c.f.failed(now, err)
+			c.f.backOff(now, err)
 			return
 		}
-		c.f.update(func(rf *replication.Follower) { do = rf.LeaderOffsets(now, c.f.metadataLeader.epoch, start, end) })
-		if do.Do == replication.DoNothing {
-			c.f.report(kafkaproto.ErrOffsetOutOfRange.With("the leader has offsets %d to %d, but rejected a fetch at %d", start, end, c.f.sent.Offset))
+		c.f.update(func(rf *replication.Follower) { action = rf.LeaderOffsets(now, c.f.metadataLeader.epoch, start, end) })
+		if action.Do == replication.DoNothing {
+			c.f.reportError(kafkaproto.ErrOffsetOutOfRange.With("the leader has offsets %d to %d, but rejected a fetch at %d", start, end, c.f.sent.Offset))
 			return
 		}
 	}
-	c.f.cut(now, do)
+	c.f.applyTruncation(now, action)
 }
 
-// askOffsets asks the leader for its log's start and end.
-func (r *round) askOffsets(f *following) (start, end kafkaproto.Offset, err error) {
-	if start, err = r.askOffset(f, EarliestTimestamp); err == nil {
-		end, err = r.askOffset(f, LatestTimestamp)
+// listOffsetRange requests the leader's log start offset and log end offset.
+func (fc *fetchCycle) listOffsetRange(f *followerState) (start, end kafkaproto.Offset, err error) {
+	if start, err = fc.listOffset(f, EarliestTimestamp); err == nil {
+		end, err = fc.listOffset(f, LatestTimestamp)
 	}
 	return start, end, err
 }
 
-func (r *round) askOffset(f *following, at int64) (kafkaproto.Offset, error) {
+func (fc *fetchCycle) listOffset(f *followerState, at int64) (kafkaproto.Offset, error) {
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(f.key().Partition), int32(f.metadataLeader.epoch), at
 	t := kmsg.NewListOffsetsRequestTopic()
 	t.Topic, t.Partitions = f.p.TopicName(), []kmsg.ListOffsetsRequestTopicPartition{p}
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.Topics = r.m.nodeID, []kmsg.ListOffsetsRequestTopic{t}
-	ctx, cancel := context.WithCancel(r.ctx)
+	req.ReplicaID, req.Topics = fc.m.nodeID, []kmsg.ListOffsetsRequestTopic{t}
+	ctx, cancel := context.WithCancel(fc.ctx)
 	defer cancel()
-	resp, err := r.m.peers.Do(ctx, r.id.node, OffsetsLane, req)
+	resp, err := fc.m.peers.Do(ctx, fc.id.node, OffsetsLane, req)
 	if err != nil {
 		return 0, err
 	}

@@ -11,56 +11,59 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// fetchers are the lanes with which this node follows other nodes. It has at most num.replica.fetchers lanes for each of them, whatever
-// the number of partitions, and as many again for replicas outside the ISR. These may have a whole log to read from disk, and in a common
-// lane each of their answers would hold up the records that producers wait for.
-type fetchers struct {
+// fetcherManager owns the fetchers with which this node replicates from other nodes, like Kafka's
+// ReplicaFetcherManager. For each leader node, it has at most num.replica.fetchers fetchers for replicas in the ISR,
+// and as many again for replicas outside it. The latter may have a whole log to read from disk. In a shared fetcher,
+// each of their responses would delay the records that producers are waiting for.
+type fetcherManager struct {
 	m *Manager
 
-	mu     sync.Mutex // before lane.mu; taken with no other lock of a partition held but role
-	lanes  map[laneID]*lane
+	mu     sync.Mutex // acquired before fetcher.mu; the caller may hold Partition.roleMu, but no other partition lock
+	byID   map[fetcherID]*fetcher
 	closed bool
-	ended  sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
-type laneID struct {
+type fetcherID struct {
 	node   int32
 	number int
 }
 
-// lane fetches some of the partitions that another node leads. It has a goroutine, which ends when the lane has no partitions left, and
-// the leader has been told.
-type lane struct {
-	m      *Manager
-	id     laneID
-	ctx    context.Context // ends with the lane
-	cancel context.CancelFunc
-	wake   chan struct{} // todo or removed is not empty
-	moved  chan struct{} // the ends of one of the lane's logs have moved
+// fetcher replicates some of the partitions that one other node leads, over its own connection. It corresponds to
+// Kafka's ReplicaFetcherThread. This struct is the part that other goroutines use to queue partitions, and fetchCycle
+// is the state of its requests. Its goroutine exits when it has no partitions left and has closed its fetch session.
+type fetcher struct {
+	m        *Manager
+	id       fetcherID
+	ctx      context.Context // cancelled when the fetcher stops
+	cancel   context.CancelFunc
+	wake     chan struct{} // signals that todo or removed is not empty
+	logMoved chan struct{} // signals that the positions of one of the fetcher's logs have changed
 
-	answeredAt atomic.Int64 // Manager.elapsed at the leader's last answer
+	lastResponseAt atomic.Int64 // Manager.elapsed at the leader's last response
 
-	mu      sync.Mutex // taken with Partition.mu held; takes none itself
+	mu      sync.Mutex // acquired under Partition.mu; no other lock is acquired under it
 	members int
 	added   bool // a partition was added since the last takeQueued
-	todo    []*following
-	removed []*following
+	todo    []*followerState
+	removed []*followerState
 }
 
-// laneOf returns the lane of a partition: a hash spreads the partitions of a leader over its lanes.
-func (s *fetchers) laneOf(f *following) laneID {
+// fetcherFor returns the ID of the fetcher for a partition. A hash spreads the partitions of one leader over its
+// fetchers.
+func (s *fetcherManager) fetcherFor(f *followerState) fetcherID {
 	h := fnv.New32a()
 	_, _ = h.Write(f.p.id.Topic[:])
 	_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(f.p.id.Partition)))
-	number := int(h.Sum32() % uint32(s.m.replica.lanes))
+	number := int(h.Sum32() % uint32(s.m.replica.numFetchers))
 	if !f.inISR.Load() {
-		number += s.m.replica.lanes
+		number += s.m.replica.numFetchers
 	}
-	return laneID{f.metadataLeader.id, number}
+	return fetcherID{f.metadataLeader.id, number}
 }
 
-// add begins to fetch a partition.
-func (s *fetchers) add(f *following) {
+// add starts fetching a partition.
+func (s *fetcherManager) add(f *followerState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
@@ -68,117 +71,119 @@ func (s *fetchers) add(f *following) {
 	}
 }
 
-// transfer moves a partition that its lane has released (round.handOver) to the lane that it now belongs in.
-func (s *fetchers) transfer(f *following) {
+// transfer assigns a partition that its fetcher has released (fetchCycle.handOver) to its new fetcher.
+func (s *fetcherManager) transfer(f *followerState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closed && f.current() { // otherwise remove is called for the old lane
+	if !s.closed && f.isCurrent() { // otherwise remove is called for the old fetcher
 		s.assign(f)
 	}
 }
 
-// assign makes a partition a member of its lane, and of no other. s.mu is held.
-func (s *fetchers) assign(f *following) {
-	id := s.laneOf(f)
-	l := s.lanes[id]
-	if l == nil {
-		l = &lane{m: s.m, id: id, wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
-		l.ctx, l.cancel = context.WithCancel(s.m.ctx)
-		if s.lanes == nil {
-			s.lanes = make(map[laneID]*lane)
+// assign adds a partition to its fetcher, which it starts if necessary, and removes it from any other. s.mu is held.
+func (s *fetcherManager) assign(f *followerState) {
+	id := s.fetcherFor(f)
+	fr := s.byID[id]
+	if fr == nil {
+		fr = &fetcher{m: s.m, id: id, wake: make(chan struct{}, 1), logMoved: make(chan struct{}, 1)}
+		fr.ctx, fr.cancel = context.WithCancel(s.m.ctx)
+		if s.byID == nil {
+			s.byID = make(map[fetcherID]*fetcher)
 		}
-		s.lanes[id] = l
-		s.ended.Go(l.run)
+		s.byID[id] = fr
+		s.wg.Go(fr.run)
 	}
-	l.mu.Lock()
-	l.members++
-	l.added = true
-	l.mu.Unlock()
+	fr.mu.Lock()
+	fr.members++
+	fr.added = true
+	fr.mu.Unlock()
 	f.p.mu.Lock()
-	if f.lane != nil {
-		f.lane.withdraw(f)
-		l.answeredAt.CompareAndSwap(0, f.lane.answeredAt.Load()) // both lanes have the same leader
+	if f.fetcher != nil {
+		f.fetcher.withdraw(f)
+		fr.lastResponseAt.CompareAndSwap(0, f.fetcher.lastResponseAt.Load()) // both fetchers have the same leader
 	}
-	f.lane = l
-	l.push(f)
+	f.fetcher = fr
+	fr.push(f)
 	f.p.mu.Unlock()
 }
 
-// remove ends fetching a partition. Answers that arrive later are ignored, because f is no longer current.
-func (s *fetchers) remove(f *following) {
+// remove stops fetching a partition. Responses that arrive later are ignored, because f is no longer current.
+func (s *fetcherManager) remove(f *followerState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f.p.mu.Lock()
-	l := f.lane
+	fr := f.fetcher
 	f.p.mu.Unlock()
-	if l == nil {
+	if fr == nil {
 		return
 	}
-	l.mu.Lock()
-	l.members--
-	l.removed = append(l.removed, f)
-	l.mu.Unlock()
-	signalOne(l.wake)
+	fr.mu.Lock()
+	fr.members--
+	fr.removed = append(fr.removed, f)
+	fr.mu.Unlock()
+	signalOne(fr.wake)
 }
 
-// removeIfEmpty removes a lane if it has no partitions, and returns whether it did.
-func (s *fetchers) removeIfEmpty(l *lane) bool {
+// removeIfEmpty removes a fetcher if it has no partitions, and reports whether it did.
+func (s *fetcherManager) removeIfEmpty(fr *fetcher) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.members > 0 {
+	fr.mu.Lock()
+	defer fr.mu.Unlock()
+	if fr.members > 0 {
 		return false
 	}
-	if s.lanes[l.id] == l {
-		delete(s.lanes, l.id)
+	if s.byID[fr.id] == fr {
+		delete(s.byID, fr.id)
 	}
 	return true
 }
 
-// close ends all lanes; the Manager's context has ended.
-func (s *fetchers) close() {
+// close waits for all fetchers to exit. The Manager's context is already cancelled.
+func (s *fetcherManager) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	s.ended.Wait()
+	s.wg.Wait()
 }
 
-// push queues a partition, for the lane to include it in its next request. Partition.mu is held, so that l is still its lane.
-func (l *lane) push(f *following) {
-	l.mu.Lock()
+// push queues a partition for the fetcher's next request. Partition.mu is held, so that the partition cannot change
+// fetchers meanwhile.
+func (fr *fetcher) push(f *followerState) {
+	fr.mu.Lock()
 	if !f.queued {
 		f.queued = true
-		l.todo = append(l.todo, f)
+		fr.todo = append(fr.todo, f)
 	}
-	l.mu.Unlock()
-	signalOne(l.wake)
+	fr.mu.Unlock()
+	signalOne(fr.wake)
 }
 
-// withdraw ends the membership of a partition that moves to another lane.
-func (l *lane) withdraw(f *following) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.members--
+// withdraw removes a partition that is moving to another fetcher.
+func (fr *fetcher) withdraw(f *followerState) {
+	fr.mu.Lock()
+	defer fr.mu.Unlock()
+	fr.members--
 	if f.queued {
 		f.queued = false
-		l.todo = slices.DeleteFunc(l.todo, func(queued *following) bool { return queued == f })
+		fr.todo = slices.DeleteFunc(fr.todo, func(queued *followerState) bool { return queued == f })
 	}
 }
 
-// takeQueued empties todo and removed, and returns what was in them. added says that todo has partitions that are new in the lane.
-func (l *lane) takeQueued() (todo, removed []*following, added bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	todo, removed, added = l.todo, l.removed, l.added
-	l.todo, l.removed, l.added = nil, nil, false
+// takeQueued empties todo and removed, and returns their contents. added reports whether todo has partitions that are
+// new to the fetcher.
+func (fr *fetcher) takeQueued() (todo, removed []*followerState, added bool) {
+	fr.mu.Lock()
+	defer fr.mu.Unlock()
+	todo, removed, added = fr.todo, fr.removed, fr.added
+	fr.todo, fr.removed, fr.added = nil, nil, false
 	for _, f := range todo {
 		f.queued = false
 	}
 	return todo, removed, added
 }
 
-// signalOne wakes the goroutine that waits for c, a channel with room for one. It never blocks.
+// signalOne wakes the goroutine that waits on c, a channel of capacity 1. It never blocks.
 func signalOne(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -186,4 +191,4 @@ func signalOne(c chan struct{}) {
 	}
 }
 
-func (f *following) key() kafkaproto.TopicPartition { return f.p.id }
+func (f *followerState) key() kafkaproto.TopicPartition { return f.p.id }

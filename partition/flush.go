@@ -5,23 +5,25 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// What the flush policies mean, in the terms of kafkaproto.Positions. A record that is in the file survives kill -9, and a durable one
-// survives a power failure.
+// The flush policy determines which position of a log (kafkaproto.Positions) counts. A record that is in the file
+// survives kill -9, and a durable one survives a power failure.
 //
-//	policy     acks=1 is answered when     acks=all is answered, and consumers see the record,
+//	policy     acks=1 completes when       acks=all completes, and consumers see the record,
 //	           the leader has the record   when all in-sync replicas have it
 //	always     durable                     durable
 //	interval   in the file                 in the file; each log is synced after an interval
 //	never      in the file                 in the file; the operating system decides when to sync, as with Kafka
 //
-// The policy is the leader's at the moment of the answer. For followers with another one, see follower_report.go. Transaction markers and
-// the records of coordinators are acknowledged like acks=all.
+// The leader's policy at the moment of the acknowledgement applies. For followers with a different policy, see
+// follower_report.go. Transaction markers and the records of coordinators are acknowledged like acks=all. acks=0 gets
+// no response.
 //
-// acks=0 gets no response. The code checks only replication.Rules.Durable, which is set for the policy "always". A topic uses "always" with
+// The code checks only replication.Rules.Durable, which is set for the policy "always". A topic uses "always" with
 // flush.messages=1, "interval" with flush.ms, and otherwise the broker's log.flush.policy.
 
-// FlushPolicy reads log.flush.policy. The engines must be opened with the same policy that the Manager has: the Manager answers an
-// append when the engine tells that it is flushed, which it does in time only under always.
+// FlushPolicy returns the value of log.flush.policy. The storage engines must be opened with the same policy as the
+// Manager. Under "always", the Manager acknowledges an append when the engine reports it as synced, and only an engine
+// with that policy syncs promptly.
 func FlushPolicy(c *config.Config) log.FlushPolicy {
 	switch c.String("log.flush.policy") {
 	case "interval":
@@ -33,5 +35,5 @@ func FlushPolicy(c *config.Config) log.FlushPolicy {
 	}
 }
 
-// durable says whether only flushed records count.
+// durable reports whether only synced records count under a policy.
 func durable(p log.FlushPolicy) bool { return p == log.FlushAlways }

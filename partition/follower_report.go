@@ -1,18 +1,21 @@
 package partition
 
-// What a follower reports
+// Follower reports
 //
-// Each fetch reports all three positions of the follower's log, and the leader counts the one that its own policy needs (flush.go). The
-// policies of the two may differ: during a rolling change of log.flush.policy, and while a topic's new configs have reached only one of
-// them. A follower then counts at the stricter of the two:
+// Each fetch reports all three positions of the follower's log, and the leader counts the one that its own flush policy
+// requires (flush.go). The leader's and the follower's policy may differ: during a rolling change of log.flush.policy,
+// and while a topic's new configs have reached only one of them. The stricter policy then applies to the follower:
 //
-//   - If its own policy is "always", it reports no more as in the file than is durable. After a power failure its broker registers as one
-//     that has lost no acknowledged record (unflushed.go), and that must be true under any leader.
-//   - If only the leader's policy is "always", the follower would sync late or never, and writes would wait until it has left the ISR. So
-//     it says that it is relaxed (kafkaproto.TagRelaxed), and such a leader responds that it requires syncs (kafkaproto.TagSyncRequired).
-//     The follower then behaves as in the first case, until a response no longer says so.
+//   - If the follower's policy is "always", it reports its durable position as its in-file position too. After a power
+//     failure, its broker registers as having lost no acknowledged record (unflushed.go), and that must be true under
+//     any leader.
+//   - If only the leader's policy is "always", the follower would sync late or never, and writes would wait until it
+//     has left the ISR. So the follower marks its report as relaxed (kafkaproto.TagRelaxed), and such a leader responds
+//     that it requires syncs (kafkaproto.TagSyncRequired). The follower then behaves as in the first case, until a
+//     response lacks that tag.
 //
-// Safety needs neither case, nor any order of the changes: a position is never overstated, and the leader never counts the queued one.
+// The leader's guarantee depends on neither case, nor on the order of the changes: a follower never overstates a
+// position, and the leader never counts the queued one.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,10 +26,10 @@ import (
 )
 
 // countsDurable reports whether records count for this follower only when they are durable. p.mu is held.
-func (f *following) countsDurable() bool { return f.syncRequired || f.p.topic.Load().rules.Durable }
+func (f *followerState) countsDurable() bool { return f.syncRequired || f.p.topic.Load().rules.Durable }
 
-// reportFor returns the report that goes with a fetch. inFile is the log's current position. p.mu is held.
-func (f *following) reportFor(next replication.Fetch, inFile kafkaproto.InFileOffset) kafkaproto.FollowerReport {
+// reportFor returns the report for the fetch next. inFile is the log's current in-file position. p.mu is held.
+func (f *followerState) reportFor(next replication.Fetch, inFile kafkaproto.InFileOffset) kafkaproto.FollowerReport {
 	r := kafkaproto.FollowerReport{Relaxed: !f.p.topic.Load().rules.Durable}
 	r.Queued = kafkaproto.QueuedOffset(next.Offset)
 	r.Durable = kafkaproto.DurableOffset(next.FlushedEnd)
@@ -41,14 +44,17 @@ func (f *following) reportFor(next replication.Fetch, inFile kafkaproto.InFileOf
 	return r
 }
 
-// reportIsDue reports whether the leader may be waiting to learn of a sync. p.mu is held.
-func (f *following) reportIsDue(durable kafkaproto.DurableOffset) bool {
+// reportIsDue reports whether the leader may be waiting for a new report: the durable position has advanced since the
+// last one, and either that position counts, or the last report had records that were not yet in the file. p.mu is
+// held.
+func (f *followerState) reportIsDue(durable kafkaproto.DurableOffset) bool {
 	return durable > f.reported.Durable && (f.countsDurable() || !f.reported.AllInFile())
 }
 
-// noteReported records the report of a request that is about to be sent, and makes sure that another one follows if the leader has to wait
-// for it. The caller holds round.mu.
-func (f *following) noteReported(r kafkaproto.FollowerReport) {
+// noteReported records the report of a request that is about to be sent. A relaxed follower does not sync promptly by
+// itself, so if the leader must wait for its records, noteReported requests a sync, whose completion triggers another
+// report. The caller holds fetchCycle.mu.
+func (f *followerState) noteReported(r kafkaproto.FollowerReport) {
 	p := f.p
 	p.mu.Lock()
 	f.reported = r
@@ -58,11 +64,11 @@ func (f *following) noteReported(r kafkaproto.FollowerReport) {
 		return
 	}
 	p.log().RequestSync()
-	p.logMoved() // a sync that ended after r was read found no report due
+	p.logMoved() // in case a sync ended after r was built, when no report appeared to be due
 }
 
 // noteSyncRequired records whether the leader's response for the partition requires syncs.
-func (f *following) noteSyncRequired(tags *kmsg.Tags) {
+func (f *followerState) noteSyncRequired(tags *kmsg.Tags) {
 	required := tags.Len() > 0 && kafkaproto.HasTag(tags, kafkaproto.TagSyncRequired)
 	if required == f.syncRequired {
 		return
@@ -72,7 +78,7 @@ func (f *following) noteSyncRequired(tags *kmsg.Tags) {
 	f.syncRequired = required
 }
 
-// setReportTags adds the parts of a report that replication.Fetch does not have to a partition of a request.
+// setReportTags encodes the parts of a report that replication.Fetch lacks as tagged fields of a request's partition.
 func setReportTags(tags *kmsg.Tags, r kafkaproto.FollowerReport) {
 	if !r.AllInFile() {
 		tags.Set(kafkaproto.TagInFileEnd, be64(int64(r.InFile)))

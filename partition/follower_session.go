@@ -5,23 +5,30 @@ import (
 	"time"
 )
 
-// FollowerSession tells the partitions of one fetch session until when their follower has provably followed them. A leader without a lease
-// needs that (replication.Authority), and cannot learn it from reads, because a fetch skips idle partitions.
+// FollowerSession records, for all partitions of one fetch session, the latest time at which the follower provably
+// followed this leader. A leader without a lease needs that evidence (replication.Authority). It cannot get it from
+// reads, because a fetch skips idle partitions.
 //
-// The arrival of a request proves nothing: it may have waited in a socket while this process was paused. But a follower sends a request
-// only after it has received the response to the previous one or, if it pipelines, to the one before that (maxInFlight). So a request proves
-// that the follower was there when that response was sent.
+// The arrival time of a request proves nothing, because the request may have waited in a socket while this process was
+// paused. But a follower sends a request only after it has received the response to the previous one or, if it
+// pipelines, to the one before that (maxInFlight). So a request proves that the follower still followed at the time
+// that response was sent.
+//
+// For example, the leader responds at 0 s, and the follower's next request arrives just as the leader is paused for 60
+// s. Meanwhile the follower is elected. When the old leader resumes and reads the request, it records 0 s and not 60 s,
+// so the evidence has already expired.
 //
 // The zero value is a new session.
 type FollowerSession struct {
 	mu        sync.Mutex
-	responded [2]time.Time // the last response, and the one before
+	responded [2]time.Time // the times of the last response, and of the one before it
 	followed  time.Time
-	closed    <-chan struct{} // of the last request's connection
+	closed    <-chan struct{} // closed with the connection of the last request
 }
 
-// Requested records a fetch request, after the previous one has been answered. allReceived is set if it has kafkaproto.TagAllReceived.
-// closed, which may be nil, ends the evidence with the request's connection: a follower closes that when it learns that the leader is fenced.
+// Requested records a fetch request, after the response to the previous one was sent. allReceived is set if the request
+// has kafkaproto.TagAllReceived. closed, which may be nil, invalidates the evidence when the request's connection
+// closes. A follower closes its connection when it learns that the leader is fenced.
 func (s *FollowerSession) Requested(allReceived bool, closed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +40,7 @@ func (s *FollowerSession) Requested(allReceived bool, closed <-chan struct{}) {
 	}
 }
 
-// Responding records the time before a response is sent.
+// Responding records the time just before a response is sent.
 func (s *FollowerSession) Responding(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,13 +53,14 @@ func (s *FollowerSession) Forget(p *Partition) {
 		return
 	}
 	p.mu.Lock()
-	if p.insync != nil {
-		p.insync.sessions.remove(s)
+	if p.isrState != nil {
+		p.isrState.sessions.remove(s)
 	}
 	p.manager.authority.updateAndUnlock(p)
 }
 
-// followedUntil returns false if the session's evidence has ended.
+// followedUntil returns the latest time at which the follower provably followed. open is false if s is nil or its
+// connection has closed.
 func (s *FollowerSession) followedUntil() (t time.Time, open bool) {
 	if s == nil {
 		return t, false
@@ -67,14 +75,15 @@ func (s *FollowerSession) followedUntil() (t time.Time, open bool) {
 	}
 }
 
-// followerSessions has the session in which each follower has last read a partition in the current leader epoch. Partition.mu guards it.
+// followerSessions holds the session in which each follower last read a partition in the current leader epoch.
+// Partition.mu guards it.
 type followerSessions []replicaSession
 
 type replicaSession struct {
 	replica int32
 	session *FollowerSession // nil: none
-	// inherited is the evidence of the sessions that this one has replaced. A new session has none of its own for a round trip, during
-	// which the leader would otherwise fail its writes.
+	// inherited is the evidence from the sessions that this one has replaced. A new session has none of its own for one
+	// round trip, during which the leader would otherwise reject writes.
 	inherited time.Time
 }
 

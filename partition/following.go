@@ -12,146 +12,162 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// following is the state of a follower in one leader epoch. The next epoch gets a new following: work that was begun for the old one
-// sees that it is not p.follows any more (current) and stops.
-type following struct {
+// followerState is the state of a follower replica in one leader epoch. Each epoch gets a new followerState. Work that
+// was started for an old one detects that it is no longer p.follower (isCurrent), and stops.
+type followerState struct {
 	p              *Partition
 	metadataLeader leaderHint
-	lane           *lane       // Partition.mu guards it
-	inISR          atomic.Bool // according to the metadata; selects the lane
+	fetcher        *fetcher    // guarded by Partition.mu
+	inISR          atomic.Bool // according to the metadata; selects the fetcher
 
-	// Partition.mu guards f, because others ask for its high watermark. Only the lane acts upon it.
-	f       replication.Follower
-	started bool // f is valid; before, the log may still be writing appends from when this node led
-	// consumedAt is Manager.elapsed when a consumer last read here; 0: there is none (nearest.go).
+	// machine decides what to fetch and where to truncate. Only the fetcher drives it, but other goroutines read its
+	// high watermark, so Partition.mu guards it.
+	machine replication.Follower
+	started bool // machine is initialized; see start
+	// consumedAt is Manager.elapsed at the last read by a consumer, or 0 if this replica has no consumers (nearest.go).
 	consumedAt time.Duration
-	// reported is the report of the last request, and syncRequired is set while the leader's responses say so (follower_report.go). The
-	// goroutine that holds round.mu changes them, so it may read them without Partition.mu.
+	// reported is the report in the last request. syncRequired is set while the leader's responses require syncs
+	// (follower_report.go). Only the goroutine that holds fetchCycle.mu writes them, so it may read them without
+	// Partition.mu.
 	reported     kafkaproto.FollowerReport
 	syncRequired bool
 
-	queued          bool         // in lane.todo; lane.mu guards it
-	noting          atomic.Bool  // see tieredTo
-	leaderTieredEnd atomic.Int64 // likewise
+	queued           bool         // in fetcher.todo; guarded by fetcher.mu
+	writingTieredEnd atomic.Bool  // see noteTieredEnd
+	leaderTieredEnd  atomic.Int64 // see noteTieredEnd
 
-	// The goroutine that holds round.mu owns the rest.
+	// fetchCycle.mu guards the remaining fields.
 	sent           replication.Fetch // the last fetch
-	sentIn         int64             // the first request with its position; responses to earlier ones are ignored
-	inSession      bool              // it is in the leader's fetch session
-	suspect        kafkaproto.Offset // offset at which the leader sent damaged records, until a request has reported it; else -1
-	dirty          bool              // in round.dirty
+	sentInRequest  int64             // the first request with the values of sent; responses to earlier ones are ignored
+	inSession      bool              // the partition is in the leader's fetch session
+	corruptAt      kafkaproto.Offset // where the leader sent a corrupt batch, until a request has reported it; else -1
+	dirty          bool              // in fetchCycle.dirty
 	throttledUntil time.Time
 }
 
-// follow makes this node a follower of the leader that the metadata names. Without peers, or without a leader, the partition
-// only stops leading.
-func (p *Partition) follow(leader leaderHint, inISR bool) {
+// becomeFollower makes this replica a follower of the given leader, like Kafka's Partition.makeFollower. Without peers,
+// or without a leader, the replica only stops serving.
+//
+// If the leader and its epoch are unchanged, only the ISR membership is updated. Otherwise:
+//
+//  1. stepDown ends the previous role, and fails the waiting appends with NOT_LEADER_OR_FOLLOWER.
+//  2. A fetcher receives the partition, and initializes it once the log has no appends outstanding
+//     (followerState.start).
+//  3. The first fetch carries the log end offset and the epoch of the last record. If the leader responds that the logs
+//     diverge, the follower truncates (following_truncate.go). It does not truncate in advance: see
+//     replication.Follower.
+func (p *Partition) becomeFollower(leader leaderHint, inISR bool) {
 	m := p.manager
 	if m.peers == nil || leader.id == controller.NoLeader {
-		p.retire(notLeader, leader)
+		p.stopServing(errNotLeader, leader)
 		return
 	}
 	p.mu.Lock()
-	same := p.follows != nil && p.follows.metadataLeader == leader
-	if f := p.follows; same && f.inISR.Swap(inISR) != inISR && f.lane != nil {
-		f.lane.push(f) // the lane hands it over
+	same := p.follower != nil && p.follower.metadataLeader == leader
+	if f := p.follower; same && f.inISR.Swap(inISR) != inISR && f.fetcher != nil {
+		f.fetcher.push(f) // the fetcher hands it over to the right one
 	}
 	p.mu.Unlock()
 	if same {
 		return
 	}
-	f := &following{p: p, metadataLeader: leader, suspect: kafkaproto.NoOffset}
+	f := &followerState{p: p, metadataLeader: leader, corruptAt: kafkaproto.NoOffset}
 	f.inISR.Store(inISR)
-	p.become(notLeader, leader, f)
+	p.stepDown(errNotLeader, leader, f)
 	m.fetchers.add(f)
 }
 
-// stop removes the partition from its lane. The caller may hold role, but no other lock. f may be nil.
-func (f *following) stop() {
+// stop removes the partition from its fetcher. The caller may hold roleMu, but no other lock. f may be nil.
+func (f *followerState) stop() {
 	if f != nil {
 		f.p.manager.fetchers.remove(f)
 	}
 }
 
-// moved is called when the positions of the log have moved. They may be outdated, so they only wake the lane; see nextFetch. p.mu is held.
-func (f *following) moved(positions kafkaproto.Positions) {
-	if f.lane == nil {
-		return // fetchers.add is not finished, and will queue it
+// onLogMoved is called when the positions of the log have changed. They may already be stale, so they serve only to
+// wake the fetcher, and nextFetch reads them again. p.mu is held.
+func (f *followerState) onLogMoved(positions kafkaproto.Positions) {
+	if f.fetcher == nil {
+		return // fetcherManager.add is still in progress, and will queue the partition
 	}
-	signalOne(f.lane.moved)
+	signalOne(f.fetcher.logMoved)
 	if !f.started || f.reportIsDue(positions.Durable) {
-		f.lane.push(f)
+		f.fetcher.push(f)
 	}
 }
 
-// nextFetch returns the values of the next fetch, and its report of the log's current positions. The caller holds round.mu, so this lane
-// does not truncate meanwhile.
-func (f *following) nextFetch(now time.Time) (next replication.Fetch, report kafkaproto.FollowerReport, ok bool) {
+// nextFetch returns the values of the next fetch, and the report of the log's current positions. The caller holds
+// fetchCycle.mu, so this fetcher cannot truncate the log meanwhile.
+func (f *followerState) nextFetch(now time.Time) (next replication.Fetch, report kafkaproto.FollowerReport, ok bool) {
 	positions, _ := f.p.log().Positions()
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
-	if f.p.follows != f {
+	if f.p.follower != f {
 		return next, report, false // the positions may cover the next leader's records
 	}
 	f.reported.Durable = min(f.reported.Durable, positions.Durable) // after a truncation
-	f.f.Flushed(kafkaproto.Offset(positions.Durable))
-	next, ok = f.f.Next(now)
+	f.machine.Flushed(kafkaproto.Offset(positions.Durable))
+	next, ok = f.machine.Next(now)
 	return next, f.reportFor(next, positions.InFile), ok
 }
 
-// start initializes f.f from the log, and returns false if that is not possible yet: the log must have written all its appends.
+// start initializes f.machine from the log. It returns false if that is not possible yet, in which case a later event
+// queues the partition again. The log must first finish the appends that it accepted in the previous role, or the fetch
+// offset would be wrong.
 //
-// Damaged records, and all after them, are truncated first and fetched again from the leader. That must wait until the replica has left
-// the ISR (RegisterBroker.Clean, ReplicasDamaged), because a member of the ISR must have all committed records. The replica joins the ISR
-// again in a later leader epoch: the leader of this one still remembers how far the log reached before.
-func (f *following) start() bool {
+// If the log is corrupt, start truncates it at the first corrupt record, so that the remainder is fetched again. That
+// must wait until the replica has left the ISR (RegisterBroker.Clean, controller.ReplicasDamaged), because a member of
+// the ISR must have all committed records. Leaving the ISR begins a new leader epoch. The replica must not rejoin in
+// the old one, whose leader still remembers the positions from before the truncation.
+func (f *followerState) start() bool {
 	p := f.p
 	ends := p.log().Ends()
 	if ends.Next != ends.Written {
 		return false // logMoved queues the partition again
 	}
-	if hole, truncated, ok := p.manager.suspects.firstDamaged(p); ok {
+	if hole, truncated, ok := p.manager.corruption.firstCorrupt(p); ok {
 		if p.manager.inISR(p.id) {
-			p.manager.suspects.add(p, hole) // the controller will begin a new leader epoch
+			p.manager.corruption.add(p, hole) // the controller will begin a new leader epoch
 			return false
 		}
 		truncation, err := f.planTruncation(hole)
 		if err != nil {
-			f.report(err)
-			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, a read error has gone away or become a hole
+			f.reportError(err)
+			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, a read error has cleared or become a hole
 			return false
 		}
 		p.mu.Lock()
-		p.remembered = min(p.remembered, hole)
+		p.lastHighWatermark = min(p.lastHighWatermark, hole)
 		p.mu.Unlock()
-		if err := f.change(func() error { return p.truncate(truncation) }); err != nil {
-			f.report(err)
+		if err := f.mutateLog(func() error { return p.truncate(truncation) }); err != nil {
+			f.reportError(err)
 			if errors.Is(err, log.ErrFull) { // otherwise the directory has failed, or a new leader epoch has begun
 				p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved)
 			}
 			return false
 		}
 		if truncation.FirstReopened() < hole {
-			p.unproven.Store(true) // the leader may have compacted its marker away
+			p.mayLackTombstones.Store(true) // a transaction was reopened, and the leader may have compacted its marker away
 		}
 		truncated()
 	}
 	local := p.localLog()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.follows != f {
+	if p.follower != f {
 		return false
 	}
-	most := p.manager.replica.backoff
-	f.f = replication.Follow(f.metadataLeader.id, f.metadataLeader.epoch, local, p.remembered, replication.Backoff{Min: min(minBackoff, most), Max: most})
+	maxBackoff := p.manager.replica.backoff
+	f.machine = replication.Follow(f.metadataLeader.id, f.metadataLeader.epoch, local, p.lastHighWatermark, replication.Backoff{Min: min(minBackoff, maxBackoff), Max: maxBackoff})
 	f.started = true
 	return true
 }
 
-// minBackoff is the first pause after an error of a partition. It is short, because a new leader often does not know yet that it leads.
+// minBackoff is the first backoff after a fetch error. It is short, because a new leader often has not yet learned of
+// its election.
 const minBackoff = 20 * time.Millisecond
 
-// localLog describes the log for replication.Follower. No one else changes the log meanwhile.
+// localLog describes the log for replication.Follower. No other goroutine modifies the log meanwhile.
 func (p *Partition) localLog() replication.LocalLog {
 	ends := p.log().Ends()
 	if planted.Is(planted.FollowerTellsEarly) {
@@ -163,24 +179,26 @@ func (p *Partition) localLog() replication.LocalLog {
 	}
 }
 
-// current returns whether the partition still follows with f. While the caller holds role for reading, that does not change.
-func (f *following) current() bool {
+// isCurrent reports whether f is still the partition's follower state. The result stays valid while the caller holds
+// roleMu for reading.
+func (f *followerState) isCurrent() bool {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
-	return f.p.follows == f
+	return f.p.follower == f
 }
 
-// update changes f.f under the lock, unless f is no longer current, and tells the log and waiting consumers if the high watermark has moved.
-func (f *following) update(change func(*replication.Follower)) {
+// update calls change on f.machine under p.mu, unless f is no longer current. If the high watermark has changed, it
+// notifies the log and the waiting consumers.
+func (f *followerState) update(change func(*replication.Follower)) {
 	p := f.p
 	p.mu.Lock()
-	if p.follows != f {
+	if p.follower != f {
 		p.mu.Unlock()
 		return
 	}
-	before := f.f.HighWatermark()
-	change(&f.f)
-	high := f.f.HighWatermark()
+	before := f.machine.HighWatermark()
+	change(&f.machine)
+	high := f.machine.HighWatermark()
 	n := notifications{p: p, moved: high != before, high: high}
 	if n.moved && f.consumedAt != 0 {
 		n.wake = p.disarmWaiters(true, false)
@@ -189,14 +207,14 @@ func (f *following) update(change func(*replication.Follower)) {
 	n.notify()
 }
 
-// report reports an error after which the follower retries.
-func (f *following) report(err error) {
-	f.p.manager.retrying("replica_fetch", err, append(f.p.logAttrs(), "leader", f.metadataLeader.id)...)
+// reportError reports an error after which the follower retries.
+func (f *followerState) reportError(err error) {
+	f.p.manager.reportRetry("replica_fetch", err, append(f.p.logAttrs(), "leader", f.metadataLeader.id)...)
 }
 
-// failed reports an error, delays the next fetch, and reads the ends of the log again.
-func (f *following) failed(now time.Time, err error) {
-	f.report(err)
+// backOff reports an error, delays the next fetch, and reloads the offsets of the log.
+func (f *followerState) backOff(now time.Time, err error) {
+	f.reportError(err)
 	local := f.p.localLog()
 	f.update(func(r *replication.Follower) {
 		r.Failed(now)
@@ -204,39 +222,41 @@ func (f *following) failed(now time.Time, err error) {
 	})
 }
 
-// append appends the records to the log. written is called once if err is nil. If held is not nil, the caller must write the records
-// inline (Log.WriteInline).
-func (f *following) append(records []byte, hold bool, written func(error)) (held *log.Log, err error) {
+// append appends fetched records to the log. If err is nil, written is called once. If inlineLog is not nil, the caller
+// must write the records inline (Log.WriteInline).
+func (f *followerState) append(records []byte, writeInline bool, written func(error)) (inlineLog *log.Log, err error) {
 	p := f.p
-	p.role.RLock()
-	defer p.role.RUnlock()
-	if !f.current() {
-		return nil, errOver
+	p.roleMu.RLock()
+	defer p.roleMu.RUnlock()
+	if !f.isCurrent() {
+		return nil, errEpochChanged
 	}
 	l := p.log()
-	_, err = l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Inline: hold, Done: written})
-	if hold && err == nil {
-		held = l
+	_, err = l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Inline: writeInline, Done: written})
+	if writeInline && err == nil {
+		inlineLog = l
 	}
-	return held, err
+	return inlineLog, err
 }
 
-var errOver = errors.New("the leader epoch has changed")
+// errEpochChanged aborts work that was started for a leader epoch or a role that has ended. It is not reported to the
+// operator.
+var errEpochChanged = errors.New("the leader epoch has changed")
 
-// advanceStart moves the log start offset to the leader's, but not above the high watermark. Retention may have moved it already. The
-// next fetch must report it in either case, because DeleteRecords waits for that.
-func (f *following) advanceStart() error {
+// advanceStart advances the log start offset to the leader's, but not beyond the high watermark. Local retention may
+// already have advanced it. The next fetch must report it in either case, because DeleteRecords waits for that.
+func (f *followerState) advanceStart() error {
 	p := f.p
 	var to kafkaproto.Offset
 	p.mu.Lock()
-	if p.follows == f {
-		to = f.f.LogStart()
+	if p.follower == f {
+		to = f.machine.LogStart()
 	}
 	p.mu.Unlock()
 	if to <= min(f.sent.LogStart, p.log().Ends().Start) {
 		return nil
 	}
-	if err := f.change(func() error { return p.log().FollowStart(to) }); err != nil {
+	if err := f.mutateLog(func() error { return p.log().FollowStart(to) }); err != nil {
 		return err
 	}
 	local := p.localLog()
@@ -244,14 +264,20 @@ func (f *following) advanceStart() error {
 	return nil
 }
 
-// dropUnverified empties a log that ends at the leader's log start offset with records of an earlier epoch. The leader has no epochs
-// below its start, so it can't tell whether those records diverge. They may end inside its first batch, or leave a transaction open
-// that it has closed.
-func (f *following) dropUnverified(leaderStart kafkaproto.Offset) error {
+// dropUnverifiableLog empties the log if the leader could not check it for divergence. That is the case if all of the
+// following hold:
+//
+//   - The log ends exactly at the leader's log start offset. The leader has no epochs below that offset to compare
+//     with. A shorter log gets OFFSET_OUT_OF_RANGE, and a longer one is checked normally.
+//   - The log has a last record.
+//   - That record belongs to an earlier epoch. One of the current epoch came from this leader.
+//
+// Such records may end inside the leader's first batch, or leave a transaction open that the leader has ended.
+func (f *followerState) dropUnverifiableLog(leaderStart kafkaproto.Offset) error {
 	if leaderStart != f.sent.Offset || f.sent.LastEpoch < 0 || f.sent.LastEpoch == f.sent.CurrentEpoch {
 		return nil
 	}
-	return f.change(func() error {
+	return f.mutateLog(func() error {
 		if err := f.p.log().AdvanceStart(leaderStart); err != nil {
 			return err
 		}
@@ -260,27 +286,28 @@ func (f *following) dropUnverified(leaderStart kafkaproto.Offset) error {
 	})
 }
 
-// change calls do, which changes the log, while no new leader epoch can begin.
-func (f *following) change(do func() error) error {
-	f.p.role.RLock()
-	defer f.p.role.RUnlock()
-	if !f.current() {
-		return errOver
+// mutateLog calls do, which modifies the log, while preventing a change of role. It returns errEpochChanged if f is no
+// longer current.
+func (f *followerState) mutateLog(do func() error) error {
+	f.p.roleMu.RLock()
+	defer f.p.roleMu.RUnlock()
+	if !f.isCurrent() {
+		return errEpochChanged
 	}
 	return do()
 }
 
-// replaceLog replaces the log by an empty one that starts at a lower offset, because the start of a log can't move down. It also replaces
-// the *Partition.
-func (m *Manager) replaceLog(f *following, at kafkaproto.Offset) {
-	m.applying.Lock()
-	defer m.applying.Unlock()
+// replaceLog deletes the log and creates an empty one that starts at the given offset. Truncation cannot do that,
+// because a log start offset never decreases. It also replaces the *Partition.
+func (m *Manager) replaceLog(f *followerState, at kafkaproto.Offset) {
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	h := m.topics[f.p.id.Topic]
 	n := f.p.id.Partition
-	if m.closed || h == nil || int(n) >= len(h.partitions) || h.partitions[n] != f.p || !f.current() {
+	if m.closed || h == nil || int(n) >= len(h.partitions) || h.partitions[n] != f.p || !f.isCurrent() {
 		return
 	}
-	f.p.retire(notLeader, f.metadataLeader)
+	f.p.stopServing(errNotLeader, f.metadataLeader)
 	f.p.log().SetListener(nil)
 	ids := []kafkaproto.TopicPartition{f.p.id}
 	if err := m.endMove(f.p); err != nil && m.events.Offline != nil {
@@ -288,24 +315,24 @@ func (m *Manager) replaceLog(f *following, at kafkaproto.Offset) {
 	}
 	d := f.p.Dir()
 	err := d.Engine.DeleteLogs(ids...)
-	anew := &hosted{settings: h.settings, partitions: append([]*Partition(nil), h.partitions...)}
-	anew.partitions[n] = nil
-	s := newStep(m, m.image, controller.Changes{})
-	s.changed[f.p.id.Topic], s.anew[f.p.id] = anew, true
+	replaced := &hostedTopic{settings: h.settings, partitions: append([]*Partition(nil), h.partitions...)}
+	replaced.partitions[n] = nil
+	s := newApplyStep(m, m.image, controller.Changes{})
+	s.changed[f.p.id.Topic], s.newLogs[f.p.id] = replaced, true
 	if err == nil {
-		s.want(missing{f.p.id, anew})
+		s.requestOpen(missingLog{f.p.id, replaced})
 		s.open()
-		if p := anew.partitions[n]; p != nil && at > 0 {
+		if p := replaced.partitions[n]; p != nil && at > 0 {
 			err = p.log().AdvanceStart(at)
 		}
 	}
 	if err != nil {
-		s.offline(ids, err)
+		s.emitOffline(ids, err)
 		m.openLater(f.p.id, d)
 	}
 	if t, ok := m.image.TopicByID(f.p.id.Topic); ok {
 		s.topics = append(s.topics, t)
 	}
 	s.publish()
-	s.follow()
+	s.assignRoles()
 }

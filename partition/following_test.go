@@ -65,11 +65,11 @@ func TestFollowerKeepsLatestTieredEnd(t *testing.T) {
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a", "b", "c")
 		p := c.on(2, id)
-		p.role.Lock() // delays the first write
+		p.roleMu.Lock() // delays the first write
 		for end := range kafkaproto.Offset(4) {
-			p.follows.tieredTo(end)
+			p.follower.noteTieredEnd(end)
 		}
-		p.role.Unlock()
+		p.roleMu.Unlock()
 		testwait.Until(t, "tiered end", func() bool { return tieredEnd(p.log()) == 3 })
 	})
 }

@@ -25,7 +25,7 @@ func newUncleanPair(c *testCluster, configs ...string) uncleanPair {
 	return uncleanPair{c, part(c.create("t", [][]int32{{1, 2}}, configs...), 0)}
 }
 
-// write appends to the leader's log without asking a transaction coordinator, and waits for the high watermark.
+// write appends to the leader's log without verifying the transaction, and waits for the high watermark.
 func (u uncleanPair) write(records []byte) {
 	state := u.state(u.id)
 	p := u.on(state.Leader, u.id)

@@ -15,24 +15,25 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// testNode is node 1 of a cluster of one over a disk in memory: a real engine, and metadata that the test makes up.
+// testNode is node 1 of a single-node cluster, with a real storage engine on an in-memory disk, and metadata that the
+// test constructs.
 type testNode struct {
-	t      testing.TB
-	mem    *env.MemFS
-	faults *env.FaultFS
-	clock  *env.FakeClock
-	policy string
-	quiet  atomic.Bool // logs may be offline
-	paths  []string    // of the data directories; the first is data
+	t            testing.TB
+	mem          *env.MemFS
+	faults       *env.FaultFS
+	clock        *env.FakeClock
+	policy       string
+	allowOffline atomic.Bool // logs may be offline
+	paths        []string    // of the data directories; the first is data
 
 	verifier *fakeVerifier // nil for none
 
-	dirs    []Dir
-	engine  *log.Engine
-	manager *Manager
-	img     *controller.Image
-	topics  uint64
-	strange []kafkaproto.TopicPartition // quarantined
+	dirs        []Dir
+	engine      *log.Engine
+	manager     *Manager
+	img         *controller.Image
+	topics      uint64
+	quarantined []kafkaproto.TopicPartition // quarantined
 }
 
 var testStart = time.UnixMilli(1_700_000_000_000)
@@ -53,7 +54,7 @@ func (n *testNode) open() {
 	n.start(n.openDirs())
 }
 
-// openDirs opens the data directories, under the config that it returns.
+// openDirs opens the log directories, and returns the config that it used.
 func (n *testNode) openDirs() *config.Config {
 	n.t.Helper()
 	n.faults = env.NewFaultFS(n.mem)
@@ -79,9 +80,9 @@ func (n *testNode) env() env.Env {
 
 func (n *testNode) start(cfg *config.Config) {
 	o := Options{Env: n.env(), NodeID: 1, Dirs: n.dirs, Config: cfg, Events: Events{
-		Quarantined: func(id kafkaproto.TopicPartition) { n.strange = append(n.strange, id) },
+		Quarantined: func(id kafkaproto.TopicPartition) { n.quarantined = append(n.quarantined, id) },
 		Offline: func(ids []kafkaproto.TopicPartition, err error) {
-			if !n.quiet.Load() {
+			if !n.allowOffline.Load() {
 				n.t.Errorf("offline: %v: %v", ids, err)
 			}
 		},
@@ -121,7 +122,7 @@ func (n *testNode) restart() {
 	n.open()
 }
 
-// bump gives all partitions a new leader epoch, as a registration does, without telling the manager.
+// bump gives all partitions a new leader epoch, as a registration does, without notifying the manager.
 func (n *testNode) bump() {
 	n.t.Helper()
 	var events []controller.Event
@@ -138,7 +139,7 @@ func (n *testNode) bump() {
 	n.must(err)
 }
 
-// happen replays metadata events and has the manager follow.
+// happen replays metadata events and applies the new image to the manager.
 func (n *testNode) happen(events ...controller.Event) {
 	n.t.Helper()
 	next, changes, err := n.img.Replay(events)
@@ -194,7 +195,7 @@ func (n *testNode) must(err error) {
 	}
 }
 
-// holdSyncs keeps SyncData of WAL files from returning until the function it returns is called.
+// holdSyncs blocks SyncData of WAL files until the returned function is called.
 func (n *testNode) holdSyncs() (release func()) { return holdSyncs(n.t, n.faults) }
 
 func holdSyncs(t testing.TB, faults *env.FaultFS) (release func()) {
@@ -213,7 +214,7 @@ func holdSyncs(t testing.TB, faults *env.FaultFS) (release func()) {
 	return release
 }
 
-// reply is the answer to an append, some day.
+// reply is the future result of an append.
 type reply struct {
 	t        testing.TB
 	results  chan AppendResult
@@ -222,7 +223,7 @@ type reply struct {
 
 func newReply(t testing.TB) *reply { return &reply{t: t, results: make(chan AppendResult, 2)} }
 
-// wait waits for the answer.
+// wait waits for the result.
 func (r *reply) wait() AppendResult {
 	r.t.Helper()
 	select {
@@ -234,7 +235,7 @@ func (r *reply) wait() AppendResult {
 	}
 }
 
-// waitOK waits for an answer without an error.
+// waitOK waits for a result without an error.
 func (r *reply) waitOK() AppendResult {
 	r.t.Helper()
 	res := r.wait()
@@ -254,7 +255,7 @@ func (r *reply) waitErr(want *kafkaproto.Error) AppendResult {
 	return res
 }
 
-// silent says that there is no answer yet.
+// silent checks that there is no result yet.
 func (r *reply) silent() {
 	r.t.Helper()
 	select {
@@ -363,21 +364,21 @@ func wantErr(t testing.TB, err error, want *kafkaproto.Error) {
 	}
 }
 
-// fakeVerifier keeps questions until the test answers them.
+// fakeVerifier holds verification requests until the test completes them.
 type fakeVerifier struct {
-	asked chan question
+	calls chan verifyCall
 }
 
-type question struct {
+type verifyCall struct {
 	VerifyRequest
 	done func(error)
 }
 
-func newFakeVerifier() *fakeVerifier { return &fakeVerifier{asked: make(chan question, 16)} }
+func newFakeVerifier() *fakeVerifier { return &fakeVerifier{calls: make(chan verifyCall, 16)} }
 
-func (v *fakeVerifier) Verify(r VerifyRequest, done func(error)) { v.asked <- question{r, done} }
+func (v *fakeVerifier) Verify(r VerifyRequest, done func(error)) { v.calls <- verifyCall{r, done} }
 
-// signal wakes whoever waits for c, which has room for one, and never blocks.
+// signal wakes the goroutine that waits on c, which has capacity 1. It never blocks.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

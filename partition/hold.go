@@ -7,8 +7,9 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// TableHold makes a replica of an Iceberg topic keep the records that the table lacks (iceberg.retention.bytes). The table's committer sets
-// it in every round. Until then, as after a restart, the replica keeps its whole log.
+// TableHold makes a replica of an Iceberg topic retain the records that are not yet in the table
+// (iceberg.retention.bytes). The table's committer sets it in every commit round. Until the first one, as after a
+// restart, the replica retains its whole log.
 type TableHold struct {
 	from atomic.Pointer[heldOffset]
 }
@@ -16,22 +17,23 @@ type TableHold struct {
 type heldOffset struct {
 	offset    kafkaproto.Offset
 	epoch     kafkaproto.LeaderEpoch
-	committed bool // it is from Set
+	committed bool // stored by Set, not by Begin
 }
 
-// Set sets the first offset that the table lacks, and the leader epoch that reached it.
+// Set records the first offset that the table lacks, and the leader epoch in which the table reached it.
 func (h *TableHold) Set(from kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
 	h.from.Store(&heldOffset{from, epoch, true})
 }
 
-// Unset discards the offset of Set, which means nothing to a new table.
+// Unset discards the offset of Set, which does not apply to a new table.
 func (h *TableHold) Unset() {
 	if held := h.from.Load(); held != nil && held.committed {
 		h.from.CompareAndSwap(held, nil)
 	}
 }
 
-// Begin returns the offset of Set. Without one it returns the log start offset of its first call, which precedes any cleanup.
+// Begin returns the offset of Set. If there is none, it returns the logStart of its first call, which precedes any
+// cleanup.
 func (h *TableHold) Begin(logStart kafkaproto.Offset) kafkaproto.Offset {
 	if held := h.from.Load(); held != nil {
 		return held.offset
@@ -40,8 +42,9 @@ func (h *TableHold) Begin(logStart kafkaproto.Offset) kafkaproto.Offset {
 	return logStart
 }
 
-// in returns the first held offset of a log. After a truncation, the table also lacks the records that follow its last epoch there.
-func (h *TableHold) in(l *log.Log) kafkaproto.Offset {
+// firstHeld returns the first offset that a log must retain. After a truncation, that may be below the offset of Set:
+// the table also lacks the records that follow the end of its last epoch in this log.
+func (h *TableHold) firstHeld(l *log.Log) kafkaproto.Offset {
 	held := h.from.Load()
 	if held == nil {
 		return h.Begin(l.Ends().Start)
@@ -60,7 +63,7 @@ func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
 	if err != nil {
 		return 0
 	}
-	return p.Hold.in(p.log())
+	return p.Hold.firstHeld(p.log())
 }
 
 // HeldFrom implements carrier.HeldSource.
@@ -69,5 +72,5 @@ func (t *tiering) HeldFrom() (from kafkaproto.Offset, maxBytes int64) {
 	if !topic.iceberg {
 		return 0, 0
 	}
-	return t.p.Hold.in(t.Log()), topic.log.HoldBytes
+	return t.p.Hold.firstHeld(t.Log()), topic.log.HoldBytes
 }

@@ -2,28 +2,30 @@ package partition
 
 import "sync/atomic"
 
-// InlineAnswer is for a call whose answer comes by a callback, on any goroutine, perhaps before the call returns. In that case the caller
-// goes on with the answer inline, on its own goroutine, which may append and wait. Else the callback does, which may be on a goroutine that
-// must not.
+// InlineAnswer decides which goroutine handles the result of an asynchronous call, whose callback may run on any
+// goroutine, even before the call returns. If the callback runs first, the caller handles the result inline, on its own
+// goroutine, which may write to the log and block. Otherwise the callback handles it, possibly on a goroutine that must
+// not block.
 type InlineAnswer struct {
-	state atomic.Int32 // 0, or who came first
+	state atomic.Int32 // 0, or the event that occurred first
 	err   error
 }
 
 const (
-	answered int32 = 1 + iota
-	returned
+	resultSet int32 = 1 + iota
+	callReturned
 )
 
-// Set is for the callback. It returns false if the call has returned before: then nobody calls Get any more.
+// Set stores the result, and is called by the callback. It returns false if the caller has already called Get, in which
+// case the callback must handle the result.
 func (a *InlineAnswer) Set(err error) bool {
 	a.err = err
-	return a.state.CompareAndSwap(0, answered)
+	return a.state.CompareAndSwap(0, resultSet)
 }
 
-// Get is for the caller, once the call has returned. It returns false if there is no answer yet.
+// Get is called by the caller once the call has returned. It returns false if there is no result yet.
 func (a *InlineAnswer) Get() (ok bool, err error) {
-	if a.state.CompareAndSwap(0, returned) {
+	if a.state.CompareAndSwap(0, callReturned) {
 		return false, nil
 	}
 	return true, a.err

@@ -10,14 +10,23 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// inSync is the state with which a leader decides on its ISR. It exists only if the partition has other replicas. Partition.mu guards it.
-type inSync struct {
+// isrState is the state with which a leader manages its ISR. It exists only if the partition has other replicas.
+// Partition.mu guards it. replication.ISR has the rules and their reasons. An ISR change takes these steps:
+//
+//  1. A follower's fetch (updateFollowerState) or the periodic check (checkISR) finds that a replica should join or
+//     leave.
+//  2. proposeNow marks the proposal as in flight. From then on, the high watermark waits for both the old and the
+//     proposed ISR.
+//  3. The proposalSender sends it to the controller in an AlterPartition command.
+//  4. The response (handleProposalResult) or the new metadata (applyDecision), whichever arrives first, makes it the
+//     known ISR. After a shrink, the high watermark may then advance and complete waiting appends.
+type isrState struct {
 	isr      replication.ISR
 	replicas []int32
-	queued   bool // the proposal in flight waits for the manager to send it
+	queued   bool // the proposal in flight is in the proposalSender's queue
 
 	sessions  followerSessions
-	suspended bool // the leader had no authority at the last check (authority.go)
+	suspended bool // the leader lacked authority at the last check (authority.go)
 }
 
 func decidedOf(p *controller.Partition) replication.Decided {
@@ -27,48 +36,49 @@ func decidedOf(p *controller.Partition) replication.Decided {
 	}
 }
 
-// startISR begins to observe the other replicas in a new leader epoch, if there are any. p.mu is held.
+// startISR starts tracking the other replicas, if there are any. p.mu is held.
 func (p *Partition) startISR(d replication.Decided) {
 	if p.manager.quorum == nil || len(d.Replicas) < 2 {
-		p.insync = nil
+		p.isrState = nil
 		return
 	}
-	p.insync = &inSync{isr: replication.NewISR(p.manager.nodeID, d, p.manager.now()), replicas: d.Replicas}
+	p.isrState = &isrState{isr: replication.NewISR(p.manager.nodeID, d, p.manager.now()), replicas: d.Replicas}
 }
 
-// assign applies a decision of the controller on the replicas and the ISR within the leader epoch, and returns whether the high watermark
-// has moved. A decision older than the known one changes nothing. p.mu is held.
-func (p *Partition) assign(d replication.Decided) bool {
-	if p.insync == nil {
+// applyDecision applies the controller's decision on the replicas and the ISR within the leader epoch, and reports
+// whether the high watermark advanced. It ignores a decision that is not newer than the known one. p.mu is held.
+func (p *Partition) applyDecision(d replication.Decided) bool {
+	if p.isrState == nil {
 		p.startISR(d)
 		return p.leader.Assign(d.Assignment)
 	}
-	if !p.insync.isr.Decide(d, p.manager.now()) {
+	if !p.isrState.isr.Decide(d, p.manager.now()) {
 		return false
 	}
-	p.insync.replicas = d.Replicas
+	p.isrState.replicas = d.Replicas
 	return p.applyISR()
 }
 
-// applyISR passes the ISR to p.leader, and returns whether the high watermark has moved. Assign must come before Hold: else a replica that
-// has just joined the ISR would not count for the high watermark between the two calls. p.mu is held.
+// applyISR passes the ISR to p.leader, and reports whether the high watermark advanced. Assign must precede CountToo.
+// Otherwise a replica that has just joined the ISR would not count for the high watermark between the two calls. p.mu
+// is held.
 func (p *Partition) applyISR() bool {
-	s := p.insync
+	s := p.isrState
 	moved := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
 	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.now()))) || moved
 }
 
-// isrView returns the input for decisions on the ISR. p.mu is held.
+// isrView returns the inputs for ISR decisions. p.mu is held.
 func (p *Partition) isrView(now time.Time) replication.View {
 	rules := p.topic.Load().rules
 	return replication.View{
-		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.written, EpochStart: p.leader.EpochStart(),
-		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(p.insync.replicas),
+		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.queuedEnd, EpochStart: p.leader.EpochStart(),
+		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(p.isrState.replicas),
 		MinInSync: rules.MinInSync, Slow: p.manager.slowReplicasOf(p.id),
 	}
 }
 
-// peersOf returns what the metadata knows about brokers.
+// peersOf returns the broker epoch and the state of the given brokers, according to the metadata.
 func (m *Manager) peersOf(ids []int32) []replication.Peer {
 	m.mu.RLock()
 	image := m.image
@@ -82,25 +92,30 @@ func (m *Manager) peersOf(ids []int32) []replication.Peer {
 	return peers
 }
 
-// canChange returns whether a fetch can change which replicas count for the high watermark. It can if a replica is not in the ISR, or a
-// proposal is in flight.
-func (s *inSync) canChange() bool {
+// canChange reports whether a fetch can change which replicas count for the high watermark. That is the case if a
+// replica is outside the ISR, or a proposal is in flight. With a full ISR, fetches skip all ISR work, and only checkISR
+// finds lagging members.
+func (s *isrState) canChange() bool {
 	return len(s.isr.Members()) < len(s.replicas) || s.isr.Pending() != nil
 }
 
-// reportFollower records from a follower's fetch how far its log reaches, and returns whether it is in the ISR. epoch is the leader epoch in which
-// the fetch was checked.
-func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) (member bool) {
+// updateFollowerState records the positions in a follower's fetch, and reports whether the follower is in the ISR. It
+// corresponds to Kafka's Partition.updateFollowerFetchState. It may advance the high watermark, which completes
+// acks=all appends, and it may propose an ISR change.
+//
+// epoch is the leader epoch in which Read checked the fetch for divergence. p.mu was released since, so the positions
+// count only if this node still leads in that epoch. In a later one, the same offsets may hold different records.
+func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) (member bool) {
 	positions := r.positions()
 	p.mu.Lock()
 	moved := false
 	if p.unavailable == nil && p.leader.Epoch() == epoch {
-		if moved, res.Err = p.fetched(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
+		if moved, res.Err = p.recordFetch(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
 			moved = p.leader.ReportPositions(r.ReplicaID, positions) || moved
 			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
-			moved = p.propose() || moved
-			if s := p.insync; s != nil {
+			moved = p.maybePropose() || moved
+			if s := p.isrState; s != nil {
 				s.sessions.set(r.ReplicaID, r.Session)
 				member = slices.Contains(s.isr.Members(), r.ReplicaID)
 			}
@@ -112,9 +127,10 @@ func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch,
 	return member
 }
 
-// fetched reports a fetch to the ISR. After an error the fetch must not count for anything. p.mu is held.
-func (p *Partition) fetched(id int32, brokerEpoch int64, positions kafkaproto.Positions) (moved bool, err error) {
-	s := p.insync
+// recordFetch passes a fetch to replication.ISR, updates the replicas that count for the high watermark, and reports
+// whether it advanced. After an error, the caller must ignore the fetch's positions. p.mu is held.
+func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaproto.Positions) (moved bool, err error) {
+	s := p.isrState
 	if s == nil {
 		return false, nil
 	}
@@ -122,7 +138,7 @@ func (p *Partition) fetched(id int32, brokerEpoch int64, positions kafkaproto.Po
 	if brokerEpoch <= 0 {
 		brokerEpoch = replication.AnyBrokerEpoch
 	}
-	newRegistration, err := s.isr.RecordFetch(now, id, brokerEpoch, positions, p.written)
+	newRegistration, err := s.isr.RecordFetch(now, id, brokerEpoch, positions, p.queuedEnd)
 	if err != nil {
 		return false, err
 	}
@@ -135,21 +151,24 @@ func (p *Partition) fetched(id int32, brokerEpoch int64, positions kafkaproto.Po
 	return moved, nil
 }
 
-// propose sends a proposal to the controller if a fetch has made a change of the ISR due. p.mu is held.
-func (p *Partition) propose() bool {
-	if s := p.insync; s == nil || !s.canChange() || s.isr.Pending() != nil {
+// maybePropose proposes an ISR change if one is due after a fetch, and reports whether the high watermark advanced.
+// p.mu is held.
+func (p *Partition) maybePropose() bool {
+	if s := p.isrState; s == nil || !s.canChange() || s.isr.Pending() != nil {
 		return false
 	}
 	return p.proposeNow(p.manager.now())
 }
 
+// proposeNow queues a proposal if the ISR should change, and reports whether the high watermark advanced. It leaves the
+// leader's ISR unchanged, because only the controller's decision may remove a member. p.mu is held.
 func (p *Partition) proposeNow(now time.Time) bool {
-	s, v := p.insync, p.isrView(now)
+	s, v := p.isrState, p.isrView(now)
 	if _, due := s.isr.Propose(v); !due {
 		return false
 	}
 	if planted.Is(planted.ShrinksAlone) {
-		p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: ids(s.isr.Pending().ISR)})
+		p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: memberIDs(s.isr.Pending().ISR)})
 	}
 	moved := p.leader.CountToo(s.isr.CountedToo(v))
 	p.enqueueProposal()
@@ -157,52 +176,55 @@ func (p *Partition) proposeNow(now time.Time) bool {
 }
 
 func (p *Partition) enqueueProposal() {
-	if !p.insync.queued {
-		p.insync.queued = true
+	if !p.isrState.queued {
+		p.isrState.queued = true
 		p.manager.proposals.add(p)
 	}
 }
 
-// checkISR proposes to remove replicas from the ISR that have fallen behind.
+// checkISR proposes the removal of followers that are out of sync, like Kafka's Partition.maybeShrinkIsr. It also stops
+// waiting for replicas that were about to join but have fallen behind. A timer calls it, because a follower that has
+// stopped sends no fetch that could trigger it.
 func (p *Partition) checkISR(now time.Time) {
 	p.mu.Lock()
-	if p.unavailable != nil || p.insync == nil {
+	if p.unavailable != nil || p.isrState == nil {
 		p.mu.Unlock()
 		return
 	}
-	moved := p.leader.CountToo(p.insync.isr.CountedToo(p.isrView(now)))
+	moved := p.leader.CountToo(p.isrState.isr.CountedToo(p.isrView(now)))
 	moved = p.proposeNow(now) || moved
 	p.unlockAndNotify(moved)
 }
 
-// proposal returns the proposal to send, and false if there is none any more.
-func (p *Partition) proposal() (replication.Proposal, bool) {
+// takeProposal returns the proposal to send, or false if there no longer is one.
+func (p *Partition) takeProposal() (replication.Proposal, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.unavailable != nil || p.insync == nil {
+	if p.unavailable != nil || p.isrState == nil {
 		return replication.Proposal{}, false
 	}
-	p.insync.queued = false
-	pending := p.insync.isr.Pending()
+	p.isrState.queued = false
+	pending := p.isrState.isr.Pending()
 	if pending == nil {
 		return replication.Proposal{}, false
 	}
 	return *pending, true
 }
 
-// decided handles the controller's answer to a proposal.
-func (p *Partition) decided(asked replication.Proposal, d replication.Decided, err error) {
-	p.manager.proposals.counters.count(&asked, err)
+// handleProposalResult handles the controller's response to a proposal. It ignores the response if this node no longer
+// leads in the proposal's epoch.
+func (p *Partition) handleProposalResult(proposal replication.Proposal, d replication.Decided, err error) {
+	p.manager.proposals.counters.count(&proposal, err)
 	p.mu.Lock()
-	if p.unavailable != nil || p.insync == nil || p.leader.Epoch() != asked.LeaderEpoch {
+	if p.unavailable != nil || p.isrState == nil || p.leader.Epoch() != proposal.LeaderEpoch {
 		p.mu.Unlock()
 		return
 	}
-	changed, retry := p.insync.isr.Answered(asked, d, err, p.manager.now())
+	changed, retry := p.isrState.isr.Answered(proposal, d, err, p.manager.now())
 	moved := false
 	if changed {
 		if err == nil {
-			p.insync.replicas = d.Replicas
+			p.isrState.replicas = d.Replicas
 		}
 		moved = p.applyISR()
 	}
@@ -212,8 +234,8 @@ func (p *Partition) decided(asked replication.Proposal, d replication.Decided, e
 	p.unlockAndNotify(moved)
 }
 
-// ids serves planted.ShrinksAlone only.
-func ids(members []replication.ISRMember) (out []int32) {
+// memberIDs is used only by the injected bug planted.ShrinksAlone.
+func memberIDs(members []replication.ISRMember) (out []int32) {
 	for _, m := range members {
 		out = append(out, m.ID)
 	}

@@ -55,9 +55,9 @@ func TestLeaderWithoutLeaseServesWhileItsISRFollows(t *testing.T) {
 	})
 }
 
-// A leader that reaches neither the controller nor its followers may have been replaced. It takes no writes, but committed records
-// can be read.
-func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
+// A leader that reaches neither the controller nor its followers may have been replaced. It rejects writes, but serves
+// committed records.
+func TestIsolatedLeaderWithoutLeaseRejectsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
 		p := c.on(1, id)
@@ -96,7 +96,7 @@ func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
 	})
 }
 
-// The contact timeout is an hour, so only the followers' last requests can tell the leader.
+// The contact timeout is an hour, so the leader can learn it only from the followers' last requests.
 func TestReplacedLeaderLearnsItFromItsFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
@@ -176,7 +176,7 @@ func TestNewFetchSessionKeepsTheEvidenceOfTheOldOne(t *testing.T) {
 	}
 }
 
-// Where there is no other replica, nobody else can lead, and there is nothing to wait for.
+// Without another replica, no other node can lead, so the lease is irrelevant.
 func TestALeaseDoesNotMatterToASingleReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")

@@ -19,20 +19,20 @@ const (
 	maxReportInterval = time.Second
 )
 
-// logReporter sends controller.ReportLogs while a replicated partition of this node has no leader, so that any election can compare the
-// logs. Manager.applying guards its fields.
+// logReporter sends controller.ReportLogs while a replicated partition of this node has no leader, so that an election
+// can compare the logs of its replicas. Manager.applyMu guards its fields.
 type logReporter struct {
 	m       *Manager
 	running bool
 	changed bool // the metadata has changed since the last report
 	waiting bool // a partition may need a report
-	confirm bool // another broker has failed, and the controller must learn that this one has not
+	confirm bool // another broker was fenced, and the controller must learn that this one is alive
 	repeats int
 	timer   env.Timer
-	ended   sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
-// metadataChanged requires Manager.applying.
+// metadataChanged starts a report if the changes require one. Manager.applyMu is held.
 func (r *logReporter) metadataChanged(c controller.Changes) {
 	image := r.m.image
 	r.waiting = r.waiting || c.All || slices.ContainsFunc(c.Topics, func(id kafkaproto.TopicID) bool {
@@ -49,15 +49,15 @@ func (r *logReporter) metadataChanged(c controller.Changes) {
 }
 
 func (r *logReporter) leaderless(p *controller.Partition) bool {
-	return p.Leader == controller.NoLeader && len(p.Replicas) > 1 && hosts(p, r.m.nodeID)
+	return p.Leader == controller.NoLeader && len(p.Replicas) > 1 && hasReplica(p, r.m.nodeID)
 }
 
-// close is called after Manager.ctx has ended.
+// close is called after Manager.ctx is cancelled.
 func (r *logReporter) close() {
-	r.m.applying.Lock()
+	r.m.applyMu.Lock()
 	r.stopTimer()
-	r.m.applying.Unlock()
-	r.ended.Wait()
+	r.m.applyMu.Unlock()
+	r.wg.Wait()
 }
 
 func (r *logReporter) stopTimer() {
@@ -71,34 +71,34 @@ func (r *logReporter) start() {
 	r.stopTimer()
 	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && (r.waiting || r.confirm) {
 		r.running = true
-		r.ended.Go(r.run)
+		r.wg.Go(r.run)
 	}
 }
 
 func (r *logReporter) run() {
 	m := r.m
-	m.applying.Lock()
+	m.applyMu.Lock()
 	r.changed = false
 	self, registered := m.image.Broker(m.nodeID)
 	logs, waiting := r.collect()
 	r.waiting = waiting
 	confirm := r.confirm
 	r.confirm = false
-	m.applying.Unlock()
+	m.applyMu.Unlock()
 
 	if registered && (len(logs) > 0 || confirm) {
-		m.retrying("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
+		m.reportRetry("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
 	}
 
-	m.applying.Lock()
-	defer m.applying.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	r.running = false
 	if r.changed {
 		r.start()
 	} else if waiting && m.ctx.Err() == nil {
 		r.timer = m.env.Clock.AfterFunc(backoff.Delay(minReportInterval, maxReportInterval, r.repeats), func() {
-			m.applying.Lock()
-			defer m.applying.Unlock()
+			m.applyMu.Lock()
+			defer m.applyMu.Unlock()
 			r.repeats++
 			r.start()
 		})
@@ -119,7 +119,7 @@ func (r *logReporter) send(brokerEpoch int64, logs []controller.LogReport) error
 	}
 }
 
-// collect returns the reports that are ready, and whether any partition waits for one.
+// collect returns the reports that are ready, and whether any partition needs one.
 func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	m := r.m
 	if !r.waiting {
@@ -139,15 +139,15 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	return logs, waiting
 }
 
-// describe returns false until the appends of the last leader epoch are in the file. An election must not prefer a log for
-// records that kill -9 would remove.
+// describe returns the report for one log. It returns false until the appends of the last leader epoch are in the file,
+// because an election must not prefer a log for records that kill -9 would remove.
 func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkaproto.LeaderEpoch) (controller.LogReport, bool) {
 	report := controller.LogReport{ID: id, LeaderEpoch: leaderEpoch, Unusable: true}
 	p, err := r.m.Partition(id)
 	if err != nil || p.Dir().Failed() != nil {
 		return report, true
 	}
-	if _, _, corrupt := r.m.suspects.firstDamaged(p); corrupt {
+	if _, _, corrupt := r.m.corruption.firstCorrupt(p); corrupt {
 		return report, true
 	}
 	l := p.log()

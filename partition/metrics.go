@@ -15,24 +15,25 @@ import (
 // Summary counts this node's replicas at one moment, under the names of Kafka's ReplicaManager metrics.
 type Summary struct {
 	Partitions int // replicas that the metadata assigns to this node
-	Leaders    int // of those, led by this node
+	Leaders    int // those of them that this node leads
 
-	// Of the partitions that this node leads. Replicas that a reassignment is adding do not count as missing.
-	UnderReplicated int // with fewer in the ISR than there are replicas
-	UnderMinISR     int // with fewer in the ISR than min.insync.replicas
-	AtMinISR        int // with exactly that many
-	Reassigning     int // with replicas that are being added or removed
+	// These four count the partitions that this node leads. Replicas that a reassignment is adding do not count as
+	// missing.
+	UnderReplicated int // fewer ISR members than replicas
+	UnderMinISR     int // fewer ISR members than min.insync.replicas
+	AtMinISR        int // exactly min.insync.replicas
+	Reassigning     int // replicas are being added or removed
 
-	OfflineReplicas   int // of this node: their directory has failed, or their log could not be opened
-	OfflinePartitions int // of the whole cluster: they have no leader
+	OfflineReplicas   int // replicas of this node whose directory has failed, or whose log could not be opened
+	OfflinePartitions int // partitions without a leader, in the whole cluster
 
-	// Changes of ISRs that this node asked for as a leader, since it started.
+	// These three count the ISR changes that this node has proposed since it started.
 	ISRShrinks       uint64
 	ISRExpands       uint64
 	FailedISRUpdates uint64
 }
 
-// isrCounters count the controller's answers to proposals.
+// isrCounters counts the controller's responses to proposals.
 type isrCounters struct {
 	shrinks, expands, failed atomic.Uint64
 }
@@ -51,7 +52,7 @@ func (c *isrCounters) count(p *replication.Proposal, err error) {
 	}
 }
 
-// Summary counts over the whole metadata image. It locks no partition.
+// Summary computes the counts from the metadata image. It locks no partition.
 func (m *Manager) Summary() Summary {
 	s := Summary{
 		ISRShrinks: m.proposals.counters.shrinks.Load(), ISRExpands: m.proposals.counters.expands.Load(), FailedISRUpdates: m.proposals.counters.failed.Load(),
@@ -63,7 +64,7 @@ func (m *Manager) Summary() Summary {
 			if part.Leader == controller.NoLeader {
 				s.OfflinePartitions++
 			}
-			if !hosts(part, m.nodeID) {
+			if !hasReplica(part, m.nodeID) {
 				continue
 			}
 			s.Partitions++
@@ -93,8 +94,8 @@ func (s *Summary) addLeader(p *controller.Partition, minInSync int) {
 	}
 }
 
-// published returns the metadata image and the topics as they are in it.
-func (m *Manager) published() (*controller.Image, map[kafkaproto.TopicID]*hosted) {
+// published returns the current metadata image and the matching topics.
+func (m *Manager) published() (*controller.Image, map[kafkaproto.TopicID]*hostedTopic) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.image, maps.Clone(m.topics)
@@ -113,21 +114,21 @@ type TopicTraffic struct {
 	ReplicationBytesOut uint64 // to followers
 
 	ProduceRequests       uint64 // one for each partition of a request, as are the next three
-	FailedProduceRequests uint64 // answered with an error
-	FetchRequests         uint64 // of consumers and followers, once answered
+	FailedProduceRequests uint64 // those that returned an error
+	FetchRequests         uint64 // completed fetches of consumers and followers
 	FailedFetchRequests   uint64
 
 	Store *StoreTraffic // nil unless the topic is tiered
 }
 
-// StoreTraffic is what there is to say of a topic's records in the object store.
+// StoreTraffic holds a topic's tiered storage metrics.
 type StoreTraffic struct {
 	*carrier.Traffic
-	carrier.Stock // of the partitions that this node leads
+	carrier.Stock // totals of the partitions that this node leads
 }
 
-// storeTraffic returns that of a topic.
-func storeTraffic(h *hosted) *StoreTraffic {
+// storeTraffic returns the tiered storage metrics of a topic.
+func storeTraffic(h *hostedTopic) *StoreTraffic {
 	s := &StoreTraffic{Traffic: &h.settings.traffic.store}
 	for _, p := range h.partitions {
 		if p == nil {
@@ -144,8 +145,8 @@ func storeTraffic(h *hosted) *StoreTraffic {
 	return s
 }
 
-// traffic has the counters that a topic's partitions share. They stay when the topic's settings change. An append or a fetch updates them
-// once for each partition, whatever the number of records.
+// traffic holds the counters that a topic's partitions share. They survive a change of the topic's settings. An append
+// or a fetch updates them once per partition, regardless of the number of records.
 type traffic struct {
 	messagesIn, bytesIn, bytesRejected, bytesOut     atomic.Uint64
 	replicationBytesIn, replicationBytesOut          atomic.Uint64
@@ -182,8 +183,8 @@ func (t *traffic) appended(first, next kafkaproto.Offset, bytes int) {
 	t.bytesIn.Add(uint64(bytes))
 }
 
-// CountFetch counts the answer to a fetch of this partition: how many bytes of records it has, whether a follower asked, and
-// whether it is an error. Read can't count it, because the broker may read several times before it answers.
+// CountFetch counts a fetch response for this partition: its record bytes, whether it went to a follower, and whether
+// it is an error. Read cannot do that, because the broker may read several times before it responds.
 func (p *Partition) CountFetch(bytes int, follower, failed bool) {
 	t := p.topic.Load().traffic
 	t.fetches.Add(1)

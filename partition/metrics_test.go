@@ -22,10 +22,10 @@ func TestTheSummaryCountsReplicasAsTheMetadataHasThem(t *testing.T) {
 			row(0, 1, []int32{1, 2, 3}, []int32{1, 2, 3}),          // all is well
 			row(1, 1, []int32{1, 2, 3}, []int32{1, 3}),             // under-replicated, at min.insync.replicas
 			row(2, 1, []int32{1, 2, 3}, []int32{1}),                // under both
-			adding,                                                 // at min.insync.replicas; the third is on its way
-			row(4, 2, []int32{1, 2}, []int32{2}),                   // another node's to count
-			row(5, controller.NoLeader, []int32{2, 3}, []int32{}),  // not here at all
-			row(6, controller.NoLeader, []int32{1, 2}, []int32{2}), // here, without a leader
+			adding,                                                 // at min.insync.replicas; the third is being added
+			row(4, 2, []int32{1, 2}, []int32{2}),                   // counted by another node
+			row(5, controller.NoLeader, []int32{2, 3}, []int32{}),  // no local replica
+			row(6, controller.NoLeader, []int32{1, 2}, []int32{2}), // a local replica without a leader
 		} {
 			events = append(events, &controller.PartitionChanged{Topic: kafkaproto.TopicID{1}, Partition: p})
 		}
@@ -34,7 +34,7 @@ func TestTheSummaryCountsReplicasAsTheMetadataHasThem(t *testing.T) {
 		if got := n.manager.Summary(); got != want {
 			t.Errorf("got  %+v\nwant %+v", got, want)
 		}
-		n.quiet.Store(true)
+		n.allowOffline.Store(true)
 		n.engine.Fail(errNotFlushed)
 		want = Summary{Partitions: 6, OfflineReplicas: 6, OfflinePartitions: 2}
 		if got := n.manager.Summary(); got != want {
@@ -43,7 +43,7 @@ func TestTheSummaryCountsReplicasAsTheMetadataHasThem(t *testing.T) {
 	})
 }
 
-func TestTopicTrafficCountsWhatTheLogTookAndWhatWasSent(t *testing.T) {
+func TestTopicTrafficCountsAppendsAndFetches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		p := n.one("t", "max.message.bytes", "1000")
@@ -58,7 +58,7 @@ func TestTopicTrafficCountsWhatTheLogTookAndWhatWasSent(t *testing.T) {
 		p.CountFetch(10, false, false)
 		p.CountFetch(20, true, false)
 		p.CountFetch(0, false, true)
-		n.happen(setConfigs("t", "max.message.bytes", "2000")...) // counting goes on
+		n.happen(setConfigs("t", "max.message.bytes", "2000")...) // the counters survive this
 		want := TopicTraffic{
 			Topic: "t", MessagesIn: 4, BytesIn: size + uint64(len(idempotent)), BytesRejected: uint64(len(large)), BytesOut: 10,
 			ReplicationBytesOut: 20, ProduceRequests: 4, FailedProduceRequests: 1, FetchRequests: 3, FailedFetchRequests: 1,

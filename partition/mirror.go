@@ -1,7 +1,8 @@
 package partition
 
-// A mirror is a topic whose leaders copy the batches of another cluster, as followers do (package link). Its batches keep their offsets and leader
-// epochs, so a leader of a mirror notes no epoch of its own in the log. Its followers work as all followers do.
+// A mirror is a topic whose leaders copy the batches of another cluster, as followers do (package link). The batches
+// keep their offsets and leader epochs, so the leader of a mirror does not record its own epoch in the log. Its
+// followers are ordinary followers.
 
 import (
 	"math"
@@ -13,20 +14,22 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// ErrMirror refuses a write to a mirror.
+// ErrMirror rejects a write to a mirror. Its code is retriable.
 var ErrMirror = kafkaproto.ErrNotLeaderOrFollower.With("the topic is a mirror")
 
-// ErrMirrorExplained is ErrMirror for a client that would try again in vain.
+// ErrMirrorExplained is the non-retriable form of ErrMirror, for a client whose retries could not succeed.
 var ErrMirrorExplained = kafkaproto.ErrPolicyViolation.With("the topic is a mirror and is read-only: write to the source, or see `streambus link --help`")
 
-// refuseMirror refuses records in such a way that their producer's later ones can't pass them if the topic takes writes again.
-func refuseMirror(l *log.Log, records []byte) error {
+// rejectMirrorWrite returns ErrMirror, and records the rejection in the log. If the topic becomes writable, the
+// producer's later batches then cannot overtake the rejected ones.
+func rejectMirrorWrite(l *log.Log, records []byte) error {
 	l.Refused(records)
 	return ErrMirror
 }
 
-// withOrigin returns the settings for a topic with that origin.
-func (t *topic) withOrigin(o *controller.Origin) *topic {
+// withOrigin returns the settings adjusted to the topic's origin, which records whether it is a mirror and when it was
+// promoted.
+func (t *topicSettings) withOrigin(o *controller.Origin) *topicSettings {
 	if o == nil || t.mirror == (o.Link != "") && t.promotedAt == o.PromotedAt {
 		return t
 	}
@@ -38,7 +41,8 @@ func (t *topic) withOrigin(o *controller.Origin) *topic {
 	return &next
 }
 
-// beginEpoch tells the log of a new leader epoch, and returns its ends. role is locked.
+// beginEpoch records the start offset of a new leader epoch in the log, and returns the log's offsets. For a promoted
+// mirror, it also aborts the copied transactions that are still open. roleMu is held for writing.
 func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
 	t, ends := p.topic.Load(), p.log().Ends()
 	if latest, _ := p.log().LatestEpoch(); latest < epoch && !t.mirror {
@@ -51,11 +55,12 @@ func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
 	return p.log().Ends()
 }
 
-// abortCopied aborts the transactions that were open when a mirror was promoted. Every later leader looks for them, because the markers of the first
-// one may not have reached it. So if the disk takes no marker now, the next epoch tries again.
+// abortCopied aborts the transactions that were open when a mirror was promoted. Every later leader repeats the search,
+// because the markers of the first one may not have been replicated to it. So if a marker cannot be written now, the
+// next epoch retries.
 func (p *Partition) abortCopied(epoch, promotedAt kafkaproto.LeaderEpoch) {
 	l := p.log()
-	if l.Truncate(math.MaxInt64) != nil { // cuts nothing, and waits until all appends are written
+	if l.Truncate(math.MaxInt64) != nil { // truncates nothing, but waits until all appends are written
 		return
 	}
 	now := kafkaproto.Timestamp(p.manager.now().UnixMilli())
@@ -65,7 +70,7 @@ func (p *Partition) abortCopied(epoch, promotedAt kafkaproto.LeaderEpoch) {
 		}
 		m := Marker{ProducerID: open.ID, ProducerEpoch: open.Epoch, CoordinatorEpoch: max(open.CoordinatorEpoch, 0)}
 		if _, err := l.Append(log.Append{Data: m.Batch(now), Epoch: epoch, Now: now, Origin: log.OriginCoordinator, Done: func(error) {}}); err != nil {
-			p.manager.retrying("link_abort_transactions", err, p.logAttrs()...)
+			p.manager.reportRetry("link_abort_transactions", err, p.logAttrs()...)
 			return
 		}
 	}
@@ -83,32 +88,33 @@ func openTransactions(l *log.Log) (open []log.ProducerState) {
 	return open
 }
 
-// Mirror is a partition that this node leads in one epoch, as a link sees it. One goroutine at a time may change it.
+// Mirror is a link's handle on a partition that this node leads in one epoch. Only one goroutine at a time may modify
+// the partition through it.
 type Mirror struct {
 	P     *Partition
 	Epoch kafkaproto.LeaderEpoch
 }
 
-// MirrorEnds say what the log of a mirror has.
+// MirrorEnds holds the offsets of a mirror's log.
 type MirrorEnds struct {
-	Start, Local, High, Next kafkaproto.Offset      // Local is the first offset on this disk
-	LastEpoch                kafkaproto.LeaderEpoch // of the last record, -1: there is none
+	Start, Local, High, Next kafkaproto.Offset      // Local is the local log start offset
+	LastEpoch                kafkaproto.LeaderEpoch // the epoch of the last record, or -1
 }
 
-// Ends returns the ends.
+// Ends returns the offsets of the log. It fails unless this node leads in m.Epoch.
 func (m Mirror) Ends() (MirrorEnds, error) {
 	v, ends := m.P.snapshot(m.Epoch), m.P.log().Ends()
 	return MirrorEnds{Start: ends.Start, Local: ends.Local, High: max(v.high, ends.Start), Next: ends.Next, LastEpoch: m.P.log().LastRecordEpoch()}, v.err
 }
 
-// FinalEnds is Ends after the appends that began before the topic became a mirror.
+// FinalEnds is like Ends, but first waits for the appends that began before the topic became a mirror.
 func (m Mirror) FinalEnds() (MirrorEnds, error) {
-	m.P.role.Lock()
-	defer m.P.role.Unlock()
+	m.P.roleMu.Lock()
+	defer m.P.roleMu.Unlock()
 	return m.Ends()
 }
 
-// OpenTransactions returns the producers that have one.
+// OpenTransactions returns the producers that have an open transaction.
 func (m Mirror) OpenTransactions() []log.ProducerState { return openTransactions(m.P.log()) }
 
 // Aborted returns the aborted transactions with records between two offsets.
@@ -116,30 +122,32 @@ func (m Mirror) Aborted(from, to kafkaproto.Offset) ([]log.AbortedTxn, error) {
 	return m.P.log().Aborted(from, to)
 }
 
-// change calls do while the partition stays a mirror that this node leads in the epoch.
-func (m Mirror) change(do func(*log.Log) error) error {
-	m.P.role.RLock()
-	defer m.P.role.RUnlock()
+// mutateLog calls do if the partition is a mirror that this node leads in m.Epoch, and prevents a change of role
+// meanwhile.
+func (m Mirror) mutateLog(do func(*log.Log) error) error {
+	m.P.roleMu.RLock()
+	defer m.P.roleMu.RUnlock()
 	if err := m.P.admit(replication.AcksLeader, m.Epoch); err != nil {
 		return err
 	}
 	if !m.P.topic.Load().mirror {
-		return errOver
+		return errEpochChanged
 	}
 	return do(m.P.log())
 }
 
-// Append appends what the source has answered to a fetch at an offset, and returns when it is written. last is its last whole batch, nil if it has none.
-// An empty log goes on where the first batch begins.
+// Append appends the records that the source returned for a fetch at the offset fetched, and returns when they are
+// written. last is their last whole batch, or nil if there is none. An empty log first advances its start offset to the
+// first batch.
 func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkaproto.Batch, err error) {
-	if records, err = usable(records, replication.Fetch{Offset: fetched, CurrentEpoch: m.Epoch - 1}); err != nil || len(records) == 0 {
+	if records, err = appendableBatches(records, replication.Fetch{Offset: fetched, CurrentEpoch: m.Epoch - 1}); err != nil || len(records) == 0 {
 		return nil, err
 	}
-	for rest := records; len(rest) > 0; {
-		last, rest, _ = kafkaproto.NextBatch(rest) // usable has checked them
+	for remaining := records; len(remaining) > 0; {
+		last, remaining, _ = kafkaproto.NextBatch(remaining) // appendableBatches has verified them
 	}
 	written := make(chan error, 1)
-	err = m.change(func(l *log.Log) error {
+	err = m.mutateLog(func(l *log.Log) error {
 		if ends := l.Ends(); ends.Start == ends.Next {
 			if err := l.AdvanceStart(min(fetched, kafkaproto.Batch(records).BaseOffset())); err != nil {
 				return err
@@ -157,12 +165,13 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 	return last, <-written
 }
 
-// AdvanceStart moves the log start offset up.
+// AdvanceStart advances the log start offset.
 func (m Mirror) AdvanceStart(to kafkaproto.Offset) error {
-	return m.change(func(l *log.Log) error { return l.FollowStart(to) })
+	return m.mutateLog(func(l *log.Log) error { return l.FollowStart(to) })
 }
 
-// CommonEnd returns from where on the log is not the source's, which has answered a fetch with a diverging epoch.
+// CommonEnd returns the offset from which the log differs from the source's, given the diverging epoch in the source's
+// fetch response.
 func (m Mirror) CommonEnd(source replication.EpochEnd) kafkaproto.Offset {
 	ends := m.P.log().Ends()
 	to, _ := replication.Truncation(source, m.P.endOfEpoch(source.Epoch), ends.Next, ends.Next)

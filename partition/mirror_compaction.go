@@ -6,9 +6,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// CompactionGrant lets a replica of a mirror compact the records that it had at one time. Configs reach a mirror later than records, so it
-// could otherwise compact records that were written after the source switched compaction off. A link first takes the grant, then reads the
-// source's configs, and confirms the grant if they match.
+// CompactionGrant allows a replica of a mirror to compact the records that it had at one point in time. Configs reach a
+// mirror later than records, so it could otherwise compact records that were written after the source disabled
+// compaction. A link first obtains the grant, then reads the source's configs, and confirms the grant if they match.
 type CompactionGrant struct {
 	p     *Partition
 	below kafkaproto.Offset
@@ -27,8 +27,9 @@ func (p *Partition) PendingCompaction() (CompactionGrant, bool) {
 // Confirm allows the compaction.
 func (g CompactionGrant) Confirm() { g.p.compactable.Store(int64(g.below)) }
 
-// Internal topics are always compacted.
-func (t *topic) needsCompactionGrant() bool {
+// needsCompactionGrant reports whether the topic is a compacted mirror. Internal topics are always compacted, so they
+// need no grant.
+func (t *topicSettings) needsCompactionGrant() bool {
 	return t.mirror && t.log.Compact && !kafkaproto.InternalTopic(t.name)
 }
 

@@ -1,7 +1,7 @@
 package partition
 
-// Truncation of a history that a mirror's source has abandoned. Unlike the tail of a deposed leader, it was committed: it may have ended
-// transactions, and compaction may have removed earlier records in its favour.
+// This file truncates a history that a mirror's source has abandoned. Unlike the tail of a deposed leader, that history
+// was committed: it may have ended transactions, and compaction may have removed earlier records that it superseded.
 
 import (
 	"errors"
@@ -12,14 +12,15 @@ import (
 // ErrCutTiered rejects a Cut that would change records in tiered storage.
 var ErrCutTiered = errors.New("tiered storage has records of the abandoned history")
 
-// Compaction reports whether records of the log may have been compacted, and up to which offset this replica has done that.
+// Compaction reports whether records of the log may have been compacted, and the offset up to which this replica has
+// compacted them.
 func (m Mirror) Compaction() (compacted bool, end kafkaproto.Offset, err error) {
 	ends := m.P.log().Ends()
 	end, err = m.P.log().CleanedEnd(ends.Local, ends.Written)
 	return m.P.topic.Load().log.Compact || end > ends.Local, end, err
 }
 
-// PauseCompaction keeps the records as they are between a check and a Cut.
+// PauseCompaction keeps the records unchanged between a check and a call of Cut.
 func (m Mirror) PauseCompaction() (resume func(), err error) {
 	return m.P.log().PauseCompaction()
 }
@@ -27,8 +28,9 @@ func (m Mirror) PauseCompaction() (resume func(), err error) {
 // TieredEnd returns the offset after the last record in tiered storage, or -1.
 func (m Mirror) TieredEnd() kafkaproto.Offset { return tieredEnd(m.P.log()) }
 
-// Cut removes the records from an offset on, committed ones too. Followers truncate at their next fetch. The caller appends nothing before the
-// next leader epoch: a fetch that is under way may still report an earlier log end offset.
+// Cut truncates the log to an offset, even if that removes committed records. Followers truncate at their next fetch.
+// The caller must not append before the next leader epoch, because a fetch in flight may still report a log end offset
+// from before the truncation.
 func (m Mirror) Cut(to kafkaproto.Offset) error {
 	p, manager := m.P, m.P.manager
 	truncation, err := p.log().PlanTruncation(to, manager.ctx.Err)
@@ -38,17 +40,17 @@ func (m Mirror) Cut(to kafkaproto.Offset) error {
 	if to > p.log().Ends().Local && truncation.Lowest() < m.TieredEnd() {
 		return ErrCutTiered
 	}
-	manager.applying.Lock()
-	defer manager.applying.Unlock()
+	manager.applyMu.Lock()
+	defer manager.applyMu.Unlock()
 	part, ok := manager.image.Partition(p.id)
 	if err := p.snapshot(m.Epoch).err; err != nil || !ok || !p.topic.Load().mirror {
-		return errOver
+		return errEpochChanged
 	}
-	p.retire(notLeader, leaderHint{manager.nodeID, m.Epoch})
-	p.role.RLock()
+	p.stopServing(errNotLeader, leaderHint{manager.nodeID, m.Epoch})
+	p.roleMu.RLock()
 	err = p.truncate(truncation)
-	p.role.RUnlock()
+	p.roleMu.RUnlock()
 	p.compactable.Store(0)
-	p.lead(decidedOf(part))
+	p.becomeLeader(decidedOf(part))
 	return err
 }

@@ -12,31 +12,32 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// move is the move of a replica to another directory. The log is copied there, as by a follower, and the copy then replaces the log.
+// move is the transfer of a replica to another log directory. The log is copied there, as by a follower, and the copy
+// then replaces it. The copy corresponds to Kafka's future log.
 type move struct {
 	p     *Partition
 	to    *Dir
 	log   *log.Log      // the copy
-	moved chan struct{} // receives a value when the ends of the partition's log have moved; has room for one
+	moved chan struct{} // signals that the positions of a log have changed; has capacity 1
 	ctx   context.Context
 	stop  context.CancelFunc
 
-	mu  sync.Mutex
-	cut kafkaproto.Offset // offset to which the copy must be truncated, because the log was; else -1
+	mu         sync.Mutex
+	truncateTo kafkaproto.Offset // the offset to which the log was truncated, until the copy has followed; else -1
 }
 
-// movers runs the moves. Each directory that logs are moved to has one goroutine, which copies one log after the other.
-type movers struct {
+// moveScheduler runs the moves. Each destination directory has one goroutine, which copies one log at a time.
+type moveScheduler struct {
 	m *Manager
 
-	mu      sync.Mutex // locked after all other locks
+	mu      sync.Mutex // acquired after all other locks
 	waiting map[*Dir][]*move
 	running map[*Dir]bool
 	closed  bool
-	ended   sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
-func (q *movers) add(v *move) {
+func (q *moveScheduler) add(v *move) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -48,12 +49,12 @@ func (q *movers) add(v *move) {
 	q.waiting[v.to] = append(q.waiting[v.to], v)
 	if !q.running[v.to] {
 		q.running[v.to] = true
-		q.ended.Go(func() { q.run(v.to) })
+		q.wg.Go(func() { q.run(v.to) })
 	}
 }
 
 // nextMove removes the next move to a directory from its queue. It returns nil if there is none, or after close.
-func (q *movers) nextMove(d *Dir) *move {
+func (q *moveScheduler) nextMove(d *Dir) *move {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list := q.waiting[d]
@@ -65,40 +66,46 @@ func (q *movers) nextMove(d *Dir) *move {
 	return list[0]
 }
 
-func (q *movers) run(d *Dir) {
+func (q *moveScheduler) run(d *Dir) {
 	for v := q.nextMove(d); v != nil; v = q.nextMove(d) {
 		err := v.run()
 		if err == nil || v.ctx.Err() != nil || d.Failed() != nil || v.p.Dir().Failed() != nil {
 			continue
 		}
-		q.m.retrying("log_dir_move", err, append(v.p.logAttrs(), "dir", d.Path)...)
+		q.m.reportRetry("log_dir_move", err, append(v.p.logAttrs(), "dir", d.Path)...)
 		if errors.Is(err, log.ErrCorrupt) || errors.Is(err, kafkaproto.ErrCorruptMessage) {
-			q.m.suspects.add(v.p, v.log.Ends().Next)
+			q.m.corruption.add(v.p, v.log.Ends().Next)
 		}
 		env.Sleep(q.m.ctx, q.m.env.Clock, retryAfter)
 		q.add(v)
 	}
 }
 
-func (q *movers) close() {
+func (q *moveScheduler) close() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	q.ended.Wait()
+	q.wg.Wait()
 }
 
-// maxPreferred bounds the directories that are remembered for replicas that don't exist yet.
+// maxPreferred limits how many directory choices are remembered for replicas that do not exist yet.
 const maxPreferred = 10000
 
-// MoveReplica begins to move the replica of a partition to another directory, which is given by its absolute path. If a move to a third
-// directory is running, that one is cancelled first. If the replica is in the given directory already, nothing else happens. If this node
-// has no replica yet, it will be created in that directory; a restart of the node forgets this.
+// MoveReplica starts moving a replica to the log directory with the given absolute path (AlterReplicaLogDirs). It first
+// cancels any move to a third directory. If the replica is already in the given directory, it does nothing else. If
+// this node has no replica yet, it remembers the directory for the replica's creation, but only until the node
+// restarts.
 //
-// Errors, as in Kafka: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR (the replica's directory or the given one is offline; if the log has to be
-// copied, any directory), REPLICA_NOT_AVAILABLE (this node has no replica), INVALID_REPLICA_ASSIGNMENT (the directory is cordoned).
+// The errors are those of Kafka:
+//
+//   - LOG_DIR_NOT_FOUND, for an unknown path.
+//   - KAFKA_STORAGE_ERROR, if the source or the destination is offline or, when the log must be copied, if any
+//     directory is.
+//   - REPLICA_NOT_AVAILABLE, if this node has no replica.
+//   - INVALID_REPLICA_ASSIGNMENT, if the directory is cordoned.
 func (m *Manager) MoveReplica(topic string, id kafkaproto.PartitionID, path string) error {
-	m.applying.Lock()
-	defer m.applying.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	i := slices.IndexFunc(m.dirs, func(d *Dir) bool { return d.Absolute() == path })
 	if i < 0 {
 		return kafkaproto.ErrLogDirNotFound
@@ -146,44 +153,45 @@ func (m *Manager) MoveReplica(topic string, id kafkaproto.PartitionID, path stri
 	return nil
 }
 
-// wanted is a replica that a client has chosen a directory for, before it exists.
-type wanted struct {
+// futureReplica identifies a replica for which a client has chosen a directory before it exists.
+type futureReplica struct {
 	topic     string
 	partition kafkaproto.PartitionID
 }
 
-// prefer remembers the directory for a replica that does not exist yet, and returns REPLICA_NOT_AVAILABLE. applying is held.
+// prefer remembers the directory for a replica that does not exist yet, and returns REPLICA_NOT_AVAILABLE. applyMu is
+// held.
 func (m *Manager) prefer(topic string, id kafkaproto.PartitionID, d *Dir) error {
-	if len(m.wanted) < maxPreferred {
-		m.wanted[wanted{topic, id}] = d
+	if len(m.preferredDirs) < maxPreferred {
+		m.preferredDirs[futureReplica{topic, id}] = d
 	}
 	return kafkaproto.ErrReplicaNotAvailable
 }
 
-// preferred returns the directory that was chosen for a new replica, nil if none was.
-func (s *step) preferred(id kafkaproto.TopicPartition) *Dir {
-	if len(s.m.wanted) == 0 {
+// takePreferredDir removes and returns the directory that was chosen for a new replica, or nil if there is none.
+func (s *applyStep) takePreferredDir(id kafkaproto.TopicPartition) *Dir {
+	if len(s.m.preferredDirs) == 0 {
 		return nil
 	}
 	t, ok := s.next.TopicByID(id.Topic)
 	if !ok {
 		return nil
 	}
-	w := wanted{t.Name, id.Partition}
-	d := s.m.wanted[w]
-	delete(s.m.wanted, w)
+	w := futureReplica{t.Name, id.Partition}
+	d := s.m.preferredDirs[w]
+	delete(s.m.preferredDirs, w)
 	return d
 }
 
-// beginMove creates an empty copy and begins to fill it. applying is held.
+// beginMove creates an empty copy and starts filling it. applyMu is held.
 func (m *Manager) beginMove(p *Partition, to *Dir) error {
 	if m.shadows[p.id] != nil {
 		if err := m.clearShadow(p.id); err != nil {
 			return err
 		}
 	}
-	if to.holds(p.id) { // in quarantine
-		if err := deleteForGood(to, p.id); err != nil {
+	if to.hasLog(p.id) { // a quarantined log
+		if err := deleteDurably(to, p.id); err != nil {
 			return err
 		}
 	}
@@ -194,7 +202,7 @@ func (m *Manager) beginMove(p *Partition, to *Dir) error {
 	return m.resumeMove(p, to)
 }
 
-// resumeMove begins to fill an existing copy. applying is held.
+// resumeMove opens or creates the copy, and schedules the copying. applyMu is held.
 func (m *Manager) resumeMove(p *Partition, to *Dir) error {
 	// The config has no retention: nothing may be deleted from the copy before it has replaced the log.
 	cfg := log.LogConfig{Policy: p.topic.Load().log.Policy, FlushInterval: p.topic.Load().log.FlushInterval}
@@ -202,24 +210,24 @@ func (m *Manager) resumeMove(p *Partition, to *Dir) error {
 	if err != nil {
 		return errors.Join(err, m.clearShadow(p.id))
 	}
-	if l.Ends().Start > p.log().Ends().Next { // the log now ends below the start of the copy, which an earlier process has begun
-		if err = deleteForGood(to, p.id); err == nil {
+	if l.Ends().Start > p.log().Ends().Next { // a copy from an earlier process starts beyond the log end offset
+		if err = deleteDurably(to, p.id); err == nil {
 			l, err = to.Engine.CreateLog(p.id, cfg)
 		}
 		if err != nil {
 			return errors.Join(err, m.clearShadow(p.id))
 		}
 	}
-	v := &move{p: p, to: to, log: l, moved: make(chan struct{}, 1), cut: kafkaproto.NoOffset}
+	v := &move{p: p, to: to, log: l, moved: make(chan struct{}, 1), truncateTo: kafkaproto.NoOffset}
 	v.ctx, v.stop = context.WithCancel(m.ctx)
 	p.mu.Lock()
 	p.move = v
 	p.mu.Unlock()
-	m.movers.add(v)
+	m.moves.add(v)
 	return nil
 }
 
-// endMove cancels the partition's move, if there is one, and deletes the copy. applying is held.
+// endMove cancels the partition's move, if there is one, and deletes the copy. applyMu is held.
 func (m *Manager) endMove(p *Partition) error {
 	v := p.moving()
 	if v == nil {
@@ -232,14 +240,14 @@ func (m *Manager) endMove(p *Partition) error {
 	return m.clearShadow(p.id)
 }
 
-// clearShadow deletes the partition's log in Manager.shadows, and then the record of the move on disk. applying is held.
+// clearShadow deletes the partition's log in Manager.shadows, and then the on-disk record of the move. applyMu is held.
 func (m *Manager) clearShadow(id kafkaproto.TopicPartition) error {
 	d := m.shadows[id]
 	if d == nil {
 		return nil
 	}
-	if d.holds(id) {
-		if err := deleteForGood(d, id); err != nil {
+	if d.hasLog(id) {
+		if err := deleteDurably(d, id); err != nil {
 			return err
 		}
 	}
@@ -255,7 +263,7 @@ func (m *Manager) clearShadow(id kafkaproto.TopicPartition) error {
 	return nil
 }
 
-// resumeMoves continues the moves that an earlier process has begun. applying is held.
+// resumeMoves continues the moves that an earlier process began. applyMu is held.
 func (m *Manager) resumeMoves() {
 	for _, id := range slices.SortedFunc(maps.Keys(m.shadows), kafkaproto.TopicPartition.Compare) {
 		p, err := m.Partition(id)
@@ -296,8 +304,8 @@ func (p *Partition) truncate(t *log.Truncation) error {
 	if v := p.moving(); v != nil {
 		end := p.log().Ends().Next
 		v.mu.Lock()
-		if v.cut < 0 || end < v.cut {
-			v.cut = end
+		if v.truncateTo < 0 || end < v.truncateTo {
+			v.truncateTo = end
 		}
 		v.mu.Unlock()
 		signalOne(v.moved)

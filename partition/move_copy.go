@@ -9,33 +9,34 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// copyBytes is how much of a log is copied at once.
+// copyBytes is the size of the chunks in which a log is copied.
 const copyBytes = 1 << 20
 
-// restTime bounds the time for which appends are stopped while a copy replaces the log. If it is not enough, the copy tries again later.
-const restTime = 200 * time.Millisecond
+// maxAppendPause limits each wait during which appends are blocked for a copy to replace the log. If it is exceeded,
+// the move retries later.
+const maxAppendPause = 200 * time.Millisecond
 
-// run copies the log, and returns nil when the copy has replaced it. After an error it can be called again.
+// run copies the log, and returns nil when the copy has replaced it. It may be called again after an error.
 func (v *move) run() error {
-	if err := v.follow(); err != nil {
+	if err := v.followTruncation(); err != nil {
 		return err
 	}
 	if err := v.align(); err != nil {
 		return err
 	}
 	for {
-		select { // clear the signal: copy reads the current ends anyway
+		select { // clear the signal, because copy reads the current offsets anyway
 		case <-v.moved:
 		default:
 		}
-		near, err := v.copy()
+		caughtUp, err := v.copy()
 		if err != nil {
 			return err
 		}
-		if !near {
+		if !caughtUp {
 			continue
 		}
-		if over, err := v.takeOver(); over || err != nil {
+		if done, err := v.takeOver(); done || err != nil {
 			return err
 		}
 		select {
@@ -46,8 +47,8 @@ func (v *move) run() error {
 	}
 }
 
-// align truncates a copy that an earlier process has begun to the records that the log has too. It compares leader epochs, as a follower
-// does (KIP-101).
+// align truncates a copy from an earlier process to the records that it shares with the log. It compares leader epochs,
+// as a follower does (KIP-101).
 func (v *move) align() error {
 	ends := v.log.Ends()
 	if ends.Next == ends.Start {
@@ -64,9 +65,9 @@ func (v *move) align() error {
 	return v.truncate(end)
 }
 
-// follow truncates the copy if the log was truncated, or if the scrubber or a recovery has found the copy corrupt. A recovery accepts that
-// without further checks, because the log is intact.
-func (v *move) follow() error {
+// followTruncation truncates the copy if the log was truncated, or if the scrubber or a recovery has found the copy
+// corrupt. Recovery accepts a corrupt copy without further checks, because the log is intact.
+func (v *move) followTruncation() error {
 	if hole, corrupt := v.log.FirstHole(); corrupt {
 		if err := v.truncate(hole); err != nil {
 			return err
@@ -77,8 +78,8 @@ func (v *move) follow() error {
 		}
 	}
 	v.mu.Lock()
-	to := v.cut
-	v.cut = kafkaproto.NoOffset
+	to := v.truncateTo
+	v.truncateTo = kafkaproto.NoOffset
 	v.mu.Unlock()
 	if to < 0 || to >= v.log.Ends().Next {
 		return nil
@@ -90,37 +91,37 @@ func (v *move) truncate(to kafkaproto.Offset) error {
 	return v.log.Truncate(max(to, v.log.Ends().Start))
 }
 
-// copy copies up to copyBytes. near is set if little or nothing is left to copy.
-func (v *move) copy() (near bool, err error) {
+// copy copies up to copyBytes, subject to the throttle. caughtUp is true if little or nothing is left to copy.
+func (v *move) copy() (caughtUp bool, err error) {
 	m := v.p.manager
 	if v.ctx.Err() != nil {
 		return false, v.ctx.Err()
 	}
-	if d := m.moving.wait(m.now()); d > 0 {
+	if d := m.moveThrottle.wait(m.now()); d > 0 {
 		env.Sleep(m.ctx, m.env.Clock, d)
 		return false, nil
 	}
 	n, err := v.copyOnce()
-	m.moving.took(n, m.now())
+	m.moveThrottle.record(n, m.now())
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) {
-		return false, nil // the log's start or end has changed since copyOnce read the ends
+		return false, nil // the log's start or end offset has changed since copyOnce read them
 	}
 	return n < copyBytes/2, err
 }
 
-// copyOnce copies up to copyBytes, beginning at the end of the copy. Bytes and offsets stay the same.
+// copyOnce copies up to copyBytes, starting at the end of the copy. It preserves bytes and offsets.
 func (v *move) copyOnce() (int, error) {
-	if err := v.follow(); err != nil {
+	if err := v.followTruncation(); err != nil {
 		return 0, err
 	}
 	from, to := v.p.log(), v.log
-	theirs, mine := from.Ends(), to.Ends()
-	at := max(mine.Next, theirs.Local)
-	data, err := readBytes(from, at, theirs.Written)
+	source, dest := from.Ends(), to.Ends()
+	at := max(dest.Next, source.Local)
+	data, err := readBytes(from, at, source.Written)
 	if err != nil {
 		return 0, err
 	}
-	if at > mine.Next || mine.Next == mine.Start {
+	if at > dest.Next || dest.Next == dest.Start {
 		// The log start offset may be in the middle of a batch. The whole batch is copied.
 		if len(data) > 0 {
 			at = min(at, kafkaproto.Batch(data).BaseOffset())
@@ -140,7 +141,7 @@ func (v *move) copyOnce() (int, error) {
 	return len(data), err
 }
 
-// readBytes reads whole batches of a log, and checks their CRCs so that no damage is copied.
+// readBytes reads whole batches of a log, and verifies their checksums so that no corruption is copied.
 func readBytes(l *log.Log, from, upTo kafkaproto.Offset) ([]byte, error) {
 	if from >= upTo {
 		return nil, nil
@@ -153,24 +154,26 @@ func readBytes(l *log.Log, from, upTo kafkaproto.Offset) ([]byte, error) {
 	return read.AppendVerified(nil)
 }
 
-// takeOver replaces the log by the copy, and returns whether it has. Appends wait meanwhile. After a crash at any moment one of the two
-// logs is complete, and the directories' records of the move say which: the copy is flushed first, then the record is written that makes
-// it the replica, and only then is the old log deleted.
-func (v *move) takeOver() (over bool, err error) {
+// takeOver replaces the log with the copy, and reports whether the move has ended. Appends wait meanwhile.
+//
+// After a crash at any point, one of the two logs is complete, and the directories' records of the move identify it.
+// The order guarantees that: takeOver first flushes the copy, then writes the record that makes it the replica, and
+// only then deletes the old log.
+func (v *move) takeOver() (done bool, err error) {
 	p, m := v.p, v.p.manager
 	if err := v.to.Engine.Flush(); err != nil { // so that little is left to flush while appends wait
 		return false, err
 	}
-	m.applying.Lock()
-	defer m.applying.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	if m.closed || p.moving() != v {
 		return true, v.ctx.Err()
 	}
-	p.role.Lock()
-	over, err = v.exchange()
-	p.role.Unlock()
-	if !over {
-		return over, err
+	p.roleMu.Lock()
+	done, err = v.swapLogs()
+	p.roleMu.Unlock()
+	if !done {
+		return done, err
 	}
 	v.stop()
 	p.logMoved()
@@ -186,11 +189,11 @@ func (v *move) takeOver() (over bool, err error) {
 	return true, nil
 }
 
-// exchange is the part of takeOver during which applying and role are held.
-func (v *move) exchange() (bool, error) {
+// swapLogs is the part of takeOver that runs under applyMu and roleMu.
+func (v *move) swapLogs() (bool, error) {
 	p := v.p
 	from := p.Dir()
-	if !v.rest() {
+	if !v.drainAppends() {
 		return false, nil
 	}
 	for v.log.Ends().Next < p.log().Ends().Next {
@@ -198,25 +201,25 @@ func (v *move) exchange() (bool, error) {
 			return false, err
 		}
 	}
-	if err := v.follow(); err != nil {
+	if err := v.followTruncation(); err != nil {
 		return false, err
 	}
-	theirs, mine := p.log().Ends(), v.log.Ends()
-	if mine.Local < theirs.Local {
-		if err := v.log.AdvanceStart(theirs.Local); err != nil {
+	source, dest := p.log().Ends(), v.log.Ends()
+	if dest.Local < source.Local {
+		if err := v.log.AdvanceStart(source.Local); err != nil {
 			return false, err
 		}
-		mine = v.log.Ends()
+		dest = v.log.Ends()
 	}
 	if t, ok := log.Carry(p.log()).Tiered(); ok {
 		if err := log.Carry(v.log).Take(t, log.Carry(p.log()).Epochs()); err != nil {
 			return false, err
 		}
 	}
-	if mine.Next != theirs.Next || mine.Written != theirs.Next {
+	if dest.Next != source.Next || dest.Written != source.Next {
 		return false, nil
 	}
-	if theirs.Start < theirs.Local {
+	if source.Start < source.Local {
 		if err := log.Carry(v.log).CopyProducers(p.log()); err != nil {
 			return false, err
 		}
@@ -234,11 +237,11 @@ func (v *move) exchange() (bool, error) {
 		return false, err
 	}
 	if err != nil {
-		v.to.Engine.Fail(err) // so that nothing is appended to either log; the next start may use either
+		v.to.Engine.Fail(err) // either log may be the replica after a restart, so neither may accept appends
 	}
 	p.log().SetListener(nil)
 	p.mu.Lock()
-	p.at.Store(&stored{v.log, v.to})
+	p.location.Store(&logLocation{v.log, v.to})
 	p.move = nil
 	p.mu.Unlock()
 	v.log.SetListener(p.logMoved)
@@ -246,12 +249,12 @@ func (v *move) exchange() (bool, error) {
 	return true, err
 }
 
-// rest waits until the log has written all its appends. No new ones arrive, because role is held.
-func (v *move) rest() bool {
+// drainAppends waits until the log has written all accepted appends. No new ones arrive, because roleMu is held.
+func (v *move) drainAppends() bool {
 	return v.wait(func() bool { ends := v.p.log().Ends(); return ends.Next == ends.Written }) && v.p.Dir().Failed() == nil
 }
 
-// flush flushes the copy, and waits until the copy reports that end as flushed, because the partition's flushed end must not fall.
+// flush syncs the copy and waits until it reports that, because the partition's durable position must not fall.
 func (v *move) flush() error {
 	v.log.SetListener(func() { signalOne(v.moved) })
 	if err := v.to.Engine.Flush(); err != nil {
@@ -265,9 +268,10 @@ func (v *move) flush() error {
 
 var errNotFlushed = errors.New("timed out flushing the replica copy")
 
-// wait waits until ready returns true, for at most restTime. It calls ready again whenever the ends of a log have moved.
+// wait waits for at most maxAppendPause until ready returns true. It calls ready again whenever the positions of a log
+// change.
 func (v *move) wait(ready func() bool) bool {
-	timer := v.p.manager.env.Clock.NewTimer(restTime)
+	timer := v.p.manager.env.Clock.NewTimer(maxAppendPause)
 	defer timer.Stop()
 	for !ready() {
 		select {

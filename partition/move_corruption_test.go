@@ -25,7 +25,7 @@ func TestCorruptCopyDoesNotReplaceTheLog(t *testing.T) {
 			n.send(p, -1, batch(strings.Repeat("a", 40_000))).waitOK()
 		}
 		want := n.all(p)
-		n.manager.moving.set(1) // enough for one piece
+		n.manager.moveThrottle.set(1) // enough for one chunk
 		n.move(p, "other")
 		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 41 && lag > 0 })
 		n.must(n.dirs[1].Engine.Flush())
@@ -45,7 +45,7 @@ func TestCorruptCopyDoesNotReplaceTheLog(t *testing.T) {
 			t.Fatalf("check of the copy: %v", err)
 		}
 
-		n.manager.moving.set(math.MaxInt64)
+		n.manager.moveThrottle.set(math.MaxInt64)
 		n.advance(2 * time.Second)
 		n.inOne(p, "other")
 		if got := n.all(p); !slices.Equal(got, want) {

@@ -38,7 +38,7 @@ func (n *testNode) move(p *Partition, path string) {
 	n.must(n.manager.MoveReplica(p.TopicName(), p.id.Partition, absolute))
 }
 
-// all reads everything that the log has.
+// all reads the whole log.
 func (n *testNode) all(p *Partition) (out []string) {
 	n.t.Helper()
 	ends := p.log().Ends()
@@ -120,7 +120,7 @@ func TestALogMovesToAnotherDirectoryWhileItIsWritten(t *testing.T) {
 	}
 }
 
-// What is cut off the log while it is copied is cut off the copy, also where other records have taken its place.
+// A truncation of the log during a move also truncates the copy, even if other records have since taken those offsets.
 func TestACopyFollowsTruncations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startTwoDirs(t, "never")
@@ -128,16 +128,16 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		for range 40 {
 			n.send(p, -1, batch(strings.Repeat("a", 40_000), "a")).waitOK()
 		}
-		n.manager.moving.set(1) // room for one piece
+		n.manager.moveThrottle.set(1) // enough for one chunk
 		n.move(p, "other")
 		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
-		p.role.RLock()
+		p.roleMu.RLock()
 		truncation, err := p.log().PlanTruncation(11, nil) // inside a batch
 		n.must(err)
 		n.must(p.truncate(truncation))
-		p.role.RUnlock()
+		p.roleMu.RUnlock()
 		n.send(p, 1, batch("b", "b")).waitOK()
-		n.manager.moving.set(math.MaxInt64)
+		n.manager.moveThrottle.set(math.MaxInt64)
 		n.advance(2 * time.Second)
 		testwait.Idle(t, "the copy is complete", func() bool { return p.moving() == nil })
 		n.inOne(p, "other")
@@ -148,7 +148,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 	})
 }
 
-func TestWhereAReplicaCantMoveKafkasErrorSaysWhy(t *testing.T) {
+func TestMoveReplicaReturnsKafkaErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		p := n.one("t")
@@ -172,7 +172,7 @@ func TestWhereAReplicaCantMoveKafkasErrorSaysWhy(t *testing.T) {
 				return nil
 			}
 		})
-		n.quiet.Store(true)
+		n.allowOffline.Store(true)
 		check("it fails under the move", "t", other, kafkaproto.ErrKafkaStorageError)
 		check("the directory is offline", "t", other, kafkaproto.ErrKafkaStorageError)
 		n.send(p, -1, batch("a")).waitOK()
@@ -182,7 +182,7 @@ func TestWhereAReplicaCantMoveKafkasErrorSaysWhy(t *testing.T) {
 	})
 }
 
-// At every point at which the power may go, one log counts, and it has all that was acknowledged.
+// After a power failure at any point, one of the logs is the replica, and it has all acknowledged records.
 func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for seed := range uint64(6) {
@@ -233,11 +233,12 @@ func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
 	})
 }
 
-// The note that makes the copy count is written, and can't be synced. Either log may count after a crash, so neither takes any more.
-func TestWhereItIsNotKnownWhichLogCountsNothingIsTaken(t *testing.T) {
+// The record that makes the copy the replica is written, but cannot be synced. Either log may be the replica after a
+// crash, so neither accepts appends.
+func TestUnsyncedTakeOverRejectsAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
-		n.quiet.Store(true)
+		n.allowOffline.Store(true)
 		p := n.one("t")
 		n.send(p, -1, batch("a", "b")).waitOK()
 		n.faults.Change(func(h *env.FaultHooks) {
@@ -265,7 +266,7 @@ type crashed struct {
 	acked int
 }
 
-// afterCrash starts a node on what a crash left, and says where it found the log.
+// afterCrash starts a node on the disk contents after a crash, and returns the directory in which it found the log.
 func (n *testNode) afterCrash(c crashed, id kafkaproto.TopicPartition, i int) string {
 	t := n.t
 	t.Helper()

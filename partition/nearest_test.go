@@ -23,7 +23,8 @@ func nearNode2(offset kafkaproto.Offset) ReadRequest {
 	}
 }
 
-// sentTo returns the node that a replica names to that consumer: 0 if it serves itself, -1 after an error.
+// sentTo returns the node to which a replica redirects that consumer: 0 if it serves the read itself, or -1 after an
+// error.
 func sentTo(p *Partition, offset kafkaproto.Offset) int32 {
 	res := p.Read(nearNode2(offset))
 	if res.Read != nil {
@@ -35,7 +36,7 @@ func sentTo(p *Partition, offset kafkaproto.Offset) int32 {
 	return res.Preferred
 }
 
-func TestAFollowerServesWhatIsCommitted(t *testing.T) {
+func TestFollowerServesCommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always", byRack, "replica.lag.time.max.ms=600000")
 		id := part(c.topic("t", 1), 0)
@@ -65,7 +66,7 @@ func TestAFollowerServesWhatIsCommitted(t *testing.T) {
 	})
 }
 
-func TestAFollowerThatIsCutOffSendsConsumersBack(t *testing.T) {
+func TestIsolatedFollowerRedirectsConsumersToLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always", byRack)
 		id := part(c.topic("t", 1), 0)
@@ -91,7 +92,7 @@ func TestNoConsumerIsSentToAFollowerWithoutTheSetting(t *testing.T) {
 	})
 }
 
-func TestTheLeaderServesWhatAFollowerHasLeftToTheStore(t *testing.T) {
+func TestLeaderServesOffsetsThatFollowerHasTiered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", byRack)
 		id := part(c.topic("t", 1, tieredBySize...), 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// The timestamps of ListOffsets that are not times (KIP-79, KIP-734, KIP-405, KIP-1005, KIP-1023).
+// The special timestamps of ListOffsets (KIP-79, KIP-734, KIP-405, KIP-1005, KIP-1023).
 const (
 	LatestTimestamp                int64 = -1
 	EarliestTimestamp              int64 = -2
@@ -18,17 +18,17 @@ const (
 	EarliestPendingUploadTimestamp int64 = -6
 )
 
-// ListRequest asks for the offset that belongs to a time in milliseconds, or to one of the special timestamps.
+// ListRequest is a request for the offset of a time in milliseconds, or of one of the special timestamps.
 type ListRequest struct {
 	Timestamp          int64
 	ReadCommitted      bool
 	Undelayed          bool                   // ignore delivery.delay.ms
-	Replica            bool                   // a follower asks: latest is the log's end, whatever is committed
+	Replica            bool                   // sent by a follower: the latest offset is the log end offset
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch // -1: none
 }
 
-// ListResult is an offset with the timestamp of its record and the leader epoch it was written in. All are -1 where
-// there is no such record; the timestamp also for the special ones other than MaxTimestamp.
+// ListResult is an offset with the timestamp and the leader epoch of its record. All three are -1 if there is no such
+// record. Timestamp is also -1 for the special timestamps other than MaxTimestamp.
 type ListResult struct {
 	Offset      kafkaproto.Offset
 	Timestamp   kafkaproto.Timestamp
@@ -37,9 +37,10 @@ type ListResult struct {
 
 var noListResult = ListResult{Offset: kafkaproto.NoOffset, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: kafkaproto.NoLeaderEpoch}
 
-// ListOffset answers ListOffsets for one partition. A time finds the first record at or after it, and only what a
-// consumer could fetch: below the high watermark and the due offset, or the last stable offset. While the high
-// watermark may be below one that consumers have seen from an earlier leader, the answer is OFFSET_NOT_AVAILABLE (KIP-207).
+// ListOffset serves ListOffsets for one partition. For a time, it returns the first record at or after that time that a
+// consumer could fetch: below the high watermark and the due offset and, with ReadCommitted, below the last stable
+// offset. It returns OFFSET_NOT_AVAILABLE while the high watermark may be below one that consumers have seen from an
+// earlier leader (KIP-207).
 func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	v := p.snapshot(r.CurrentLeaderEpoch)
 	if v.err != nil {
@@ -66,52 +67,55 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		}
 		return ListResult{Offset: bound, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: v.metadataLeader.epoch}, nil
 	case EarliestTimestamp:
-		return p.placeOf(p.log().Ends().Start), nil
+		return p.resultAt(p.log().Ends().Start), nil
 	case EarliestLocalTimestamp:
-		return p.placeOf(p.log().Ends().Local), nil
+		return p.resultAt(p.log().Ends().Local), nil
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
 		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
-		// As in Kafka: if the record with the largest timestamp is not stable yet, readers of committed records get none.
+		// As in Kafka, a read_committed consumer gets no result if the record with the largest timestamp is not stable
+		// yet.
 		at, ok, err := p.log().FindMaxTimestamp(v.high)
-		return p.found(v, at, ok && at.Offset < bound, err)
+		return p.searchResult(v, at, ok && at.Offset < bound, err)
 	default:
 		if r.Timestamp < 0 {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
 		if ends := p.log().Ends(); ends.Start < ends.Local {
-			if at, ok, err := p.findCold(kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
-				return p.found(v, at, ok && at.Offset < bound, err)
+			if at, ok, err := p.findTiered(kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
+				return p.searchResult(v, at, ok && at.Offset < bound, err)
 			}
 		}
 		at, ok, err := p.log().FindTimestamp(kafkaproto.Timestamp(r.Timestamp), bound)
-		return p.found(v, at, ok, err)
+		return p.searchResult(v, at, ok, err)
 	}
 }
 
-// placeOf is the answer for an offset that was not found by a time.
-func (p *Partition) placeOf(o kafkaproto.Offset) ListResult {
+// resultAt returns the result for an offset that was not looked up by time.
+func (p *Partition) resultAt(o kafkaproto.Offset) ListResult {
 	return ListResult{Offset: o, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: p.epochAt(o)}
 }
 
-// listTiered returns the last offset that an object store has, or the first that it has not yet. Both are -1 if the topic is not tiered.
-func (p *Partition) listTiered(asked int64) ListResult {
+// listTiered returns the last offset in tiered storage, or the first one that is not uploaded yet. Both are -1 if the
+// topic is not tiered.
+func (p *Partition) listTiered(timestamp int64) ListResult {
 	if !p.topic.Load().config.Tiering.Enable {
 		return noListResult
 	}
 	end, ends := tieredEnd(p.log()), p.log().Ends()
 	switch {
-	case asked == LatestTieredTimestamp && end < 0:
+	case timestamp == LatestTieredTimestamp && end < 0:
 		return noListResult
-	case asked == LatestTieredTimestamp:
-		return p.placeOf(end - 1)
+	case timestamp == LatestTieredTimestamp:
+		return p.resultAt(end - 1)
 	}
-	return p.placeOf(max(end, ends.Start))
+	return p.resultAt(max(end, ends.Start))
 }
 
-// found returns the result of a search. If nothing was found and this leader has not caught up with the high watermark of earlier ones, the
-// answer is OFFSET_NOT_AVAILABLE: the record may be above the bound.
-func (p *Partition) found(v snapshot, at log.TimestampOffset, ok bool, err error) (ListResult, error) {
+// searchResult converts the outcome of a search by time. If nothing was found and this leader's high watermark has not
+// reached the start of its epoch, it returns OFFSET_NOT_AVAILABLE, because the record may be committed but above the
+// bound.
+func (p *Partition) searchResult(v snapshot, at log.TimestampOffset, ok bool, err error) (ListResult, error) {
 	switch {
 	case err != nil:
 		return noListResult, p.readError(err)
@@ -126,7 +130,8 @@ func (p *Partition) found(v snapshot, at log.TimestampOffset, ok bool, err error
 
 var offsetNotAvailable error = kafkaproto.ErrOffsetNotAvailable
 
-// epochAt returns the leader epoch of the record at an offset, or of the next record at the log's end; -1 if the log doesn't know it.
+// epochAt returns the leader epoch of the record at an offset or, at the log end offset, of the next record. It returns
+// -1 if the log does not know the epoch.
 func (p *Partition) epochAt(o kafkaproto.Offset) kafkaproto.LeaderEpoch {
 	latest, start := p.log().LatestEpoch()
 	if latest < 0 || o >= start {
@@ -143,35 +148,36 @@ func (p *Partition) epochAt(o kafkaproto.Offset) kafkaproto.LeaderEpoch {
 	return epoch
 }
 
-// EpochEnd answers OffsetForLeaderEpoch: the largest epoch at or below asked with its end, both -1 if the log knows no
-// such epoch. The last epoch ends where the log does, whatever the high watermark. current is the epoch that the caller
-// believes in, -1 for none.
-func (p *Partition) EpochEnd(current, asked kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
+// EpochEnd serves OffsetForLeaderEpoch. It returns the largest epoch at or below requested with its end offset, or -1
+// for both if the log has no such epoch. The latest epoch ends at the log end offset, regardless of the high watermark.
+// current is the leader epoch that the caller expects, or -1 to skip the check.
+func (p *Partition) EpochEnd(current, requested kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
 	if v := p.snapshot(current); v.err != nil {
 		return noEpochEnd, v.err
 	}
-	return p.endOfEpoch(asked), nil
+	return p.endOfEpoch(requested), nil
 }
 
 var noEpochEnd = replication.EpochEnd{Epoch: kafkaproto.NoLeaderEpoch, End: kafkaproto.NoOffset}
 
-// endOfEpoch returns noEpochEnd for epochs later than the log's latest (KIP-320).
-func (p *Partition) endOfEpoch(asked kafkaproto.LeaderEpoch) replication.EpochEnd {
+// endOfEpoch returns the largest epoch at or below requested with its end offset. It returns noEpochEnd for an epoch
+// after the log's latest (KIP-320).
+func (p *Partition) endOfEpoch(requested kafkaproto.LeaderEpoch) replication.EpochEnd {
 	latest, _ := p.log().LatestEpoch()
 	if p.topic.Load().mirror {
-		asked = min(asked, latest) // its log lacks the epochs of its own leaders, and those of the source that it has not copied yet
+		requested = min(requested, latest) // a mirror's log lacks its own leaders' epochs, and the source's uncopied ones
 	}
-	if asked < 0 || asked > latest {
+	if requested < 0 || requested > latest {
 		return noEpochEnd
 	}
-	epoch, end := p.log().EndOfEpoch(asked)
+	epoch, end := p.log().EndOfEpoch(requested)
 	return replication.EpochEnd{Epoch: epoch, End: end}
 }
 
-// DeleteRecords moves the leader's log start offset up to upTo, or to the high watermark if upTo is -1, and returns that
-// offset. Followers move theirs when they next fetch: the records are gone for good when LowWatermark has reached
-// that offset. OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a topic that is only compacted. An offset
-// that is deleted already changes nothing.
+// DeleteRecords advances the leader's log start offset to upTo, or to the high watermark if upTo is -1, and returns
+// that offset. Followers advance theirs with their next fetch, so the deletion is final only when LowWatermark has
+// reached that offset. An offset below the log start offset changes nothing. The error is OFFSET_OUT_OF_RANGE above the
+// high watermark, and POLICY_VIOLATION for a mirror or a topic whose cleanup.policy is only compact.
 func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil {
@@ -192,8 +198,8 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	if upTo < 0 || upTo > v.high {
 		return kafkaproto.NoOffset, kafkaproto.ErrOffsetOutOfRange.With("offset %d is beyond the high watermark %d", upTo, v.high)
 	}
-	p.role.RLock() // so that a move does not replace the log meanwhile
-	defer p.role.RUnlock()
+	p.roleMu.RLock() // so that a move does not replace the log meanwhile
+	defer p.roleMu.RUnlock()
 	if upTo > p.log().Ends().Start {
 		if err := p.log().AdvanceStart(upTo); err != nil {
 			return kafkaproto.NoOffset, p.readError(err)
@@ -202,8 +208,9 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	return upTo, nil
 }
 
-// LowWatermark is the lowest log start offset of this leader and of the followers whose brokers are active, -1 while one
-// of these followers has not reported its own. Waiters fire when a follower's log start offset has moved, but not when a broker fails.
+// LowWatermark returns the lowest log start offset among this leader and the followers whose brokers are active. It is
+// -1 until all of those followers have reported theirs. Waiters fire when a follower's log start offset advances, but
+// not when a broker fails.
 func (p *Partition) LowWatermark() (kafkaproto.Offset, error) {
 	own := p.log().Ends().Start
 	p.mu.Lock()

@@ -22,7 +22,7 @@ func timed(c kafkaproto.Codec, times ...int) []byte {
 }
 
 // No synctest bubble: pooled zstd coders contain channels, which two bubbles must not share.
-func TestListOffsetFindsTheVeryRecord(t *testing.T) {
+func TestListOffsetFindsExactRecord(t *testing.T) {
 	n := startNode(t, "always")
 	p := n.one("t")
 	n.send(p, -1, timed(kafkaproto.CodecGzip, 0, 10, 20)).waitOK()
@@ -80,7 +80,7 @@ func TestListOffsetOfAnEmptyLog(t *testing.T) {
 func TestTimeQueriesHonourIsolation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
-		n.withVerifier(yes{})
+		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
 		n.send(p, -1, timed(kafkaproto.CodecNone, 0)).waitOK()
 		n.send(p, -1, build(producer(1, 0, 0, true), "open")).waitOK()
@@ -111,7 +111,7 @@ func TestLatestIsNotAvailableBeforeTheEpochsStartIsReached(t *testing.T) {
 		untilWritten(t, p, 1)
 		n.bump()
 		part, _ := n.img.Partition(p.id)
-		p.lead(decidedOf(part))
+		p.becomeLeader(decidedOf(part))
 		for _, at := range []int64{LatestTimestamp, MaxTimestamp, int64(testTime) + 50} {
 			_, err := p.ListOffset(ListRequest{Timestamp: at, CurrentLeaderEpoch: -1})
 			wantErr(t, err, kafkaproto.ErrOffsetNotAvailable)
@@ -136,10 +136,10 @@ func TestEpochsEndWhereTheNextOneBegins(t *testing.T) {
 		n.restart()
 		p = n.partition(p.id.Topic, 0)
 		n.send(p, -1, batch("b", "c")).waitOK()
-		for asked, want := range map[kafkaproto.LeaderEpoch][2]int64{0: {0, 1}, 1: {1, 3}, 2: {-1, -1}, -1: {-1, -1}} {
-			got, err := p.EpochEnd(-1, asked)
+		for requested, want := range map[kafkaproto.LeaderEpoch][2]int64{0: {0, 1}, 1: {1, 3}, 2: {-1, -1}, -1: {-1, -1}} {
+			got, err := p.EpochEnd(-1, requested)
 			if err != nil || int64(got.Epoch) != want[0] || int64(got.End) != want[1] {
-				t.Errorf("epoch %d: %+v, %v, want %v", asked, got, err, want)
+				t.Errorf("epoch %d: %+v, %v, want %v", requested, got, err, want)
 			}
 		}
 		_, err := p.EpochEnd(0, 0)

@@ -10,181 +10,205 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Partition is a replica of a partition on this node.
+// Partition is this node's replica of a partition. It is a leader (becomeLeader), a follower (becomeFollower), or
+// neither (stopServing).
 //
-// Locks, in this order; none is held while the caller's functions are called:
+// The locks are acquired in this order, and none is held while a caller's callback runs:
 //
-//	verifications.mu  makes the check of a transaction and the append that relies on it one step.
-//	role   An append locks it for reading until the log has accepted the records. Whoever changes the leader epoch locks
-//	       it for writing, so no record is appended under an old epoch. An append that holds it may wait for the engine
-//	       (back-pressure), so nothing that the engine waits for may lock it.
-//	mu     guards everything else, and is held briefly. The engine's writer and syncer lock it in logMoved, so the engine
-//	       must not be called while it is held.
+//  1. verifications.mu makes the check of a transaction atomic with the append that relies on it.
+//  2. roleMu is like Kafka's leaderIsrUpdateLock. An append holds it for reading until the log has accepted the
+//     records. A change of role or leader epoch holds it for writing, so no record is appended under an old epoch. An
+//     append that holds it may wait for the storage engine (backpressure), so nothing that the engine waits for may
+//     acquire it.
+//  3. mu guards all fields below it, and is held only briefly. The engine's writer and syncer acquire it in logMoved,
+//     so the engine must not be called while it is held.
 type Partition struct {
-	id          kafkaproto.TopicPartition
-	manager     *Manager
-	at          atomic.Pointer[stored]
-	topic       atomic.Pointer[topic]
-	tiering     atomic.Pointer[tiering] // nil unless this node leads and an object store gets the log
-	unproven    atomic.Bool             // the log may have lost markers or tombstones, and has not been in sync since (rollback.go)
-	compactable atomic.Int64            // of a mirror: see CompactionGrant
+	id       kafkaproto.TopicPartition
+	manager  *Manager
+	location atomic.Pointer[logLocation]
+	topic    atomic.Pointer[topicSettings]
+	tiering  atomic.Pointer[tiering] // nil unless this node leads a tiered partition
+	// mayLackTombstones is set if the log may have lost markers or tombstones, and has not been in sync since
+	// (rollback.go).
+	mayLackTombstones atomic.Bool
+	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
 	verifications verifications
 	Gate          DeliveryGate
 	Hold          TableHold
 
-	role sync.RWMutex
+	roleMu sync.RWMutex
 
 	mu             sync.Mutex
-	unavailable    error // why this replica serves no requests; nil while this node leads
+	unavailable    error // the error for requests that need the leader; nil while this node leads
 	metadataLeader leaderHint
 	leader         replication.Leader
-	leading        bool       // the metadata names this node as the leader; true also if the directory has failed
-	insync         *inSync    // nil where there are no other replicas
-	follows        *following // nil unless this replica follows another node
-	move           *move      // nil unless the log is being moved to another directory
-	// remembered is the last known high watermark. It counts while this node neither leads nor follows.
-	remembered kafkaproto.Offset
-	written    kafkaproto.Offset // queued position of the log as last seen
-	start      kafkaproto.Offset // log start offset as last seen
-	acks       [2]ackQueue       // waiting appends: acks=1, acks=all
-	waiters    []*Waiter
-	replicas   int           // how many of the waiters are followers' fetches
-	failures   uint32        // appends that the log has accepted and then could not write
-	flushing   *flushWaiter  // nil for most; see AppendTimes
-	watched    time.Duration // when the manager next looks for appends that have timed out; 0: never
+	leading        bool           // the metadata names this node as the leader, even if the directory has failed
+	isrState       *isrState      // nil unless this node leads and there are other replicas
+	follower       *followerState // nil unless this replica follows another node
+	move           *move          // nil unless the log is being moved to another directory
+	// lastHighWatermark is the last known high watermark. It applies while this node neither leads nor follows.
+	lastHighWatermark kafkaproto.Offset
+	queuedEnd         kafkaproto.Offset // the log's queued position, as last reported
+	logStart          kafkaproto.Offset // the log start offset, as last reported
+	acks              [2]ackQueue       // waiting appends: acks=1, acks=all
+	waiters           []*Waiter
+	replicaWaiters    int           // how many of the waiters are fetches of followers
+	writeFailures     uint32        // counts the appends that the log accepted but could not write
+	flushing          *flushWaiter  // nil unless an append is traced; see AppendTimes
+	nextDeadline      time.Duration // when expireOverdue is next due; 0 if it is not scheduled
 }
 
-// leaderHint is the leader according to the metadata.
+// leaderHint is the leader and the leader epoch according to the metadata.
 type leaderHint struct {
 	id    int32
 	epoch kafkaproto.LeaderEpoch
 }
 
-// ID names the partition.
+// ID returns the topic ID and the partition index.
 func (p *Partition) ID() kafkaproto.TopicPartition { return p.id }
 
-// TopicName is the name of the partition's topic.
+// TopicName returns the name of the partition's topic.
 func (p *Partition) TopicName() string { return p.topic.Load().name }
 
-// Epoch returns the epoch in which this node leads the partition, or why it does not.
+// Epoch returns the leader epoch. The error is nil if this node leads the partition, and otherwise the reason that it
+// does not.
 func (p *Partition) Epoch() (kafkaproto.LeaderEpoch, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.metadataLeader.epoch, p.unavailable
 }
 
-// notLeader is the answer of a replica that is not the leader.
-var notLeader error = kafkaproto.ErrNotLeaderOrFollower
+// errNotLeader is the error of a replica that is not the leader.
+var errNotLeader error = kafkaproto.ErrNotLeaderOrFollower
 
-// lead makes this node the leader for an assignment. A new leader epoch begins at the end of the log. The log learns of the epoch
-// first, while role is locked, so no append comes in between.
-func (p *Partition) lead(a replication.Decided) {
-	if p.reassign(a) {
+// becomeLeader makes this replica the leader, like Kafka's Partition.makeLeader. If it already leads in that epoch,
+// only the replicas and the ISR change. Otherwise:
+//
+//  1. It acquires roleMu for writing, which waits for the appends and truncations of the previous role and blocks new
+//     ones.
+//  2. It records in the log that the new epoch starts at the log end offset. The log is not truncated: records above
+//     the known high watermark may have been committed by the previous leader, because a follower learns of the high
+//     watermark one fetch later.
+//  3. It starts replication.Leader with the last known high watermark, and with unknown positions for all followers.
+//  4. It releases the locks, stops fetching from the previous leader, and wakes all waiters.
+//
+// For example, a follower has the log end offset 100 and the high watermark 90 when it is elected in epoch 5. Epoch 5
+// starts at offset 100, and appends are accepted immediately. Consumers see offsets 90 to 99 once every member of the
+// ISR has fetched in epoch 5 and reported them. Until then, ListOffsets for the latest offset fails
+// (replication.Leader.CaughtUp). A follower that had reached 105 in epoch 4 learns that this epoch ended at 100, and
+// truncates.
+func (p *Partition) becomeLeader(a replication.Decided) {
+	if p.updateAssignment(a) {
 		return
 	}
 	self := p.manager.nodeID
-	p.role.Lock()
+	p.roleMu.Lock()
 	ends := p.beginEpoch(a.Epoch)
 	positions, _ := p.log().Positions()
 	failed := p.Dir().Failed()
 	p.mu.Lock()
-	known := p.high()
-	old := p.leave()
+	known := p.highWatermark()
+	old := p.clearRole()
 	p.startISR(a)
-	p.leader, p.leading, p.written = replication.Lead(replication.Start{
+	p.leader, p.leading, p.queuedEnd = replication.Lead(replication.Start{
 		Self: self, Assignment: a.Assignment, Rules: p.topic.Load().rules,
 		Positions: positions, Next: ends.Next,
 		LogStart: ends.Start, KnownHighWatermark: known,
 	}), true, ends.Written
 	p.unavailable = failed
-	p.metadataLeader, p.start = leaderHint{self, a.Epoch}, ends.Start
-	n := p.collect(true, true)
+	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
+	n := p.collectNotifications(true, true)
 	p.mu.Unlock()
-	p.role.Unlock()
+	p.roleMu.Unlock()
 	old.stop()
 	n.notify()
-	p.logMoved() // the ends may have moved since they were read above, and that was reported to the old epoch
-	p.carry(len(a.ISR), len(a.Replicas))
+	p.logMoved() // the previous role may have received a change of the positions since they were read
+	p.updateTiering(len(a.ISR), len(a.Replicas))
 }
 
-// reassign applies a change of the replicas or the ISR within the leader epoch that this node leads already. It returns false for any
-// other change. It does not take the role lock, so it does not wait for appends that wait for the engine.
-func (p *Partition) reassign(a replication.Decided) bool {
+// updateAssignment applies a change of the replicas or the ISR if this node already leads in that epoch, and otherwise
+// returns false. It does not acquire roleMu, so appends that wait for the storage engine cannot delay it.
+func (p *Partition) updateAssignment(a replication.Decided) bool {
 	p.mu.Lock()
 	if p.unavailable != nil || p.leader.Epoch() != a.Epoch {
 		p.mu.Unlock()
 		return false
 	}
-	p.unlockAndNotify(p.assign(a))
+	p.unlockAndNotify(p.applyDecision(a))
 	return true
 }
 
-// high is the high watermark as far as it is known here. p.mu is held. A partition begins to lead with the one that it had as a
-// follower, not with the highest that it has ever had: an unclean election may have cut the log below that.
-func (p *Partition) high() kafkaproto.Offset {
+// highWatermark returns the high watermark that this replica knows in its current role. A new leader starts with the
+// value that it had as a follower, and not with the highest that it has ever seen, because an unclean election may have
+// truncated the log below that. p.mu is held.
+func (p *Partition) highWatermark() kafkaproto.Offset {
 	switch {
 	case p.leading:
 		return p.leader.HighWatermark()
-	case p.follows != nil && p.follows.started:
-		return p.follows.f.HighWatermark()
+	case p.follower != nil && p.follower.started:
+		return p.follower.machine.HighWatermark()
 	default:
-		return p.remembered
+		return p.lastHighWatermark
 	}
 }
 
-// leave ends leading or following. It returns what this replica followed, which the caller stops after releasing the locks. role and mu are
-// held.
-func (p *Partition) leave() *following {
-	p.remembered = p.high()
+// clearRole ends the current role, and saves the high watermark for the next one. It returns the previous follower
+// state, if any, which the caller must stop after releasing the locks. roleMu and mu are held.
+func (p *Partition) clearRole() *followerState {
+	p.lastHighWatermark = p.highWatermark()
 	p.Gate.reset()
-	old := p.follows
-	p.leading, p.insync, p.follows = false, nil, nil
+	old := p.follower
+	p.leading, p.isrState, p.follower = false, nil, nil
 	return old
 }
 
-// retire ends leading and following, because another node leads, the topic was deleted, or the directory has failed. Requests that wait are
-// answered with why.
-func (p *Partition) retire(why error, leader leaderHint) { p.become(why, leader, nil) }
+// stopServing makes the replica neither leader nor follower, for example because the partition has no leader, the topic
+// was deleted, or the directory has failed. Waiting requests fail with reason.
+func (p *Partition) stopServing(reason error, leader leaderHint) { p.stepDown(reason, leader, nil) }
 
-// become ends leading or following, and then follows f if that is not nil.
-func (p *Partition) become(why error, leader leaderHint, f *following) {
-	p.role.Lock()
+// stepDown ends the current role, and installs f as the follower state if it is not nil. Waiting appends, and batches
+// that wait for a transaction verification, fail with reason. The records of the waiting appends stay in the log, and
+// the new leader's log determines whether they survive.
+func (p *Partition) stepDown(reason error, leader leaderHint, f *followerState) {
+	p.roleMu.Lock()
 	p.mu.Lock()
-	old := p.leave()
-	p.unavailable, p.metadataLeader, p.follows = why, leader, f
-	n := p.collect(true, true)
+	old := p.clearRole()
+	p.unavailable, p.metadataLeader, p.follower = reason, leader, f
+	n := p.collectNotifications(true, true)
 	p.mu.Unlock()
-	p.role.Unlock()
+	p.roleMu.Unlock()
 	old.stop()
 	n.notify()
-	p.dropUnverified(why)
-	p.carry(0, 0)
+	p.rejectUnverified(reason)
+	p.updateTiering(0, 0)
 }
 
-// configure applies new settings of the topic. It may come before or after the log's, and those of other replicas.
-func (p *Partition) configure(t *topic) {
+// configure applies new topic settings. The log and the other replicas may apply them earlier or later.
+func (p *Partition) configure(t *topicSettings) {
 	old := p.topic.Swap(t)
 	policyChanged := old.rules.Durable != t.rules.Durable
 	if policyChanged {
 		p.logMoved() // a leader must notice a failed engine before unsynced records count
 	}
 	p.mu.Lock()
-	if f := p.follows; policyChanged && f != nil && f.lane != nil {
-		f.lane.push(f) // its report depends on the policy
+	if f := p.follower; policyChanged && f != nil && f.fetcher != nil {
+		f.fetcher.push(f) // its report depends on the policy
 	}
 	moved := p.unavailable == nil && p.leader.Configure(t.rules)
 	if old.delay != t.delay {
 		p.Gate.reset()
 		moved = true
 	}
-	n := p.collect(moved, policyChanged) // relaxed followers must learn that syncs are required
+	n := p.collectNotifications(moved, policyChanged) // relaxed followers must learn that syncs are required
 	p.mu.Unlock()
 	n.notify()
-	p.carry(0, 0)
+	p.updateTiering(0, 0)
 }
 
-// logMoved is the engine's callback: a position or the start of the log has moved, or the engine has failed.
+// logMoved is the storage engine's callback for a change of the log's positions or its start offset, and for a failure
+// of the engine. On a leader, it reports the leader's own positions, which may advance the high watermark and complete
+// appends, and it wakes the fetches of followers. On a follower, it wakes the fetcher if a report is due.
 func (p *Partition) logMoved() {
 	positions, start := p.log().Positions()
 	failed := p.Dir().Failed()
@@ -193,13 +217,13 @@ func (p *Partition) logMoved() {
 		positions.InFile = kafkaproto.InFileOffset(queued)
 	}
 	p.mu.Lock()
-	moved, grown := false, queued > p.written
-	p.written = queued
+	moved, logChanged := false, queued > p.queuedEnd
+	p.queuedEnd = queued
 	if p.move != nil {
 		signalOne(p.move.moved)
 	}
-	if p.follows != nil {
-		p.follows.moved(positions)
+	if p.follower != nil {
+		p.follower.onLogMoved(positions)
 	}
 	if p.flushing != nil {
 		p.flushing.flushedTo(kafkaproto.Offset(positions.Durable), p.manager.now(), &p.flushing)
@@ -211,74 +235,78 @@ func (p *Partition) logMoved() {
 			moved = p.leader.ReportPositions(p.manager.nodeID, positions)
 		}
 	}
-	cut := start > p.start
-	if cut {
-		p.start = start
+	startMoved := start > p.logStart
+	if startMoved {
+		p.logStart = start
 	}
-	n := p.collect(moved || cut, grown || cut || failed != nil)
+	n := p.collectNotifications(moved || startMoved, logChanged || startMoved || failed != nil)
 	p.mu.Unlock()
 	n.notify()
 }
 
-// notifications are the calls that a change of the partition causes. notify makes them when no lock is held.
+// notifications holds the callbacks that a change of the partition has made due. They are collected under p.mu, and
+// notify runs them after it is released.
 type notifications struct {
-	p        *Partition
-	moved    bool
-	high     kafkaproto.Offset
-	answered ackChain
-	wake     []*Waiter
+	p         *Partition
+	moved     bool
+	high      kafkaproto.Offset
+	completed completionList
+	wake      []*Waiter
 }
 
-// collect removes the appends that can be answered from their queues, and collects the waiters to fire: those of consumers if moved is
-// set, those of followers if grown is set (new bytes, another start or leader). p.mu is held.
-func (p *Partition) collect(moved, grown bool) notifications {
-	n := notifications{p: p, moved: moved, high: p.high(), answered: p.takeAnswered()}
-	if moved || grown && p.replicas > 0 {
-		n.wake = p.disarmWaiters(moved, grown)
+// collectNotifications removes the appends that can complete from their queues, and collects the waiters to fire. moved
+// selects the waiters for the high watermark. logChanged selects the fetches of followers, which wait for new records,
+// a new log start offset or a new leader. p.mu is held.
+func (p *Partition) collectNotifications(moved, logChanged bool) notifications {
+	n := notifications{p: p, moved: moved, high: p.highWatermark(), completed: p.takeCompleted()}
+	if moved || logChanged && p.replicaWaiters > 0 {
+		n.wake = p.disarmWaiters(moved, logChanged)
 	}
 	return n
 }
 
-// notify answers the appends and fires the waiters. The caller holds no lock.
+// notify passes the high watermark to the log, completes the appends, and fires the waiters. The caller holds no lock.
 func (n notifications) notify() {
 	if n.moved {
 		n.p.log().NoteHighWatermark(n.high)
 	}
-	n.answered.finish()
+	n.completed.completeAll()
 	for _, w := range n.wake {
 		w.fire()
 	}
 }
 
-// unlockAndNotify releases p.mu, then answers the appends and fires the waiters. The caller holds no other lock.
+// unlockAndNotify releases p.mu, completes the appends that are ready and, if moved is set, fires the waiters for the
+// high watermark. The caller holds no other lock.
 func (p *Partition) unlockAndNotify(moved bool) {
-	n := p.collect(moved, false)
+	n := p.collectNotifications(moved, false)
 	p.mu.Unlock()
 	n.notify()
 }
 
-// snapshot is the state of a partition at the moment of a request.
+// snapshot is the state of a partition at the time of a request.
 type snapshot struct {
 	err            error
 	metadataLeader leaderHint
 	high           kafkaproto.Offset
 	caughtUp       bool
-	suspended      bool // another leader may have committed more (authority.go)
+	suspended      bool // the leader lacks authority, so another one may have committed more (authority.go)
 }
 
-// snapshot returns the state for a request that names a leader epoch (-1: none). err is set if the request can't be served.
-func (p *Partition) snapshot(asked kafkaproto.LeaderEpoch) snapshot {
+// snapshot returns the state for a request with the given leader epoch (-1 to skip the check). Its err is set if this
+// node cannot serve the request as the leader.
+func (p *Partition) snapshot(requestEpoch kafkaproto.LeaderEpoch) snapshot {
 	p.mu.Lock()
-	v := snapshot{err: p.unavailable, metadataLeader: p.metadataLeader, high: p.high(), caughtUp: p.leader.CaughtUp()}
+	v := snapshot{err: p.unavailable, metadataLeader: p.metadataLeader, high: p.highWatermark(), caughtUp: p.leader.CaughtUp()}
 	v.suspended = p.manager.authority.suspended(p)
 	p.mu.Unlock()
 	if v.err == nil {
-		v.err = replication.CheckEpoch(asked, v.metadataLeader.epoch)
+		v.err = replication.CheckEpoch(requestEpoch, v.metadataLeader.epoch)
 	}
 	return v
 }
 
-// storageError is KAFKA_STORAGE_ERROR with its cause.
+// storageError wraps cause in KAFKA_STORAGE_ERROR.
 func storageError(cause error) error {
 	return kafkaproto.ErrKafkaStorageError.With("%w", cause)
 }

@@ -11,12 +11,14 @@ import (
 	"github.com/streambus/streambus/peer"
 )
 
-// Peers carries requests to other nodes. Lanes are separate connections: requests of one lane are answered in order.
+// Peers sends requests to other nodes. Each lane is a separate connection (package peer), on which responses arrive in
+// request order.
 type Peers interface {
-	// Fetch sends a Fetch request to a node, and calls then once with the answer, from any goroutine, possibly before Fetch returns. The
-	// records of the answer are valid until Release is called. The receiver must call Release if there is no error.
-	Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(Fetched))
-	// Do sends any other request, and waits for the answer.
+	// Fetch sends a Fetch request to a node, and calls callback once with the result, from any goroutine and possibly
+	// before Fetch returns. Unless there is an error, the receiver must call Release. The records of the response are
+	// valid until then.
+	Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, callback func(Fetched))
+	// Do sends any other request, and waits for the response.
 	Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
 }
 
@@ -27,54 +29,54 @@ type Fetched struct {
 	Err      error
 }
 
-// Quorum sends commands to the active controller, whichever node that is. The Manager calls it on goroutines of its own, never within
-// Apply.
+// Quorum sends commands to the active controller. The Manager calls it from its own goroutines, never within Apply.
 type Quorum interface {
 	Submit(ctx context.Context, c controller.Command) (any, error)
 }
 
-// The lanes of Peers that followers use: OffsetsLane for ListOffsets, and twice num.replica.fetchers lanes from FetchLane on for Fetch.
+// The lanes of Peers that followers use. ListOffsets uses OffsetsLane. Each fetcher has its own lane, so Fetch uses
+// twice num.replica.fetchers lanes, starting at FetchLane.
 const (
 	OffsetsLane = peer.OffsetsLane
 	FetchLane   = peer.FetchLane
 )
 
-// PeersOf returns Peers that use a pool of connections.
+// PeersOf returns an implementation of Peers that uses a connection pool.
 func PeersOf(p *peer.Pool) Peers { return pooled{p} }
 
 type pooled struct{ *peer.Pool }
 
-func (p pooled) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(Fetched)) {
+func (p pooled) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, callback func(Fetched)) {
 	p.FetchThen(ctx, node, lane, req, func(resp *kmsg.FetchResponse, frame *peer.Frame, err error) {
 		if err != nil {
-			then(Fetched{Err: err})
+			callback(Fetched{Err: err})
 			return
 		}
-		then(Fetched{Response: resp, Release: frame.Release})
+		callback(Fetched{Response: resp, Release: frame.Release})
 	})
 }
 
-// replicaSettings are the broker's settings of replication.
+// replicaSettings holds the broker's replication settings.
 type replicaSettings struct {
-	lag           time.Duration // replica.lag.time.max.ms
-	lanes         int           // num.replica.fetchers
-	partitionSize int32         // replica.fetch.max.bytes
-	responseSize  int32         // replica.fetch.response.max.bytes
-	minBytes      int32         // replica.fetch.min.bytes
-	wait          time.Duration // replica.fetch.wait.max.ms
-	backoff       time.Duration // replica.fetch.backoff.ms
-	offersReads   bool          // replica.selector.class
+	lag             time.Duration // replica.lag.time.max.ms
+	numFetchers     int           // num.replica.fetchers
+	partitionSize   int32         // replica.fetch.max.bytes
+	responseSize    int32         // replica.fetch.response.max.bytes
+	minBytes        int32         // replica.fetch.min.bytes
+	wait            time.Duration // replica.fetch.wait.max.ms
+	backoff         time.Duration // replica.fetch.backoff.ms
+	servesConsumers bool          // replica.selector.class
 }
 
 func readReplicaSettings(c *config.Config) replicaSettings {
 	return replicaSettings{
-		lag:           c.Duration("replica.lag.time.max.ms"),
-		lanes:         max(int(c.Int("num.replica.fetchers")), 1),
-		partitionSize: int32(c.Int("replica.fetch.max.bytes")),
-		responseSize:  int32(c.Int("replica.fetch.response.max.bytes")),
-		minBytes:      int32(c.Int("replica.fetch.min.bytes")),
-		wait:          c.Duration("replica.fetch.wait.max.ms"),
-		backoff:       c.Duration("replica.fetch.backoff.ms"),
-		offersReads:   config.ReadsByRack(c),
+		lag:             c.Duration("replica.lag.time.max.ms"),
+		numFetchers:     max(int(c.Int("num.replica.fetchers")), 1),
+		partitionSize:   int32(c.Int("replica.fetch.max.bytes")),
+		responseSize:    int32(c.Int("replica.fetch.response.max.bytes")),
+		minBytes:        int32(c.Int("replica.fetch.min.bytes")),
+		wait:            c.Duration("replica.fetch.wait.max.ms"),
+		backoff:         c.Duration("replica.fetch.backoff.ms"),
+		servesConsumers: config.ReadsByRack(c),
 	}
 }

@@ -32,7 +32,7 @@ func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 	})
 }
 
-func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
+func TestFollowerChangesFetcherWithISRMembership(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
@@ -43,7 +43,7 @@ func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
 			testwait.Until(t, "the change of lane", func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
-				return p.follows.lane != nil && p.follows.lane.id.number == number
+				return p.follower.fetcher != nil && p.follower.fetcher.id.number == number
 			})
 			last := c.mustProduce(id, "a")
 			testwait.Until(t, "replication", func() bool { return p.log().Ends().Flushed > last })
@@ -81,7 +81,7 @@ func TestReportOfSyncDoesNotWaitForAResponse(t *testing.T) {
 		responses := make(chan struct{}) // each value lets one through
 		defer close(responses)
 		c.net.mu.Lock()
-		c.net.holds, c.net.heldUntil = func(int) bool { return true }, responses
+		c.net.blocksLane, c.net.heldUntil = func(int) bool { return true }, responses
 		c.net.mu.Unlock()
 		c.produceTo(1, id, replication.AcksLeader, batch("c"))
 		release()

@@ -19,11 +19,11 @@ func (p *Partition) Size() int64 { return p.log().Size() }
 // admitProducers calls admit for each batch that would add a producer to l.
 func admitProducers(batches []byte, l *log.Log, admit func() error) error {
 	for len(batches) > 0 {
-		b, rest, err := kafkaproto.NextBatch(batches)
+		b, remaining, err := kafkaproto.NextBatch(batches)
 		if err != nil {
 			return err
 		}
-		if batches = rest; b.ProducerID() < 0 {
+		if batches = remaining; b.ProducerID() < 0 {
 			continue
 		}
 		if _, known := l.Producer(b.ProducerID()); !known {

@@ -12,35 +12,35 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// maxProposed bounds the partitions of one AlterPartition command. The others follow in the next one.
+// maxProposed limits the partitions in one AlterPartition command. The remainder go into the next one.
 const maxProposed = 2000
 
-// proposalPause is how long the manager waits after an AlterPartition that failed or has to be sent again.
-const proposalPause = 50 * time.Millisecond
+// proposalBackoff is the pause after an AlterPartition command of which any part has failed.
+const proposalBackoff = 50 * time.Millisecond
 
-// proposals sends the proposed changes of ISRs to the controller, those of many partitions in one command. One command is in flight at a
-// time. A goroutine runs while there are proposals.
-type proposals struct {
-	logs     logReporter // proposes leaders, as the rest proposes ISRs
-	disks    diskMonitor // proposes the replicas that should give way to others
+// proposalSender sends ISR proposals to the controller, like Kafka's AlterPartitionManager. It batches many partitions
+// into one command, and has one command in flight at a time. Its goroutine runs only while there are proposals.
+type proposalSender struct {
+	logs     logReporter // reports logs for leader elections
+	disks    diskMonitor // reports replicas on slow disks
 	m        *Manager
 	counters isrCounters
 
-	mu      sync.Mutex // taken with a partition's mu held; takes none itself
+	mu      sync.Mutex // acquired under Partition.mu; no other lock is acquired under it
 	waiting []*Partition
 	running bool
 	closed  bool
-	ended   sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
-// proposed is a partition with its proposal.
-type proposed struct {
+// partitionProposal is a partition with its proposal.
+type partitionProposal struct {
 	p *Partition
 	replication.Proposal
 }
 
 // add queues a partition whose proposal is to be sent.
-func (q *proposals) add(p *Partition) {
+func (q *proposalSender) add(p *Partition) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -49,13 +49,14 @@ func (q *proposals) add(p *Partition) {
 	q.waiting = append(q.waiting, p)
 	if !q.running {
 		q.running = true
-		q.ended.Go(q.run)
+		q.wg.Go(q.run)
 	}
 }
 
-// nextBatch removes up to maxProposed partitions from the queue. It returns nil, which ends the goroutine, if the queue is empty or the
-// manager is closed. A closed manager must not go on: its commands fail at once, and the proposals would be queued again without end.
-func (q *proposals) nextBatch() []*Partition {
+// nextBatch removes up to maxProposed partitions from the queue. It returns nil, which ends the goroutine, if the queue
+// is empty or the Manager is closed. After Close, commands fail immediately, so continuing would requeue the proposals
+// forever.
+func (q *proposalSender) nextBatch() []*Partition {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := min(len(q.waiting), maxProposed)
@@ -67,26 +68,26 @@ func (q *proposals) nextBatch() []*Partition {
 	return batch
 }
 
-func (q *proposals) run() {
+func (q *proposalSender) run() {
 	for {
 		partitions := q.nextBatch()
 		if partitions == nil {
 			return
 		}
-		var rows []proposed
+		var rows []partitionProposal
 		for _, p := range partitions {
-			if want, ok := p.proposal(); ok {
-				rows = append(rows, proposed{p, want})
+			if proposal, ok := p.takeProposal(); ok {
+				rows = append(rows, partitionProposal{p, proposal})
 			}
 		}
 		if len(rows) > 0 && !q.send(rows) {
-			env.Sleep(q.m.ctx, q.m.env.Clock, proposalPause)
+			env.Sleep(q.m.ctx, q.m.env.Clock, proposalBackoff)
 		}
 	}
 }
 
-// send sends one command and passes the answers to the partitions. It returns whether all proposals were accepted.
-func (q *proposals) send(rows []proposed) bool {
+// send sends one command and passes the results to the partitions. It reports whether all proposals were accepted.
+func (q *proposalSender) send(rows []partitionProposal) bool {
 	self, _ := q.m.broker(q.m.nodeID)
 	c := controller.AlterPartition{BrokerID: q.m.nodeID, BrokerEpoch: self.Epoch, Partitions: make([]controller.AlterPartitionRow, len(rows))}
 	for i, r := range rows {
@@ -96,39 +97,39 @@ func (q *proposals) send(rows []proposed) bool {
 		}
 	}
 	value, err := q.m.quorum.Submit(q.m.ctx, c)
-	answers, ok := value.([]controller.AlterPartitionAnswer)
-	if err == nil && (!ok || len(answers) != len(rows)) {
-		err = fmt.Errorf("%w: %d responses to %d proposals", kafkaproto.ErrUnknownServerError, len(answers), len(rows))
+	results, ok := value.([]controller.AlterPartitionAnswer)
+	if err == nil && (!ok || len(results) != len(rows)) {
+		err = fmt.Errorf("%w: %d responses to %d proposals", kafkaproto.ErrUnknownServerError, len(results), len(rows))
 	}
-	q.m.retrying("isr_update", err, "partitions", len(rows))
+	q.m.reportRetry("isr_update", err, "partitions", len(rows))
 	accepted := err == nil
 	for i, r := range rows {
 		if err != nil {
-			// Whatever the error is, the command may have been executed.
-			r.p.decided(r.Proposal, replication.Decided{}, kafkaproto.ErrNotController.With("%w", err))
+			// The command may have been applied regardless of the error, so report one that causes a retry.
+			r.p.handleProposalResult(r.Proposal, replication.Decided{}, kafkaproto.ErrNotController.With("%w", err))
 			continue
 		}
-		if answers[i].Err != nil || answers[i].Partition == nil {
+		if results[i].Err != nil || results[i].Partition == nil {
 			accepted = false
-			if !errors.Is(answers[i].Err, kafkaproto.ErrNewLeaderElected) { // that is how a reassignment completes
-				q.m.retrying("isr_update", answers[i].Err, r.p.logAttrs()...)
+			if !errors.Is(results[i].Err, kafkaproto.ErrNewLeaderElected) { // the normal end of a reassignment
+				q.m.reportRetry("isr_update", results[i].Err, r.p.logAttrs()...)
 			}
-			r.p.decided(r.Proposal, replication.Decided{}, answers[i].Err)
+			r.p.handleProposalResult(r.Proposal, replication.Decided{}, results[i].Err)
 			continue
 		}
-		r.p.decided(r.Proposal, decidedOf(answers[i].Partition), nil)
+		r.p.handleProposalResult(r.Proposal, decidedOf(results[i].Partition), nil)
 	}
 	return accepted
 }
 
-func (q *proposals) close() {
+func (q *proposalSender) close() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	q.ended.Wait()
+	q.wg.Wait()
 }
 
-// broker returns a broker of the metadata, and false if there is none with that id.
+// broker returns a broker's metadata, or false if there is no broker with that ID.
 func (m *Manager) broker(id int32) (controller.Broker, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -144,18 +145,19 @@ func (m *Manager) active(id int32) bool {
 	return ok && b.Active()
 }
 
-// checkISRsLater checks the ISRs of all partitions after half of replica.lag.time.max.ms, as Kafka does, and then again and again.
-func (m *Manager) checkISRsLater() {
+// scheduleISRCheck checks the ISRs of all partitions every half of replica.lag.time.max.ms, like Kafka's isr-expiration
+// task. applyMu is held.
+func (m *Manager) scheduleISRCheck() {
 	m.isrTimer = m.env.Clock.AfterFunc(max(m.replica.lag/2, time.Millisecond), func() {
 		now := m.now()
 		for _, p := range m.Partitions() {
 			p.checkISR(now)
 		}
-		m.applying.Lock()
-		defer m.applying.Unlock()
+		m.applyMu.Lock()
+		defer m.applyMu.Unlock()
 		if !m.closed {
 			m.reportLostAgain()
-			m.checkISRsLater()
+			m.scheduleISRCheck()
 		}
 	})
 }

@@ -5,10 +5,11 @@ import (
 	"testing"
 )
 
-// A proposal that is refused waits for its turn again. Where each is refused at once, because the manager ends, there must be no next.
+// A rejected proposal is queued again. When the manager is closing, every proposal is rejected immediately, so the
+// retries must stop.
 func TestProposalsEndWithTheManagersContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	q := &proposals{m: &Manager{ctx: ctx}, waiting: make([]*Partition, 2*maxProposed), running: true}
+	q := &proposalSender{m: &Manager{ctx: ctx}, waiting: make([]*Partition, 2*maxProposed), running: true}
 	if got := q.nextBatch(); len(got) != maxProposed {
 		t.Fatalf("took %d", len(got))
 	}

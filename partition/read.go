@@ -10,48 +10,51 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// ReadRequest asks for record batches.
+// ReadRequest is a request to read record batches.
 type ReadRequest struct {
 	Offset        kafkaproto.Offset
 	MaxBytes      int
 	MinOneBatch   bool // the first batch is returned even if it is larger than MaxBytes
 	ReadCommitted bool
 	Undelayed     bool // ignore delivery.delay.ms, as followers always do
-	// Polling is set for a client that waits for new records. At the end of the committed records, a leader without authority answers
-	// it with NOT_LEADER_OR_FOLLOWER, because an empty response would keep it here while another leader accepts records.
+	// Polling is set for a client that waits for new records. At the end of the committed records, a leader without
+	// authority returns NOT_LEADER_OR_FOLLOWER to it. An empty response would keep the client on this broker while
+	// another leader accepts records.
 	Polling bool
-	// CurrentLeaderEpoch is the epoch that the reader believes in, LastFetchedEpoch that of the last record it has;
-	// -1 for none.
+	// CurrentLeaderEpoch is the leader epoch that the reader expects, and LastFetchedEpoch is the epoch of the last
+	// record that it has. -1 skips the respective check.
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch
 	LastFetchedEpoch   kafkaproto.LeaderEpoch
-	// ReplicaID is the reading broker's id, negative for consumers.
+	// ReplicaID is the broker ID of a follower, or negative for a consumer.
 	ReplicaID int32
-	// Report has that replica's positions. The queued one is Offset.
+	// Report holds the follower's positions. The queued one equals Offset.
 	Report kafkaproto.FollowerReport
-	// FlushedEnd is for callers that leave Report zero: the replica is durable up to here, -1 if unknown, and in the file up to Offset.
+	// FlushedEnd is for callers that leave Report zero. It is the follower's durable position, or -1 if unknown, and
+	// Offset is then its in-file position.
 	FlushedEnd kafkaproto.Offset
-	// FollowerStart is that replica's log start offset.
+	// FollowerStart is the follower's log start offset.
 	FollowerStart kafkaproto.Offset
-	// BrokerEpoch is the epoch of that broker's registration; 0 or negative if unknown.
+	// BrokerEpoch is the follower's broker epoch; 0 or negative if unknown.
 	BrokerEpoch int64
-	// Session is that replica's fetch session. Without one, the fetch does not confirm a leader whose lease has expired.
+	// Session is the follower's fetch session. Without one, the fetch does not confirm a leader whose lease has
+	// expired.
 	Session *FollowerSession
-	// Suspect is set if that replica has received records at Offset whose CRC was wrong.
+	// Suspect is set if the follower has received a batch with a wrong CRC at Offset.
 	Suspect bool
-	// Offer is what that replica serves to consumers.
+	// Offer specifies which offsets the follower serves to consumers.
 	Offer replication.Offer
-	// AnyReplica lets a follower answer a consumer. Near says whether a broker is in the consumer's rack; nil if it has none. Near is called
-	// under the partition's lock.
+	// AnyReplica allows a follower to serve a consumer. Near reports whether a broker is in the consumer's rack, and is
+	// nil if the consumer has no rack. Near is called under the partition's lock.
 	AnyReplica bool
 	Near       func(broker int32) bool
-	// Cursor remembers where the last read ended, for readers that come again; may be nil.
+	// Cursor caches where the last read ended, for sequential readers. May be nil.
 	Cursor *log.Cursor
 	// MaxSpans and Deferrable are as in log.ReadRequest.
 	MaxSpans   int
 	Deferrable bool
 }
 
-// positions returns those of the reading replica.
+// positions returns the positions of the follower that sent the request.
 func (r *ReadRequest) positions() kafkaproto.Positions {
 	if r.Report != (kafkaproto.FollowerReport{}) {
 		return r.Report.Positions
@@ -61,40 +64,49 @@ func (r *ReadRequest) positions() kafkaproto.Positions {
 	}
 }
 
-// ReadResult is the answer. Read is nil if Err, Diverging or Redirected is set. Else it may be empty, and the caller must release it after sending its
-// spans.
+// ReadResult is the result of a read. Read is nil if Err, Diverging or Redirected is set. Otherwise it may be empty,
+// and the caller must release it after sending its spans.
 type ReadResult struct {
 	Err           error
 	Read          *log.Read
 	HighWatermark kafkaproto.Offset // -1 with most errors (OFFSET_OUT_OF_RANGE too, as in Kafka), as are the next two
 	LastStable    kafkaproto.Offset
 	LogStart      kafkaproto.Offset
-	TieredEnd     kafkaproto.Offset // for followers: up to where an object store has the log, -1: it has nothing
-	Aborted       []log.AbortedTxn  // of read committed only, sorted by first offset
+	TieredEnd     kafkaproto.Offset // for followers: the end offset of tiered storage, or -1 if it has nothing
+	Aborted       []log.AbortedTxn  // only with ReadCommitted; sorted by first offset
 	Diverging     *replication.EpochEnd
-	LeaderID      int32 // the leader according to the metadata, for readers that should ask another node
+	LeaderID      int32 // the leader according to the metadata, for redirecting the reader
 	LeaderEpoch   kafkaproto.LeaderEpoch
 	Redirected    bool // the consumer should read from the broker Preferred (nearest.go)
 	Preferred     int32
-	// AtEnd says that the leader has nothing more for the reader, and that a follower is in the ISR. Until a Waiter fires, the same read
-	// will only tell the leader that the follower is still there.
+	// AtEnd indicates that the leader has no more records for the reader and, for a follower, that it is in the ISR.
+	// Until a Waiter fires, repeating the read would only show the leader that the follower is alive.
 	AtEnd bool
-	// SyncRequired tells a relaxed follower that only durable records count here.
+	// SyncRequired notifies a relaxed follower that this leader counts only durable records (follower_report.go).
 	SyncRequired bool
-	// More reports that the reader may read further records, which did not fit.
+	// More indicates that further records are readable but did not fit.
 	More bool
 }
 
-// SyncIsDue reports whether a follower must get the result at once, because it has unsynced records and does not know that syncs are
-// required. A follower that knows reports no more as in the file than is durable. report is that of the request.
+// SyncIsDue reports whether a follower must get the result immediately, because it has unsynced records and does not
+// know that syncs are required. A follower that knows it never reports an in-file position above its durable one.
+// report is the report in the request.
 func (r *ReadResult) SyncIsDue(report kafkaproto.FollowerReport) bool {
 	return r.SyncRequired && report.InFile > kafkaproto.InFileOffset(report.Durable)
 }
 
-// Read reads batches from an offset on: for consumers up to the high watermark, with ReadCommitted up to the last
-// stable offset, for followers up to the queued position. An offset at or past that bound but within the log gives an empty
-// answer; one outside the log OFFSET_OUT_OF_RANGE. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
-// UNKNOWN_TOPIC_OR_PARTITION and KAFKA_STORAGE_ERROR as in Kafka. In a delayed topic, consumers read up to the due offset (delay.go).
+// Read reads batches from an offset, like Kafka's Partition.fetchRecords. It does not wait for new records: see Wait.
+// The upper bound depends on the reader:
+//
+//   - A follower reads up to the leader's queued position. Its read also reports its own positions
+//     (updateFollowerState).
+//   - A consumer reads up to the high watermark or, with ReadCommitted, the last stable offset. In a delayed topic, it
+//     reads up to the due offset (delay.go).
+//
+// An offset at or above the bound but within the log returns an empty result, and one outside the log returns
+// OFFSET_OUT_OF_RANGE. If the reader's log diverges, the result has only the diverging epoch, and a follower's
+// positions are not recorded. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
+// UNKNOWN_TOPIC_OR_PARTITION and KAFKA_STORAGE_ERROR are returned as in Kafka.
 func (p *Partition) Read(r ReadRequest) ReadResult {
 	v := p.snapshot(r.CurrentLeaderEpoch)
 	res := ReadResult{
@@ -113,14 +125,14 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 			return res
 		}
 		if r.Suspect {
-			p.manager.suspects.add(p, r.Offset)
+			p.manager.corruption.add(p, r.Offset)
 		}
 	} else if r.Polling && v.suspended && (r.Offset >= v.high || r.ReadCommitted && r.Offset >= p.lastStable(v.high)) {
 		res.Err = errUnconfirmedLeader
 		return res
 	}
 	ends := p.log().Ends()
-	if res.Diverging, res.Err = p.position(&r, ends); res.Err != nil {
+	if res.Diverging, res.Err = p.checkFetchOffset(&r, ends); res.Err != nil {
 		return res
 	}
 	res.HighWatermark, res.LogStart = v.high, ends.Start
@@ -132,20 +144,20 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 	case follower:
 		bound := ends.Written
 		res.TieredEnd = tieredEnd(p.log())
-		member := p.reportFollower(&r, v.metadataLeader.epoch, &res)
+		member := p.updateFollowerState(&r, v.metadataLeader.epoch, &res)
 		if res.Err != nil {
 			return res
 		}
 		res.AtEnd = member && r.Offset >= bound && !res.SyncIsDue(r.Report)
 		return p.readForFollower(&r, bound, res)
-	case r.Near != nil && p.sendToFollower(&r, &res):
+	case r.Near != nil && p.redirectToFollower(&r, &res):
 		return res
 	}
 	res.AtEnd = p.Gate.read(&r, &res)
 	return res
 }
 
-// readForFollower reads for a follower. The answer is empty while the throttle makes the follower wait.
+// readForFollower reads for a follower. The result is empty while the replication throttle delays the follower.
 func (p *Partition) readForFollower(r *ReadRequest, bound kafkaproto.Offset, res ReadResult) ReadResult {
 	wait, throttled := p.throttleFollower(r)
 	if wait {
@@ -153,14 +165,14 @@ func (p *Partition) readForFollower(r *ReadRequest, bound kafkaproto.Offset, res
 	}
 	p.readUpTo(r, bound, &res)
 	if throttled && res.Read != nil {
-		p.manager.throttles.outgoing.took(res.Read.Bytes, p.manager.now())
+		p.manager.throttles.outgoing.record(res.Read.Bytes, p.manager.now())
 	}
 	return res
 }
 
 // readUpTo reads the records between the request's offset and bound.
 func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
-	if r.Offset >= bound { // nothing yet
+	if r.Offset >= bound { // no records yet
 		res.Read = &log.Read{Next: r.Offset}
 		return
 	}
@@ -169,7 +181,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable,
 	})
 	if r.ReplicaID < 0 && errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
-		p.readCold(r, bound, res)
+		p.readTiered(r, bound, res)
 		res.More = res.Read != nil && res.Read.Bytes > 0 && res.Read.Next < bound
 		return
 	}
@@ -178,7 +190,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		return
 	}
 	if r.ReadCommitted && r.ReplicaID < 0 && read.Bytes > 0 {
-		// Without a complete list, the reader would take aborted records for committed ones.
+		// Without a complete list, the reader would treat aborted records as committed.
 		l := p.log()
 		aborted, err := l.Aborted(r.Offset, read.Next)
 		if err != nil {
@@ -197,7 +209,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	res.More = read.Next < bound
 }
 
-// readLog reads from the log. If the replica was moved to another directory meanwhile, it tries again there.
+// readLog reads from the log. If the replica was moved to another directory during the read, it retries there.
 func (p *Partition) readLog(r log.ReadRequest) (*log.Read, error) {
 	for {
 		l := p.log()
@@ -206,13 +218,13 @@ func (p *Partition) readLog(r log.ReadRequest) (*log.Read, error) {
 			continue
 		}
 		if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-			p.manager.suspects.add(p, r.From) // a repair may have become possible since the engine reported the corruption
+			p.manager.corruption.add(p, r.From) // a repair may have become possible since the engine reported the corruption
 		}
 		return read, err
 	}
 }
 
-// Available returns how many bytes a consumer could read now from offset on, for the min_bytes of a fetch.
+// Available returns how many bytes a consumer could read now from an offset, for the min_bytes of a fetch.
 func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	bound := v.high
@@ -228,9 +240,9 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	}
 	read, err := p.readLog(log.ReadRequest{From: offset, UpTo: bound, MaxBytes: math.MaxInt32, MinOneBatch: true})
 	if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
-		cold := ReadResult{}
-		p.readCold(&ReadRequest{Offset: offset, MaxBytes: coldAvailable, MinOneBatch: true}, bound, &cold)
-		read, err = cold.Read, cold.Err
+		tiered := ReadResult{}
+		p.readTiered(&ReadRequest{Offset: offset, MaxBytes: maxTieredAvailable, MinOneBatch: true}, bound, &tiered)
+		read, err = tiered.Read, tiered.Err
 	}
 	if err != nil {
 		return 0
@@ -242,22 +254,24 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	return read.Bytes
 }
 
-// coldAvailable is how much of what only an object store has counts as available. Who waits for more gets that much.
-const coldAvailable = 1 << 20
+// maxTieredAvailable limits how many bytes in tiered storage count as available. A fetch with a larger min_bytes gets
+// at most this much after its wait.
+const maxTieredAvailable = 1 << 20
 
 // lastStable returns the last stable offset for a high watermark.
 func (p *Partition) lastStable(high kafkaproto.Offset) kafkaproto.Offset {
 	return min(p.log().LastStable(high), high)
 }
 
-// position checks the offset that the reader asks for. A follower whose log is longer than this one gets the diverging epoch, not
-// OFFSET_OUT_OF_RANGE, so that it truncates its log instead of starting again with an empty one.
-func (p *Partition) position(r *ReadRequest, ends log.Ends) (*replication.EpochEnd, error) {
+// checkFetchOffset validates the reader's offset, and returns the diverging epoch if its log differs from this one. The
+// divergence check precedes the check of the log end offset. A follower with a longer log therefore gets the diverging
+// epoch instead of OFFSET_OUT_OF_RANGE, and truncates exactly the records that differ.
+func (p *Partition) checkFetchOffset(r *ReadRequest, ends log.Ends) (*replication.EpochEnd, error) {
 	if r.Offset < ends.Start {
 		return nil, outOfRange(r.Offset, ends)
 	}
-	if parts, err := p.diverging(r); parts != nil || err != nil {
-		return parts, err
+	if diverging, err := p.diverging(r); diverging != nil || err != nil {
+		return diverging, err
 	}
 	if r.Offset > ends.Next {
 		return nil, outOfRange(r.Offset, ends)
@@ -265,24 +279,25 @@ func (p *Partition) position(r *ReadRequest, ends log.Ends) (*replication.EpochE
 	return nil, nil
 }
 
-// diverging compares the reader's last epoch with the log's (KIP-595).
+// diverging returns the diverging epoch if the reader has records that this log lacks, and otherwise nil (KIP-595,
+// replication.Diverges).
 func (p *Partition) diverging(r *ReadRequest) (*replication.EpochEnd, error) {
 	if r.LastFetchedEpoch < 0 || planted.Is(planted.NoDivergence) {
 		return nil, nil
 	}
-	mine := p.endOfEpoch(r.LastFetchedEpoch)
-	if !mine.Known() {
+	local := p.endOfEpoch(r.LastFetchedEpoch)
+	if !local.Known() {
 		return nil, kafkaproto.ErrOffsetOutOfRange.With("no end offset for last fetched leader epoch %d", r.LastFetchedEpoch)
 	}
-	if replication.Diverges(r.LastFetchedEpoch, r.Offset, mine) {
-		told := mine
-		return &told, nil
+	if replication.Diverges(r.LastFetchedEpoch, r.Offset, local) {
+		diverging := local
+		return &diverging, nil
 	}
 	return nil, nil
 }
 
-// checkFollower refuses a reader whose ReplicaID is not a replica of the partition. If it has named the current leader epoch, the metadata
-// of this node may be older than the reader's, so the error makes it try again (as in Kafka).
+// checkFollower rejects a reader whose ReplicaID is not a replica of the partition. If the request has the current
+// leader epoch, this node's metadata may be older than the reader's, so the error makes the reader retry, as in Kafka.
 func (p *Partition) checkFollower(r *ReadRequest) error {
 	p.mu.Lock()
 	follows := p.leader.Follows(r.ReplicaID)
@@ -297,14 +312,14 @@ func (p *Partition) checkFollower(r *ReadRequest) error {
 	}
 }
 
-// readError gives an error of the log a Kafka code.
+// readError maps an error of the log to a Kafka error.
 func (p *Partition) readError(err error) error {
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) || errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
 		return err
 	}
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil {
-		return v.err // the partition was deleted, or has failed, meanwhile
+		return v.err // the partition was deleted or has failed during the read
 	}
 	return storageError(err)
 }

@@ -102,8 +102,8 @@ func TestLeaderEpochsOfReadersAreChecked(t *testing.T) {
 			t.Fatalf("leader %d epoch %d", res.LeaderID, res.LeaderEpoch)
 		}
 
-		// Its first record was written in epoch 0, so a reader that says so agrees at 1, and one that has read further in
-		// epoch 0 does not.
+		// The first record was written in epoch 0. A reader with that last epoch matches at offset 1, and diverges at a
+		// higher offset.
 		same, other := fetch(1), fetch(2)
 		same.LastFetchedEpoch, other.LastFetchedEpoch = 0, 0
 		if got := values(t, p.Read(same)); !slices.Equal(got, []string{"b"}) {
@@ -113,7 +113,7 @@ func TestLeaderEpochsOfReadersAreChecked(t *testing.T) {
 		if res.Err != nil || res.Read != nil || res.Diverging == nil || res.Diverging.Epoch != 0 || res.Diverging.End != 1 {
 			t.Fatalf("diverging %+v, %v", res.Diverging, res.Err)
 		}
-		beyond := fetch(5) // as a replica may be after an unclean election: it must hear where to go back to
+		beyond := fetch(5) // possible after an unclean election: the replica must learn where to truncate
 		beyond.LastFetchedEpoch = 1
 		if res = p.Read(beyond); res.Err != nil || res.Diverging == nil || res.Diverging.Epoch != 1 || res.Diverging.End != 2 {
 			t.Fatalf("diverging %+v beyond the end, %v", res.Diverging, res.Err)
@@ -124,7 +124,7 @@ func TestLeaderEpochsOfReadersAreChecked(t *testing.T) {
 	})
 }
 
-func TestReadersThatAreNoReplicaAreRefused(t *testing.T) {
+func TestFetchFromNonReplicaIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -167,10 +167,10 @@ func TestFollowersReadToTheWrittenEndAndRaiseTheHighWatermark(t *testing.T) {
 	})
 }
 
-// yes lets every transaction in, at once.
-type yes struct{}
+// acceptAllVerifier accepts every transaction immediately.
+type acceptAllVerifier struct{}
 
-func (yes) Verify(_ VerifyRequest, done func(error)) { done(nil) }
+func (acceptAllVerifier) Verify(_ VerifyRequest, done func(error)) { done(nil) }
 
 func (n *testNode) withVerifier(v Verifier) { n.manager.verifier = v }
 
@@ -188,7 +188,7 @@ func (n *testNode) marker(p *Partition, id int64, epoch int16, commit bool) Appe
 func TestReadCommittedStopsAtTheLastStableOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
-		n.withVerifier(yes{})
+		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
 		n.send(p, -1, batch("plain")).waitOK()
 		n.send(p, -1, build(producer(1, 0, 0, true), "kept")).waitOK()
@@ -251,7 +251,7 @@ func dropMarkers(t *testing.T, p *Partition, r ReadRequest) []string {
 func TestAbortedTransactionsAreSortedByFirstOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
-		n.withVerifier(yes{})
+		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
 		for id := int64(1); id <= 5; id++ {
 			n.send(p, -1, build(producer(id, 0, 0, true), "x")).waitOK()

@@ -1,6 +1,7 @@
 package partition
 
-// Access to a replica for the consistency check, and the repair of a replica whose records are intact on disk but wrong.
+// This file gives the consistency check access to a replica, and repairs a replica whose records have valid checksums
+// but are wrong.
 
 import (
 	"context"
@@ -10,7 +11,7 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Replica is a leader or follower at one moment.
+// Replica is a snapshot of a leader or follower replica.
 type Replica struct {
 	Log           *log.Log // only for reading
 	Dir           string
@@ -25,9 +26,9 @@ func (m *Manager) Replica(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderE
 	if err != nil {
 		return Replica{}, err
 	}
-	at := p.at.Load()
+	at := p.location.Load()
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
-	if v.err != nil && v.err != notLeader {
+	if v.err != nil && v.err != errNotLeader {
 		return Replica{}, v.err
 	}
 	if err := replication.CheckEpoch(epoch, v.metadataLeader.epoch); err != nil {
@@ -42,9 +43,9 @@ type refetch struct {
 	truncated chan struct{}
 }
 
-// Refetch treats the records of a replica as corrupt from an offset on: the replica leaves the ISR, truncates its log and fetches them
-// from the leader. Refetch returns after the truncation. It fails if the leader epoch is not the given one. If ctx ends first, for example
-// because no other replica is in sync, the request is withdrawn.
+// Refetch treats the records of a replica as corrupt from an offset: the replica leaves the ISR, truncates its log, and
+// fetches the records from the leader again. Refetch returns after the truncation. It fails if the leader epoch is not
+// the given one. If ctx ends first, for example because no other replica is in sync, the request is withdrawn.
 func (m *Manager) Refetch(ctx context.Context, id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset) error {
 	if _, err := m.Replica(id, epoch); err != nil {
 		return err
@@ -54,22 +55,23 @@ func (m *Manager) Refetch(ctx context.Context, id kafkaproto.TopicPartition, epo
 		return err
 	}
 	r := &refetch{from, make(chan struct{})}
-	if _, pending := m.suspects.refetches.LoadOrStore(p, r); pending {
+	if _, pending := m.corruption.refetches.LoadOrStore(p, r); pending {
 		return kafkaproto.ErrReplicaNotAvailable.With("the replica is already being repaired")
 	}
-	m.suspects.add(p, from)
+	m.corruption.add(p, from)
 	select {
 	case <-r.truncated:
 		return nil
 	case <-ctx.Done():
-		m.suspects.refetches.CompareAndDelete(p, r)
+		m.corruption.refetches.CompareAndDelete(p, r)
 		p.logMoved() // a follower may be waiting to leave the ISR
 		return kafkaproto.ErrRequestTimedOut.With("the replica could not leave the ISR and truncate its log")
 	}
 }
 
-// firstDamaged returns the offset from which a replica's log must be replaced, or false. Call truncated once that is done.
-func (s *suspects) firstDamaged(p *Partition) (from kafkaproto.Offset, truncated func(), found bool) {
+// firstCorrupt returns the offset from which a replica's records must be replaced, or false if there is none. The
+// caller calls truncated after it has truncated the log.
+func (s *corruptionChecker) firstCorrupt(p *Partition) (from kafkaproto.Offset, truncated func(), found bool) {
 	from, found = p.log().FirstHole()
 	pending, ok := s.refetches.Load(p)
 	if !ok {

@@ -53,7 +53,7 @@ func TestAcksAllWaitsForEveryMemberOfTheISR(t *testing.T) {
 	}
 }
 
-func TestAFollowerThatIsCutOffLeavesTheISRAndComesBack(t *testing.T) {
+func TestIsolatedFollowerLeavesAndRejoinsISR(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1, "min.insync.replicas", "3"), 0)
@@ -82,7 +82,7 @@ func TestAFollowerThatIsCutOffLeavesTheISRAndComesBack(t *testing.T) {
 	})
 }
 
-func TestAFormerLeaderCutsWhatNobodyElseHas(t *testing.T) {
+func TestFormerLeaderTruncatesUnreplicatedRecords(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
 		testwait.Run(t, policy, func(t *testing.T) {
 			c := startStableCluster(t, policy)
@@ -147,7 +147,7 @@ func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
 	})
 }
 
-func TestTheLowWatermarkHasReachedWhatIsGoneFromAllReplicas(t *testing.T) {
+func TestLowWatermarkWaitsForAllReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
@@ -180,27 +180,27 @@ func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
 		c.equal(id)
 		c.nodes[2].crash(true)
 		p := c.on(3, id)
-		if err := p.log().AdvanceStart(5); err != nil { // as a retention that the others have not seen
+		if err := p.log().AdvanceStart(5); err != nil { // like a retention that the other replicas have not applied
 			t.Fatal(err)
 		}
 		c.nodes[1].crash(true)
-		// Node 3 alone is left; then it goes, and node 1 is back as the only one, from further down.
+		// Only node 3 remains. Then it stops, and node 1 returns as the only replica, with lower offsets.
 		testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
 		if got := p.log().Ends().Start; got != 5 {
 			t.Fatalf("starts at %d", got)
 		}
-		f := &following{p: p, metadataLeader: leaderHint{1, c.state(id).LeaderEpoch + 1}}
-		p.become(notLeader, f.metadataLeader, f)
+		f := &followerState{p: p, metadataLeader: leaderHint{1, c.state(id).LeaderEpoch + 1}}
+		p.stepDown(errNotLeader, f.metadataLeader, f)
 		c.nodes[3].manager.replaceLog(f, 2)
-		anew := c.on(3, id)
-		if ends := anew.log().Ends(); anew == p || ends.Start != 2 || ends.Next != 2 {
-			t.Fatalf("ends %+v, another partition: %v", ends, anew != p)
+		replaced := c.on(3, id)
+		if ends := replaced.log().Ends(); replaced == p || ends.Start != 2 || ends.Next != 2 {
+			t.Fatalf("ends %+v, another partition: %v", ends, replaced != p)
 		}
 		c.mustProduce(id, "anew")
 	})
 }
 
-func TestAFetchOfAnOldRegistrationIsRefused(t *testing.T) {
+func TestFetchWithStaleBrokerEpochIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
@@ -216,7 +216,7 @@ func TestAFetchOfAnOldRegistrationIsRefused(t *testing.T) {
 	})
 }
 
-func TestAPartitionWithoutPeersFollowsNobody(t *testing.T) {
+func TestPartitionWithoutPeersDoesNotFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
@@ -224,13 +224,13 @@ func TestAPartitionWithoutPeersFollowsNobody(t *testing.T) {
 		p := *image
 		p.Leader, p.LeaderEpoch, p.Replicas = 2, p.LeaderEpoch+1, []int32{1, 2}
 		n.happen(&controller.PartitionChanged{Topic: id, Partition: p})
-		if got := n.partition(id, 0); got.follows != nil || got.Status().Leading || got.Leads() {
+		if got := n.partition(id, 0); got.follower != nil || got.Status().Leading || got.Leads() {
 			t.Error("it follows")
 		}
 	})
 }
 
-func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
+func TestIncrementalFetchesOmitIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		topic := c.topic("t", 30)
@@ -240,7 +240,7 @@ func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
 		c.net.mu.Lock()
 		before := c.net.named
 		c.net.mu.Unlock()
-		c.mustProduce(part(topic, 0), "b") // one partition, two followers, and what they tell of their ends
+		c.mustProduce(part(topic, 0), "b") // one partition, two followers, and their position reports
 		fetches := func() int {
 			c.net.mu.Lock()
 			defer c.net.mu.Unlock()
@@ -250,13 +250,13 @@ func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
 		}
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
-		if n := c.net.named - before; n > 100 { // what was still under way before, too
+		if n := c.net.named - before; n > 100 { // includes requests that were already in flight
 			t.Errorf("%d partitions were named for one record", n)
 		}
 	})
 }
 
-func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
+func TestNewReplicaDoesNotDelayInSyncReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		stays, moves := part(c.topicOn("stays", 1, 2), 0), part(c.topicOn("moves", 1, 3), 0)
@@ -264,7 +264,7 @@ func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
 		c.mustProduce(moves, "a")
 		copied := make(chan struct{})
 		c.net.mu.Lock()
-		c.net.holds, c.net.heldUntil = func(lane int) bool { return lane != FetchLane }, copied
+		c.net.blocksLane, c.net.heldUntil = func(lane int) bool { return lane != FetchLane }, copied
 		c.net.mu.Unlock()
 		c.do(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "moves", Replicas: []int32{1, 2}}}})
 		for range 20 {

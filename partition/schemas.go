@@ -1,6 +1,7 @@
 package partition
 
-// The schema registry's two uses of partitions: exclusive, conditional appends to its own topic, and schema id validation on others.
+// This file implements the schema registry's two uses of partitions: exclusive, conditional appends to its own topic,
+// and schema ID validation on other topics.
 
 import (
 	"errors"
@@ -27,8 +28,8 @@ type RegistryAppend struct {
 
 // AppendTo is like Partition.AppendRecords. Its exclusive lock waits for producers' appends that began before the registry took ownership.
 func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err error) {
-	p.role.Lock()
-	defer p.role.Unlock()
+	p.roleMu.Lock()
+	defer p.roleMu.Unlock()
 	switch {
 	case !p.topic.Load().registryOwned:
 		return kafkaproto.NoOffset, errNotRegistryOwned
@@ -40,9 +41,10 @@ func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err erro
 	return done.Last + 1, err
 }
 
-// validateWithSchemas is validate, with the topic's schema id validation. An unknown id may just have been registered on another broker, so
-// the caller's goroutine waits for one catch-up. That keeps a connection's appends in order.
-func (t *topic) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+// validateWithSchemas is validate with the topic's schema ID validation. An unknown ID may have just been registered on
+// another broker, so it waits once for the local registry to catch up. It waits on the caller's goroutine, which keeps
+// a connection's appends in order.
+func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
 	if !t.validation.Enabled() || !r.Client {
 		return t.validate(r, now)
 	}

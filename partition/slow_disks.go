@@ -2,15 +2,16 @@ package partition
 
 // Slow disks
 //
-// The high watermark of a durable topic waits for the sync of every in-sync replica, so one slow disk would set the latency of all
-// partitions that have a replica on it. Four parts prevent that:
+// The high watermark of a durable topic waits for the sync of every in-sync replica, so one slow disk would determine
+// the latency of all partitions that have a replica on it. Four steps prevent that:
 //
-//  1. Each broker times the syncs of its directories, and compares a suspect one with other brokers' (internal/slowdisk). That needs
-//     neither a disk nor the controller, which may be on the slow disk itself.
-//  2. It reports the durable replicas of its slow directories. The controller marks them and moves their leaderships
+//  1. Each broker times the syncs of its directories, and compares a suspect one with those of other brokers
+//     (internal/slowdisk, which has the thresholds). That needs neither a disk nor the controller, which may itself be
+//     on the slow disk.
+//  2. It reports the durable replicas in its slow directories. The controller marks them and moves their leaderships
 //     (controller/slow_replicas.go).
-//  3. Each leader keeps marked followers out of the ISR for as long as it can spare them (replication.ISR.Propose). They keep fetching,
-//     so they can rejoin at once when another replica fails.
+//  3. Each leader keeps marked followers out of the ISR as long as it has enough other members
+//     (replication.ISR.Propose). They keep fetching, so they can rejoin immediately when another replica fails.
 //  4. The broker keeps measuring, and withdraws the report when the disk has recovered.
 
 import (
@@ -29,8 +30,9 @@ import (
 const (
 	// diskRequestTimeout limits a request to a broker or the controller. It allows for a new connection over a slow network.
 	diskRequestTimeout = 5 * time.Second
-	// The monitor checks once per threshold while a verdict is near, else once per diskRestPeriod thresholds, but within maxDiskInterval.
-	diskRestPeriod  = 4
+	// The monitor checks once per threshold while a verdict is imminent, and otherwise once per diskCheckPeriod
+	// thresholds. The interval never exceeds maxDiskInterval.
+	diskCheckPeriod = 4
 	maxDiskInterval = time.Second
 )
 
@@ -41,24 +43,26 @@ type SlowDisk struct {
 	// Outlier is set if other brokers' disks are far faster. Only then do its replicas give up their leaderships and leave ISRs.
 	Outlier     bool
 	PeerLatency time.Duration // the median at the last comparison; 0 if no other broker has reported one
-	// RecoveryLeft is for how much longer its syncs must be fast.
+	// RecoveryLeft is how much longer its syncs must be fast before it counts as recovered.
 	RecoveryLeft time.Duration
 	// Replicas counts its replicas of durable topics, and InSync those of them that writes still wait for.
 	Replicas, InSync int
 }
 
-// diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not calm, or the metadata has
-// marks of this broker.
+// diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not in the
+// state slowdisk.Calm, or the metadata marks a replica of this broker as slow.
 type diskMonitor struct {
 	m         *Manager
 	quorum    Quorum
 	threshold time.Duration // log.dir.slow.sync.ms; 0: no directory is watched
 	dirs      []*watchedDir
 
-	mu      sync.Mutex // guards the rest and all watchedDirs; the engines' syncers take it, so nothing is called while it is held
+	// mu guards the remaining fields and all watchedDirs. The engines' syncers acquire it, so no callback runs under
+	// it.
+	mu      sync.Mutex
 	running bool
 	again   bool // start was called during the current check
-	ended   sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
 // watchedDir implements log.SyncObserver.
@@ -125,26 +129,26 @@ func (w *diskMonitor) open(m *Manager, bypass Quorum) {
 	}
 }
 
-// close is called after Manager.ctx has ended.
+// close is called after Manager.ctx is cancelled.
 func (w *diskMonitor) close() {
 	w.mu.Lock()
-	w.again = false // the lock orders this after any start that has not seen the end
+	w.again = false // the lock orders this after any start that has not seen the cancellation
 	w.mu.Unlock()
-	w.ended.Wait()
+	w.wg.Wait()
 }
 
-// start requires w.mu.
+// start requests a check, and starts the goroutine if necessary. w.mu is held.
 func (w *diskMonitor) start() {
 	w.again = true
 	if !w.running && w.m.ctx.Err() == nil {
 		w.running = true
-		w.ended.Go(w.run)
+		w.wg.Go(w.run)
 	}
 }
 
-// metadataChanged lets the leaders on this node act on the marks, and has this broker's own marks kept up to date. A change of an ISR
-// matters too: with one more member, a slow one can be spared. Manager.applying is held.
-func (w *diskMonitor) metadataChanged(s *step, c controller.Changes) {
+// metadataChanged lets the leaders on this node act on the slow marks, and keeps this broker's own marks up to date. A
+// change of an ISR matters too: with one more member, a slow one can be excluded. Manager.applyMu is held.
+func (w *diskMonitor) metadataChanged(s *applyStep, c controller.Changes) {
 	slow := controller.SlowReplicas{Image: s.next}
 	if w.quorum == nil || !slow.Exist() {
 		return // a follower whose mark is gone rejoins with its next fetch
@@ -189,13 +193,14 @@ func (w *diskMonitor) run() {
 		if urgent && w.threshold > 0 {
 			interval = min(interval, w.threshold)
 		} else if w.threshold > 0 {
-			interval = min(interval, diskRestPeriod*w.threshold)
+			interval = min(interval, diskCheckPeriod*w.threshold)
 		}
 		env.Sleep(w.m.ctx, w.m.env.Clock, interval)
 	}
 }
 
-// check advances all directories and reports the result. busy says that another check is needed, urgent that it should follow soon.
+// check updates the state of all directories, and reports the slow replicas to the controller. busy indicates that
+// another check is needed, and urgent that it should follow soon.
 func (w *diskMonitor) check() (busy, urgent bool) {
 	m := w.m
 	m.mu.RLock()
@@ -223,7 +228,7 @@ func (w *diskMonitor) check() (busy, urgent bool) {
 	ctx, cancel := context.WithTimeout(m.ctx, diskRequestTimeout)
 	defer cancel()
 	_, err := w.quorum.Submit(ctx, report)
-	m.retrying("report_slow_replicas", err, "partitions", len(report.Partitions))
+	m.reportRetry("report_slow_replicas", err, "partitions", len(report.Partitions))
 	return true, true
 }
 

@@ -9,12 +9,12 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// Span is what a log has at one moment, as a backup needs to know it.
+// Span is a snapshot of a log's offsets, for backups.
 type Span struct {
 	Epoch  kafkaproto.LeaderEpoch
 	Start  kafkaproto.Offset // log start offset
-	Local  kafkaproto.Offset // the first one on this disk
-	Tiered kafkaproto.Offset // up to here an object store has the log, -1: it has nothing
+	Local  kafkaproto.Offset // local log start offset
+	Tiered kafkaproto.Offset // end offset of tiered storage, or -1 if it has nothing
 	High   kafkaproto.Offset // high watermark
 	End    kafkaproto.Offset // log end offset
 

@@ -5,7 +5,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Status is a partition at one moment, for metrics and admin requests.
+// Status is a snapshot of a partition, for metrics and admin requests.
 type Status struct {
 	HighWatermark kafkaproto.Offset
 	LastStable    kafkaproto.Offset
@@ -15,8 +15,8 @@ type Status struct {
 	Flushed       kafkaproto.Offset // the durable position
 	Leader        int32             // -1: none
 	LeaderEpoch   kafkaproto.LeaderEpoch
-	Leading       bool  // by this node
-	Err           error // why this replica serves no requests; nil if it does
+	Leading       bool  // this node is the leader
+	Err           error // the error for requests that need the leader; nil while this node leads
 }
 
 // Status returns the state of the partition.
@@ -32,7 +32,7 @@ func (p *Partition) Status() Status {
 	}
 }
 
-// Bounds say between which offsets consumers can read, and when they can't write.
+// Bounds holds the range of offsets that consumers can read, and the ISR size that acks=all writes require.
 type Bounds struct {
 	Start, HighWatermark kafkaproto.Offset
 	MinInSync            int   // min.insync.replicas
@@ -40,7 +40,7 @@ type Bounds struct {
 	Waiting              int64 // offsets below HighWatermark that are not due yet
 }
 
-// Bounds returns those of a partition; not ok if this node does not lead it.
+// Bounds returns the bounds of a partition. ok is false if this node does not lead it.
 func (m *Manager) Bounds(id kafkaproto.TopicPartition) (b Bounds, ok bool) {
 	p, err := m.Partition(id)
 	if err != nil {
@@ -55,17 +55,18 @@ func (m *Manager) Bounds(id kafkaproto.TopicPartition) (b Bounds, ok bool) {
 }
 
 // newPartition returns a partition with its log. It neither leads nor follows yet.
-func (m *Manager) newPartition(id kafkaproto.TopicPartition, at stored, t *topic) *Partition {
+func (m *Manager) newPartition(id kafkaproto.TopicPartition, at logLocation, t *topicSettings) *Partition {
 	ends := at.log.Ends()
 	p := &Partition{
-		id: id, manager: m, unavailable: notLeader, start: ends.Start,
-		remembered:     min(at.log.HighWatermark(), ends.Written), // records that the log has lost are in the object store, or were damaged
-		metadataLeader: leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
+		id: id, manager: m, unavailable: errNotLeader, logStart: ends.Start,
+		// Records that the log has lost below its checkpointed high watermark are in tiered storage, or were corrupt.
+		lastHighWatermark: min(at.log.HighWatermark(), ends.Written),
+		metadataLeader:    leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
 	}
 	p.verifications.p = p
 	p.Gate.p = p
-	p.unproven.Store(m.suspects.unprovenStart && ends.Start < ends.Written)
-	p.at.Store(&at)
+	p.mayLackTombstones.Store(m.corruption.uncleanStart && ends.Start < ends.Written)
+	p.location.Store(&at)
 	p.topic.Store(t)
 	at.log.SetListener(p.logMoved)
 	return p

@@ -7,9 +7,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// removeStrays handles the logs of which, according to a new image, this node has no replica. It deletes those whose deletion or
+// removeStrays handles the logs that a full image does not assign to this node. It deletes those whose deletion or
 // reassignment the node has missed. It quarantines the others, because the metadata may be older than they are.
-func (s *step) removeStrays() {
+func (s *applyStep) removeStrays() {
 	deleted := controller.DeletedTopics(s.next)
 	var obsolete []kafkaproto.TopicPartition
 	for _, d := range s.m.dirs {
@@ -24,7 +24,7 @@ func (s *step) removeStrays() {
 		for _, id := range d.Engine.Logs() {
 			part, known := s.next.Partition(id)
 			switch {
-			case known && hosts(part, s.m.nodeID):
+			case known && hasReplica(part, s.m.nodeID):
 			case deleted[id.Topic], known && s.reassigned(id, part):
 				obsolete = append(obsolete, id)
 			default:
@@ -35,10 +35,10 @@ func (s *step) removeStrays() {
 	s.deleteLogs(obsolete)
 }
 
-// reassigned reports whether the partition's replicas supersede each log that this node has of it.
-func (s *step) reassigned(id kafkaproto.TopicPartition, part *controller.Partition) bool {
+// reassigned reports whether the partition's current replicas supersede every log that this node has of it.
+func (s *applyStep) reassigned(id kafkaproto.TopicPartition, part *controller.Partition) bool {
 	for _, d := range s.m.dirs {
-		if d.Failed() != nil || !d.holds(id) {
+		if d.Failed() != nil || !d.hasLog(id) {
 			continue
 		}
 		if l, ok := d.Engine.Log(id); !ok || !part.Supersedes(l.LastRecordEpoch()) {
@@ -49,10 +49,10 @@ func (s *step) reassigned(id kafkaproto.TopicPartition, part *controller.Partiti
 }
 
 // deleteQuarantined deletes the quarantined logs of the topics that a change has deleted.
-func (s *step) deleteQuarantined(c controller.Changes) {
+func (s *applyStep) deleteQuarantined(c controller.Changes) {
 	var obsolete []kafkaproto.TopicPartition
 	for _, topic := range c.Topics {
-		was, existed := s.last.TopicByID(topic)
+		was, existed := s.prev.TopicByID(topic)
 		if _, exists := s.next.TopicByID(topic); exists || !existed {
 			continue
 		}
@@ -67,16 +67,16 @@ func (s *step) deleteQuarantined(c controller.Changes) {
 }
 
 func (d *Dir) hasQuarantined(id kafkaproto.TopicPartition) bool {
-	if !d.holds(id) {
+	if !d.hasLog(id) {
 		return false
 	}
 	_, served := d.Engine.Log(id)
 	return !served
 }
 
-func (s *step) quarantine(d *Dir, id kafkaproto.TopicPartition) {
+func (s *applyStep) quarantine(d *Dir, id kafkaproto.TopicPartition) {
 	if err := d.Engine.Quarantine(id); err != nil {
-		s.offline([]kafkaproto.TopicPartition{id}, err)
+		s.emitOffline([]kafkaproto.TopicPartition{id}, err)
 		if d.Failed() == nil {
 			s.m.quarantineLater(strayLog{d, id})
 		}

@@ -62,7 +62,7 @@ func TestMissedChangesDeleteALogOnlyOnEvidence(t *testing.T) {
 			}
 			n.send(n.partition(id.Topic, 0), -1, batch("a")).waitOK()
 			n.startAfter(c.missed(n.img, id.Topic))
-			if held, quarantined := n.engine.Holds(id), len(n.strange) > 0; held == c.deleted || quarantined == c.deleted {
+			if held, quarantined := n.engine.Holds(id), len(n.quarantined) > 0; held == c.deleted || quarantined == c.deleted {
 				t.Errorf("log held: %v, quarantined: %v", held, quarantined)
 			}
 		})
@@ -75,8 +75,8 @@ func TestDeletingATopicEndsItsQuarantine(t *testing.T) {
 			n := startNode(t, "always")
 			id := n.one("t").id
 			n.startAfter(reassignment(id.Topic, controller.NoLeader, 1))
-			if len(n.strange) != 1 {
-				t.Fatalf("quarantined: %v", n.strange)
+			if len(n.quarantined) != 1 {
+				t.Fatalf("quarantined: %v", n.quarantined)
 			}
 			if events := deletionOf(n.img, id.Topic); whileDown {
 				n.startAfter(events)

@@ -1,6 +1,7 @@
 package partition
 
-// Both ends of extension.SyncLatency, with which a broker compares a suspect disk with those of other brokers (slow_disks.go).
+// This file has the client and the server of extension.SyncLatency, with which a broker compares a suspect disk with
+// those of other brokers (slow_disks.go).
 
 import (
 	"context"
@@ -37,8 +38,8 @@ func (m *Manager) SyncLatency() ([]byte, error) {
 	return json.Marshal(result)
 }
 
-// requestSamples returns the directories of those brokers that respond. Once one has, the others get a short time only: a silent broker
-// must not hold up the verdict, and older responses would describe another moment.
+// requestSamples returns the samples of the brokers that respond. After the first response, it waits only briefly for
+// the others: an unresponsive broker must not delay the verdict, and the earlier samples would become stale.
 func (w *diskMonitor) requestSamples(brokers []int32) (samples []slowdisk.Sample) {
 	ctx, cancel := context.WithTimeout(w.m.ctx, diskRequestTimeout)
 	defer cancel()
@@ -47,7 +48,7 @@ func (w *diskMonitor) requestSamples(brokers []int32) (samples []slowdisk.Sample
 		go func() {
 			dirs, err := w.requestFrom(ctx, id)
 			if ctx.Err() == nil {
-				w.m.retrying("compare_disks", err, "broker", id)
+				w.m.reportRetry("compare_disks", err, "broker", id)
 			}
 			results <- dirs
 		}()

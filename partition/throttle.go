@@ -13,11 +13,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// throttle limits the bytes that replicas transfer while they are not in sync, so that a new replica leaves bandwidth for producers. As in
-// Kafka, the topic's *.replication.throttled.replicas names the replicas, and the broker's *.replication.throttled.rate is the limit.
+// throttle limits the bytes that replicas transfer while they are out of sync, so that a new replica leaves bandwidth
+// for producers. As in Kafka, the topic's *.replication.throttled.replicas lists the replicas, and the broker's
+// *.replication.throttled.rate is the limit.
 //
-// The burst is the bytes of one second. A transfer may exceed it; the next one then waits longer. Unlike in package ratelimit, a rate of 0
-// stops all transfers.
+// The burst is one second's worth of bytes. A transfer may exceed it, in which case the next one waits longer. Unlike
+// in package ratelimit, a rate of 0 stops all transfers.
 type throttle struct {
 	mu      sync.Mutex
 	rate    int64 // bytes per second; math.MaxInt64: unlimited
@@ -30,7 +31,7 @@ const (
 	maxThrottleWait = time.Second // the caller then checks again, and so notices a new rate
 )
 
-// set changes the rate. A new rate cancels the debt, so that raising a rate that was too low takes effect at once.
+// set changes the rate. A new rate cancels the debt, so that raising a rate that was too low takes effect immediately.
 func (t *throttle) set(rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -55,8 +56,8 @@ func (t *throttle) wait(now time.Time) time.Duration {
 	return min(max(untilNextByte, minThrottleWait), maxThrottleWait)
 }
 
-// took counts bytes that were transferred.
-func (t *throttle) took(n int, now time.Time) {
+// record charges transferred bytes to the limit.
+func (t *throttle) record(n int, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.limiter.Take(now, int64(n), t.rate, throttleBurst)
@@ -77,15 +78,15 @@ func throttleRate(c *config.Config, name string) int64 {
 
 // replicationThrottles limit the traffic of throttled replicas.
 type replicationThrottles struct {
-	incoming throttle // what the replicas of this node fetch
-	outgoing throttle // what followers read from this node
+	incoming throttle // the bytes that this node's followers fetch
+	outgoing throttle // the bytes that this node's leaders send to followers
 }
 
-// setThrottles applies the rates that are configured now.
+// setThrottles applies the currently configured rates.
 func (m *Manager) setThrottles() {
 	m.throttles.incoming.set(throttleRate(m.config, "follower.replication.throttled.rate"))
 	m.throttles.outgoing.set(throttleRate(m.config, "leader.replication.throttled.rate"))
-	m.moving.set(throttleRate(m.config, "replica.alter.log.dirs.io.max.bytes.per.second"))
+	m.moveThrottle.set(throttleRate(m.config, "replica.alter.log.dirs.io.max.bytes.per.second"))
 }
 
 // replicaNames is a set of replicas, from a list of partition:broker pairs or "*".
@@ -105,14 +106,14 @@ func newReplicaNames(list []string) replicaNames {
 	}
 	named := make(map[replicaName]bool, len(list))
 	for _, pair := range list {
-		if p, b, ok := cutPair(pair); ok {
+		if p, b, ok := parseReplicaPair(pair); ok {
 			named[replicaName{kafkaproto.PartitionID(p), b}] = true
 		}
 	}
 	return replicaNames{named: named}
 }
 
-func cutPair(s string) (partition, broker int32, ok bool) {
+func parseReplicaPair(s string) (partition, broker int32, ok bool) {
 	left, right, _ := strings.Cut(s, ":")
 	p, err := strconv.ParseInt(left, 10, 32)
 	b, also := strconv.ParseInt(right, 10, 32)
@@ -124,32 +125,32 @@ func (r replicaNames) has(p kafkaproto.PartitionID, broker int32) bool {
 }
 
 // throttleWait returns how long this follower must wait before its next fetch; 0 if it is not throttled.
-func (f *following) throttleWait(now time.Time) time.Duration {
+func (f *followerState) throttleWait(now time.Time) time.Duration {
 	if !f.throttled() {
 		return 0
 	}
 	return f.p.manager.throttles.incoming.wait(now)
 }
 
-// throttled returns whether this follower is named in the topic's list, and lacks committed records.
-func (f *following) throttled() bool {
+// throttled reports whether this follower is in the topic's list of throttled replicas and lacks committed records.
+func (f *followerState) throttled() bool {
 	p := f.p
 	if !p.topic.Load().throttledIn.has(p.id.Partition, p.manager.nodeID) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return f.f.Behind()
+	return f.machine.Behind()
 }
 
-// throttleFollower returns whether a follower is throttled, which means that the bytes it reads count for the limit, and whether it must wait
-// and may read nothing now.
+// throttleFollower applies the leader's throttle to a follower's fetch. throttled reports whether the bytes that it
+// reads are charged to the limit, and wait whether it may read nothing now.
 func (p *Partition) throttleFollower(r *ReadRequest) (wait, throttled bool) {
 	if !p.topic.Load().throttledOut.has(p.id.Partition, p.manager.nodeID) {
 		return false, false
 	}
 	p.mu.Lock()
-	inSync := p.insync != nil && slices.Contains(p.insync.isr.Members(), r.ReplicaID)
+	inSync := p.isrState != nil && slices.Contains(p.isrState.isr.Members(), r.ReplicaID)
 	p.mu.Unlock()
 	if inSync {
 		return false, false

@@ -11,16 +11,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestAThrottleLetsPassWhatItsRateAllows(t *testing.T) {
+func TestThrottleEnforcesRate(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var th throttle
 	th.set(1000)
 	if th.wait(now) != 0 {
 		t.Error("nothing passes at first")
 	}
-	th.took(3000, now) // more than there is: what comes next waits for it
+	th.record(3000, now) // exceeds the burst, so the next transfer waits
 	if got := th.wait(now); got != time.Second {
-		t.Errorf("waits %v", got) // no longer, for the rate may be raised meanwhile
+		t.Errorf("waits %v", got) // capped, because the rate may be raised meanwhile
 	}
 	if got := th.wait(now.Add(1500 * time.Millisecond)); got < 400*time.Millisecond || got > 600*time.Millisecond {
 		t.Errorf("half a second before it is made good it waits %v", got)
@@ -28,7 +28,7 @@ func TestAThrottleLetsPassWhatItsRateAllows(t *testing.T) {
 	if got := th.wait(now.Add(2100 * time.Millisecond)); got != 0 {
 		t.Errorf("then it waits %v", got)
 	}
-	th.took(1<<20, now.Add(3*time.Second))
+	th.record(1<<20, now.Add(3*time.Second))
 	th.set(math.MaxInt64)
 	if got := th.wait(now.Add(3 * time.Second)); got != 0 {
 		t.Errorf("without a limit it waits %v", got)
@@ -57,7 +57,7 @@ func TestOnlyANewThrottleRateCancelsTheDebt(t *testing.T) {
 		{math.MaxInt64, math.MaxInt, 0},
 	} {
 		th.set(step.rate)
-		th.took(step.bytes, now)
+		th.record(step.bytes, now)
 		if got := th.wait(now); got != step.wait {
 			t.Errorf("step %d waits %v, want %v", i, got, step.wait)
 		}
@@ -77,7 +77,8 @@ func TestReplicasAreThrottledByName(t *testing.T) {
 	}
 }
 
-// A replica that lags catches up no faster than it may, while producing goes on; one that is in sync is never held.
+// A lagging replica catches up no faster than the throttle allows, while producing continues. An in-sync replica is
+// never throttled.
 func TestAReplicaThatLagsIsThrottled(t *testing.T) {
 	for _, side := range []string{"follower", "leader"} {
 		testwait.Run(t, side, func(t *testing.T) {
@@ -94,12 +95,12 @@ func TestAReplicaThatLagsIsThrottled(t *testing.T) {
 			}
 			c.nodes[lagging].crash(false)
 			for range 16 {
-				c.mustProduce(id, strings.Repeat("x", 60_000)) // the other one keeps up at once, though it would take more than three seconds
+				c.mustProduce(id, strings.Repeat("x", 60_000)) // the in-sync follower keeps up; throttled, it would need over three seconds
 			}
 			began := time.Now()
 			throttled := make(chan struct{}) // or it could catch up before its throttle is set
 			c.net.mu.Lock()
-			c.net.holds, c.net.heldUntil = func(int) bool { return true }, throttled
+			c.net.blocksLane, c.net.heldUntil = func(int) bool { return true }, throttled
 			c.net.mu.Unlock()
 			c.nodes[lagging].start()
 			c.nodes[lagging].manager.config.SetDynamic(config.Dynamic{Broker: map[string]string{side + ".replication.throttled.rate": "300000"}})

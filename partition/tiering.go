@@ -15,26 +15,31 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// tiering is what a partition has while this node leads it and an object store gets its log. It is the carrier's view of the log.
+// tiering is the tiered storage state of a partition that this node leads. It implements carrier.Source, the remote log
+// manager's view of the log.
 type tiering struct {
 	p     *Partition
 	epoch kafkaproto.LeaderEpoch
 	lead  *carrier.Lead
-	// deadline is until when appends wait for the store; 0: they don't. See storeTimeout.
+	// deadline is the time until which appends are rejected while the object store has not responded, or 0 if they are
+	// not. See storeTimeout.
 	deadline time.Duration
 }
 
-// storeTimeout is how long appends wait for the store on a new leader that may lack committed records, as after an unclean election. The leader
-// then continues without those records. There is no limit for the only in-sync replica if its log is empty and has no tiering state: its disk
-// may have been replaced, and appending at offset 0 would discard everything in the store.
+// storeTimeout is how long a new leader that may lack committed records, as after an unclean election, rejects appends
+// while it waits for the object store. After that, it continues without those records.
+//
+// There is no timeout for the only in-sync replica if its log is empty and has no tiering state. Its disk may have been
+// replaced, and appending at offset 0 would discard everything in the store.
 const storeTimeout = 10 * time.Second
 
-// tieredSegment bounds the segments of tiered logs, which are what is uploaded and deleted as one.
-const tieredSegment = 64 << 20
+// maxTieredSegmentBytes limits the segment size of tiered logs, because a segment is the unit of upload and deletion.
+const maxTieredSegmentBytes = 64 << 20
 
-// carry starts, reconfigures or stops uploading after a change of leadership or topic settings. inSync and replicas are the sizes of the ISR and
-// the replica set if this node has just been elected, else 0. Manager.applying is held.
-func (p *Partition) carry(inSync, replicas int) {
+// updateTiering starts, reconfigures or stops uploading after a change of leadership or topic settings. isrSize and
+// replicas are the sizes of the ISR and the replica set if this node has just been elected, and otherwise 0.
+// Manager.applyMu is held.
+func (p *Partition) updateTiering(isrSize, replicas int) {
 	c, settings := p.manager.carrier, p.topic.Load().tiering()
 	epoch, err := p.Epoch()
 	wanted := c != nil && err == nil && settings != nil
@@ -56,30 +61,30 @@ func (p *Partition) carry(inSync, replicas int) {
 	t := &tiering{p: p, epoch: epoch}
 	_, recorded := log.Carry(p.log()).Tiered()
 	switch empty := epoch > 0 && p.log().Ends().Next == 0; {
-	case empty && inSync == 1 && !recorded:
+	case empty && isrSize == 1 && !recorded:
 		t.deadline = math.MaxInt64
-	case empty, inSync == 1 && replicas > 1:
+	case empty, isrSize == 1 && replicas > 1:
 		t.deadline = p.manager.elapsed() + storeTimeout
 	}
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
-	t.Arrived() // the store may have answered before
+	t.Arrived() // the store may have responded already
 }
 
-// untier gives up what the store has of a log whose topic is not tiered any more. The leader deletes it.
+// untier discards the tiered data of a log whose topic is no longer tiered. The leader also deletes the objects.
 func (p *Partition) untier(leads bool) {
 	if epoch, _ := p.Epoch(); leads && p.manager.carrier != nil {
-		p.manager.carrier.Forget(p.storageID(), epoch) // at once: if the topic is tiered again, Carrier.Lead has to know of it
+		p.manager.carrier.Forget(p.storageID(), epoch) // synchronously, because Carrier.Lead must see it if tiering is enabled again
 	}
 	go func() { // it waits for the disk
-		p.role.RLock()
-		defer p.role.RUnlock()
+		p.roleMu.RLock()
+		defer p.roleMu.RUnlock()
 		_ = log.Carry(p.log()).Forget() // it fails only if the disk does
 	}()
 }
 
-// tiering returns what the carrier has to know of a topic, nil if the topic is not tiered.
-func (t *topic) tiering() *carrier.Settings {
+// tiering returns the topic's settings for the remote log manager, or nil if the topic is not tiered.
+func (t *topicSettings) tiering() *carrier.Settings {
 	c := &t.config
 	if !c.Tiering.Enable {
 		return nil
@@ -95,17 +100,18 @@ func (t *topic) tiering() *carrier.Settings {
 	return s
 }
 
-// mustWait returns whether the store may still have committed records that this replica lacks.
+// mustWait reports whether appends must be rejected, because the object store may have committed records that this
+// replica lacks. New records would take their offsets.
 func (t *tiering) mustWait() bool {
 	return t != nil && t.deadline != 0 && !t.lead.Ready() && t.p.manager.elapsed() < t.deadline
 }
 
-var errStoreFirst = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
+var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
 
-// Log implements carrier.Source, as do the next ones.
+// Log implements carrier.Source, as do the following methods.
 func (t *tiering) Log() *log.Log { return t.p.log() }
 
-// Stable is the last stable offset.
+// Stable returns the last stable offset, or 0 if this node no longer leads in t.epoch.
 func (t *tiering) Stable() kafkaproto.Offset {
 	v := t.p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil || v.metadataLeader.epoch != t.epoch {
@@ -116,20 +122,20 @@ func (t *tiering) Stable() kafkaproto.Offset {
 
 // MoveStart implements carrier.Source.
 func (t *tiering) MoveStart(to kafkaproto.Offset) error {
-	return t.change(func(l *log.Log) error { return l.FollowStart(to) })
+	return t.mutateLog(func(l *log.Log) error { return l.FollowStart(to) })
 }
 
 // Tiered implements carrier.Source.
 func (t *tiering) Tiered(end kafkaproto.Offset) error {
-	return t.change(func(l *log.Log) error { return log.Carry(l).SetEnd(end) })
+	return t.mutateLog(func(l *log.Log) error { return log.Carry(l).SetEnd(end) })
 }
 
 // Adopt implements carrier.Source.
 func (t *tiering) Adopt(s carrier.State) error {
-	t.p.role.Lock() // no append comes in between
-	defer t.p.role.Unlock()
+	t.p.roleMu.Lock() // excludes appends
+	defer t.p.roleMu.Unlock()
 	if epoch, err := t.p.Epoch(); err != nil || epoch != t.epoch {
-		return notLeader
+		return errNotLeader
 	}
 	l := t.p.log()
 	if l.Ends().Next != s.Behind {
@@ -138,12 +144,12 @@ func (t *tiering) Adopt(s carrier.State) error {
 	return log.Carry(l).Adopt(s.Tiered, s.Epochs, s.Producers)
 }
 
-// change changes the log while this node leads in that epoch.
-func (t *tiering) change(do func(*log.Log) error) error {
-	t.p.role.RLock()
-	defer t.p.role.RUnlock()
+// mutateLog calls do if this node leads in t.epoch, and prevents a change of role meanwhile.
+func (t *tiering) mutateLog(do func(*log.Log) error) error {
+	t.p.roleMu.RLock()
+	defer t.p.roleMu.RUnlock()
 	if epoch, err := t.p.Epoch(); err != nil || epoch != t.epoch {
-		return notLeader
+		return errNotLeader
 	}
 	return do(t.p.log())
 }
@@ -157,7 +163,8 @@ func (t *tiering) Arrived() {
 // Traffic implements carrier.Source.
 func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.store }
 
-// storeChecker has the carrier check objects before retention deletes their records here. Only the leader reads them whole: it keeps its records until then.
+// storeChecker has the remote log manager verify objects before local retention deletes their records. Only the leader
+// reads the whole objects, and it keeps its records until then.
 type storeChecker struct{ m *Manager }
 
 // CheckStored implements log.StoreChecker.
@@ -180,8 +187,9 @@ func (p *Partition) storageID() kafkaproto.TopicPartition {
 	return timeline.StorageID(p.id, p.topic.Load().generation)
 }
 
-// readCold reads what only the store has. If that is on its way, the answer is empty, and the waiters fire when it has come.
-func (p *Partition) readCold(r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
+// readTiered reads records that are only in tiered storage. While they are being downloaded, the result is empty, and
+// the waiters fire when they have arrived.
+func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
 	t := p.tiering.Load()
 	if t == nil {
 		res.Err = storageError(errNoStore)
@@ -190,7 +198,7 @@ func (p *Partition) readCold(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	read, aborted, err := t.lead.Read(carrier.ReadRequest{
 		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
 	})
-	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // between the last record in the store and the first on the disk are offsets without one
+	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
 		local := *r
 		local.Offset = p.log().Ends().Local
 		p.readUpTo(&local, bound, res)
@@ -208,8 +216,8 @@ func (p *Partition) readCold(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
 
-// findCold looks for a record by its time in what only the store has. It waits for the store.
-func (p *Partition) findCold(at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+// findTiered searches tiered storage for a record by time. It waits for the object store.
+func (p *Partition) findTiered(at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {
 	t := p.tiering.Load()
 	if t == nil {
 		return log.TimestampOffset{}, false, errNoStore
@@ -223,7 +231,7 @@ func (p *Partition) findCold(at kafkaproto.Timestamp, below kafkaproto.Offset) (
 	return found, ok, err
 }
 
-// tieredEnd is up to where the store has the log, -1 if it has nothing.
+// tieredEnd returns the offset after the last record in tiered storage, or -1 if there is none.
 func tieredEnd(l *log.Log) kafkaproto.Offset {
 	if t, ok := log.Carry(l).Tiered(); ok && t.End > t.Start {
 		return t.End
@@ -231,51 +239,54 @@ func tieredEnd(l *log.Log) kafkaproto.Offset {
 	return kafkaproto.NoOffset
 }
 
-// tieredTo notes what the leader says of the store. It does not wait for the disk: until the note is written, this replica keeps more than it has to.
-func (f *following) tieredTo(end kafkaproto.Offset) {
+// noteTieredEnd records the end offset of tiered storage that the leader has reported. It writes the offset
+// asynchronously. Until then, this replica only retains more local records than necessary.
+func (f *followerState) noteTieredEnd(end kafkaproto.Offset) {
 	if end < 0 {
 		return
 	}
 	f.leaderTieredEnd.Store(int64(end))
-	if end != tieredEnd(f.p.log()) && f.noting.CompareAndSwap(false, true) {
+	if end != tieredEnd(f.p.log()) && f.writingTieredEnd.CompareAndSwap(false, true) {
 		go f.writeTieredEnd()
 	}
 }
 
-// writeTieredEnd writes the leader's tiered end until the log has the latest one. The leader does not repeat it for an idle partition.
-func (f *following) writeTieredEnd() {
+// writeTieredEnd writes the leader's tiered end offset until the log has the latest one. It must retry by itself,
+// because the leader does not repeat the offset for an idle partition.
+func (f *followerState) writeTieredEnd() {
 	m := f.p.manager
 	for {
 		end := f.leaderTieredEnd.Load()
-		err := f.change(func() error { return log.Carry(f.p.log()).SetEnd(kafkaproto.Offset(end)) })
-		f.report(err)
+		err := f.mutateLog(func() error { return log.Carry(f.p.log()).SetEnd(kafkaproto.Offset(end)) })
+		f.reportError(err)
 		if errors.Is(err, log.ErrFull) && m.ctx.Err() == nil {
 			env.Sleep(m.ctx, m.env.Clock, retryAfter)
 			continue
 		}
-		f.noting.Store(false)
-		if f.leaderTieredEnd.Load() == end || !f.noting.CompareAndSwap(false, true) {
+		f.writingTieredEnd.Store(false)
+		if f.leaderTieredEnd.Load() == end || !f.writingTieredEnd.CompareAndSwap(false, true) {
 			return
 		}
 	}
 }
 
-// adopt has the log go on where the leader's begins on its disk, as only the store has what is before.
-func (r *round) adopt(now time.Time, f *following) {
-	c := r.m.carrier
+// adoptTieredState executes DoAdopt: it restarts the follower's log at the leader's local log start offset, with the
+// leader epochs and the producer state from tiered storage. It corresponds to Kafka's TierStateMachine.
+func (fc *fetchCycle) adoptTieredState(now time.Time, f *followerState) {
+	c := fc.m.carrier
 	if c == nil {
-		f.failed(now, errNoStore)
+		f.backOff(now, errNoStore)
 		return
 	}
-	at, err := r.askOffset(f, EarliestLocalTimestamp)
+	at, err := fc.listOffset(f, EarliestLocalTimestamp)
 	var s carrier.State
 	if err == nil {
-		s, err = c.StateAt(r.ctx, f.p.storageID(), at)
+		s, err = c.StateAt(fc.ctx, f.p.storageID(), at)
 	}
 	if err == nil {
-		err = f.change(func() error {
+		err = f.mutateLog(func() error {
 			if ends := f.p.log().Ends(); ends.Next > ends.Local {
-				if err := f.truncateAll(); err != nil { // it is older than what the store has, and the same
+				if err := f.truncateAll(); err != nil { // tiered storage has all of the local records
 					return err
 				}
 			}
@@ -283,7 +294,7 @@ func (r *round) adopt(now time.Time, f *following) {
 		})
 	}
 	if err != nil {
-		f.failed(now, err)
+		f.backOff(now, err)
 		return
 	}
 	local := f.p.localLog()

@@ -43,7 +43,7 @@ func startTieredCluster(t testing.TB) (*testCluster, kafkaproto.TopicPartition) 
 	return c, id
 }
 
-// consume reads all that a consumer can, wherever it lies.
+// consume reads all records that a consumer can, from tiered storage and the local log.
 func (c *testCluster) consume(id kafkaproto.TopicPartition) []byte {
 	c.t.Helper()
 	var all []byte
@@ -94,7 +94,7 @@ func (c *testCluster) onlyStored(node int32, id kafkaproto.TopicPartition) {
 	})
 }
 
-func TestReplicasDropWhatTheStoreHasAndConsumersDoNotNotice(t *testing.T) {
+func TestConsumersReadTieredRecordsAfterLocalDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		var want []byte
@@ -117,12 +117,12 @@ func TestReplicasDropWhatTheStoreHasAndConsumersDoNotNotice(t *testing.T) {
 		}
 		p := c.on(1, id)
 		ends, stored := p.log().Ends(), tieredEnd(p.log())
-		for asked, want := range map[int64]kafkaproto.Offset{
+		for timestamp, want := range map[int64]kafkaproto.Offset{
 			EarliestTimestamp: 0, EarliestLocalTimestamp: ends.Local, LatestTieredTimestamp: stored - 1, EarliestPendingUploadTimestamp: stored, LatestTimestamp: 100,
 			int64(testTime): 0, int64(testTime) + 1: -1,
 		} {
-			if r, err := p.ListOffset(ListRequest{Timestamp: asked, CurrentLeaderEpoch: -1}); err != nil || r.Offset != want {
-				t.Errorf("time %d: offset %d, %v, want %d", asked, r.Offset, err, want)
+			if r, err := p.ListOffset(ListRequest{Timestamp: timestamp, CurrentLeaderEpoch: -1}); err != nil || r.Offset != want {
+				t.Errorf("time %d: offset %d, %v, want %d", timestamp, r.Offset, err, want)
 			}
 		}
 		c.nodes[1].crash(true)
@@ -135,8 +135,8 @@ func TestReplicasDropWhatTheStoreHasAndConsumersDoNotNotice(t *testing.T) {
 	})
 }
 
-// A replica whose disk is new does not copy what the store has.
-func TestANewReplicaBeginsWhereTheLeadersDiskDoes(t *testing.T) {
+// A replica with a new disk does not copy the records that are in tiered storage.
+func TestNewReplicaStartsAtLeadersLocalLogStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		for range 100 {
@@ -163,7 +163,7 @@ func TestANewReplicaBeginsWhereTheLeadersDiskDoes(t *testing.T) {
 }
 
 // After an unclean election the store may have committed records that the leader lacks. They are not lost.
-func TestAnUncleanLeaderGoesOnBehindTheStore(t *testing.T) {
+func TestUncleanLeaderResumesAfterTieredEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		c.mustProduce(id, "first")
@@ -190,7 +190,7 @@ func TestAnUncleanLeaderGoesOnBehindTheStore(t *testing.T) {
 	})
 }
 
-func TestALogThatMovesKeepsWhatIsKnownOfTheStore(t *testing.T) {
+func TestMovedLogKeepsTieringState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		p := n.one("t")
@@ -218,8 +218,8 @@ func TestALogThatMovesKeepsWhatIsKnownOfTheStore(t *testing.T) {
 	})
 }
 
-// The only replica has lost its disk. Whoever writes at once must not make an end of what the store has.
-func TestALeaderWithANewDiskGoesOnBehindTheStore(t *testing.T) {
+// The only replica has lost its disk. An immediate write must not discard the records in tiered storage.
+func TestLeaderWithNewDiskResumesAfterTieredEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
 		id := part(c.create("t", [][]int32{{1}}, tieredBySize...), 0)
@@ -245,7 +245,8 @@ func TestALeaderWithANewDiskGoesOnBehindTheStore(t *testing.T) {
 	})
 }
 
-// A topic is not tiered any more, and is again before the disk has heard of it. Its next leader must not go on with objects that are deleted then.
+// Tiering is disabled for a topic, and enabled again before the change is on disk. The next leader must not use objects
+// that are about to be deleted.
 //
 // No synctest bubble: the test delays the write with a mutex, and a goroutine that waits for a mutex is not idle.
 func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
@@ -260,12 +261,12 @@ func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 	on := p.topic.Load()
 	off := *on
 	off.config.Tiering.Enable, off.config.Tiering.DeleteOnDisable = false, true
-	p.role.Lock()
-	defer p.role.Unlock()
-	p.manager.applying.Lock()
+	p.roleMu.Lock()
+	defer p.roleMu.Unlock()
+	p.manager.applyMu.Lock()
 	p.configure(&off)
 	p.configure(on)
-	p.manager.applying.Unlock()
+	p.manager.applyMu.Unlock()
 	testwait.Until(t, "the old objects are deleted", func() bool {
 		return !slices.ContainsFunc(c.bucket.Names("cluster/log/"), func(name string) bool {
 			return slices.Contains(old, name) && !strings.HasSuffix(name, "/"+tier.ManifestName)
@@ -308,7 +309,7 @@ func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 		end := c.mustProduce(id, "b")
 		var res ReadResult
 		testwait.Until(t, "records from the disk", func() bool {
-			p.readCold(&ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
+			p.readTiered(&ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
 			return len(bytesOf(t, res)) > 0
 		})
 		if len(res.Aborted) != 1 {

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// AppendTimes are the moments of an append that somebody wants to know, in nanoseconds since 1970; 0 for those that have not come. They can be set
-// after the append was answered.
+// AppendTimes holds the timestamps of a traced append, in Unix nanoseconds. A stage that has not been reached is 0.
+// They may be set after the append has completed.
 type AppendTimes struct {
 	Appended atomic.Int64 // the log has accepted the records
 	Written  atomic.Int64
@@ -21,7 +21,7 @@ type flushWaiter struct {
 	times *AppendTimes
 }
 
-// noteAppended notes the time, and has the partition note when the records are flushed.
+// noteAppended records the append time, and registers the append so that the partition records its flush time.
 func (t *AppendTimes) noteAppended(p *Partition, next kafkaproto.Offset) {
 	now := p.manager.now()
 	t.Appended.Store(now.UnixNano())
@@ -29,7 +29,7 @@ func (t *AppendTimes) noteAppended(p *Partition, next kafkaproto.Offset) {
 	p.mu.Lock()
 	p.flushing = w
 	p.mu.Unlock()
-	flushed := p.log().Ends().Flushed // they may have been flushed before the partition knew that somebody asks
+	flushed := p.log().Ends().Flushed // the flush may have preceded the registration
 	p.mu.Lock()
 	if p.flushing == w {
 		w.flushedTo(flushed, now, &p.flushing)
@@ -37,10 +37,10 @@ func (t *AppendTimes) noteAppended(p *Partition, next kafkaproto.Offset) {
 	p.mu.Unlock()
 }
 
-// flushedTo notes the time if the records are flushed, and removes the waiter from its place. Partition.mu is held.
-func (w *flushWaiter) flushedTo(flushed kafkaproto.Offset, now time.Time, place **flushWaiter) {
+// flushedTo records the flush time and clears *slot if the records are flushed. Partition.mu is held.
+func (w *flushWaiter) flushedTo(flushed kafkaproto.Offset, now time.Time, slot **flushWaiter) {
 	if flushed >= w.next {
 		w.times.Flushed.Store(now.UnixNano())
-		*place = nil
+		*slot = nil
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// replicaChecker tells compaction whether tombstones and transaction markers may expire. It reads the metadata, which followers have too:
-// any of them may be the leader when a lagging replica returns.
+// replicaChecker decides for compaction whether tombstones and transaction markers may expire. It uses the metadata,
+// which followers have too, because any of them may be the leader when a lagging replica returns.
 type replicaChecker struct{ m *Manager }
 
 // FullyReplicated implements log.ReplicaChecker. A copy in another log directory counts as a lagging replica.
@@ -25,7 +25,7 @@ func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
 // discardStaleCopy deletes the existing log of a compacted partition that a reassignment is adding to this node. The log may date from
 // an earlier assignment that ended while the node was down, and tombstones and markers have been expiring since. An interrupted copy
 // looks the same, and starts over too. Without a leader the log stays, because it may be the best copy left.
-func (s *step) discardStaleCopy(w missing) error {
+func (s *applyStep) discardStaleCopy(w missingLog) error {
 	self := s.m.nodeID
 	p, ok := s.next.Partition(w.id)
 	if !ok || !w.into.settings.log.Compact || p.Leader == controller.NoLeader {
@@ -35,8 +35,8 @@ func (s *step) discardStaleCopy(w missing) error {
 		return nil
 	}
 	for _, d := range s.m.dirs {
-		if d.holds(w.id) && d.Failed() == nil {
-			if err := deleteForGood(d, w.id); err != nil {
+		if d.hasLog(w.id) && d.Failed() == nil {
+			if err := deleteDurably(d, w.id); err != nil {
 				return err
 			}
 		}

@@ -11,18 +11,18 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// topic is what the partitions of a topic share: its name and its settings, as the other packages need them. It is
-// immutable: when the topic's configs change, a new one replaces it.
-type topic struct {
+// topicSettings holds the name and the settings that the partitions of a topic share, in the forms that other packages
+// need. It is immutable: a change of the topic's configs replaces it.
+type topicSettings struct {
 	name      string
 	config    config.TopicConfig
 	rules     replication.Rules
 	log       log.LogConfig
-	codec     kafkaproto.Codec // what batches are compressed with
+	codec     kafkaproto.Codec // the compression of stored batches
 	keepCodec bool             // keep the producer's compression instead (compression.type=producer)
 
 	logAppendTime bool // message.timestamp.type
-	held          bool // no writes: the cluster goes back to Kafka
+	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
 
 	delay   time.Duration // delivery.delay.ms; see delay.go
 	iceberg bool          // the topic has a table; see hold.go
@@ -39,9 +39,9 @@ type topic struct {
 	traffic *traffic
 }
 
-// newTopic returns a topic's settings: its own configs, and the broker's configs and flush policy for those that it does not set. If the
-// topic's configs are invalid, it returns the broker's defaults and an error.
-func newTopic(name string, broker *config.Config, overrides map[string]string, policy log.FlushPolicy) (*topic, error) {
+// newTopicSettings returns a topic's settings: its own configs, with the broker's configs and flush policy as defaults.
+// If the topic's configs are invalid, it returns the broker's defaults and an error.
+func newTopicSettings(name string, broker *config.Config, overrides map[string]string, policy log.FlushPolicy) (*topicSettings, error) {
 	delay := config.DeliveryDelay(overrides)
 	iceberg := config.IcebergOf(overrides)
 	c, err := broker.Topic(overrides)
@@ -50,7 +50,7 @@ func newTopic(name string, broker *config.Config, overrides map[string]string, p
 		c, _ = broker.Topic(nil)
 	}
 	_, interval := overrides["flush.ms"]
-	t := &topic{name: name, config: c, log: logConfig(c, interval), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
+	t := &topicSettings{name: name, config: c, log: logConfig(c, interval), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
 	t.log.Internal = kafkaproto.InternalTopic(name)
 	if !t.log.Tiered { // local retention loses no record
 		t.log.MinAge = t.minAge()
@@ -68,21 +68,21 @@ func newTopic(name string, broker *config.Config, overrides map[string]string, p
 		t.codec = kafkaproto.CodecNone
 	} else {
 		codec, ok := kafkaproto.ParseCodec(c.CompressionType)
-		t.codec, t.keepCodec = codec, !ok // producer
+		t.codec, t.keepCodec = codec, !ok // compression.type=producer is not a codec
 	}
 	return t, err
 }
 
-// named returns the same settings for another topic.
-func (t *topic) named(name string) *topic {
+// named returns a copy of the settings for another topic.
+func (t *topicSettings) named(name string) *topicSettings {
 	other := *t
 	other.name, other.log.Internal, other.traffic = name, kafkaproto.InternalTopic(name), new(traffic)
 	return &other
 }
 
-// logConfig maps a topic's configs to the engine's. flush.messages=1 means that each record is flushed before it counts.
-// flush.ms means an interval only if it is set on the topic itself: else a broker's log.flush.interval.ms, which belongs
-// to one policy, would override another.
+// logConfig maps a topic's configs to the storage engine's. flush.messages=1 selects the flush policy "always".
+// flush.ms selects "interval" only if the topic itself sets it (interval). Otherwise the broker's
+// log.flush.interval.ms, which is a parameter of one policy, would override the others.
 func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 	l := log.LogConfig{
 		RetentionTime: c.Retention, RetentionBytes: c.RetentionBytes,
@@ -92,7 +92,7 @@ func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 		MinCompactionLag: c.MinCompactionLag, MaxCompactionLag: c.MaxCompactionLag,
 	}
 	if c.Tiering.Enable {
-		l.SegmentBytes = min(l.SegmentBytes, tieredSegment)
+		l.SegmentBytes = min(l.SegmentBytes, maxTieredSegmentBytes)
 		if l.Tiered = !c.Tiering.CopyDisable; l.Tiered {
 			l.RetentionTime, l.RetentionBytes = c.Tiering.LocalRetention, c.Tiering.LocalRetentionBytes
 			l.SameLimits = l.RetentionTime == c.Retention && l.RetentionBytes == c.RetentionBytes

@@ -10,69 +10,78 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Verifier asks transaction coordinators whether a partition belongs to a transaction (KIP-890). The partition asks
-// before the first batch of each transaction, and queues what the producer sends behind it.
+// Verifier checks with a transaction coordinator whether a partition belongs to a transaction (KIP-890). The partition
+// calls it for the first batch of each transaction, and parks that batch and the producer's later ones until the result
+// arrives.
 type Verifier interface {
-	// Verify calls done once, from any goroutine, perhaps before it returns: with nil if the transaction is open and the partition is in
-	// it, else with the error for the producer. It must always call done, also if the coordinator does not answer.
+	// Verify calls done once, from any goroutine and possibly before it returns. The argument is nil if the transaction
+	// is open and includes the partition, and otherwise the error for the producer. Verify must call done even if the
+	// coordinator does not respond.
 	Verify(r VerifyRequest, done func(error))
 }
 
-// VerifyRequest is a question to a transaction coordinator.
+// VerifyRequest is a verification request to a transaction coordinator.
 type VerifyRequest struct {
 	Partition       kafkaproto.TopicPartition
 	TransactionalID string
 	ProducerID      kafkaproto.ProducerID
 	ProducerEpoch   kafkaproto.ProducerEpoch
-	// Add asks to add the partition to the transaction instead of only verifying that it is in (transactions v2).
+	// Add requests that the partition be added to the transaction, instead of only verifying that it is included
+	// (transactions v2).
 	Add bool
-	// Gather allows the Verifier to wait for more questions about the same transaction, until its driver says that there are none.
+	// Gather allows the Verifier to batch this request with later ones for the same transaction, until its caller
+	// signals that no more follow.
 	Gather bool
 }
 
-// addsPartitions is the first version of Produce with which the broker adds the partition to the transaction, not the client (KIP-890).
-const addsPartitions = 12
+// produceAddsPartitions is the first version of Produce with which the broker, instead of the client, adds the
+// partition to the transaction (KIP-890).
+const produceAddsPartitions = 12
 
-// maxParked bounds the batches of one producer that wait for one verification. Kafka's own producers have at most
-// five requests in flight.
+// maxParked limits the batches of one producer that wait for one verification. Kafka's own producers have at most five
+// requests in flight.
 const maxParked = 64
 
-// verifications are the transactions of a partition that are being verified.
+// verifications holds the transactions of a partition that are being verified.
 type verifications struct {
 	p          *Partition
 	mu         sync.Mutex
-	byProducer map[kafkaproto.ProducerID]*unverified // nil until a transaction needs verification
+	byProducer map[kafkaproto.ProducerID]*verification // nil until a transaction needs verification
 }
 
-// unverified is a transaction that is being verified, with who waits for the answer. Its batches are appended only if the transaction is
-// still in p.verifications.byProducer when the answer comes. A marker removes it, so that no batch of a transaction is appended after its marker. p.verifications.mu
+// verification is a transaction that is being verified, with the requests that wait for the result. verifications.mu
 // guards it.
 //
-// Coordinators append later, by themselves. So for them the transaction stays in p.verifications.byProducer as verified, until its marker comes.
-type unverified struct {
-	epoch    kafkaproto.ProducerEpoch
-	parked   []parked
-	entering []func(error) // what Enter has been called with
-	verified bool          // the coordinator has said that the partition is in the transaction
+// Its batches are appended only if it is still in verifications.byProducer when the result arrives. A marker removes it
+// from there, so no batch of a transaction is appended after its marker, where it would open a transaction that never
+// ends.
+//
+// A coordinator (Enter) appends its records itself, at a later time. In that case the entry stays in byProducer, marked
+// as verified, until the marker arrives.
+type verification struct {
+	epoch     kafkaproto.ProducerEpoch
+	parked    []parked
+	callbacks []func(error) // the callbacks of Enter
+	verified  bool          // the coordinator has confirmed that the transaction includes the partition
 }
 
 type parked struct {
-	pd *pending
+	pd *pendingAppend
 	a  log.Append
 }
 
-// TxnState is what this replica knows about a producer's transaction.
+// TxnState is the state of a producer's transaction on this replica.
 type TxnState int
 
-// The states. A batch of an open transaction is appended. If the transaction is being verified, the batch waits. If it is unknown, the
-// batch starts the verification and waits.
+// The values of TxnState. A batch of an unknown transaction starts the verification and waits. A batch of a transaction
+// that is being verified waits. A batch of an open transaction is appended.
 const (
 	TxnUnknown TxnState = iota
 	TxnVerifying
 	TxnOpen
 )
 
-// TxnState returns what this replica knows about a producer's transaction.
+// TxnState returns the state of a producer's transaction on this replica.
 func (p *Partition) TxnState(id kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) TxnState {
 	p.verifications.mu.Lock()
 	defer p.verifications.mu.Unlock()
@@ -95,9 +104,9 @@ func (v *verifications) txnState(id kafkaproto.ProducerID, epoch kafkaproto.Prod
 	return TxnUnknown
 }
 
-// appendVerified appends a transactional batch if its transaction is open in this partition. Else it parks the batch until the transaction
-// is verified.
-func (p *Partition) appendVerified(pd *pending, a log.Append, r *AppendRequest) {
+// appendVerified appends a transactional batch if its transaction is open in this partition. Otherwise it parks the
+// batch until the transaction is verified.
+func (p *Partition) appendVerified(pd *pendingAppend, a log.Append, r *AppendRequest) {
 	batch := kafkaproto.Batch(a.Data)
 	id, epoch := batch.ProducerID(), batch.ProducerEpoch()
 	p.verifications.mu.Lock()
@@ -115,26 +124,27 @@ func (p *Partition) appendVerified(pd *pending, a log.Append, r *AppendRequest) 
 		}
 		p.verifications.mu.Unlock()
 		if full {
-			pd.refuse(kafkaproto.ErrNotEnoughReplicas.With("%d batches are already waiting for the transaction coordinator", maxParked))
+			pd.reject(kafkaproto.ErrNotEnoughReplicas.With("%d batches are already waiting for the transaction coordinator", maxParked))
 		}
 	default:
 		p.verifications.park(pd, a, r, id, epoch)
 	}
 }
 
-// park keeps the first batch of a transaction and asks the coordinator. It releases mu.
-func (v *verifications) park(pd *pending, a log.Append, r *AppendRequest, id kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) {
+// park holds the first batch of a transaction and starts its verification. It releases v.mu.
+func (v *verifications) park(pd *pendingAppend, a log.Append, r *AppendRequest, id kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) {
 	a.Inline = false
-	err := v.verify(&unverified{epoch: epoch, parked: []parked{{pd, a}}}, VerifyRequest{
-		TransactionalID: r.TransactionalID, ProducerID: id, ProducerEpoch: epoch, Add: r.Version >= addsPartitions, Gather: r.GatherQuestions,
+	err := v.verify(&verification{epoch: epoch, parked: []parked{{pd, a}}}, VerifyRequest{
+		TransactionalID: r.TransactionalID, ProducerID: id, ProducerEpoch: epoch, Add: r.Version >= produceAddsPartitions, Gather: r.GatherQuestions,
 	})
 	if err != nil {
-		pd.refuse(err)
+		pd.reject(err)
 	}
 }
 
-// verify asks the coordinator about a transaction that is not known here. It releases mu. After an error nobody was asked.
-func (v *verifications) verify(u *unverified, r VerifyRequest) error {
+// verify starts the verification of a transaction that this replica does not know. It releases v.mu. If it returns an
+// error, no request was sent.
+func (v *verifications) verify(u *verification, r VerifyRequest) error {
 	verifier := v.p.manager.verifier
 	old := v.byProducer[r.ProducerID]
 	last, known := v.p.log().Producer(r.ProducerID)
@@ -144,32 +154,33 @@ func (v *verifications) verify(u *unverified, r VerifyRequest) error {
 		return kafkaproto.ErrInvalidTxnState.With("the partition is not in an open transaction of producer %d", r.ProducerID)
 	case old != nil && old.epoch > u.epoch, known && last.Epoch > u.epoch:
 		v.mu.Unlock()
-		return kafkaproto.ErrProducerFenced // as the coordinator would say, but it may know the producer id no more
+		return kafkaproto.ErrProducerFenced // the coordinator would return this too, but may have expired the producer ID
 	}
 	if v.byProducer == nil {
-		v.byProducer = make(map[kafkaproto.ProducerID]*unverified)
+		v.byProducer = make(map[kafkaproto.ProducerID]*verification)
 	}
 	v.byProducer[r.ProducerID] = u
 	v.mu.Unlock()
 	if old != nil {
-		old.refuse(kafkaproto.ErrProducerFenced)
+		old.reject(kafkaproto.ErrProducerFenced)
 	}
 	r.Partition = v.p.id
-	var answer InlineAnswer
+	var result InlineAnswer
 	verifier.Verify(r, func(err error) {
-		if !answer.Set(err) {
-			v.verified(r.ProducerID, u, err, handedOver)
+		if !result.Set(err) {
+			v.finishVerification(r.ProducerID, u, err, handedOver)
 		}
 	})
-	if ok, err := answer.Get(); ok {
-		v.verified(r.ProducerID, u, err, inline)
+	if ok, err := result.Get(); ok {
+		v.finishVerification(r.ProducerID, u, err, inline)
 	}
 	return nil
 }
 
-// Enter is for a coordinator whose records in this partition are to be part of a producer's transaction. done is called once, with nil when
-// the transaction is known to be open and the partition to be in it, else with the error. It may be called before Enter returns, or later
-// from any goroutine. Until the coordinator appends, the transaction may end: it must look at TxnState right before.
+// Enter verifies a transaction for a coordinator whose records in this partition will be part of it. done is called
+// once, with nil if the transaction is open and includes the partition, and otherwise with the error. It may be called
+// before Enter returns, or later from any goroutine. The transaction may end before the coordinator appends, so the
+// coordinator must check TxnState immediately before it does.
 func (p *Partition) Enter(r VerifyRequest, done func(error)) {
 	p.verifications.mu.Lock()
 	var err error
@@ -180,37 +191,39 @@ func (p *Partition) Enter(r VerifyRequest, done func(error)) {
 		return
 	case TxnVerifying:
 		u := p.verifications.byProducer[r.ProducerID]
-		if len(u.entering) < maxParked {
-			u.entering = append(u.entering, done)
+		if len(u.callbacks) < maxParked {
+			u.callbacks = append(u.callbacks, done)
 			p.verifications.mu.Unlock()
 			return
 		}
 		p.verifications.mu.Unlock()
 		err = kafkaproto.ErrNotEnoughReplicas.With("%d requests are already waiting for the transaction coordinator", maxParked)
 	default:
-		err = p.verifications.verify(&unverified{epoch: r.ProducerEpoch, entering: []func(error){done}}, r)
+		err = p.verifications.verify(&verification{epoch: r.ProducerEpoch, callbacks: []func(error){done}}, r)
 	}
 	if err != nil {
 		done(err)
 	}
 }
 
-// Where verified runs: on the goroutine of the first batch, which may write it to the log, or on another one.
+// These specify where finishVerification runs: on the goroutine of the first batch, which may write it to the log
+// inline, or on another one.
 const (
 	inline     = true
 	handedOver = false
 )
 
-// verified appends the parked batches in their order, or refuses them if err is set. Batches that arrive meanwhile wait for mu.
-func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err error, inline bool) {
+// finishVerification appends the parked batches in order, or rejects them if err is set. Batches that arrive meanwhile
+// wait for v.mu, so they cannot overtake the parked ones.
+func (v *verifications) finishVerification(id kafkaproto.ProducerID, u *verification, err error, inline bool) {
 	v.mu.Lock()
 	if v.byProducer[id] != u {
-		v.mu.Unlock() // whoever removed it has refused all that waits
+		v.mu.Unlock() // the goroutine that removed u has rejected its requests
 		return
 	}
-	waiting, entering := u.parked, u.entering
-	if err == nil && len(entering) > 0 {
-		u.verified, u.parked, u.entering = true, nil, nil
+	waiting, callbacks := u.parked, u.callbacks
+	if err == nil && len(callbacks) > 0 {
+		u.verified, u.parked, u.callbacks = true, nil, nil
 	} else {
 		v.forget(id)
 	}
@@ -218,7 +231,7 @@ func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err er
 		waiting[0].a.Inline = waiting[0].pd.publisher != nil
 	}
 	errs := make([]error, len(waiting))
-	if why := kafkaproto.ErrorForCode(kafkaproto.Code(err)); why != nil && why.Retriable && len(waiting) > 0 {
+	if kafkaErr := kafkaproto.ErrorForCode(kafkaproto.Code(err)); kafkaErr != nil && kafkaErr.Retriable && len(waiting) > 0 {
 		v.p.log().Refused(waiting[0].a.Data)
 	}
 	for i, b := range waiting {
@@ -230,7 +243,7 @@ func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err er
 	for i, b := range waiting {
 		v.p.finishAppend(b.pd, errs[i])
 	}
-	for _, done := range entering {
+	for _, done := range callbacks {
 		done(err)
 	}
 }
@@ -241,24 +254,24 @@ func (v *verifications) forget(id kafkaproto.ProducerID) {
 	}
 }
 
-// refuse answers all who wait with an error. u must have been removed from Partition.txns.
-func (u *unverified) refuse(err error) {
+// reject fails all waiting requests with an error. u must already be removed from verifications.byProducer.
+func (u *verification) reject(err error) {
 	for _, b := range u.parked {
-		b.pd.refuse(err)
+		b.pd.reject(err)
 	}
-	for _, done := range u.entering {
+	for _, done := range u.callbacks {
 		done(err)
 	}
 }
 
-// dropUnverified refuses all batches that are parked in the partition.
-func (p *Partition) dropUnverified(why error) {
+// rejectUnverified rejects all requests that wait for a verification in the partition.
+func (p *Partition) rejectUnverified(reason error) {
 	p.verifications.mu.Lock()
 	all := p.verifications.byProducer
 	p.verifications.byProducer = nil
 	p.verifications.mu.Unlock()
 	for _, u := range all {
-		u.refuse(why)
+		u.reject(reason)
 	}
 }
 
@@ -268,7 +281,8 @@ type Marker struct {
 	ProducerEpoch    kafkaproto.ProducerEpoch
 	Commit           bool
 	CoordinatorEpoch int32
-	// Version is that of transactions: from 2 on ProducerEpoch is the epoch of the next transaction, not of the one that ends.
+	// Version is the transaction protocol version. From version 2, ProducerEpoch is the epoch of the next transaction,
+	// not of the one that ends.
 	Version int16
 }
 
@@ -281,26 +295,26 @@ func (m *Marker) Batch(now kafkaproto.Timestamp) kafkaproto.Batch {
 	return kafkaproto.ControlBatch(kind, m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch, now)
 }
 
-// ends returns whether the marker ends a transaction of that producer epoch. Under version 2 the next transaction has the marker's epoch,
-// and its first batch may have arrived already.
+// ends reports whether the marker ends a transaction with that producer epoch. In version 2, the next transaction has
+// the marker's epoch, and its first batch may already have arrived.
 func (m *Marker) ends(epoch kafkaproto.ProducerEpoch) bool {
 	return epoch < m.ProducerEpoch || epoch == m.ProducerEpoch && m.Version < 2
 }
 
-// MarkerRequest asks for a marker to be appended.
+// MarkerRequest is a request to append a transaction marker.
 type MarkerRequest struct {
 	Marker
 	Timeout time.Duration
 	Inline  bool               // the caller's goroutine may write the marker to the log
-	Done    func(AppendResult) // as for Append, when the high watermark has passed the marker
+	Done    func(AppendResult) // as in AppendRequest; called when the marker is committed or has failed
 }
 
-// AppendMarker appends a commit or abort marker. Batches of that producer that wait for their verification are refused:
-// their transaction has ended.
+// AppendMarker appends a commit or abort marker. It rejects the batches of that transaction that are waiting for
+// verification, because the transaction has ended.
 func (p *Partition) AppendMarker(r MarkerRequest) {
-	pd := newPending(p, &AppendRequest{Acks: replication.AcksAll, Timeout: r.Timeout, Done: r.Done})
+	pd := newPendingAppend(p, &AppendRequest{Acks: replication.AcksAll, Timeout: r.Timeout, Done: r.Done})
 	if err := p.admit(replication.AcksAll, kafkaproto.NoLeaderEpoch); err != nil {
-		pd.refuse(err)
+		pd.reject(err)
 		return
 	}
 	now := kafkaproto.Timestamp(p.manager.now().UnixMilli())
@@ -309,34 +323,36 @@ func (p *Partition) AppendMarker(r MarkerRequest) {
 	ended := p.verifications.takeEnded(&r.Marker)
 	err := p.appendToLog(pd, a)
 	p.verifications.mu.Unlock()
-	ended.refuse(r.refusal(ended.epoch))
+	ended.reject(r.rejection(ended.epoch))
 	p.finishAppend(pd, err)
 }
 
-// refusal is the error for what waits for a transaction that the marker ends. Where the coordinator has raised the epoch, it is the one that the log
-// gives to whoever comes after the marker: Java's producer goes on after that one, and gives up after INVALID_TXN_STATE.
-func (m *Marker) refusal(epoch kafkaproto.ProducerEpoch) error {
+// rejection returns the error for the waiting requests of a transaction that the marker ends. If the coordinator has
+// bumped the producer epoch, it is the error that the log returns to batches that arrive after the marker. The Java
+// producer recovers from that error, but treats INVALID_TXN_STATE as fatal.
+func (m *Marker) rejection(epoch kafkaproto.ProducerEpoch) error {
 	if epoch < m.ProducerEpoch {
 		return kafkaproto.ErrProducerFenced
 	}
 	return kafkaproto.ErrInvalidTxnState.With("the transaction has ended")
 }
 
-// takeEnded removes the transaction that a marker ends, if it is being verified here or is waiting for a coordinator's records. p.verifications.mu is
-// held. The caller must call refuse on the result.
-func (v *verifications) takeEnded(m *Marker) *unverified {
+// takeEnded removes and returns the verification of the transaction that a marker ends, or returns an empty one. The
+// caller must call reject on the result. v.mu is held.
+func (v *verifications) takeEnded(m *Marker) *verification {
 	u := v.byProducer[m.ProducerID]
 	if u == nil || !m.ends(u.epoch) || planted.Is(planted.QuestionOutlivesMarker) {
-		return &unverified{}
+		return &verification{}
 	}
 	v.forget(m.ProducerID)
 	return u
 }
 
-// EndTransaction is for a coordinator that has appended a marker to this partition by itself.
+// EndTransaction ends the verification of a transaction whose marker a coordinator has appended to this partition
+// itself.
 func (p *Partition) EndTransaction(m *Marker) {
 	p.verifications.mu.Lock()
 	ended := p.verifications.takeEnded(m)
 	p.verifications.mu.Unlock()
-	ended.refuse(m.refusal(ended.epoch))
+	ended.reject(m.rejection(ended.epoch))
 }

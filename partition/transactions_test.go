@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// startVerifying starts a node whose questions to transaction coordinators the test answers.
+// startVerifying starts a node whose verification requests the test completes.
 func startVerifying(t *testing.T) (*testNode, *Partition, *fakeVerifier) {
 	n := startNode(t, "always")
 	v := newFakeVerifier()
@@ -25,7 +25,7 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 		})
 		second := n.send(p, -1, build(producer(1, 4, 1, true), "b"))
 		third := n.send(p, -1, build(producer(1, 4, 2, true), "c"))
-		q := <-v.asked
+		q := <-v.calls
 		if q.TransactionalID != "tx" || q.ProducerID != 1 || q.ProducerEpoch != 4 || !q.Add || q.Partition != p.id {
 			t.Fatalf("asked %+v", q.VerifyRequest)
 		}
@@ -47,7 +47,7 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 			t.Fatal("the transaction is open")
 		}
 		n.send(p, -1, build(producer(1, 4, 3, true), "d")).waitOK()
-		if len(v.asked) != 0 {
+		if len(v.calls) != 0 {
 			t.Fatal("an open transaction needs no question")
 		}
 		n.marker(p, 1, 4, true)
@@ -55,43 +55,43 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 			t.Fatal("the transaction has ended")
 		}
 		next := n.send(p, -1, build(producer(1, 4, 4, true), "e"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		next.waitOK()
 	})
 }
 
-func TestTheCoordinatorIsNotAskedAboutEpochsThatTheLogHasSeenEnd(t *testing.T) {
+func TestStaleProducerEpochIsRejectedWithoutVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		n.marker(p, 1, 7, true)
 		n.send(p, -1, build(producer(1, 6, 0, true), "late")).waitErr(kafkaproto.ErrProducerFenced)
-		if len(v.asked) != 0 {
+		if len(v.calls) != 0 {
 			t.Error("the coordinator was asked")
 		}
 	})
 }
 
-func TestRefusedTransactionsAppendNothing(t *testing.T) {
+func TestRejectedTransactionsAppendNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		a, b := n.send(p, -1, build(producer(1, 0, 0, true), "a")), n.send(p, -1, build(producer(1, 0, 1, true), "b"))
-		(<-v.asked).done(kafkaproto.ErrInvalidTxnState)
+		(<-v.calls).done(kafkaproto.ErrInvalidTxnState)
 		a.waitErr(kafkaproto.ErrInvalidTxnState)
 		b.waitErr(kafkaproto.ErrInvalidTxnState)
 		if a.released.Load() != 1 || p.Status().End != 0 {
 			t.Fatal("something is left of it")
 		}
 		again := n.send(p, -1, build(producer(1, 0, 0, true), "a"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		again.waitOK()
 	})
 }
 
-func TestBatchesDoNotLandBehindTheMarkerThatEndedTheirTransaction(t *testing.T) {
+func TestParkedBatchesAreNotAppendedAfterTheirMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		late := n.send(p, -1, build(producer(1, 0, 0, true), "late"))
-		q := <-v.asked
+		q := <-v.calls
 		n.marker(p, 1, 0, false)
 		late.waitErr(kafkaproto.ErrInvalidTxnState)
 		q.done(nil)
@@ -101,11 +101,11 @@ func TestBatchesDoNotLandBehindTheMarkerThatEndedTheirTransaction(t *testing.T) 
 	})
 }
 
-func TestBatchesOfAnEpochThatTheMarkerEndsAreRefusedAsThoseThatComeAfterIt(t *testing.T) {
+func TestMarkerFencesParkedBatchesLikeLateBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		waits := n.send(p, -1, build(producer(1, 0, 0, true), "waits"))
-		q := <-v.asked
+		q := <-v.calls
 		n.endV2(p, 1, 1).waitOK()
 		waits.waitErr(kafkaproto.ErrProducerFenced)
 		n.send(p, -1, build(producer(1, 0, 0, true), "comes after")).waitErr(kafkaproto.ErrProducerFenced)
@@ -120,7 +120,7 @@ func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		newer := n.send(p, -1, build(producer(1, 5, 0, true), "new"))
-		q := <-v.asked
+		q := <-v.calls
 		n.marker(p, 1, 4, false)
 		synctest.Wait()
 		newer.silent()
@@ -129,16 +129,16 @@ func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
 	})
 }
 
-func TestNewerEpochTakesThePlaceOfAnOlderOne(t *testing.T) {
+func TestNewerProducerEpochReplacesOlderVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		older := n.send(p, -1, build(producer(1, 0, 0, true), "old"))
-		q := <-v.asked
+		q := <-v.calls
 		newer := n.send(p, -1, build(producer(1, 1, 0, true), "new"))
 		older.waitErr(kafkaproto.ErrProducerFenced)
 		q.done(nil) // comes too late
 		n.send(p, -1, build(producer(1, 0, 1, true), "older yet")).waitErr(kafkaproto.ErrProducerFenced)
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		newer.waitOK()
 		if got := values(t, p.Read(fetch(0))); !slices.Equal(got, []string{"new"}) {
 			t.Fatalf("read %q", got)
@@ -154,7 +154,7 @@ func TestParkedBatchesAreBounded(t *testing.T) {
 			all = append(all, n.send(p, -1, build(producer(1, 0, int32(i), true), "x")))
 		}
 		n.send(p, -1, build(producer(1, 0, maxParked, true), "x")).waitErr(kafkaproto.ErrNotEnoughReplicas)
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		for _, r := range all {
 			r.waitOK()
 		}
@@ -165,7 +165,7 @@ func TestParkedBatchesEndWithTheirTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		r := n.send(p, -1, build(producer(1, 0, 0, true), "x"))
-		q := <-v.asked
+		q := <-v.calls
 		n.happen(&controller.TopicDeleted{ID: p.id.Topic})
 		r.waitErr(kafkaproto.ErrUnknownTopicOrPartition)
 		q.done(nil)
@@ -186,10 +186,10 @@ func TestTheNextTransactionsFirstBatchMayComeBeforeTheMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		first.waitOK()
 		next := n.send(p, -1, build(producer(1, 1, 0, true), "next"))
-		q := <-v.asked
+		q := <-v.calls
 		n.endV2(p, 1, 1).waitOK()
 		synctest.Wait()
 		next.silent()
@@ -205,12 +205,12 @@ func TestALateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		first.waitOK()
 		n.endV2(p, 1, 1).waitOK()
-		n.endV2(p, 1, 1).waitOK() // repeated, as its answer was lost: nothing is open that it could end
+		n.endV2(p, 1, 1).waitOK() // a retry after a lost response; there is no open transaction to end
 		next := n.send(p, -1, build(producer(1, 1, 0, true), "next"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		next.waitOK()
 		n.endV2(p, 1, 1).waitErr(kafkaproto.ErrInvalidProducerEpoch)
 		if p.TxnState(1, 1) != TxnOpen {
@@ -220,11 +220,11 @@ func TestALateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 	})
 }
 
-func TestABatchWithoutATransactionIsRefusedInsideOfOne(t *testing.T) {
+func TestNonTransactionalBatchIsRejectedInOpenTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "inside"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		first.waitOK()
 		n.send(p, -1, build(producer(1, 0, 1, false), "outside")).waitErr(kafkaproto.ErrInvalidTxnState)
 		n.marker(p, 1, 0, true)
@@ -232,19 +232,19 @@ func TestABatchWithoutATransactionIsRefusedInsideOfOne(t *testing.T) {
 	})
 }
 
-func TestWhatTheCoordinatorRefusesForNowComesBeforeWhatFollowsIt(t *testing.T) {
+func TestRetriableVerificationErrorPreservesBatchOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
-		(<-v.asked).done(kafkaproto.ErrNotEnoughReplicas.With("the coordinator is loading"))
+		(<-v.calls).done(kafkaproto.ErrNotEnoughReplicas.With("the coordinator is loading"))
 		first.waitErr(kafkaproto.ErrNotEnoughReplicas)
 		second := n.send(p, -1, build(producer(1, 0, 1, true), "second"))
-		(<-v.asked).done(nil)
+		(<-v.calls).done(nil)
 		second.waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
 		for i, value := range []string{"first", "second"} {
 			r := n.send(p, -1, build(producer(1, 0, int32(i), true), value))
 			if i == 0 {
-				(<-v.asked).done(nil)
+				(<-v.calls).done(nil)
 			}
 			r.waitOK()
 		}
@@ -257,7 +257,7 @@ func TestANewProducerOfTransactionsV2BeginsWithSequenceZero(t *testing.T) {
 		send := func(sequence int32) *reply {
 			r := n.request(p, AppendRequest{Records: build(producer(1, 0, sequence, true), "x"), Acks: -1, Timeout: 1 << 40,
 				Client: true, Version: 12, TransactionalID: "tx", CurrentLeaderEpoch: -1})
-			(<-v.asked).done(nil)
+			(<-v.calls).done(nil)
 			return r
 		}
 		send(3).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)

@@ -1,13 +1,15 @@
 package partition
 
-// Where a crash may have lost acknowledged records
+// Topics in which a crash may have lost acknowledged records
 //
-// A broker that registers after a crash must name the topics in which it acknowledged records before they were durable. Otherwise the
-// controller could elect its shortened log over a complete one. The current configuration does not tell: an operator may react to a power
-// failure by setting log.flush.policy=always, or by removing flush.ms, before the broker starts again.
+// A broker that registers after a crash must list the topics in which it acknowledged records before they were durable.
+// Otherwise the controller could elect its shortened log over a complete one. The current configuration is not
+// sufficient: an operator may react to a power failure by setting log.flush.policy=always, or by removing flush.ms,
+// before the broker starts again.
 //
-// So each directory has a note of what was relaxed at any time since the broker's last start. It is stored before the setting takes effect,
-// and replaced by the first Apply, which follows the registration that reported it.
+// So each directory has a note of the topics that have had a relaxed flush policy at any time since the broker's last
+// start. The note is stored before such a policy takes effect. The first Apply replaces it, because the preceding
+// registration has reported it.
 
 import (
 	"slices"
@@ -25,8 +27,8 @@ const (
 	allUnflushed  = "*"
 )
 
-// Flushes returns whether a node flushes all records before it acknowledges them, so that it loses none in a crash: the broker's flush
-// policy is `always`, and no topic of its replicas has another one.
+// Flushes reports whether a node syncs all records before it acknowledges them, so that it loses none in a crash. That
+// is the case if the broker's flush policy is "always", and no topic with a replica on the node overrides it.
 func Flushes(broker *config.Config, image *controller.Image, node int32) bool {
 	topics, ok := UnflushedTopics(broker, image, node)
 	return ok && len(topics) == 0
@@ -46,8 +48,8 @@ func UnflushedTopics(broker *config.Config, image *controller.Image, node int32)
 	return topics, true
 }
 
-// UnflushedBeforeCrash is UnflushedTopics for the registration after a crash: it adds the settings that the last process had. Directories
-// may be nil.
+// UnflushedBeforeCrash is UnflushedTopics for the registration after a crash. It adds the topics that the previous
+// process has noted in the directories. Elements of dirs may be nil.
 func UnflushedBeforeCrash(broker *config.Config, image *controller.Image, node int32, dirs ...*log.Directory) (topics []kafkaproto.TopicID, ok bool) {
 	if topics, ok = UnflushedTopics(broker, image, node); !ok {
 		return nil, false
@@ -68,14 +70,15 @@ func UnflushedBeforeCrash(broker *config.Config, image *controller.Image, node i
 // isUnflushed reports whether a topic with a replica on the node relaxes the broker's policy "always". Only flush.ms can do that.
 func isUnflushed(broker *config.Config, image *controller.Image, node int32, t *controller.Topic) bool {
 	overrides := image.Config(controller.TopicConfig, t.Name)
-	if _, set := overrides["flush.ms"]; !set || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hosts(p, node) }) {
+	if _, set := overrides["flush.ms"]; !set || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hasReplica(p, node) }) {
 		return false
 	}
-	settings, err := newTopic(t.Name, broker, overrides, log.FlushAlways)
+	settings, err := newTopicSettings(t.Name, broker, overrides, log.FlushAlways)
 	return err != nil || !settings.rules.Durable
 }
 
-// notedUnflushed returns a directory's note. ok is false if it stands for all topics, as anything but a list of ids does.
+// notedUnflushed returns the topics in a directory's note. ok is false if the note means all topics, which is the case
+// for any value other than a list of IDs.
 func notedUnflushed(d *log.Directory) (topics []kafkaproto.TopicID, ok bool) {
 	for text := range strings.FieldsFuncSeq(d.Note(noteUnflushed), func(r rune) bool { return r == ',' }) {
 		id, err := kafkaproto.ParseTopicID(text)
@@ -97,9 +100,10 @@ func existingTopics(image *controller.Image, topics []kafkaproto.TopicID) []kafk
 	return slices.Compact(topics)
 }
 
-// noteUnflushed updates the notes before the step changes any partition. A full disk must not stop the metadata, so a failure is only
-// reported: the topic's next change tries again, and until then a registration still goes by the current configuration.
-func (s *step) noteUnflushed(c controller.Changes) {
+// noteUnflushed updates the notes before the step changes any partition. A full disk must not block metadata updates,
+// so a failure is only reported. The topic's next change retries, and until then a registration still uses the current
+// configuration.
+func (s *applyStep) noteUnflushed(c controller.Changes) {
 	m := s.m
 	added, ok := s.unflushed(c)
 	if m.applied && ok && len(added) == 0 {
@@ -115,14 +119,14 @@ func (s *step) noteUnflushed(c controller.Changes) {
 		} else if ok && listed {
 			note = formatTopicIDs(existingTopics(s.next, append(noted, added...)))
 		}
-		m.retrying("note_flush_policy", d.Directory.SetNote(noteUnflushed, note), "dir", d.Path)
+		m.reportRetry("note_flush_policy", d.Directory.SetNote(noteUnflushed, note), "dir", d.Path)
 	}
 }
 
 // unflushed is UnflushedTopics among the topics that have changed.
-func (s *step) unflushed(c controller.Changes) (topics []kafkaproto.TopicID, ok bool) {
+func (s *applyStep) unflushed(c controller.Changes) (topics []kafkaproto.TopicID, ok bool) {
 	m := s.m
-	if s.all || s.broker || !m.applied || !durable(FlushPolicy(m.config)) {
+	if s.fullImage || s.brokerConfigChanged || !m.applied || !durable(FlushPolicy(m.config)) {
 		return UnflushedTopics(m.config, s.next, m.nodeID)
 	}
 	add := func(t *controller.Topic, exists bool) {
@@ -133,7 +137,7 @@ func (s *step) unflushed(c controller.Changes) (topics []kafkaproto.TopicID, ok 
 	for _, id := range c.Topics {
 		add(s.next.TopicByID(id))
 	}
-	for name := range s.configs {
+	for name := range s.changedConfigs {
 		add(s.next.Topic(name))
 	}
 	return topics, true

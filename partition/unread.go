@@ -7,14 +7,14 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// Unread is what lies before a reader: a group that has committed an offset.
+// Unread describes the lag of a reader, such as a group that has committed an offset.
 type Unread struct {
-	Records int64                // up to the high watermark. Markers of transactions count only where the reader is far behind
-	Since   kafkaproto.Timestamp // of the first record plus the delivery delay, -1 if there is none
+	Records int64                // records up to the high watermark; includes only markers that are far from the reader
+	Since   kafkaproto.Timestamp // the timestamp of the first unread record plus the delivery delay, or -1
 }
 
-// Near the reader, markers are told from records by reading the headers of batches: unreadWindow bytes at a time, until there is a record, but
-// at most unreadWindows times.
+// FindUnread distinguishes markers from records by reading the batch headers at the reader's offset. It reads
+// unreadWindow bytes at a time until it finds a record, but at most unreadWindows times.
 const (
 	unreadWindow  = 16 << 10
 	unreadWindows = 8
@@ -22,7 +22,8 @@ const (
 
 var unreadBuffers = sync.Pool{New: func() any { return new([unreadWindow]byte) }}
 
-// FindUnread looks at what a reader has not read of a partition between an offset and the high watermark, which ListOffset has told.
+// FindUnread describes the records between the offset from and the high watermark high, which the caller has obtained
+// from ListOffset.
 func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 	u := Unread{Records: max(int64(high-from), 0), Since: kafkaproto.NoTimestamp}
 	ends := p.log().Ends()
@@ -40,7 +41,7 @@ func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 		if err != nil {
 			return u, p.readError(err)
 		}
-		err = u.look(read, next, buf)
+		err = u.scan(read, next, buf)
 		end := read.Next
 		read.Release()
 		if err != nil {
@@ -58,10 +59,10 @@ func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 	return u, nil
 }
 
-// look goes through the batches of a read.
-func (u *Unread) look(read *log.Read, from kafkaproto.Offset, buf *[unreadWindow]byte) error {
+// scan updates u with the batch headers of a read.
+func (u *Unread) scan(read *log.Read, from kafkaproto.Offset, buf *[unreadWindow]byte) error {
 	for _, span := range read.Spans {
-		bytes := buf[:min(span.Len, unreadWindow)] // a larger one is a single batch, of which the header is enough
+		bytes := buf[:min(span.Len, unreadWindow)] // a larger span is a single batch, and only its header is needed
 		if _, err := span.File.ReadAt(bytes, span.Pos); err != nil {
 			return err
 		}
@@ -79,8 +80,8 @@ func (u *Unread) look(read *log.Read, from kafkaproto.Offset, buf *[unreadWindow
 	return nil
 }
 
-// timeAt returns about the time of the record at an offset, or of the next one. In the middle of a batch it goes by the times of the first and the
-// last record, so that nothing has to be decompressed.
+// timeAt estimates the timestamp of the record at an offset, or of the next record. Within a batch, it interpolates
+// between the first and the last timestamp, so that nothing must be decompressed.
 func timeAt(b kafkaproto.Batch, o kafkaproto.Offset) kafkaproto.Timestamp {
 	first, last := b.BaseTimestamp(), b.MaxTimestamp()
 	switch {

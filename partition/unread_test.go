@@ -10,7 +10,7 @@ import (
 func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "never")
-		n.withVerifier(yes{})
+		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
 		n.send(p, 1, batch("a", "b", "c")).waitOK()                        // 0 to 2
 		n.send(p, 1, batch("d")).waitOK()                                  // 3

@@ -10,25 +10,25 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// produceOneBatch and produceZstd are the first versions of Produce that demand exactly one batch for a partition, and
-// that may carry zstd.
+// produceOneBatch is the first version of Produce that requires exactly one batch per partition. produceZstd is the
+// first that allows zstd.
 const (
 	produceOneBatch = 3
 	produceZstd     = 7
 )
 
-// validate checks the batches of a request against the topic's settings, and returns them as they are to be appended:
-// the same bytes, or new ones if a batch had to be rebuilt.
-func (t *topic) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+// validate checks the batches of a request against the topic's settings, like Kafka's LogValidator. It returns the
+// bytes to append, which are the request's own unless a batch had to be rebuilt.
+func (t *topicSettings) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
 	if r.Client && r.Version >= produceOneBatch {
 		batch, err := kafkaproto.SingleBatch(r.Records)
 		if err != nil {
-			return nil, noBatch(err)
+			return nil, singleBatchError(err)
 		}
 		r.Records = batch
 	}
 	opts := t.validateOptions(r, now)
-	var anew []byte // replaces the records; nil until a batch had to be rebuilt
+	var rebuilt []byte // replaces the records; nil until a batch had to be rebuilt
 	for at := 0; at < len(r.Records) || at == 0; {
 		batch, _, err := kafkaproto.NextBatch(r.Records[at:])
 		if err != nil {
@@ -43,35 +43,36 @@ func (t *topic) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, er
 		if err != nil {
 			return nil, err
 		}
-		if &checked[0] != &batch[0] && anew == nil {
-			anew = append(make([]byte, 0, len(r.Records)), r.Records[:at]...)
+		if &checked[0] != &batch[0] && rebuilt == nil {
+			rebuilt = append(make([]byte, 0, len(r.Records)), r.Records[:at]...)
 		}
-		if anew != nil {
-			anew = append(anew, checked...)
+		if rebuilt != nil {
+			rebuilt = append(rebuilt, checked...)
 		}
 		at += len(batch)
 	}
-	if anew == nil {
-		anew = r.Records
+	if rebuilt == nil {
+		rebuilt = r.Records
 	}
-	if len(anew) > t.segmentBytes() {
-		return nil, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", len(anew), t.config.SegmentBytes)
+	if len(rebuilt) > t.segmentBytes() {
+		return nil, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", len(rebuilt), t.config.SegmentBytes)
 	}
-	return anew, nil
+	return rebuilt, nil
 }
 
 // expensiveBytes is the size from which validating an uncompressed batch costs much more than a goroutine switch.
 const expensiveBytes = 128 << 10
 
 // expensive reports whether validating a batch must queue for a processor. The queue also bounds the memory for decompression.
-func (t *topic) expensive(b kafkaproto.Batch) bool {
+func (t *topicSettings) expensive(b kafkaproto.Batch) bool {
 	return len(b) >= expensiveBytes || b.Codec() != kafkaproto.CodecNone || !t.keepCodec && t.codec != kafkaproto.CodecNone
 }
 
-// validateBatch returns the batch as it is to be appended. It is rebuilt if the topic has another compression than the producer, or if
-// the offset deltas of its records are not 0, 1, 2 and so on. Some clients leave all of them 0, which Kafka accepts; consumers would see
-// the same offset for all records.
-func (t *topic) validateBatch(b kafkaproto.Batch, opts *kafkaproto.ValidateOptions) (kafkaproto.Batch, error) {
+// validateBatch validates a batch and returns it in the form to append. It rebuilds the batch if the topic's
+// compression differs from the producer's, or if the offset deltas of its records are not 0, 1, 2 and so on. Some
+// clients leave all deltas 0, which Kafka accepts. Without the rebuild, consumers would see the same offset for all
+// records.
+func (t *topicSettings) validateBatch(b kafkaproto.Batch, opts *kafkaproto.ValidateOptions) (kafkaproto.Batch, error) {
 	codec := t.codec
 	if t.keepCodec || opts.Internal {
 		codec = b.Codec()
@@ -89,29 +90,29 @@ func (t *topic) validateBatch(b kafkaproto.Batch, opts *kafkaproto.ValidateOptio
 }
 
 // rebuild encodes a batch again, in new memory. The result must not exceed max.message.bytes either.
-func (t *topic) rebuild(b kafkaproto.Batch, codec kafkaproto.Codec) (kafkaproto.Batch, error) {
-	anew, err := kafkaproto.Rebuild(nil, b, codec)
+func (t *topicSettings) rebuild(b kafkaproto.Batch, codec kafkaproto.Codec) (kafkaproto.Batch, error) {
+	rebuilt, err := kafkaproto.Rebuild(nil, b, codec)
 	if err != nil {
 		return nil, err
 	}
-	if n, limit := len(anew), t.config.MaxMessageBytes; limit > 0 && n > limit {
+	if n, limit := len(rebuilt), t.config.MaxMessageBytes; limit > 0 && n > limit {
 		return nil, kafkaproto.ErrMessageTooLarge.With("record batch of %d bytes, recompressed with %s, is larger than max.message.bytes, %d", n, codec, limit)
 	}
-	return anew, nil
+	return rebuilt, nil
 }
 
-// noBatch turns the error for an incomplete first batch into INVALID_RECORD, as in Kafka.
-func noBatch(err error) error {
+// singleBatchError maps the error for an incomplete first batch to INVALID_RECORD, as in Kafka.
+func singleBatchError(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return kafkaproto.ErrInvalidRecord.With("no complete record batch: %w", err)
 	}
 	return err
 }
 
-func (t *topic) validateOptions(r *AppendRequest, now kafkaproto.Timestamp) kafkaproto.ValidateOptions {
+func (t *topicSettings) validateOptions(r *AppendRequest, now kafkaproto.Timestamp) kafkaproto.ValidateOptions {
 	opts := kafkaproto.ValidateOptions{
 		Compacted: t.config.CleanupCompact, Now: now, Inspector: r.inspector,
-		BeforeMax: window(t.config.TimestampBeforeMax), AfterMax: window(t.config.TimestampAfterMax),
+		BeforeMax: timestampLimitMillis(t.config.TimestampBeforeMax), AfterMax: timestampLimitMillis(t.config.TimestampAfterMax),
 	}
 	if t.logAppendTime {
 		opts.TimestampType = kafkaproto.LogAppendTime
@@ -124,22 +125,22 @@ func (t *topic) validateOptions(r *AppendRequest, now kafkaproto.Timestamp) kafk
 	return opts
 }
 
-// window converts a limit on timestamps to milliseconds.
-func window(d time.Duration) int64 {
+// timestampLimitMillis converts a limit on timestamps to milliseconds.
+func timestampLimitMillis(d time.Duration) int64 {
 	if d == math.MaxInt64 {
 		return kafkaproto.NoTimestampLimit
 	}
 	return d.Milliseconds()
 }
 
-func (t *topic) segmentBytes() int {
+func (t *topicSettings) segmentBytes() int {
 	if t.config.SegmentBytes <= 0 {
 		return math.MaxInt
 	}
 	return int(t.config.SegmentBytes)
 }
 
-// recordErrors returns the errors of single records that err contains, for clients that show them (KIP-467).
+// recordErrors returns the per-record errors in err, for clients that display them (KIP-467).
 func recordErrors(err error) []kafkaproto.RecordError {
 	var e *kafkaproto.RecordErrors
 	if errors.As(err, &e) {

@@ -5,23 +5,28 @@ import (
 	"sync/atomic"
 )
 
-// Waiter has a function that partitions call when they have changed: the high watermark, the last stable offset, the log
-// start offset or the leader. One Waiter may wait for many partitions. To miss no change,
-// call in this order: Wait on all partitions, then read them; when fired, Arm, then read them again; at the end Unwait on all.
+// Waiter is a callback that partitions call when their high watermark, last stable offset, log start offset or leader
+// changes. It is the equivalent of a watch in Kafka's fetch purgatory, and may wait on many partitions. To miss no
+// change, use it in this order:
+//
+//  1. Call Wait on all partitions, and then read them.
+//  2. Each time it fires, call Arm, and then read them again.
+//  3. Finally, call Unwait on all partitions.
 type Waiter struct {
 	idle    atomic.Bool // fired, and not armed since
-	replica bool        // it waits for written bytes
+	replica bool        // it waits for new records in the log, as a follower does
 	high    bool        // it waits for the high watermark
-	oneTime bool        // the partition forgets it when it fires
+	oneTime bool        // the partition removes it when it fires
 	call    func()
 }
 
-// NewWaiter makes an armed waiter. fire is called at most once until Arm is called, from any goroutine (the storage
-// engine's too), so it must not block; it may be called for the last time shortly after Unwait has returned.
+// NewWaiter returns an armed waiter. fire is called at most once until the next call of Arm. It may be called from any
+// goroutine, including the storage engine's, so it must not block. A last call may occur shortly after Unwait has
+// returned.
 func NewWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true} }
 
-// NewReplicaWaiter makes a waiter for a follower's fetch: it fires when new bytes are written, or the log start offset or the leadership
-// has moved, not when the high watermark has.
+// NewReplicaWaiter returns a waiter for a follower's fetch. It fires for new records, a new log start offset or a
+// change of leader, but not for a new high watermark.
 func NewReplicaWaiter(fire func()) *Waiter { return &Waiter{call: fire, replica: true} }
 
 // NewServingReplicaWaiter is NewReplicaWaiter for a follower that has consumers: it also fires when the high watermark has moved.
@@ -29,7 +34,7 @@ func NewServingReplicaWaiter(fire func()) *Waiter {
 	return &Waiter{call: fire, replica: true, high: true}
 }
 
-// NewOneTimeWaiter makes a waiter for one partition, which needs no Unwait once it has fired. Else it is like NewWaiter's.
+// NewOneTimeWaiter is like NewWaiter for a single partition, except that the waiter needs no Unwait once it has fired.
 func NewOneTimeWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true, oneTime: true} }
 
 // Arm lets the waiter fire again.
@@ -37,19 +42,20 @@ func (w *Waiter) Arm() { w.idle.Store(false) }
 
 func (w *Waiter) fire() { w.call() }
 
-// Fire is for something else that the waiter waits for, beside partitions.
+// Fire fires the waiter if it is armed. It is for events that do not come from a partition.
 func (w *Waiter) Fire() {
 	if w.idle.CompareAndSwap(false, true) {
 		w.fire()
 	}
 }
 
-// Wait registers w until Unwait. If this node does not lead the partition, it fires w at once, because there may be no later change.
+// Wait registers w until Unwait is called. If this node does not lead the partition, it fires w immediately, because
+// there may be no later change.
 func (p *Partition) Wait(w *Waiter) {
 	p.mu.Lock()
 	p.waiters = append(p.waiters, w)
 	if w.replica {
-		p.replicas++
+		p.replicaWaiters++
 	}
 	unavailable := p.unavailable != nil
 	p.mu.Unlock()
@@ -58,7 +64,7 @@ func (p *Partition) Wait(w *Waiter) {
 	}
 }
 
-// Unwait ends one Wait. Without one it does nothing.
+// Unwait undoes one call of Wait. It does nothing if w is not registered.
 func (p *Partition) Unwait(w *Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,10 +73,10 @@ func (p *Partition) Unwait(w *Waiter) {
 	}
 }
 
-// removeWaiter puts the last waiter in the place of another. p.mu is held.
+// removeWaiter removes the waiter at index i by swapping in the last one. p.mu is held.
 func (p *Partition) removeWaiter(i int) {
 	if p.waiters[i].replica {
-		p.replicas--
+		p.replicaWaiters--
 	}
 	last := len(p.waiters) - 1
 	p.waiters[i], p.waiters[last] = p.waiters[last], nil

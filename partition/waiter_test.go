@@ -45,7 +45,7 @@ func TestWaiterFiresOnceUntilArmed(t *testing.T) {
 func TestCommitWakesReadersOfCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
-		n.withVerifier(yes{})
+		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
 		n.send(p, -1, build(producer(1, 0, 0, true), "a")).waitOK()
 		r := fetch(0)
@@ -97,7 +97,7 @@ func TestOneTimerServesAllDeadlines(t *testing.T) {
 	})
 }
 
-func TestTimeoutThatIsOverAtOnce(t *testing.T) {
+func TestZeroTimeoutExpiresImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -108,7 +108,7 @@ func TestTimeoutThatIsOverAtOnce(t *testing.T) {
 	})
 }
 
-func TestTooFewInSyncRefusesAcksAll(t *testing.T) {
+func TestUnderMinISRRejectsAcksAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "min.insync.replicas", "2")
@@ -122,7 +122,7 @@ func TestTooFewInSyncRefusesAcksAll(t *testing.T) {
 	})
 }
 
-func TestClosedManagerAnswersAllWhoWait(t *testing.T) {
+func TestCloseFailsWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
@@ -159,10 +159,10 @@ func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *tes
 		if len(fired) != 0 {
 			t.Fatal("fired for the high watermark")
 		}
-		p.retire(notLeader, leaderHint{2, 1})
+		p.stopServing(errNotLeader, leaderHint{2, 1})
 		<-fired
 		p.Unwait(w)
-		if p.replicas != 0 || p.waiters != nil {
+		if p.replicaWaiters != 0 || p.waiters != nil {
 			t.Fatal("still waiting")
 		}
 	})

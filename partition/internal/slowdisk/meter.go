@@ -1,20 +1,23 @@
-// Package slowdisk decides from the durations of syncs whether a log directory is far slower than those of other brokers, and when it
-// has recovered. It is pure; partition/slow_disks.go drives it.
+// Package slowdisk decides from the durations of syncs whether a log directory is far slower than those of other
+// brokers, and when it has recovered. It is pure, and partition/slow_disks.go drives it.
 //
-// A directory goes through these states. All periods are multiples of one threshold, and are given for its default of 250 ms.
+// A directory passes through these states. All periods are multiples of one threshold, and are given here for its
+// default of 250 ms.
 //
-//	calm       No recent sync has taken the threshold.
-//	unsettled  One has. The driver now keeps the directory syncing, so that no verdict rests on old measurements.
-//	suspect    Slow syncs have taken 3 s more than the time between them, and 1 s of that without the longest. One sync, however long,
-//	           proves nothing: it may be a paused process, a clock step or a hiccup that is over. The driver now asks other brokers.
+//	calm       No recent sync has taken as long as the threshold.
+//	unsettled  One has. The driver now keeps the directory syncing, so that no verdict depends on old measurements.
+//	suspect    Slow syncs have taken 3 s more than the time between them, and 1 s more without the longest. A single
+//	           sync proves nothing, however long: the cause may be a paused process, a clock step or a transient
+//	           fault. The driver now requests the measurements of other brokers.
 //	slow       At least half of their directories are 8 times faster. Only this state has consequences.
 //
-// Each broker times its own syncs, so network latency plays no part. The comparison needs fresh proof that others are fast, because the
-// absence of complaints may only mean that they are idle, unreachable, or of an older release. Whatever slows all brokers, such as shared
-// storage or an overloaded machine, therefore ends in the state suspect.
+// Each broker times its own syncs, so network latency has no effect. The comparison needs fresh proof that other disks
+// are fast, because the absence of slow reports may only mean that the brokers are idle, unreachable, or of an older
+// release. A cause that slows all brokers, such as shared storage or an overloaded machine, therefore leads only to the
+// state suspect.
 //
-// The way back is harder than the way in, so that a borderline disk does not flap: syncs must be fast for 10 s, each slow one costs ten
-// times its duration, and the period doubles with each relapse.
+// Recovery is harder than detection, so that a borderline disk does not flap. Syncs must be fast for 10 s, each slow
+// one extends that by ten times its duration, and the period doubles with each relapse, up to 160 s.
 package slowdisk
 
 import "time"
@@ -51,40 +54,41 @@ const (
 	Slow
 )
 
-// Sample is what a broker tells others about one of its directories.
+// Sample is a broker's report to other brokers about one of its directories.
 type Sample struct {
 	Known   bool          `json:"known"` // false if there has been no recent sync
 	Latency time.Duration `json:"latency"`
 	Suspect bool          `json:"suspect,omitempty"`
 }
 
-// Meter follows the syncs of one directory, which must not overlap. It is not safe for concurrent use.
+// Meter tracks the syncs of one directory, which must not overlap. It is not safe for concurrent use.
 type Meter struct {
 	threshold time.Duration
 	state     State
 
-	began     time.Time     // of the running sync; zero if there is none
-	allowance time.Duration // for its data
-	ended     time.Time     // of the last sync
+	began     time.Time     // start of the running sync; zero if there is none
+	allowance time.Duration // the time that the running sync may need for its data
+	ended     time.Time     // end of the last sync
 	recent    [2]bucket     // the newer one first
 
-	// The slow syncs since the directory was calm. Fast syncs and the pauses before them use up others first, and then longest.
+	// longest is the longest slow sync since the directory was calm, and others is the total of the other slow syncs.
+	// The time of fast syncs and of the pauses before them is deducted from others first, and then from longest.
 	longest, others time.Duration
 	typical         time.Duration // moving average of the slow syncs
 
 	recovered time.Duration // progress towards the state Calm
 	penalty   time.Duration // the recovery period of the last episode that reached the state Slow
-	punished  bool          // this episode has
-	calmSince time.Time     // the end of that episode
+	penalized bool          // the current episode has reached the state Slow
+	calmSince time.Time     // the end of the last episode that reached it
 }
 
-// bucket sums up the syncs that ended within one bucketPeriod.
+// bucket aggregates the syncs that ended within one bucketPeriod.
 type bucket struct {
 	start        time.Time
 	sum, squares float64
 }
 
-// NewMeter returns a calm Meter, for which a sync is slow from threshold on.
+// NewMeter returns a Meter in the state Calm. A sync is slow if it takes at least threshold.
 func NewMeter(threshold time.Duration) Meter { return Meter{threshold: threshold} }
 
 // Began records the start of a sync that covers the given bytes.
@@ -114,8 +118,8 @@ func (m *Meter) Ended(now time.Time) {
 	}
 }
 
-// running returns the age of the running sync. A suspect directory gets no allowance: outside the ISRs its syncs grow with their
-// duration, and it would seem to have recovered.
+// running returns the age of the running sync, minus the allowance for its data. A suspect directory gets no allowance:
+// outside the ISRs, its syncs cover more data the longer they take, so it would appear to have recovered.
 func (m *Meter) running(now time.Time) time.Duration {
 	switch {
 	case m.began.IsZero():
@@ -145,7 +149,8 @@ func (m *Meter) sustains(took time.Duration) bool {
 	return m.others+m.longest+took >= sustainPeriod*m.threshold && m.others+min(took, m.longest) >= repeatPeriod*m.threshold
 }
 
-// fastSync takes the time since the end of the previous sync. A long pause counts little towards a recovery, because it measured nothing.
+// fastSync records a fast sync. gap is the time since the end of the previous sync. A long gap counts little towards
+// recovery, because nothing was measured during it.
 func (m *Meter) fastSync(now time.Time, gap time.Duration) {
 	if m.state == Calm {
 		return
@@ -160,19 +165,19 @@ func (m *Meter) fastSync(now time.Time, gap time.Duration) {
 
 // Reset makes the directory calm.
 func (m *Meter) Reset(now time.Time) {
-	if m.punished {
+	if m.penalized {
 		m.calmSince = now
 	}
 	m.state = Calm
-	m.punished = false
+	m.penalized = false
 	m.longest = 0
 	m.others = 0
 	m.recovered = 0
 }
 
-// RecoveryLeft returns for how much longer the syncs of a suspect or slow directory must be fast.
+// RecoveryLeft returns how much longer the syncs of a suspect or slow directory must be fast.
 func (m *Meter) RecoveryLeft() time.Duration {
-	if m.punished {
+	if m.penalized {
 		return m.penalty - m.recovered
 	}
 	return minRecovery*m.threshold - m.recovered
@@ -186,7 +191,7 @@ func (m *Meter) State(now time.Time) State {
 	return m.state
 }
 
-// NeedsProbe reports whether the directory is idle, so that only a sync without a purpose can keep its measurements fresh.
+// NeedsProbe reports whether the directory is idle, so that only a probe sync can keep its measurements fresh.
 func (m *Meter) NeedsProbe(now time.Time) bool {
 	return m.began.IsZero() && now.Sub(m.ended).Abs() >= m.threshold/2
 }
@@ -235,20 +240,20 @@ func (m *Meter) Compare(now time.Time, peers []Sample) {
 	switch state := m.State(now); {
 	case state == Suspect && current >= m.threshold && faster > 0 && 2*faster >= len(peers):
 		m.state = Slow
-		m.punish(now)
+		m.applyPenalty(now)
 	case state == Slow && 2*alike > len(peers):
 		m.state = Suspect
 	}
 }
 
-// punish sets the recovery period of this episode.
-func (m *Meter) punish(now time.Time) {
-	if m.punished {
+// applyPenalty sets the recovery period of the current episode.
+func (m *Meter) applyPenalty(now time.Time) {
+	if m.penalized {
 		return
 	}
 	if now.Sub(m.calmSince) > forgetPeriod*m.threshold {
 		m.penalty = 0
 	}
-	m.punished = true
+	m.penalized = true
 	m.penalty = min(max(2*m.penalty, minRecovery*m.threshold), maxRecovery*m.threshold)
 }
