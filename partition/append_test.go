@@ -133,7 +133,7 @@ func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
 		want := testTime + 5000
 		res := n.send(p, -1, batch("a", "b")).waitOK()
 		if res.LogAppendTime != want {
-			t.Fatalf("answered time %d, want %d", res.LogAppendTime, want)
+			t.Fatalf("log append time %d, want %d", res.LogAppendTime, want)
 		}
 		b := kafkaproto.Batch(bytesOf(t, p.Read(fetch(0))))
 		if b.CheckCRC() != nil || b.MaxTimestamp() != want || b.TimestampType() != kafkaproto.LogAppendTime {

@@ -48,7 +48,7 @@ func TestPartitionsAreAdded(t *testing.T) {
 		first := n.partition(id, 0)
 		n.happen(&controller.PartitionChanged{Topic: id, Partition: controller.Partition{ID: 1, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}})
 		if n.partition(id, 0) != first {
-			t.Fatal("the first partition was made anew")
+			t.Fatal("the first partition was recreated")
 		}
 		n.send(n.partition(id, 1), -1, batch("a")).waitOK()
 	})

@@ -346,7 +346,7 @@ func (c *testCluster) produceTo(node int32, id kafkaproto.TopicPartition, acks i
 	case a := <-done:
 		return a
 	case <-time.After(20 * time.Second):
-		c.t.Errorf("an append at node %d was never answered", node)
+		c.t.Errorf("an append at node %d never completed", node)
 		return ack{lost: true}
 	}
 }

@@ -59,10 +59,10 @@ func TestOnlySmallResponsesAreHandledInline(t *testing.T) {
 		}
 	}
 	for name, a := range map[string]fetchResult{
-		"of an earlier session":     {sessionGeneration: 0, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
-		"the session's first":       {sessionGeneration: 1, full: true, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
-		"an error of the session":   {sessionGeneration: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{ErrorCode: 71}}},
-		"no answer of the leader's": {sessionGeneration: 1, Fetched: Fetched{Err: context.Canceled}},
+		"of an earlier session":       {sessionGeneration: 0, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
+		"the session's first":         {sessionGeneration: 1, full: true, Fetched: Fetched{Response: &kmsg.FetchResponse{}}},
+		"an error of the session":     {sessionGeneration: 1, Fetched: Fetched{Response: &kmsg.FetchResponse{ErrorCode: 71}}},
+		"no response from the leader": {sessionGeneration: 1, Fetched: Fetched{Err: context.Canceled}},
 	} {
 		if r.canHandleInline(&a) {
 			t.Errorf("%s is taken in at once", name)

@@ -230,7 +230,7 @@ func (r *reply) wait() AppendResult {
 	case res := <-r.results:
 		return res
 	case <-time.After(20 * time.Second):
-		r.t.Fatal("no answer to the append")
+		r.t.Fatal("the append did not complete")
 		return AppendResult{}
 	}
 }
@@ -250,7 +250,7 @@ func (r *reply) waitErr(want *kafkaproto.Error) AppendResult {
 	r.t.Helper()
 	res := r.wait()
 	if got := kafkaproto.ErrorForCode(kafkaproto.Code(res.Err)); got != want {
-		r.t.Fatalf("append answered %v, want %s", res.Err, want.Name)
+		r.t.Fatalf("append returned %v, want %s", res.Err, want.Name)
 	}
 	return res
 }
@@ -260,7 +260,7 @@ func (r *reply) silent() {
 	r.t.Helper()
 	select {
 	case res := <-r.results:
-		r.t.Fatalf("append was answered: %+v", res)
+		r.t.Fatalf("append completed early: %+v", res)
 	default:
 	}
 }

@@ -40,7 +40,7 @@ func TestFollowerChangesFetcherWithISRMembership(t *testing.T) {
 		p := c.on(3, id)
 		replicatesIn := func(number int) {
 			t.Helper()
-			testwait.Until(t, "the change of lane", func() bool {
+			testwait.Until(t, "the change of fetcher", func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				return p.follower.fetcher != nil && p.follower.fetcher.id.number == number

@@ -271,12 +271,12 @@ func TestNewReplicaDoesNotDelayInSyncReplication(t *testing.T) {
 			c.mustProduce(stays, "b")
 		}
 		if c.on(2, moves).log().Ends().Written > 0 {
-			t.Error("it was copied in the lane of the other partition")
+			t.Error("it was copied by the fetcher of the other partition")
 		}
 		close(copied)
 		testwait.Until(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
 		leader := c.nodes[1].fetches
-		testwait.Until(t, "one session at the leader, of the lane that is left", func() bool {
+		testwait.Until(t, "one session at the leader, of the remaining fetcher", func() bool {
 			leader.mu.Lock()
 			defer leader.mu.Unlock()
 			return len(leader.sessions) == 1

@@ -233,7 +233,7 @@ func TestLeaderWithNewDiskResumesAfterTieredEnd(t *testing.T) {
 		c.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Delay: 300 * time.Millisecond} })
 		c.nodes[1].start()
 		if a := c.produceTo(1, id, 1, batch("too early")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicas.Num {
-			t.Errorf("a record was appended before the store has answered: %+v", a)
+			t.Errorf("a record was appended before the store responded: %+v", a)
 		}
 		if at := c.mustProduce(id, "next"); at != stored {
 			t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)

@@ -27,7 +27,7 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 		third := n.send(p, -1, build(producer(1, 4, 2, true), "c"))
 		q := <-v.calls
 		if q.TransactionalID != "tx" || q.ProducerID != 1 || q.ProducerEpoch != 4 || !q.Add || q.Partition != p.id {
-			t.Fatalf("asked %+v", q.VerifyRequest)
+			t.Fatalf("verification request %+v", q.VerifyRequest)
 		}
 		if p.TxnState(1, 4) != TxnVerifying {
 			t.Fatal("the transaction is being verified")
@@ -66,7 +66,7 @@ func TestStaleProducerEpochIsRejectedWithoutVerification(t *testing.T) {
 		n.marker(p, 1, 7, true)
 		n.send(p, -1, build(producer(1, 6, 0, true), "late")).waitErr(kafkaproto.ErrProducerFenced)
 		if len(v.calls) != 0 {
-			t.Error("the coordinator was asked")
+			t.Error("unexpected verification request")
 		}
 	})
 }

@@ -590,8 +590,8 @@ func TestCommittedOffsetsSurviveAnything(t *testing.T) {
 
 func TestTheModelFindsBugs(t *testing.T) {
 	names := map[plant]string{
-		noTruncation: "no truncation", writtenIsFlushed: "written is flushed", noMaximalISR: "no hold", shrinkAtOnce: "shrink at once",
-		noForget: "no forget", anyBroker: "any broker", staleResponses: "old answers", highAtEnd: "high at end", joinsBehind: "joins behind", countTooFirst: "hold first",
+		noTruncation: "no truncation", writtenIsFlushed: "written is flushed", noMaximalISR: "no maximal ISR", shrinkAtOnce: "shrink at once",
+		noForget: "no forget", anyBroker: "any broker", staleResponses: "stale responses", highAtEnd: "high at end", joinsBehind: "joins behind", countTooFirst: "CountToo first",
 	}
 	for bug, name := range names {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func TestNearestReplica(t *testing.T) {
 		want   int32 // 0: the leader
 	}{
 		{"the leader comes first", 70, []int32{1, 2}, 0},
-		{"nobody is near", 70, nil, 0},
+		{"no replica is near", 70, nil, 0},
 		{"the longest log", 70, []int32{2, 3}, 3},
 		{"the only one whose disk has it", 25, []int32{2, 3}, 2},
 		{"at the end of its log", 80, []int32{2}, 2},

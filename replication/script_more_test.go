@@ -127,7 +127,7 @@ func (s *followerScript) act(a Action, records []kafkaproto.LeaderEpoch) string 
 	case DoReset:
 		s.log, s.Start = make([]kafkaproto.LeaderEpoch, a.To), a.To
 		s.f.Truncated(s.local())
-		return fmt.Sprintf("begin anew at %d\n", a.To)
+		return fmt.Sprintf("reset to %d\n", a.To)
 	case DoAskOffsets:
 		return "ask for the leader's offsets\n"
 	case DoStop:
