@@ -48,7 +48,7 @@ func lastValues(t *testing.T, l *Log) (values map[string]string, records, tombst
 	for _, b := range readAll(t, l, next, 3000) {
 		err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
 			if r.Offset < next {
-				t.Fatalf("offset %d behind %d", r.Offset, next-1)
+				t.Fatalf("offset %d after %d", r.Offset, next-1)
 			}
 			next = r.Offset + 1
 			records++

@@ -144,7 +144,7 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 			t.Fatalf("verify: %v %v", err, report.Problems)
 		}
 		mustEqual(t, "opened again", contents(t, w.open(compacting)), want)
-		mustEqual(t, "with an index made anew", contents(t, w.crashed(true).open(compacting)), want)
+		mustEqual(t, "with a rebuilt index", contents(t, w.crashed(true).open(compacting)), want)
 	})
 }
 
@@ -237,7 +237,7 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 			if err := c.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
 				t.Fatal(err)
 			}
-			mustEqual(t, fmt.Sprintf("place %d of %d, with an index made anew", i, len(clones)), contents(t, w.open(compacting)), want)
+			mustEqual(t, fmt.Sprintf("place %d of %d, with a rebuilt index", i, len(clones)), contents(t, w.open(compacting)), want)
 		}
 	})
 }
@@ -305,12 +305,12 @@ func TestCompactionDoesNotCopyCorruptRecords(t *testing.T) {
 		want := scattered(t, w, e)
 		flip(t, w.mem, "12 of 5", 3)
 		if err := e.Compact(); err == nil || len(reported) != 1 || reported[0].Log != topic(5, 0) {
-			t.Fatalf("%v, told %v", err, reported)
+			t.Fatalf("%v, reported %v", err, reported)
 		}
 		runs := runsOf(t, e, topic(5, 0))
 		mustCompact(t, e)
 		if now := runsOf(t, e, topic(5, 0)); now >= runs || e.Stats().SortedFiles == 0 {
-			t.Errorf("the damaged log's runs are %d now, were %d; %+v", now, runs, e.Stats())
+			t.Errorf("the corrupt log's runs are %d now, were %d; %+v", now, runs, e.Stats())
 		}
 		if err := e.lookup(topic(5, 0)).CheckAt(0, 1<<20); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("the corruption is no longer detected: %v", err)
@@ -352,7 +352,7 @@ func TestSortedFileWriteErrors(t *testing.T) {
 			if !c.failed {
 				mustEqual(t, "full", contents(t, e), want)
 				mustCompact(t, e)
-				mustEqual(t, "room again", contents(t, e), want)
+				mustEqual(t, "free space", contents(t, e), want)
 			}
 			mustEqual(t, "after a crash", contents(t, w.crashed(false).open(compacting)), want)
 		})
@@ -404,7 +404,7 @@ func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 				}
 				last := want[other][len(want[other])-1]
 				if r, err := l.Read(ReadRequest{From: last.base, UpTo: 1 << 60, MaxBytes: 1 << 20, MinOneBatch: true}); err != nil || r.Bytes == 0 {
-					t.Errorf("%s: read behind the hole: %v", text, err)
+					t.Errorf("%s: read after the hole: %v", text, err)
 				} else {
 					r.Release()
 				}
@@ -430,7 +430,7 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 		w.mem.SetUsage(1<<29, 1<<30)
 		e.disk.check()
 		mustCompact(t, e)
-		mustEqual(t, "room again", contents(t, e), want)
+		mustEqual(t, "free space", contents(t, e), want)
 	})
 }
 

@@ -57,7 +57,7 @@ func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
 				t.Fatalf("read in the hole: %v", err)
 			}
 			if got := len(readAll(t, l2, 6, 1<<20)); got != 2 {
-				t.Fatalf("read behind the hole: %d batches", got)
+				t.Fatalf("read after the hole: %d batches", got)
 			}
 			o2, _ := e2.Log(other.ID())
 			if got := len(readAll(t, o2, 0, 1<<20)); got != 5 {
@@ -81,7 +81,7 @@ func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
 		w2, _ := w.corruptThirdEntry(l)
 		_, _, err := w2.tryOpen(nil)
 		if logs, all := Damaged(err); all || len(logs) != 1 || logs[0] != l.ID() {
-			t.Fatalf("damaged: %v %v of %v", logs, all, err)
+			t.Fatalf("corrupt: %v %v of %v", logs, all, err)
 		}
 		e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
 		l2, _ := e2.Log(l.ID())
@@ -94,7 +94,7 @@ func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
 		}
 		for range 2 {
 			if at, ok := l2.FirstHole(); ok {
-				t.Errorf("a hole at %d after the cut", at)
+				t.Errorf("a hole at %d after the truncation", at)
 			}
 			for l2.Ends().Written < 10 {
 				mustAppend(t, l2, spec{n: 2, size: 500})

@@ -429,7 +429,7 @@ func (g *crashLog) moved(l *Log) {
 }
 
 func (r *crashTrial) truncate(g *crashLog, to offset) {
-	r.operation(g, fmt.Sprint("cut at ", to), func(s *crashState) {
+	r.operation(g, fmt.Sprint("truncated at ", to), func(s *crashState) {
 		s.model.truncate(to)
 		clear(s.last) // other tests cover the sequence numbers until the producers write again
 	}, func() error { return g.log().Truncate(to) })

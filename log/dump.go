@@ -363,7 +363,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 			return "", errIndex
 		}
 		s := decodeSegment(val[8:])
-		return fmt.Sprintf("start %d cuts a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.base, s.bytes, dumpTime(s.maxTime)), nil
+		return fmt.Sprintf("start %d is inside a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.base, s.bytes, dumpTime(s.maxTime)), nil
 	case keyTiered:
 		t, err := decodeTiered(val)
 		if err != nil {
@@ -381,6 +381,6 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	default:
 		var s engineState
 		err := s.decode(val)
-		return fmt.Sprintf("format %d, directory %x, sealed up to %s at %d, sequence %d, behind it %s", s.version, s.directory, fileName(s.sealed), s.end, s.sequence, fileName(s.newest)), err
+		return fmt.Sprintf("format %d, directory %x, sealed up to %s at %d, sequence %d, newest file %s", s.version, s.directory, fileName(s.sealed), s.end, s.sequence, fileName(s.newest)), err
 	}
 }

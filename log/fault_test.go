@@ -108,7 +108,7 @@ func TestFullDiskRejectsAppendsAndRecovers(t *testing.T) {
 			}
 			full.Store(false)
 			w.advance(time.Second)
-			testwait.Idle(t, "room again", func() bool { return !e.Full() })
+			testwait.Idle(t, "free space", func() bool { return !e.Full() })
 			r := mustAppend(t, l, spec{n: 1, size: 10, pid: 9, seq: 3})
 			if r.First != 3 {
 				t.Fatalf("appended at %d", r.First)
@@ -160,7 +160,7 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 				t.Fatalf("close: %v", err)
 			}
 			if len(failed) != 0 {
-				t.Fatal("told twice")
+				t.Fatal("reported twice")
 			}
 		})
 	}
@@ -221,7 +221,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 				how := noticed(t, m, want)
 				kinds[filepath.Ext(path)+" "+how] = true
 				if how == "" {
-					t.Errorf("%s at %d of %d: nobody noticed and the log is not what it was", path, off, size)
+					t.Errorf("%s at %d of %d: the log has changed without an error", path, off, size)
 				}
 			}
 		}
@@ -257,7 +257,7 @@ func TestCorruptLastRecordIsDetectedAfterWriteDuringSync(t *testing.T) {
 		paths := slices.DeleteFunc(filesToCorrupt(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
 		flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
 		if how := noticed(t, crashed, want); how == "" || how == "harmless" {
-			t.Errorf("the damage was %q", how)
+			t.Errorf("the corruption was %q", how)
 		}
 	})
 }
@@ -345,16 +345,16 @@ func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 	full := w.crashed(false)
 	full.fault.Change(func(h *env.FaultHooks) { h.VFSWrite = func(string) error { return syscall.ENOSPC } })
 	rebuilt := func(o *Options) {
-		o.Events.IndexRebuilt = func(reason error) { t.Errorf("the index is made anew: %v", reason) }
+		o.Events.IndexRebuilt = func(reason error) { t.Errorf("the index is rebuilt: %v", reason) }
 	}
 	if _, _, err := full.tryOpen(rebuilt); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("without room: %v, want ENOSPC", err)
+		t.Errorf("without free space: %v, want ENOSPC", err)
 	}
 	withSpace := full.crashed(false) // the process ended
 	e = withSpace.open(rebuilt)
 	l, _ = e.Log(topic(1, 0))
 	if got := len(readAll(t, l, 0, 1<<20)); got != 8 || e.Recovery().Rebuilt {
-		t.Errorf("with room again: %d batches of 8, %+v", got, e.Recovery())
+		t.Errorf("with free space: %d batches of 8, %+v", got, e.Recovery())
 	}
 }
 

@@ -51,7 +51,7 @@ func TestImportAndRetentionReadNoBatchAndLeaveKafkasFiles(t *testing.T) {
 		held := e.opts.Directory.KafkaHoldsRoom()
 		must(t, FinishImport(w.mem, testDir))
 		if !held || e.opts.Directory.KafkaHoldsRoom() {
-			t.Error("Kafka holds the room until the import is finished, and no longer")
+			t.Error("Kafka holds the space until the import is finished, and no longer")
 		}
 	})
 }
@@ -128,9 +128,9 @@ func TestImportKeepsProducersAndTransactions(t *testing.T) {
 func TestImportRejectsInvalidLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, spoil := range map[string]func(*kafkaLog){
-			"start behind end":   func(k *kafkaLog) { k.Start = k.End + 1 },
+			"start after end":    func(k *kafkaLog) { k.Start = k.End + 1 },
 			"segments disorder":  func(k *kafkaLog) { slices.Reverse(k.Segments) },
-			"segment behind end": func(k *kafkaLog) { k.End = 2 },
+			"segment after end":  func(k *kafkaLog) { k.End = 2 },
 			"segment too large":  func(k *kafkaLog) { k.Segments[0].Bytes = 1 << 32 },
 			"directory was used": func(k *kafkaLog) { closeEngine(t, k.w.open(nil)) },
 		} {

@@ -348,7 +348,7 @@ func TestNoBatchOvertakesRejectedFirstBatch(t *testing.T) {
 		}
 		e.disk.full.Store(false)
 		if _, err := append1(t, other, spec{n: 1, pid: 8, epoch: 1, seq: 0}); err != nil {
-			t.Errorf("a new epoch begins anew: %v", err)
+			t.Errorf("a new epoch restarts the sequence: %v", err)
 		}
 		if _, err := append1(t, other, spec{n: 1, pid: 9, seq: 5}); err != nil {
 			t.Errorf("another producer: %v", err)

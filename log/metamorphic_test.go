@@ -421,7 +421,7 @@ func (s *simulation) read() {
 	from := max(want[i].base+offset(s.rng.IntN(int(want[i].last-want[i].base+1))), m.start)
 	s.equal(id, readAll(s.t, l, from, 1+s.rng.IntN(3000)), want[i:])
 	if _, err := l.Read(ReadRequest{From: m.next + 1, UpTo: 1 << 60, MaxBytes: 1}); kafkaproto.Code(err) != 1 {
-		s.t.Fatalf("read behind the end: %v", err)
+		s.t.Fatalf("read after the end: %v", err)
 	}
 	best := int64(-1)
 	for _, b := range want {

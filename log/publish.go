@@ -57,7 +57,7 @@ func (l *Log) publish(h *frameHeader, payloads [][]byte) error {
 	}
 	if h.first < l.written {
 		invariants.Check(false, "log %s: frame %d-%d written at end %d", l.id, h.first, h.last, l.written)
-		return fmt.Errorf("%w: log %s: frame of offsets %d-%d behind end %d", ErrCorrupt, l.id, h.first, h.last, l.written)
+		return fmt.Errorf("%w: log %s: frame with offsets %d-%d starts below the log end offset %d", ErrCorrupt, l.id, h.first, h.last, l.written)
 	}
 	l.unsealed.add(entryOf(h))
 	end := l.written

@@ -251,7 +251,7 @@ func TestNoSparesWhenDiskSpaceIsLow(t *testing.T) {
 		fill(t, e, third, 2)
 		die(t, e, third)
 		if spareFiles(t, w) == 0 {
-			t.Error("nothing is kept when there is room again")
+			t.Error("no spare is kept once there is free space")
 		}
 	})
 }

@@ -72,7 +72,7 @@ func TestDirectoryOfOlderReleaseOpens(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e.Recovery().Rebuilt != loseIndex {
-			t.Errorf("index made anew: %v", e.Recovery().Rebuilt)
+			t.Errorf("rebuilt index: %v", e.Recovery().Rebuilt)
 		}
 		want := map[tp]Ends{
 			topic(1, 0): {Start: 7, Local: 7, Next: 61, Written: 61, Flushed: 61}, topic(2, 0): {Next: 60, Written: 60, Flushed: 60},

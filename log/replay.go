@@ -449,7 +449,7 @@ func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
 //   - Below the log end offset: the log was truncated in between. Normally a control record has already done that. In a
 //     rebuild, the file with that record may have been unlinked, and the claim alone removes the truncated records.
 //   - At the log end offset: the usual case.
-//   - Above it: frames are missing. Outside a rebuild that is corruption.
+//   - Above it: frames are missing. Outside a rebuild that is reported as corruption, with the exceptions below.
 //
 // For example, file 1 has offsets 0-9, file 2 truncates the log to 5, and file 3 has new offsets 5-7. File 2 has no
 // live records and is unlinked. A rebuild applies 0-9 and then meets the claim 5-7, which truncates the log to 5 again.
@@ -491,8 +491,9 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		}
 	}
 	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
-	// Offsets are missing if the frame starts above the log end offset and does not declare a gap, as a follower of a
-	// compacted log would. A log that is still empty is exempt, unless frames have been skipped as corrupt.
+	// Offsets count as missing if the frame starts above the log end offset. A frame that declares a gap, as on a
+	// follower of a compacted log, is exempt. So is a log whose end offset is still 0, unless frames have been skipped
+	// as corrupt.
 	gap := h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded)
 	var err error
 	switch {

@@ -129,7 +129,7 @@ func TestScrubReportsCorruptFrameHeader(t *testing.T) {
 		}
 		corrupt, _ := scrubbed(t, w, e)
 		if len(corrupt) > 0 || len(reported) != 1 || reported[0].Position != at {
-			t.Errorf("given up: %v, told: %v", corrupt, reported)
+			t.Errorf("corrupt records: %v, reported: %v", corrupt, reported)
 		}
 		if _, ok := l.FirstHole(); ok {
 			t.Error("the log has a hole")
@@ -148,7 +148,7 @@ func TestScrubIgnoresDeadRecords(t *testing.T) {
 		}
 		mustAppend(t, l, spec{n: 1, size: 5000, text: "instead"})
 		if corrupt, _ := scrubbed(t, w, e); len(corrupt) > 0 || len(reported) > 0 {
-			t.Errorf("found %v, told %v", corrupt, reported)
+			t.Errorf("found %v, reported %v", corrupt, reported)
 		}
 	})
 }

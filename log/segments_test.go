@@ -251,7 +251,7 @@ func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
 		}
 		e = w.open(nil)
 		l, _ = e.Log(id)
-		want("with an index made anew", 7)
+		want("with a rebuilt index", 7)
 		if err := l.AdvanceStart(7); err != nil {
 			t.Fatal(err)
 		}

@@ -34,12 +34,12 @@ func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
 			l.mu.Unlock()
 			l.dropIndexedEntries(19)
 			if !slices.Equal(l.unsealed.entries, c.entries) || l.sealed != 0 {
-				t.Errorf("%v forgotten before the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
+				t.Errorf("%v forgotten before the truncation is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
 			}
 			l.dropIndexedEntries(20)
 			l.mu.Lock()
 			if !slices.Equal(l.unsealed.entries, c.kept) || l.sealed != c.sealed || l.unsealed.shortened {
-				t.Errorf("%v when the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
+				t.Errorf("%v when the truncation is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
 			}
 		}
 		l.unsealed = unsealed{}
@@ -66,7 +66,7 @@ func TestUnsealedTruncateKeepsShortenedEntry(t *testing.T) {
 	} {
 		u.truncate(step.to, step.left, step.sealed)
 		if !slices.Equal(u.entries, step.entries) || u.shortened != step.shortened {
-			t.Errorf("cut at %d: %v, shortened %v", step.to, u.entries, u.shortened)
+			t.Errorf("truncated at %d: %v, shortened %v", step.to, u.entries, u.shortened)
 		}
 	}
 }

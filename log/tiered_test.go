@@ -94,7 +94,7 @@ func TestAdoptContinuesAtTieredEnd(t *testing.T) {
 		mustAppend(t, l, spec{n: 1, time: 5, leader: 4})
 		check("at once", l)
 		if err := Carry(l).Adopt(Tiered{Start: 10, End: 50}, epochs, nil); err == nil {
-			t.Error("a log with more than the store was cut")
+			t.Error("a log with more than the store was truncated")
 		}
 		flush(t, e)
 		for _, lose := range []bool{false, true} {

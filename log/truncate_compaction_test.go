@@ -40,10 +40,10 @@ func cutDuringCompaction(t *testing.T, at offset) {
 				t.Fatal(err)
 			}
 			if ends := l.Ends(); ends.Next != at&^1 {
-				t.Fatalf("cut at %d the log ends at %d", at, ends.Next)
+				t.Fatalf("truncated at %d the log ends at %d", at, ends.Next)
 			}
 			for i := range 4 * min(n-1, 1) { // none, some, and more than were truncated
-				mustAppend(t, l, spec{n: 1 + 24*(n-2), size: 10, text: fmt.Sprint("after the cut ", i), time: int64(100 + i)})
+				mustAppend(t, l, spec{n: 1 + 24*(n-2), size: 10, text: fmt.Sprint("after the truncation ", i), time: int64(100 + i)})
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 		for n := 1; n <= 3; n++ {
 			l, _ := e.Log(topic(n, 0))
 			if f, ok, err := l.FindTimestamp(kafkaproto.Timestamp(late), 1<<60); ok || err != nil {
-				t.Errorf("%s: log %d: what was cut off is found by its time, %+v, %v", what, n, f, err)
+				t.Errorf("%s: log %d: a truncated record is found by its time, %+v, %v", what, n, f, err)
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 			t.Fatal(err)
 		}
 		if ends := l.Ends(); ends.Next != at&^1 {
-			t.Errorf("cut at %d the log ends at %d", at&^1, ends.Next)
+			t.Errorf("truncated at %d the log ends at %d", at&^1, ends.Next)
 		}
 		batches := want[topic(n, 0)]
 		for len(batches) > 0 && batches[len(batches)-1].last >= at&^1 {
@@ -97,13 +97,13 @@ func cutDuringCompaction(t *testing.T, at offset) {
 			delete(want, topic(n, 0))
 		}
 	}
-	check("when it was cut again", e)
+	check("after the second truncation", e)
 	lost, kept := w.crashed(true), w.crashed(false)
 	if err := e.sealActive(); err != nil {
 		t.Fatal(err)
 	}
-	check("when the cuts are sealed", e)
-	for what, w := range map[string]*world{"after a crash": kept, "with an index made anew": lost, "after another crash": w.crashed(false)} {
+	check("when the truncations are sealed", e)
+	for what, w := range map[string]*world{"after a crash": kept, "with a rebuilt index": lost, "after another crash": w.crashed(false)} {
 		again := w.open(compacting)
 		check(what, again)
 	}

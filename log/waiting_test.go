@@ -155,7 +155,7 @@ func TestUnsyncedDataTriggersWriteBack(t *testing.T) {
 		}
 		testwait.Idle(t, "what was written is written back", func() bool { return begun.Load() == 1 })
 		if ends := l.Ends(); ends.Flushed != 0 {
-			t.Fatalf("nobody asked for a sync, and it is flushed to %d", ends.Flushed)
+			t.Fatalf("no sync was requested, but it is flushed to %d", ends.Flushed)
 		}
 	})
 }
@@ -231,7 +231,7 @@ func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
 		}
 		full.Store(false)
 		w.advance(time.Second)
-		testwait.Idle(t, "room again", func() bool { return !e.Full() })
+		testwait.Idle(t, "free space", func() bool { return !e.Full() })
 		if r := mustAppend(t, l, spec{}); r.First != 6 {
 			t.Fatalf("appended at %d", r.First)
 		}
