@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// A read collects its batches and its aborted transactions in two steps, between which a deletion can remove the transaction.
+// A read collects its batches and its aborted transactions in two steps, between which a deletion can remove the
+// transaction.
 func TestReadThatRacesADeletionListsItsAbortedTransactions(t *testing.T) {
 	b := newBackupTest(t)
 	n := startNode(t, env.NewMem())

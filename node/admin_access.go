@@ -20,20 +20,22 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// httpAccess is the policy of the HTTP listeners: when they require authentication, and who may use the endpoints that are not Kafka requests.
+// httpAccess is the access policy of the HTTP listeners. It decides when they require authentication, and who may use
+// the endpoints that do not map to Kafka requests.
 type httpAccess struct {
 	config     *config.Config
 	settings   *settings
 	quorum     *quorum.Quorum
-	listeners  map[string]*broker.ListenerOptions // of Kafka
-	ownUsers   bool                               // an HTTP listener has SASL mechanisms of its own, or single sign-on
-	consoleURL *url.URL                           // of single sign-on, or nil
+	listeners  map[string]*broker.ListenerOptions // the Kafka listeners, by name
+	ownUsers   bool                               // an HTTP listener has its own SASL mechanisms or single sign-on
+	consoleURL *url.URL                           // the console's origin for single sign-on, or nil
 	audit      *audit.Log
 }
 
-// required tells whether somebody has to log in: where one of Kafka's own listeners wants to know its clients, or there are rules. It is also
-// so if the admin listener can be reached from other machines, and Kafka's can't.
-func (a *httpAccess) required() bool {
+// requiresAuthentication reports whether HTTP requests need a credential. They do if an HTTP listener has its own
+// users, an authorizer is configured, or a Kafka listener authenticates its clients. They also do if an HTTP listener
+// is reachable from other machines and no Kafka listener is.
+func (a *httpAccess) requiresAuthentication() bool {
 	if a.ownUsers || a.config.String("authorizer.class.name") != "" {
 		return true
 	}
@@ -42,18 +44,19 @@ func (a *httpAccess) required() bool {
 			return true
 		}
 	}
-	for b := range a.quorum.Image().Brokers() { // a node without a broker has no listeners of its own to look at
+	for b := range a.quorum.Image().Brokers() { // a dedicated controller has no Kafka listeners, so it checks the brokers'
 		for _, l := range b.Listeners {
 			if strings.HasPrefix(l.Protocol, "SASL_") || !a.settings.broker && l.Protocol != "PLAINTEXT" {
 				return true
 			}
 		}
 	}
-	return a.moreOpenThanClients()
+	return a.moreExposedThanKafka()
 }
 
-// moreOpenThanClients tells whether other machines reach the admin listener and no listener for clients.
-func (a *httpAccess) moreOpenThanClients() bool {
+// moreExposedThanKafka reports whether an HTTP listener is reachable from other machines while all Kafka listeners are
+// on loopback.
+func (a *httpAccess) moreExposedThanKafka() bool {
 	local := true
 	for _, address := range []string{a.settings.admin, a.settings.restProxy, a.settings.schemaRegistry} {
 		host, _, _ := net.SplitHostPort(address)
@@ -75,27 +78,28 @@ func (a *httpAccess) authorize(auth *adminauth.Authenticator, r *http.Request, o
 	return admin.ErrRefused(user.Principal.String() + " needs " + operation.String() + " permission on the cluster")
 }
 
-// allows checks the ACLs of the cluster resource. A controller without an authorizer can't tell whether the brokers have one, so it allows only
-// superusers.
-func (a *httpAccess) allows(who security.Client, operation kmsg.ACLOperation) bool {
+// allows checks the ACLs of the cluster resource. A dedicated controller without an authorizer does not know whether
+// the brokers have one, so it allows only super users.
+func (a *httpAccess) allows(client security.Client, operation kmsg.ACLOperation) bool {
 	if !a.settings.broker && a.config.String("authorizer.class.name") == "" {
-		superUsers, _ := security.ParseSuperUsers(a.config.String("super.users")) // config has checked it
+		superUsers, _ := security.ParseSuperUsers(a.config.String("super.users")) // validated by package config
 		authorizer := security.Authorizer{SuperUsers: superUsers}
-		return authorizer.SubjectWithGroups(&security.Rules{}, who.Principal, who.Groups).SuperUser()
+		return authorizer.SubjectWithGroups(&security.Rules{}, client.Principal, client.Groups).SuperUser()
 	}
-	return broker.Rights(a.config, a.quorum, who)(operation, kmsg.ACLResourceTypeCluster, security.TheCluster)
+	return broker.Rights(a.config, a.quorum, client)(operation, kmsg.ACLResourceTypeCluster, security.TheCluster)
 }
 
-// healthRights is rpc.Options.HealthRights. Without DESCRIBE on the cluster it denies everything.
-func (a *httpAccess) healthRights(who security.Client) rpc.Rights {
+// healthRights implements rpc.Options.HealthRights. It denies everything to a client without DESCRIBE on the cluster.
+func (a *httpAccess) healthRights(client security.Client) rpc.Rights {
 	hasACLs := a.quorum.Image().Rules().Len() > 0
-	if (hasACLs || a.required()) && !a.allows(who, kmsg.ACLOperationDescribe) {
+	if (hasACLs || a.requiresAuthentication()) && !a.allows(client, kmsg.ACLOperationDescribe) {
 		return func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
 	}
-	return broker.Rights(a.config, a.quorum, who)
+	return broker.Rights(a.config, a.quorum, client)
 }
 
-// knownHost is admin.Options.KnownHost.
+// knownHost implements admin.Options.KnownHost. It reports whether a Host header names the console, an entry of
+// admin.hosts or a broker.
 func (a *httpAccess) knownHost(name string) bool {
 	if a.consoleURL != nil && strings.EqualFold(a.consoleURL.Hostname(), name) {
 		return true

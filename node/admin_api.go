@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/telemetry/history"
 )
 
-// newAdminAPI makes the calls of the admin API.
+// newAdminAPI creates the RPC server of the admin API.
 func (n *Node) newAdminAPI(access *httpAccess) *rpc.Server {
 	o := rpc.Options{
 		Dial: n.dialAdmin, Address: n.clientAddress, Listeners: n.advertisedListeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
@@ -27,19 +27,19 @@ func (n *Node) newAdminAPI(access *httpAccess) *rpc.Server {
 			return n.metrics.History().Read(history.Key{Metric: metric, Of: of}, from, distance, points)
 		},
 		DialListener: func(ctx context.Context, _, address string) (net.Conn, error) {
-			return env.DialTCP(ctx, n.o.Env.Net, address, callTimeout)
+			return env.DialTCP(ctx, n.o.Env.Net, address, clusterDialTimeout)
 		},
 		InactiveNodes: func() []int32 { return inactiveBrokers(n.quorum.Image()) },
 		Diagnose:      n.diagnose(),
-		Rights:        func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
+		Rights:        func(client security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
 		Health:        n.monitor,
 		HealthRights:  access.healthRights,
 		Topics:        n.visibleTopics,
 		SlowRequests:  func() []*v1.SlowRequest { return slowRequests(n.metrics) },
 	}
-	if log := n.securityByListener.audit; log != nil {
-		o.AuditLog = func(wanted func([]byte) bool, take func(*v1.AuditEvent) bool) error {
-			return log.Read(wanted, func(e audit.Entry) bool { return take(auditEvent(&e)) })
+	if log := n.listenerSecurity.audit; log != nil {
+		o.AuditLog = func(wanted func([]byte) bool, visit func(*v1.AuditEvent) bool) error {
+			return log.Read(wanted, func(e audit.Entry) bool { return visit(auditEvent(&e)) })
 		}
 	}
 	return rpc.New(o)
@@ -49,7 +49,7 @@ func slowRequests(metrics *telemetry.Metrics) (list []*v1.SlowRequest) {
 	for _, r := range metrics.SlowRequests() {
 		slow := &v1.SlowRequest{
 			Time: api.Timestamp(r.Received), Api: kmsg.NameForKey(r.Key), TookMs: millis(r.Total), ClientId: r.Client(), Peer: r.Remote, Listener: r.Listener,
-			Topic: optional(r.Topic), BytesIn: int64(r.BytesIn), BytesOut: int64(r.BytesOut),
+			Topic: nilIfZero(r.Topic), BytesIn: int64(r.BytesIn), BytesOut: int64(r.BytesOut),
 		}
 		for _, s := range r.Stages {
 			slow.Stages = append(slow.Stages, &v1.Stage{Name: s.Name, TookMs: millis(s.Took)})
@@ -63,15 +63,15 @@ func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 func auditEvent(e *audit.Entry) *v1.AuditEvent {
 	return &v1.AuditEvent{
-		Time: api.Timestamp(e.Time), Event: string(e.Event.Event), Principal: optional(e.Principal), Host: optional(e.Host), Listener: optional(e.Listener),
-		Client: optional(e.Client), Api: optional(e.API), Operation: optional(e.Operation), Resource: optional(e.Resource), Code: optional(e.Code),
-		Reason: optional(e.Reason), Count: optional(int32(e.Count)), Lost: optional(int32(e.Lost)), Position: e.Position,
-		User: optional(e.User), Detail: optional(e.Detail), Groups: optional(e.Groups),
+		Time: api.Timestamp(e.Time), Event: string(e.Event.Event), Principal: nilIfZero(e.Principal), Host: nilIfZero(e.Host), Listener: nilIfZero(e.Listener),
+		Client: nilIfZero(e.Client), Api: nilIfZero(e.API), Operation: nilIfZero(e.Operation), Resource: nilIfZero(e.Resource), Code: nilIfZero(e.Code),
+		Reason: nilIfZero(e.Reason), Count: nilIfZero(int32(e.Count)), Lost: nilIfZero(int32(e.Lost)), Position: e.Position,
+		User: nilIfZero(e.User), Detail: nilIfZero(e.Detail), Groups: nilIfZero(e.Groups),
 	}
 }
 
-// optional is for fields that are left out where they say nothing.
-func optional[T comparable](v T) *T {
+// nilIfZero returns a pointer for an optional field, which is omitted if its value is zero.
+func nilIfZero[T comparable](v T) *T {
 	if v == *new(T) {
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// Whichever node is asked has the slow requests and the audit logs of all.
-func TestEveryNodeTellsWhatHappenedOnOthers(t *testing.T) {
+// Any node returns the slow requests and audit logs of all nodes.
+func TestEveryNodeReturnsClusterSlowRequestsAndAuditLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0", "audit.file=audit.log")
 		u := apiUser{t: t, address: nodes[1].AdminAddr()}
@@ -24,7 +24,7 @@ func TestEveryNodeTellsWhatHappenedOnOthers(t *testing.T) {
 				Received: time.UnixMilli(1_700_000_000_000).Add(time.Duration(id) * time.Second), ClientID: &client, Remote: "10.0.0.1", Listener: "PLAINTEXT",
 				Local: 2 * time.Second, Handling: 5 * time.Second, Total: 5500 * time.Millisecond,
 			})
-			n.securityByListener.audit.Note(audit.Event{Event: audit.Changed, API: "CreateTopics", Resource: fmt.Sprint("topic-", id+1)})
+			n.listenerSecurity.audit.Note(audit.Event{Event: audit.Changed, API: "CreateTopics", Resource: fmt.Sprint("topic-", id+1)})
 			time.Sleep(time.Millisecond) // events are sorted by time
 		}
 		slow := u.must("GET /v1/requests:slow?filter=CLIENT-&pageSize=2", "")

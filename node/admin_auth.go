@@ -18,11 +18,11 @@ import (
 
 const enabledMechanisms = "sasl.enabled.mechanisms"
 
-// openHTTP opens the key stores and mechanisms of the HTTP listeners. It must run before the node follows configuration changes, which
-// read e without a lock.
-func (e *securityByListener) openHTTP(n *Node) (err error) {
+// openHTTP opens the key stores and SASL mechanisms of the HTTP listeners. It must run before the node starts to apply
+// dynamic config changes, because they read e without a lock.
+func (e *listenerSecurity) openHTTP(n *Node) (err error) {
 	if n.settings.admin == "" {
-		e.logins.LogWarnings()
+		e.saslBuilder.LogWarnings()
 		return nil
 	}
 	e.http = map[string]*broker.ListenerOptions{}
@@ -34,12 +34,12 @@ func (e *securityByListener) openHTTP(n *Node) (err error) {
 			return err
 		}
 	}
-	e.logins.LogWarnings()
+	e.saslBuilder.LogWarnings()
 	return nil
 }
 
 // httpAuthenticators returns the authenticators of the HTTP listeners by name.
-func (e *securityByListener) httpAuthenticators(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
+func (e *listenerSecurity) httpAuthenticators(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
 	sources, err := e.httpSources(n.o.Config, &n.settings)
 	if err != nil {
 		return nil, err
@@ -53,13 +53,13 @@ func (e *securityByListener) httpAuthenticators(n *Node, access *httpAccess, ses
 		sources.Own = e.http[l.Name]
 		sources.NoPasswords = !n.o.Config.Bool("admin.password.login.enable")
 		sources.Tokens = nil
-		if l.Name == config.AdminHTTP || !l.SASL() { // the other listeners' own mechanisms are exclusive
-			if sources.Tokens, err = e.logins.HTTPTokens(l.Name); err != nil {
+		if l.Name == config.AdminHTTP || !l.SASL() { // another listener with its own mechanisms accepts only those
+			if sources.Tokens, err = e.saslBuilder.HTTPTokens(l.Name); err != nil {
 				return nil, err
 			}
 		}
 		access.ownUsers = access.ownUsers || sources.Tokens != nil
-		o := adminauth.Options{Listener: l.Name, Sources: sources, Required: access.required, Now: n.o.Env.Clock.Now, Audit: func(event audit.Event) {
+		o := adminauth.Options{Listener: l.Name, Sources: sources, Required: access.requiresAuthentication, Now: n.o.Env.Clock.Now, Audit: func(event audit.Event) {
 			if event.Event == audit.Failed {
 				n.metrics.AdminRefused("password")
 			}
@@ -68,11 +68,11 @@ func (e *securityByListener) httpAuthenticators(n *Node, access *httpAccess, ses
 		if l.Name == config.AdminHTTP {
 			o.Sessions = sessions
 			o.Logger = n.log
-			if o.Console, err = e.logins.ConsoleClient(l, n.http.admin.Addr()); err != nil {
+			if o.Console, err = e.saslBuilder.ConsoleClient(l, n.http.admin.Addr()); err != nil {
 				return nil, err
 			}
 			if o.Console != nil {
-				access.consoleURL, _ = url.Parse(o.Console.Origin) // ConsoleClient has checked it
+				access.consoleURL, _ = url.Parse(o.Console.Origin) // validated by ConsoleClient
 			}
 		}
 		if !l.SASL() && sources.InterBroker != nil && len(sources.InterBroker.Login) > 0 {
@@ -84,15 +84,15 @@ func (e *securityByListener) httpAuthenticators(n *Node, access *httpAccess, ses
 	return all, nil
 }
 
-// httpSources divides the Kafka listeners into those for clients and the one reserved for brokers. A node's only listener serves both, and a
-// single node that names no inter-broker listener has none.
-func (e *securityByListener) httpSources(c *config.Config, s *settings) (adminauth.Sources, error) {
+// httpSources divides the Kafka listeners into those for clients and the one reserved for brokers. No listener is
+// reserved if the node has only one, or if it runs alone and does not name an inter-broker listener.
+func (e *listenerSecurity) httpSources(c *config.Config, s *settings) (adminauth.Sources, error) {
 	var sources adminauth.Sources
 	named := c.IsSet("inter.broker.listener.name") || c.Origin("security.inter.broker.protocol") != config.OriginDefault
-	reserved := len(s.listeners) > 1 && (named || s.hasOthers())
+	reserved := len(s.listeners) > 1 && (named || s.hasOtherNodes())
 	for _, l := range s.listeners {
 		switch o := e.options[l.Name]; {
-		case o == nil: // not opened without a broker
+		case o == nil: // a dedicated controller does not open it
 		case reserved && l.Name == s.interBroker:
 			sources.InterBroker = o
 		default:
@@ -100,7 +100,7 @@ func (e *securityByListener) httpSources(c *config.Config, s *settings) (adminau
 		}
 	}
 	for _, m := range []security.ScramMechanism{security.ScramSHA512, security.ScramSHA256} {
-		sources.Scram = append(sources.Scram, broker.LoginMechanism{Name: m.String(), Begin: e.logins.Scram(m)})
+		sources.Scram = append(sources.Scram, broker.LoginMechanism{Name: m.String(), Begin: e.saslBuilder.Scram(m)})
 	}
 	controllers, err := config.ControllerListener(c)
 	sources.ControllerTLS = controllers.TLS() && c.Listener(controllers.Name).String("ssl.client.auth") != "none"

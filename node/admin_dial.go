@@ -16,20 +16,21 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// callTimeout limits how long connecting to another node's broker takes.
-const callTimeout = 5 * time.Second
+// clusterDialTimeout limits the time to connect to another node's cluster listener.
+const clusterDialTimeout = 5 * time.Second
 
-// dialAdmin is rpc.Dial. It connects a user of the admin listener to the broker that address names, or else to any active one.
-func (n *Node) dialAdmin(_ context.Context, who security.Client, address string) (net.Conn, error) {
+// dialAdmin implements rpc.Dial. It connects a user of the admin listener to the broker that address names. For any
+// other address it prefers the local broker, and otherwise uses the first active broker that it can reach.
+func (n *Node) dialAdmin(_ context.Context, client security.Client, address string) (net.Conn, error) {
 	if id, ok := broker.ParseNodeAddress(address); ok {
-		return n.dialAdminBroker(id, who)
+		return n.dialAdminBroker(id, client)
 	}
 	if n.server != nil {
-		return n.dialAdminBroker(n.settings.nodeID, who)
+		return n.dialAdminBroker(n.settings.nodeID, client)
 	}
 	err := error(kafkaproto.ErrNetworkException.With("no broker is active"))
 	for _, id := range n.activeBrokers() {
-		c, failed := n.dialAdminBroker(id, who)
+		c, failed := n.dialAdminBroker(id, client)
 		if failed == nil {
 			return c, nil
 		}
@@ -38,43 +39,45 @@ func (n *Node) dialAdmin(_ context.Context, who security.Client, address string)
 	return nil, err
 }
 
-func (n *Node) dialAdminBroker(id int32, who security.Client) (net.Conn, error) {
-	return n.dialBrokerAs(id, broker.AdminListener, "", who)
+func (n *Node) dialAdminBroker(id int32, client security.Client) (net.Conn, error) {
+	return n.dialBrokerAs(id, broker.AdminListener, "", client)
 }
 
-// ofGateway stands before a client of a gateway listener, where another node is told who it is.
-const ofGateway = "gateway "
+// gatewayPrefix marks the identity of a gateway's client when its connection is forwarded to another node.
+const gatewayPrefix = "gateway "
 
-// ownFetchBuffer is the room for answers in the socket by which a gateway fetches from its own node. Unlike that of TCP it doesn't grow by
-// itself, and a small one makes writer and reader take turns more often.
-const ownFetchBuffer = 2 << 20
+// localFetchBufferBytes is the send buffer size of the socket pair through which a gateway fetches from its own node.
+// Unlike a TCP buffer it does not grow automatically, and a small one causes more context switches between writer and
+// reader.
+const localFetchBufferBytes = 2 << 20
 
-// dialGateway is broker.Gateway.Dial.
-func (n *Node) dialGateway(id int32, who security.Client, fetches bool) (net.Conn, error) {
+// dialGateway implements broker.Gateway.Dial.
+func (n *Node) dialGateway(id int32, client security.Client, fetches bool) (net.Conn, error) {
 	if fetches && id == n.settings.nodeID && !n.o.noSocketPairs {
-		here, there, err := env.SocketPair()
+		clientEnd, serverEnd, err := env.SocketPair()
 		if err != nil {
 			return nil, err
 		}
-		_ = there.SetWriteBuffer(ownFetchBuffer) // if that fails, the answers are only slower
-		n.server.ServeKnown(there, broker.ForwardedListener, who)
-		return here, nil
+		_ = serverEnd.SetWriteBuffer(localFetchBufferBytes) // a failure only slows down responses
+		n.server.ServeKnown(serverEnd, broker.ForwardedListener, client)
+		return clientEnd, nil
 	}
-	return n.dialBrokerAs(id, broker.ForwardedListener, ofGateway, who)
+	return n.dialBrokerAs(id, broker.ForwardedListener, gatewayPrefix, client)
 }
 
-// dialBrokerAs connects to a broker on behalf of an authenticated client: to this node's through a pipe, to others through their cluster listeners.
-func (n *Node) dialBrokerAs(id int32, listener, prefix string, who security.Client) (net.Conn, error) {
+// dialBrokerAs connects to a broker on behalf of an authenticated client. It reaches the local broker through a pipe,
+// and other brokers through their cluster listeners.
+func (n *Node) dialBrokerAs(id int32, listener, prefix string, client security.Client) (net.Conn, error) {
 	if id != n.settings.nodeID || n.server == nil {
-		c, err := n.quorum.CallBroker(id, prefix+who.String(), callTimeout)
+		c, err := n.quorum.CallBroker(id, prefix+client.String(), clusterDialTimeout)
 		if err != nil {
 			err = kafkaproto.ErrNetworkException.With("%w", err)
 		}
 		return c, err
 	}
-	here, there := net.Pipe()
-	n.server.ServeKnown(there, listener, who)
-	return here, nil
+	clientEnd, serverEnd := net.Pipe()
+	n.server.ServeKnown(serverEnd, listener, client)
+	return clientEnd, nil
 }
 
 func (n *Node) activeBrokers() (ids []int32) {
@@ -98,12 +101,12 @@ func inactiveBrokers(image *controller.Image) (ids []int32) {
 	return ids
 }
 
-// dialAdminAPI is rpc.Options.DialNode.
+// dialAdminAPI implements rpc.Options.DialNode.
 func (n *Node) dialAdminAPI(id int32) (net.Conn, error) {
-	return n.quorum.CallBroker(id, extension.AdminAPI.Name, callTimeout)
+	return n.quorum.CallBroker(id, extension.AdminAPI.Name, clusterDialTimeout)
 }
 
-// clientAddress is rpc.Options.Address: that of a broker's first listener for clients.
+// clientAddress implements rpc.Options.Address. It returns the address of a broker's first listener.
 func (n *Node) clientAddress(id int32) (host string, port int32, ok bool) {
 	b, ok := n.quorum.Image().Broker(id)
 	if !ok || len(b.Listeners) == 0 {
@@ -112,7 +115,7 @@ func (n *Node) clientAddress(id int32) (host string, port int32, ok bool) {
 	return b.Listeners[0].Host, b.Listeners[0].Port, true
 }
 
-// advertisedListeners is rpc.Options.Listeners.
+// advertisedListeners implements rpc.Options.Listeners.
 func (n *Node) advertisedListeners() (cluster string, list []doctor.Listener) {
 	image := n.quorum.Image()
 	for b := range image.Brokers() {
@@ -124,11 +127,12 @@ func (n *Node) advertisedListeners() (cluster string, list []doctor.Listener) {
 	return image.ClusterID(), list
 }
 
-// visibleTopics is rpc.Options.Topics. A node without a broker may lack the brokers' rules.
-func (n *Node) visibleTopics(ctx context.Context, who security.Client) cli.Topics {
+// visibleTopics implements rpc.Options.Topics. It returns nil on a dedicated controller, which may lack the brokers'
+// authorizer settings.
+func (n *Node) visibleTopics(ctx context.Context, client security.Client) cli.Topics {
 	if n.server == nil {
 		return nil
 	}
 	n.catchUp(ctx)
-	return broker.Topics(n.o.Config, n.quorum, who)
+	return broker.Topics(n.o.Config, n.quorum, client)
 }

@@ -22,7 +22,7 @@ import (
 func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 	t.Helper()
 	who := security.Client{Principal: security.User(user), Address: netip.MustParseAddr(address)}
-	c, err := kgo.NewClient(append(cli.SharedOptions(callTimeout), kgo.SeedBrokers("cluster:1"),
+	c, err := kgo.NewClient(append(cli.SharedOptions(clusterDialTimeout), kgo.SeedBrokers("cluster:1"),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
 			return n.dialAdmin(ctx, who, address)
 		}))...)
@@ -30,12 +30,12 @@ func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return cli.Target{Client: c, Timeout: callTimeout}
+	return cli.Target{Client: c, Timeout: clusterDialTimeout}
 }
 
-// The first user comes in by the node's own broker, the partitions' leaders are others, and everywhere the rules are those for this user at
-// this address.
-func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
+// The user connects through the node's own broker, while other brokers lead the partitions. Every broker must apply the
+// ACLs for this user and address.
+func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
 		admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
@@ -74,8 +74,8 @@ func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
 		if len(leaders) != 3 {
 			t.Errorf("led by %v", leaders)
 		}
-		for _, stranger := range []cli.Target{adminTarget(t, nodes[1], "alice", "10.0.0.8"), adminTarget(t, nodes[1], "bob", "10.0.0.7")} {
-			if _, err := cli.DescribeTopics(t.Context(), stranger, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		for _, unauthorized := range []cli.Target{adminTarget(t, nodes[1], "alice", "10.0.0.8"), adminTarget(t, nodes[1], "bob", "10.0.0.7")} {
+			if _, err := cli.DescribeTopics(t.Context(), unauthorized, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 				t.Errorf("another user, or another address: %v", err)
 			}
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestTheAPIExplainsBadRequests(t *testing.T) {
+func TestAPIExplainsBadRequests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/topics", `{"topic":"orders"}`)
@@ -67,9 +67,9 @@ func TestTheAPIExplainsBadRequests(t *testing.T) {
 		var errorOf struct {
 			Error struct{ Name, Message string }
 		}
-		_, answer := u.call("GET /v1/topics/nope", "")
-		if err := json.Unmarshal([]byte(answer), &errorOf); err != nil || errorOf.Error.Message == "" {
-			t.Errorf("%v: %s", err, answer)
+		_, response := u.call("GET /v1/topics/nope", "")
+		if err := json.Unmarshal([]byte(response), &errorOf); err != nil || errorOf.Error.Message == "" {
+			t.Errorf("%v: %s", err, response)
 		}
 		client := connect.NewClient(connecthttp.NewTransport(overHTTP2(t), "http://"+u.address, connecthttp.WithGRPC()))
 		_, err := v1.NewTopicServiceClient(client).DescribeTopics(t.Context(), &v1.DescribeTopicsRequest{Topics: []string{"nope"}})
@@ -79,7 +79,7 @@ func TestTheAPIExplainsBadRequests(t *testing.T) {
 	})
 }
 
-func TestReadingEndsWhenTheTopicIsDeleted(t *testing.T) {
+func TestAPIReadEndsOnTopicDeletion(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/topics/orders/records", "one")
@@ -96,8 +96,8 @@ func TestReadingEndsWhenTheTopicIsDeleted(t *testing.T) {
 	})
 }
 
-// A client that stops reading holds up neither others nor the node's memory.
-func TestAReaderThatStopsTakesLittleMemory(t *testing.T) {
+// A client that stops reading neither blocks other clients nor ties up the node's memory.
+func TestStalledAPIReaderUsesBoundedMemory(t *testing.T) {
 	_, u := startAPI(t)
 	value := strings.Repeat("v", 500_000)
 	for range 100 {
@@ -134,7 +134,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-func TestTheAPIOfANodeAnswersForTheOthers(t *testing.T) {
+func TestAPIOfAnyNodeServesWholeCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")
 		u := apiUser{t: t, address: nodes[1].AdminAddr()}
@@ -157,8 +157,8 @@ func TestTheAPIOfANodeAnswersForTheOthers(t *testing.T) {
 	})
 }
 
-// A user may ask one node after the other.
-func TestTheNextListHasWhatWasJustChanged(t *testing.T) {
+// A user may send consecutive requests to different nodes.
+func TestAPIReadsItsWritesAcrossNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		allowSlowCatchUp(t)
 		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")

@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestBatchesAreReadWhereTheyWereAcknowledged(t *testing.T) {
+func TestAPIBatchesAreAtAcknowledgedOffsets(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const batches, each = 20, 700
 		_, u := startAPI(t)
@@ -32,7 +32,7 @@ func TestBatchesAreReadWhereTheyWereAcknowledged(t *testing.T) {
 					name := fmt.Append(nil, n, i)
 					b.Records = append(b.Records, &v1.BatchRecord{Key: name, Value: name})
 				}
-				_ = writer.Send(b) // Receive tells of errors
+				_ = writer.Send(b) // Receive reports errors
 			}
 			_ = writer.CloseSend()
 		}()

@@ -15,10 +15,11 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-// A search skims long ranges before a client reads the rest. Wherever the first match lies, it finds and counts what a plain reading would.
+// A search skips through long ranges before a client reads the rest. Wherever the first match is, the search must find
+// and count the same records as a plain read.
 //
 // Not in a bubble: it uses the process-wide pools of zstd codecs.
-func TestASearchFindsEachMatchOnce(t *testing.T) {
+func TestSearchFindsEachMatchOnce(t *testing.T) {
 	t.Parallel()
 	const each = 3000 // records of a partition; the marker of their transaction follows
 	n, u := startAPI(t)
@@ -68,7 +69,7 @@ func TestASearchFindsEachMatchOnce(t *testing.T) {
 	}
 }
 
-func TestDescriptionsCanBeNarrowed(t *testing.T) {
+func TestAPIDescriptionsCanBeFiltered(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)

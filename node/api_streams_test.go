@@ -20,7 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestStreamsByGRPC(t *testing.T) {
+func TestGRPCStreams(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/topics", `{"topic":"orders"}`)
@@ -116,8 +116,8 @@ func TestServerSentEvents(t *testing.T) {
 	})
 }
 
-// What a refused stream has left unread must not reach the next request of its connection.
-func TestRefusedStreamsDisturbNobody(t *testing.T) {
+// The unread body of a rejected stream must not reach the next request on its connection.
+func TestRejectedStreamDoesNotAffectNextRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		record := `{"topic":"orders","value":"x"}` + "\n"
@@ -145,25 +145,25 @@ func TestShareGroupsAreDescribed(t *testing.T) {
 		if got != 3 {
 			t.Fatalf("the worker got %d records", got)
 		}
-		answer := u.must("GET /v1/groups/workers", "")
+		response := u.must("GET /v1/groups/workers", "")
 		for _, want := range []string{`"type":"share","state":"Stable"`, `"memberCount":1`, `"assignment":{"orders":[0]}`, `"topic":"orders","partition":0,"committed":0,"logEnd":3`} {
-			if !strings.Contains(answer, want) {
-				t.Errorf("%s is not in %s", want, answer)
+			if !strings.Contains(response, want) {
+				t.Errorf("%s is not in %s", want, response)
 			}
 		}
 		u.expect("GET /v1/groups?types=share", "", 200, `"group":"workers","type":"share"`)
 	})
 }
 
-// Kafka's client counts a record's time to be delivered from its timestamp, which may lie years back.
-func TestRecordsWithOldTimesAreWritten(t *testing.T) {
+// The Kafka client measures a record's delivery timeout from its timestamp, which may be years old.
+func TestAPIProducesRecordsWithOldTimestamps(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		for i := range 3 { // the first record of a topic is the one that has to wait
 			topic := fmt.Sprintf("t%d", i)
 			u.must("POST /v1/topics", `{"topic":"`+topic+`","partitions":3}`)
-			if answer := u.must("POST /v1/records?topic="+topic, `{"timestamp":1000000,"value":"x"}`); strings.Contains(answer, "error") {
-				t.Error(answer)
+			if response := u.must("POST /v1/records?topic="+topic, `{"timestamp":1000000,"value":"x"}`); strings.Contains(response, "error") {
+				t.Error(response)
 			}
 		}
 	})

@@ -28,8 +28,8 @@ type apiUser struct {
 	header         http.Header
 }
 
-// call sends a request and returns the answer. method is "GET" or another one, before the path.
-func (u apiUser) call(request, body string) (status int, answer string) {
+// call sends a request, given as "METHOD PATH", and returns the response.
+func (u apiUser) call(request, body string) (status int, response string) {
 	u.t.Helper()
 	resp := u.open(request, strings.NewReader(body))
 	defer resp.Body.Close()
@@ -66,18 +66,18 @@ func (u apiUser) open(request string, body io.Reader) *http.Response {
 // must is call for requests that succeed.
 func (u apiUser) must(request, body string) string {
 	u.t.Helper()
-	status, answer := u.call(request, body)
+	status, response := u.call(request, body)
 	if status != http.StatusOK {
-		u.t.Fatalf("%s: %d %s", request, status, answer)
+		u.t.Fatalf("%s: %d %s", request, status, response)
 	}
-	return answer
+	return response
 }
 
-// expect is call for requests whose answer has a status and a text.
+// expect is call for requests whose response must have a status and contain a text.
 func (u apiUser) expect(request, body string, status int, text string) {
 	u.t.Helper()
-	if got, answer := u.call(request, body); got != status || !strings.Contains(answer, text) {
-		u.t.Errorf("%s: %d %.600s, want %d and %s", request, got, answer, status, text)
+	if got, response := u.call(request, body); got != status || !strings.Contains(response, text) {
+		u.t.Errorf("%s: %d %.600s, want %d and %s", request, got, response, status, text)
 	}
 }
 
@@ -105,9 +105,9 @@ func overHTTP2(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// Each call is refused to who lacks the right, with Kafka's error; where Kafka leaves out what somebody may not see, so does the API. Who has
-// all rights can make the same calls.
-func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
+// A user without the permission gets Kafka's error, and the API omits the resources that Kafka would hide from that
+// user. An administrator can make the same calls.
+func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
@@ -117,11 +117,11 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		const topic, group, cluster, id = "TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED", "CLUSTER_AUTHORIZATION_FAILED", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 		calls := []struct {
 			procedure, request, body string
-			refusal                  string // is in bob's answer
-			allowed                  string // is in that of the administrator
+			rejection                string // expected in bob's response
+			allowed                  string // expected in the administrator's response
 		}{
 			{v1.ClusterServiceDescribeClusterProcedure, "GET /v1/cluster", "", cluster, `"state":"up"`},
-			{v1.ClusterServiceDescribeFeaturesProcedure, "GET /v1/features", "", `"metadata.version"`, `"metadata.version"`}, // ApiVersions tells everybody
+			{v1.ClusterServiceDescribeFeaturesProcedure, "GET /v1/features", "", `"metadata.version"`, `"metadata.version"`}, // ApiVersions needs no permission
 			{v1.ClusterServiceCheckListenersProcedure, "GET /v1/listeners:check", "", cluster, "broker 1 of this cluster answers there"},
 			{v1.ClusterServiceUpdateFeaturesProcedure, "PATCH /v1/features", `{"levels":["metadata.version"],"dryRun":true}`, cluster, "unchanged"},
 			{v1.HealthServiceGetHealthProcedure, "GET /v1/health", "", cluster, `"state":"up"`},
@@ -179,13 +179,13 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		bob.user, bob.password = "bob", "bob-secret"
 		for _, c := range calls {
 			tried[c.procedure] = true
-			if _, answer := bob.call(c.request, c.body); !strings.Contains(answer, c.refusal) {
-				t.Errorf("%s of who may do nothing: %s, want %s", c.request, answer, c.refusal)
+			if _, response := bob.call(c.request, c.body); !strings.Contains(response, c.rejection) {
+				t.Errorf("%s of who may do nothing: %s, want %s", c.request, response, c.rejection)
 			}
 		}
 		for _, c := range calls {
-			if _, answer := u.call(c.request, c.body); !strings.Contains(answer, c.allowed) {
-				t.Errorf("%s of who may do everything: %s, want %s", c.request, answer, c.allowed)
+			if _, response := u.call(c.request, c.body); !strings.Contains(response, c.allowed) {
+				t.Errorf("%s of who may do everything: %s, want %s", c.request, response, c.allowed)
 			}
 		}
 		for spec := range rpc.New(rpc.Options{}).Specs() {
@@ -196,7 +196,7 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 	})
 }
 
-func TestTheAPIKnowsWhoCalls(t *testing.T) {
+func TestAPIAuthenticatesCaller(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "audit.file=audit.log",
@@ -227,13 +227,13 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 			guesser.expect("GET /v1/topics", "", 401, "wrong user or password")
 		}
 		guesser.expect("GET /v1/topics", "", 403, "wait for")
-		admin.expect("GET /v1/topics", "", 403, "wait for") // nobody finds out that this was the right one
+		admin.expect("GET /v1/topics", "", 403, "wait for") // the response does not reveal that the password was correct
 		for reason, want := range map[string]float64{"host": 1, "origin": 1, "password": adminauth.MaxFailures} {
 			if got := metricSum(t, []*Node{n}, `streambus_admin_refused_total{reason="`+reason+`"}`); got != want {
 				t.Errorf("%v refusals are counted for the %s, want %v", got, reason, want)
 			}
 		}
-		n.securityByListener.audit.Close()
+		n.listenerSecurity.audit.Close()
 		log, err := n.o.Env.FS.ReadFile("audit.log")
 		if err != nil || strings.Count(string(log), `"event":"login","principal":"User:admin","host":"127.0.0.1","listener":"ADMIN","api":"/v1/topics"`) != 1 ||
 			!strings.Contains(string(log), `"event":"changed","principal":"User:admin","host":"127.0.0.1","listener":"ADMIN","client":"streambus-admin","api":"CreateTopics"`) {
@@ -242,8 +242,8 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 	})
 }
 
-// An admin listener that other machines reach asks for a login if Kafka's listeners can't be reached from there.
-func TestTheAPIIsNotMoreOpenThanKafka(t *testing.T) {
+// An admin listener that is reachable from other machines requires authentication if the Kafka listeners are not.
+func TestAPIIsNotMoreExposedThanKafka(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "admin.listener=0.0.0.0:0")
@@ -255,7 +255,7 @@ func TestTheAPIIsNotMoreOpenThanKafka(t *testing.T) {
 	})
 }
 
-func TestPagesGoOnWhereTheyEnded(t *testing.T) {
+func TestAPIPaginationResumes(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -295,8 +295,8 @@ func TestPagesGoOnWhereTheyEnded(t *testing.T) {
 	})
 }
 
-// A node that is only a controller answers with the help of brokers, and asks for a login where they do.
-func TestTheAPIOfAController(t *testing.T) {
+// A dedicated controller serves the API through the brokers, and requires authentication if they do.
+func TestAPIOnDedicatedController(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0", "admin.listener=127.0.0.1:0")

@@ -19,7 +19,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// startGroupFixture allows everything only to the group "staff", and denies it to "interns". So a way in that lost the groups would deny access.
+// startGroupFixture allows everything only to the group "staff", and denies it to "interns". So an access path that
+// lost the groups would deny access.
 func startGroupFixture(t *testing.T, settings ...string) *authFixture {
 	f := startAuthFixture(t, "SASL_SSL", settings...)
 	everything := func() *kadm.ACLBuilder {
@@ -38,7 +39,7 @@ func serverTLS(t *testing.T) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{pair}}
 }
 
-func (f *authFixture) expectAt(state string, c testCredential, want accessOutcome, ways ...wayIn) {
+func (f *authFixture) expectAt(state string, c testCredential, want accessOutcome, ways ...accessPath) {
 	f.t.Helper()
 	for i, way := range ways {
 		if got, _ := way(f.t, c); got != want {
@@ -55,7 +56,7 @@ func (f *authFixture) expectAllGranted(credentials ...testCredential) (sessions 
 	return sessions
 }
 
-// expectDemotion is expectEnd for a user who has lost a group. The console's session goes on, without that group.
+// expectDemotion is expectEnd for a user who has lost a group. The console's session continues, without that group.
 func (f *authFixture) expectDemotion(c testCredential, sessions map[string]func() bool) {
 	f.t.Helper()
 	for name, ended := range sessions {
@@ -130,7 +131,7 @@ func TestHTTPUsesTheGroupsOfAnyListener(t *testing.T) {
 	})
 }
 
-func TestInvalidLoginSettingsStopTheStart(t *testing.T) {
+func TestInvalidAuthenticationSettingsFailStartup(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		const ldap = "sasl.enabled.mechanisms=PLAIN sasl.ldap.urls=ldap://127.0.0.1:1 "

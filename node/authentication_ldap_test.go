@@ -190,6 +190,6 @@ func TestHangingDirectoryStallsNoLocalUser(t *testing.T) {
 		}()
 		testwait.Until(t, "a login waits for the directory", func() bool { return d.hanging.Load() > 0 })
 		f.expect("of a local user", f.setScram(kadm.ScramSha512, "local", "secret"), accessGranted)
-		f.node.securityByListener.logins.Close() // or the shutdown would wait for that login
+		f.node.listenerSecurity.saslBuilder.Close() // or the shutdown would wait for that login
 	})
 }

@@ -22,7 +22,7 @@ import (
 
 type claims = map[string]any
 
-// testProvider is an OpenID Connect provider that issues whatever a test asks for. compat-tests uses a real one.
+// testProvider is an OpenID Connect provider that issues any token that a test requests. compat-tests uses a real one.
 type testProvider struct {
 	*httptest.Server
 	signer atomic.Pointer[testAuthority]

@@ -17,8 +17,8 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// authFixture is a secured node with every way in. Its ACLs allow everything except to the user "denied", so a port that derived another
-// principal from that user's credential would grant access.
+// authFixture is a secured node with every access path. Its ACLs allow everything except to the user "denied", so a
+// port that derived another principal from that user's credential would grant access.
 type authFixture struct {
 	t     *testing.T
 	node  *Node
@@ -187,15 +187,15 @@ var credentialKinds = map[string]credentialKind{
 		},
 		remove: func(f *authFixture, _ string) {
 			failOn(f.t, f.disk.WriteFileAtomic("trust.pem", []byte(f.trusted.pem())))
-			f.node.securityByListener.tls.reload()
+			f.node.listenerSecurity.tls.reload()
 		},
 	},
 }
 
-// tryAll uses a credential at every way in. It returns the open sessions, and the outcomes other than want.
+// tryAll uses a credential on every access path. It returns the open sessions, and the outcomes other than want.
 func (f *authFixture) tryAll(c testCredential, want accessOutcome) (sessions map[string]func() bool, unexpected []string) {
 	sessions = map[string]func() bool{}
-	for name, way := range map[string]wayIn{
+	for name, way := range map[string]accessPath{
 		"Kafka listener": f.byKafka("CLIENT"), "gateway": f.byKafka("GATEWAY"), "admin API": f.byAPI, "gRPC": f.byGRPC, "REST proxy": f.byRESTProxy,
 		"console": f.byConsole, "metrics": f.byPath("/metrics"), "profiles": f.byPath("/debug/pprof/symbol"),
 		"schema registry": f.bySchemaRegistry, "schema registry on the admin port": f.byPath("/schema-registry" + payrollConfig),
@@ -251,7 +251,7 @@ func (f *authFixture) expectExpiry(kind credentialKind) {
 	}
 }
 
-// Every way in, with every kind of credential in every state.
+// The matrix covers every access path, with every kind of credential in every state.
 func TestAuthenticationMatrix(t *testing.T) {
 	t.Parallel()
 	for name, kind := range credentialKinds {
@@ -338,7 +338,7 @@ func TestLogoutEndsCopiesOfTheCookie(t *testing.T) {
 	})
 }
 
-func TestHTTPBudgetsLeaveRoomForOthers(t *testing.T) {
+func TestHTTPBudgetsLeaveCapacityForOtherUsers(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		n, rest := startRESTProxy(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers)
@@ -378,12 +378,12 @@ func TestFailedAuthenticationNamesOnlyExistingUsers(t *testing.T) {
 		for user, name := range map[string]string{"bob": "PLAIN", "carol": "SCRAM-SHA-256"} {
 			kind := credentialKinds[name]
 			kind.issue(f, user, time.Time{})
-			for _, way := range []wayIn{f.byKafka("CLIENT"), f.byAPI} {
+			for _, way := range []accessPath{f.byKafka("CLIENT"), f.byAPI} {
 				way(t, kind.wrong(f, user))
 				way(t, kind.wrong(f, "misplaced-password"))
 			}
 		}
-		f.node.securityByListener.audit.Close()
+		f.node.listenerSecurity.audit.Close()
 		log, err := f.disk.ReadFile("audit.log")
 		failOn(t, err)
 		for text, want := range map[string]int{`"user":"bob"`: 2, `"user":"carol"`: 2, "misplaced-password": 0} {

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/config"
 )
 
-// checkBackup refuses a configuration of backups that can't work, and returns the key.
-func (n *Node) checkBackup() (*backup.Key, error) {
+// readBackupKey returns the key of backup.key.file. It returns nil if backups are disabled or no key is configured.
+func (n *Node) readBackupKey() (*backup.Key, error) {
 	if !n.o.Config.Bool("backup.enable") {
 		return nil, nil
 	}
@@ -19,28 +19,29 @@ func (n *Node) checkBackup() (*backup.Key, error) {
 	return key, err
 }
 
-// backUp puts what is new into the object store until the node ends.
-func (n *Node) backUp() {
+// runBackups writes incremental backups to the object store until the node stops.
+func (n *Node) runBackups() {
 	c := n.o.Config
-	if n.objects.store == nil || !c.Bool("backup.enable") {
+	if n.stores.store == nil || !c.Bool("backup.enable") {
 		return
 	}
 	o := backup.Options{
-		Env: n.o.Env, Store: n.objects.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
+		Env: n.o.Env, Store: n.stores.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
 		Leads:    func() bool { return n.isActiveController() },
-		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.objects.key,
+		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.stores.backupKey,
 		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
-	n.running.Go(func() { backup.WatchRestorePoints(n.ending, o) })
-	backup.NewWriter(o).Run(n.ending)
+	n.running.Go(func() { backup.WatchRestorePoints(n.ctx, o) })
+	backup.NewWriter(o).Run(n.ctx)
 }
 
-// deleteDelay is how long an object stays that its log has lost: a restore may need it.
+// deleteDelay returns how long an object stays in the store after its log no longer references it. With backups, the
+// delay includes their retention, because a restore may need the object.
 func deleteDelay(c *config.Config) time.Duration {
 	d := c.Duration("remote.log.delete.delay.ms")
 	if c.Bool("backup.enable") {
 		retention := c.Duration("backup.retention.ms")
-		d = max(d, retention, d+retention) // the sum may overflow
+		d = max(d, retention, d+retention) // the addition may overflow
 	}
 	return d
 }

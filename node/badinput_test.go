@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// refusedStart starts a node that must not come up, and gives the reason.
-func refusedStart(t *testing.T, fs env.FS, settings ...string) error {
+// failedStart starts a node whose startup must fail, and returns the error.
+func failedStart(t *testing.T, fs env.FS, settings ...string) error {
 	t.Helper()
 	n, err := tryNode(t, fs, settings...)
 	if err == nil {
@@ -27,25 +27,25 @@ func refusedStart(t *testing.T, fs env.FS, settings ...string) error {
 	return err
 }
 
-func TestDirectoriesThatWereExchangedAreRefused(t *testing.T) {
+func TestSwappedDirectoriesAreRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disks := [3]*env.MemFS{1: env.NewMem(), 2: env.NewMem()}
 		first := startNode(t, disks[1], "node.id=1")
 		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
 		second := startNode(t, disks[2], "node.id=2", join)
 		stopNode(t, second)
-		if err := refusedStart(t, disks[2], "node.id=1"); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 2, but this is node 1") {
+		if err := failedStart(t, disks[2], "node.id=1"); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 2, but this is node 1") {
 			t.Errorf("%v", err)
 		}
 		stopNode(t, first)
-		if err := refusedStart(t, disks[1], "node.id=2", join); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 1, but this is node 2") {
+		if err := failedStart(t, disks[1], "node.id=2", join); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 1, but this is node 2") {
 			t.Errorf("%v", err)
 		}
 	})
 }
 
-// Without its meta.properties a directory would be taken for a new one, and what lies in it for void.
-func TestADirectoryWithoutMetaPropertiesIsRefusedAndUnharmed(t *testing.T) {
+// Without its meta.properties, a directory would look new and its contents would be discarded.
+func TestDirectoryWithoutMetaPropertiesIsRejectedUnmodified(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := env.NewMem()
 		n := startNode(t, disk)
@@ -58,7 +58,7 @@ func TestADirectoryWithoutMetaPropertiesIsRefusedAndUnharmed(t *testing.T) {
 		if err := disk.Remove("data/meta.properties"); err != nil {
 			t.Fatal(err)
 		}
-		if err := refusedStart(t, disk); !errors.Is(err, log.ErrNoMeta) {
+		if err := failedStart(t, disk); !errors.Is(err, log.ErrNoMeta) {
 			t.Errorf("%v", err)
 		}
 		other := env.NewMem()
@@ -73,7 +73,7 @@ func TestADirectoryWithoutMetaPropertiesIsRefusedAndUnharmed(t *testing.T) {
 		if err := disk.RemoveAll("data/index"); err != nil {
 			t.Fatal(err)
 		}
-		if err := refusedStart(t, disk); !strings.Contains(err.Error(), "belongs to the data directory with directory.id") {
+		if err := failedStart(t, disk); !strings.Contains(err.Error(), "belongs to the data directory with directory.id") {
 			t.Errorf("%v", err)
 		}
 		if err := disk.WriteFileAtomic("data/meta.properties", meta); err != nil {
@@ -86,19 +86,19 @@ func TestADirectoryWithoutMetaPropertiesIsRefusedAndUnharmed(t *testing.T) {
 	})
 }
 
-func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
+func TestNodeOfAnotherClusterIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := env.NewMem()
-		stranger := startNode(t, disk, "node.id=2")
-		stopNode(t, stranger)
+		outsider := startNode(t, disk, "node.id=2")
+		stopNode(t, outsider)
 		first := startNode(t, env.NewMem(), "node.id=1")
 		at := clusterAddr(t, first)
 		for _, setting := range []string{
 			"controller.quorum.bootstrap.servers=" + at,
 			"controller.quorum.voters=1@" + at + ",2@127.0.0.1:1",
 		} {
-			err := refusedStart(t, disk, "node.id=2", setting)
-			if !strings.Contains(err.Error(), "to cluster "+stranger.dirs[0].dir.ClusterID()) || !strings.Contains(err.Error(), "to cluster "+first.dirs[0].dir.ClusterID()) {
+			err := failedStart(t, disk, "node.id=2", setting)
+			if !strings.Contains(err.Error(), "to cluster "+outsider.dirs[0].dir.ClusterID()) || !strings.Contains(err.Error(), "to cluster "+first.dirs[0].dir.ClusterID()) {
 				t.Errorf("%s: %v", setting, err)
 			}
 		}
@@ -109,10 +109,10 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 	})
 }
 
-func TestANodeIdThatIsTakenIsRefusedWhileItsOwnerLives(t *testing.T) {
+func TestDuplicateNodeIDIsRejectedWhileOwnerRuns(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, join := startThree(t)
-		err := refusedStart(t, env.NewMem(), "node.id=2", join)
+		err := failedStart(t, env.NewMem(), "node.id=2", join)
 		if !strings.Contains(err.Error(), "node id 2 is taken") {
 			t.Errorf("%v", err)
 		}
@@ -128,8 +128,8 @@ func TestANodeIdThatIsTakenIsRefusedWhileItsOwnerLives(t *testing.T) {
 	})
 }
 
-// A process that slept until another one was registered under its node id must not go on.
-func TestAProcessWhoseRegistrationIsOverEnds(t *testing.T) {
+// A process that was paused until another one registered with its node ID must shut down.
+func TestNodeStopsAfterLosingRegistration(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, err := tryNode(t, env.NewMem(), "broker.heartbeat.interval.ms=50")
 		if err != nil {
@@ -153,7 +153,7 @@ func TestAProcessWhoseRegistrationIsOverEnds(t *testing.T) {
 	})
 }
 
-// wrongClock is ahead, or behind, for as long as it runs.
+// wrongClock is ahead or behind by a constant offset.
 type wrongClock struct {
 	env.Clock
 	ahead time.Duration
@@ -161,8 +161,8 @@ type wrongClock struct {
 
 func (c wrongClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
 
-// Times of records are the producers' business; nothing that holds the cluster together compares the clocks of two nodes.
-func TestNodesWhoseClocksAreADayOffServeTogether(t *testing.T) {
+// Producers choose the timestamps of records, and no cluster protocol compares the clocks of two nodes.
+func TestClusterToleratesOneDayClockSkew(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const session = 2 * time.Second
 		var nodes [4]*Node
@@ -180,7 +180,7 @@ func TestNodesWhoseClocksAreADayOffServeTogether(t *testing.T) {
 			}
 		}
 		c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-		two, days := "2", "172800000" // a leader that is behind refuses what seems to come from more than an hour ahead, as Kafka does
+		two, days := "2", "172800000" // as in Kafka, a leader rejects timestamps that are over an hour ahead of its clock
 		configs := map[string]*string{"min.insync.replicas": &two, "message.timestamp.after.max.ms": &days}
 		if _, err := kadm.NewClient(c).CreateTopic(t.Context(), 3, 3, configs, "orders"); err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ func (n *Node) startBalancer() {
 		Active: func() bool { return n.isActiveController() }, Retrying: n.metrics.Retrying,
 	})
 	n.quorum.Watch(b.Watch)
-	n.running.Go(func() { b.Run(n.ending) })
+	n.running.Go(func() { b.Run(n.ctx) })
 }
 
 func (n *Node) isActiveController() bool {

@@ -30,7 +30,7 @@ func createOn(t *testing.T, c *kgo.Client, topic string, partitions int, brokers
 	}
 }
 
-func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
+func TestBalancerReassignsReplicasOfDeadBroker(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "balancer.mode=off", "balancer.dead.broker.ms=3000")
 		c := client(t, nodes[1])
@@ -63,7 +63,7 @@ func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
 	})
 }
 
-func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
+func TestBalancerRespectsManualReassignments(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "balancer.mode=off")
 		c := client(t, nodes[1])
@@ -77,7 +77,7 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 			}
 			return count
 		}
-		// By hand, all are to be led by broker 2.
+		// Manually make broker 2 the leader of all partitions.
 		move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 		topic.Topic = "led"
@@ -106,7 +106,7 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 	})
 }
 
-func TestAMoveThatCannotEndDoesNotHoldUpTheBalancer(t *testing.T) {
+func TestStuckReassignmentDoesNotBlockBalancer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "balancer.mode=on", "balancer.dead.broker.ms=2000", "balancer.concurrent.moves=1")
 		createOn(t, client(t, nodes[1]), "orders", 1, 1)

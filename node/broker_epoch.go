@@ -11,13 +11,15 @@ func (d *directory) epochNotes() brokerepoch.Notes {
 	return brokerepoch.Notes{Dir: d.dir, Clean: d.clean}
 }
 
-// mayHaveLostWrites is also true of a directory that could not be opened.
+// mayHaveLostWrites reports whether the previous process may have left unsynced writes in the directory. That is
+// assumed of a directory that could not be opened.
 func (d *directory) mayHaveLostWrites() bool {
 	return d.dir == nil || d.epochNotes().MayHaveLostWrites()
 }
 
-// previousRun reads the epochs of the online directories, and logs those that are older than the broker's registration. current is
-// set if they prove that no directory is.
+// previousRun reads the broker epochs that are stored in the online directories, and returns the lowest. It logs a
+// warning for each directory whose epoch is older than the broker's last registration, as in a restored disk snapshot.
+// current is set if the epochs prove that every directory saw the clean shutdown of that registration.
 func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool) {
 	n := s.node
 	latest, registered := n.quorum.Image().Broker(n.settings.nodeID)
@@ -27,7 +29,7 @@ func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool)
 			continue
 		}
 		if registered && !slices.Contains(latest.Directories, d.dir.ID()) {
-			run.CleanShutdown = false // it is new or was unmounted, so its epoch proves nothing either way
+			run.CleanShutdown = false // the directory is new or was unmounted, so its epoch proves nothing
 			continue
 		}
 		if registered {
@@ -57,7 +59,7 @@ func (s *brokerSession) storeEpoch(d *directory, cleanShutdown bool) {
 	}
 }
 
-// warnIfNotStored only logs a failure, which is safe and must not stop a node whose disk is full.
+// warnIfNotStored logs a failure to store a note. Continuing is safe, and a full disk must not stop the node.
 func (s *brokerSession) warnIfNotStored(d *directory, err error) {
 	if err != nil {
 		s.node.log.Warn("cannot store the broker epoch", "dir", d.path, "error", err)

@@ -15,10 +15,10 @@ import (
 // budget is the memory and the file descriptors that a node may use.
 type budget struct {
 	memory      resources.Memory
-	source      string // of memory, for the log
+	source      string // the origin of the memory budget, for the log
 	system      resources.Limits
 	descriptors resources.Descriptors
-	dirs        int64 // log directories, which divide the storage shares evenly
+	dirs        int64 // the number of log directories, which divide the storage shares evenly
 }
 
 func readBudget(c *config.Config) (budget, error) {
@@ -42,7 +42,8 @@ func readBudget(c *config.Config) (budget, error) {
 	return b, nil
 }
 
-// runtimeLimit returns Go's memory limit: the budget without what the runtime does not count, and at most GOMEMLIMIT.
+// runtimeLimit returns the memory limit for the Go runtime. It is the budget minus the memory that the runtime does not
+// count, and at most GOMEMLIMIT.
 func (b *budget) runtimeLimit(c *config.Config) int64 {
 	if b.system.Runtime == 0 || b.system.Runtime > int64(b.memory) {
 		return b.memory.RuntimeLimit() - b.ringBytes(c)
@@ -50,7 +51,7 @@ func (b *budget) runtimeLimit(c *config.Config) int64 {
 	return min(b.system.Runtime, int64(b.memory)-b.ringBytes(c))
 }
 
-// ringBytes is the most memory that direct WAL writes can take.
+// ringBytes returns the maximum memory that the buffers of direct WAL writes use.
 func (b *budget) ringBytes(c *config.Config) int64 {
 	mode, share := walIO[c.String("log.wal.io")], b.memory.RecentData()
 	if mode == log.WALDirect || mode == log.WALAuto && partition.FlushPolicy(c) == log.FlushAlways && share/b.dirs >= log.MinAutoRecentBytes {
@@ -76,7 +77,8 @@ func (b *budget) report(log *slog.Logger, c *config.Config) {
 	}
 }
 
-// cleanerBytes is the memory for the cleaner's key maps in one log directory. An explicit setting overrides the budget's share.
+// cleanerBytes returns the memory for the cleaner's key maps in one log directory. An explicit setting overrides the
+// budget's share.
 func (b *budget) cleanerBytes(c *config.Config) int64 {
 	const key = "log.cleaner.dedupe.buffer.size"
 	if c.Origin(key) != config.OriginDefault {
@@ -85,7 +87,8 @@ func (b *budget) cleanerBytes(c *config.Config) int64 {
 	return min(c.Int64(key), b.memory.Cleaner()/b.dirs)
 }
 
-// listenerCeiling is the descriptor ceiling of a Kafka listener. A dedicated inter-broker listener outlasts those for clients.
+// listenerCeiling returns the file descriptor ceiling of a Kafka listener. A dedicated inter-broker listener has a
+// higher one, so that replication continues when clients have exhausted theirs.
 func (s *settings) listenerCeiling(name string) resources.Ceiling {
 	if name == s.interBroker && len(s.listeners) > 1 {
 		return s.budget.descriptors.Admin
@@ -93,8 +96,8 @@ func (s *settings) listenerCeiling(name string) resources.Ceiling {
 	return s.budget.descriptors.Clients
 }
 
-// listenBelow opens a listener whose connections stay below a descriptor ceiling.
-func (n *Node) listenBelow(ceiling resources.Ceiling, name, address string) (net.Listener, error) {
+// listenWithCeiling opens a listener that rejects connections above a file descriptor ceiling.
+func (n *Node) listenWithCeiling(ceiling resources.Ceiling, name, address string) (net.Listener, error) {
 	l, err := n.o.Env.Net.Listen("tcp", address)
 	if err != nil {
 		return nil, err

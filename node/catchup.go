@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// defaultCatchUpTimeout limits how long catchUp delays a client that asks for something this node does not know yet. The client's
-// connection handles no other request meanwhile.
+// defaultCatchUpTimeout limits how long catchUp delays a request for a topic or leader that this node does not know
+// yet. The client's connection handles no other request meanwhile.
 const defaultCatchUpTimeout = 100 * time.Millisecond
 
 // catchUp returns when this node has applied all metadata that was committed before the call, or after a timeout. A client may learn
@@ -18,10 +18,10 @@ func (n *Node) catchUp(ctx context.Context) {
 	n.catchUps.Wait(ctx)
 }
 
-// syncMetadata returns nil once this node has applied all metadata that was committed before the call. It sends a heartbeat, whose response
-// waits for that.
+// syncMetadata returns nil once this node has applied all metadata that was committed before the call. It uses a
+// heartbeat as the barrier.
 func (n *Node) syncMetadata(ctx context.Context) error {
-	if err := context.Cause(n.ending); err != nil {
+	if err := context.Cause(n.ctx); err != nil {
 		return err // a heartbeat would contradict the controlled shutdown
 	}
 	return n.session.heartbeat(ctx)

@@ -67,7 +67,7 @@ func TestCloneIsReadOnlyUntilItForks(t *testing.T) {
 	clone.startTiering(cloneDisk)
 	onCallAt(t, clone.node).finds("timeline_conflict another cluster")
 	clone.expectServed("tiered", "a.")
-	if err := clone.node.objects.store.Delete(t.Context(), "any"); err == nil {
+	if err := clone.node.stores.store.Delete(t.Context(), "any"); err == nil {
 		t.Error("the clone may delete objects")
 	}
 	clone.forkAndRestart(cloneDisk, false)
@@ -135,7 +135,7 @@ func TestParentIsRetiredBeforeTheForkRestarts(t *testing.T) {
 
 	b.startTiering(snapshot)
 	b.fork(true)
-	_, _, err := backup.Retire(t.Context(), b.node.objects.unguarded, backup.RetireOptions{Timeline: "initial", SilentSince: time.Now().Add(time.Hour)})
+	_, _, err := backup.Retire(t.Context(), b.node.stores.unguarded, backup.RetireOptions{Timeline: "initial", SilentSince: time.Now().Add(time.Hour)})
 	b.check(err)
 	stopNode(t, b.node)
 	b.startTiering(snapshot)

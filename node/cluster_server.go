@@ -36,31 +36,32 @@ func (n *Node) isReady() bool {
 	}
 }
 
-// serviceHandler returns nil if this node lacks a service.
+// serviceHandler returns the handler of a private service, or nil if this node does not run it.
 func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 	switch {
 	case service == extension.NodeStatus:
 		return func(c net.Conn) { n.monitor.Local.ServeStatus(c, n.o.Env.Clock) }
 	case service == extension.SchemaRegistry && n.http.registry.service != nil:
-		return func(c net.Conn) { n.http.registry.service.ServeBroker(n.ending, c) }
-	case service == extension.IcebergTasks && n.objects.iceberg != nil:
-		return n.objects.iceberg.ServeBroker
+		return func(c net.Conn) { n.http.registry.service.ServeBroker(n.ctx, c) }
+	case service == extension.IcebergTasks && n.stores.iceberg != nil:
+		return n.stores.iceberg.ServeBroker
 	case service == extension.AdminAPI && n.http.server != nil:
 		return n.http.server.ServeNode
 	}
 	return nil
 }
 
-// clientHandler returns nil if this node has no broker, or client is not a user.
+// clientHandler returns the handler for a forwarded client connection. It returns nil if this node has no broker, or
+// client does not name a user.
 func (n *Node) clientHandler(client string) func(net.Conn) {
 	listener := broker.AdminListener
-	user, forwarded := strings.CutPrefix(client, ofGateway)
+	user, forwarded := strings.CutPrefix(client, gatewayPrefix)
 	if forwarded {
 		listener = broker.ForwardedListener
 	}
-	who, err := security.ParseClient(user)
-	if err != nil || who.Principal.Type != security.UserType || n.server == nil {
+	identity, err := security.ParseClient(user)
+	if err != nil || identity.Principal.Type != security.UserType || n.server == nil {
 		return nil
 	}
-	return func(c net.Conn) { n.server.ServeKnown(c, listener, who) }
+	return func(c net.Conn) { n.server.ServeKnown(c, listener, identity) }
 }

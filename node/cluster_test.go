@@ -50,7 +50,7 @@ func startThreeOn(t *testing.T, disks [4]env.FS, settings ...string) (nodes [4]*
 	return nodes, join
 }
 
-// await waits until all nodes' metadata has what is asked for.
+// await waits until the metadata of all nodes satisfies ok.
 func await(t *testing.T, what string, nodes []*Node, ok func(*controller.Image) bool) {
 	t.Helper()
 	testwait.Until(t, what, func() bool {
@@ -65,7 +65,7 @@ func partitionOf(img *controller.Image, topic string) *controller.Partition {
 	return nil
 }
 
-func TestRecordsAreOnAllReplicasAndLeadershipMoves(t *testing.T) {
+func TestReplicationAndLeaderFailover(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, disks, _ := startThree(t)
 		c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
@@ -101,17 +101,17 @@ func TestRecordsAreOnAllReplicasAndLeadershipMoves(t *testing.T) {
 	})
 }
 
-func TestANodeThatStopsIsFencedBeforeItsDoorsClose(t *testing.T) {
+func TestStoppingBrokerIsFencedBeforeListenersClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t)
 		stopNode(t, nodes[2])
-		if b, ok := nodes[2].quorum.Image().Broker(2); !ok || !b.Fenced { // nobody had to find out
+		if b, ok := nodes[2].quorum.Image().Broker(2); !ok || !b.Fenced { // fenced by the shutdown, not by a session timeout
 			t.Errorf("it went with %+v", b)
 		}
 	})
 }
 
-// ordersOnThree makes a topic with three replicas, of which two must be in sync, and finds who leads it.
+// ordersOnThree creates a topic with three replicas and min.insync.replicas=2, and returns its leader.
 func ordersOnThree(t *testing.T, c *kgo.Client, nodes [4]*Node) int32 {
 	t.Helper()
 	two := "2"
@@ -122,7 +122,7 @@ func ordersOnThree(t *testing.T, c *kgo.Client, nodes [4]*Node) int32 {
 	return partitionOf(nodes[1].quorum.Image(), "orders").Leader
 }
 
-func TestDamageIsHealedFromAnotherReplica(t *testing.T) {
+func TestCorruptionIsRepairedFromAnotherReplica(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, disks, _ := startThree(t)
 		c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
@@ -131,7 +131,7 @@ func TestDamageIsHealedFromAnotherReplica(t *testing.T) {
 		produce(t, c, "orders", "two-to-be-damaged")
 		produce(t, c, "orders", "three")
 		crashed := disks[lead].CrashClone(vfs.CrashCloneCfg{})
-		damage(t, crashed, "two-to-be-damaged")
+		corruptWAL(t, crashed, "two-to-be-damaged")
 		stopNode(t, nodes[lead])
 		via := nodes[lead%3+1]
 		back := startNode(t, crashed, fmt.Sprintf("node.id=%d", lead), "controller.quorum.bootstrap.servers="+clusterAddr(t, via))
@@ -146,7 +146,7 @@ func TestDamageIsHealedFromAnotherReplica(t *testing.T) {
 	})
 }
 
-// whole reads the topic from a leader that may not know yet that its followers have all of it.
+// whole reads the topic from a leader whose high watermark may not have reached the end yet.
 func whole(t *testing.T, n *Node, records kafkaproto.Offset) map[kafkaproto.Offset]string {
 	t.Helper()
 	p := leader(t, n, "orders", 0)
@@ -154,7 +154,7 @@ func whole(t *testing.T, n *Node, records kafkaproto.Offset) map[kafkaproto.Offs
 	return values(t, p)
 }
 
-func TestDamageThatOnlyThisNodeCouldMendIsNamed(t *testing.T) {
+func TestCorruptionOfOnlyReplicaIsReported(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, disks, join := startThree(t)
 		c := client(t, nodes[1])
@@ -167,7 +167,7 @@ func TestDamageThatOnlyThisNodeCouldMendIsNamed(t *testing.T) {
 		await(t, "the topic", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders") != nil })
 		lead := partitionOf(nodes[1].quorum.Image(), "orders").Leader
 		crashed := disks[lead].CrashClone(vfs.CrashCloneCfg{})
-		damage(t, crashed, "two-to-be-damaged")
+		corruptWAL(t, crashed, "two-to-be-damaged")
 		stopNode(t, nodes[lead])
 		if lead == 1 {
 			join = "controller.quorum.bootstrap.servers=" + clusterAddr(t, nodes[2])
@@ -181,8 +181,9 @@ func TestDamageThatOnlyThisNodeCouldMendIsNamed(t *testing.T) {
 	})
 }
 
-// A byte flips on the leader's disk while a replica is away. The replica finds it, the leader gives up, and is healed itself.
-func TestAFollowersCRCCheckHealsTheLeader(t *testing.T) {
+// A byte flips on the leader's disk while a follower is down. The follower detects it, and the leader resigns and is
+// repaired.
+func TestFollowerCRCCheckRepairsLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, disks, _ := startThree(t)
 		c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
@@ -193,7 +194,7 @@ func TestAFollowersCRCCheckHealsTheLeader(t *testing.T) {
 		stopNode(t, nodes[away])
 		produce(t, c, "orders", "two-to-be-damaged")
 		produce(t, c, "orders", "three")
-		damage(t, disks[lead], "two-to-be-damaged")
+		corruptWAL(t, disks[lead], "two-to-be-damaged")
 		back := startNode(t, disks[away], fmt.Sprintf("node.id=%d", away), "controller.quorum.bootstrap.servers="+clusterAddr(t, nodes[third]))
 		up := []*Node{nodes[lead], nodes[third], back}
 		await(t, "another leader, and all in sync", up, func(img *controller.Image) bool {
@@ -210,9 +211,9 @@ func TestAFollowersCRCCheckHealsTheLeader(t *testing.T) {
 	})
 }
 
-// A bit flips in a file that nobody reads. The scrubber finds it, on the leader as on a follower, and the replica is healed from
-// another.
-func TestTheScrubberHealsWhatNobodyReads(t *testing.T) {
+// A bit flips in a file that no client reads. The scrubber detects it, on a leader or a follower, and the replica is
+// repaired from another.
+func TestScrubberRepairsUnreadFiles(t *testing.T) {
 	for victim, role := range []string{1: "leader", 2: "follower"} {
 		if role == "" {
 			continue
@@ -232,7 +233,7 @@ func TestTheScrubberHealsWhatNobodyReads(t *testing.T) {
 			filler := strings.Repeat("x", 300_000)
 			produce(t, c, "orders", filler, filler, filler, filler, filler) // the first file is sealed
 			epoch := partitionOf(nodes[3].quorum.Image(), "orders").PartitionEpoch
-			damage(t, disks[victim], "two-to-be-damaged")
+			corruptWAL(t, disks[victim], "two-to-be-damaged")
 			await(t, "the replica out of the ISR and in it again", nodes[1:], func(img *controller.Image) bool {
 				p := partitionOf(img, "orders")
 				return len(p.ISR) == 3 && p.PartitionEpoch >= epoch+2
@@ -252,8 +253,9 @@ func TestTheScrubberHealsWhatNobodyReads(t *testing.T) {
 	}
 }
 
-// Whoever is in the ISR must have all that was committed: a follower that knows of damage cuts nothing off before it has left.
-func TestADamagedFollowerLeavesTheISRBeforeItCuts(t *testing.T) {
+// An ISR member must have all committed records, so a follower with a corrupt log must leave the ISR before it
+// truncates.
+func TestCorruptFollowerLeavesISRBeforeTruncating(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, disks, _ := startThree(t)
 		c := client(t, nodes[3], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
@@ -278,22 +280,23 @@ func TestADamagedFollowerLeavesTheISRBeforeItCuts(t *testing.T) {
 				t.Error("it was cut while in the ISR")
 			}
 		})
-		damage(t, disks[3], "two-to-be-damaged")
+		corruptWAL(t, disks[3], "two-to-be-damaged")
 		if err := l.CheckAt(0, 1<<20); err == nil {
 			t.Fatal("nothing is damaged")
 		}
-		stopNode(t, nodes[1]) // a new leader epoch: the follower looks at its log anew
+		stopNode(t, nodes[1]) // a new leader epoch makes the follower check its log again
 		await(t, "the follower out of the ISR and in it again", nodes[3:], func(img *controller.Image) bool {
 			return left.Load() && slices.Contains(partitionOf(img, "orders").ISR, 3)
 		})
-		if _, damaged := l.FirstHole(); damaged || l.Ends().Written != 3 || l.CheckAt(0, 1<<20) != nil {
-			t.Errorf("it has %+v, damaged: %v", l.Ends(), damaged)
+		if _, corrupt := l.FirstHole(); corrupt || l.Ends().Written != 3 || l.CheckAt(0, 1<<20) != nil {
+			t.Errorf("it has %+v, damaged: %v", l.Ends(), corrupt)
 		}
 	})
 }
 
-// A follower may ask for a partition before the leader has heard of it. What it asks for beside it must not keep it waiting then.
-func TestANewTopicIsReplicatedAtOnce(t *testing.T) {
+// A follower may fetch a partition before the leader knows of it. The other partitions in that fetch must not delay the
+// retry.
+func TestNewTopicIsReplicatedImmediately(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, "replica.fetch.wait.max.ms=20000")
 		c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))

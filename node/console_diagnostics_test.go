@@ -12,24 +12,24 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestTheConsoleShowsAndSetsLogLevels(t *testing.T) {
+func TestConsoleShowsAndSetsLogLevels(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
 		u.expect("GET /diagnostics/log", "", 200, "<td>INFO</td>")
 		for _, node := range []string{"1", "all"} {
-			status, answer := u.post("/diagnostics/log", "node", node, "level", "WARN")
-			u.expectPage(status, answer, 200, "<td>WARN</td>")
+			status, response := u.post("/diagnostics/log", "node", node, "level", "WARN")
+			u.expectPage(status, response, 200, "<td>WARN</td>")
 			n.o.Config.SetLevel(0)
 		}
-		status, answer := u.post("/diagnostics/log", "node", "1", "level", "LOUD")
-		u.expectPage(status, answer, 400, "not a supported log level", "<td>INFO</td>")
-		status, answer = u.post("/diagnostics/log", "node", "7", "level", "WARN")
-		u.expectPage(status, answer, 400, "unknown broker")
+		status, response := u.post("/diagnostics/log", "node", "1", "level", "LOUD")
+		u.expectPage(status, response, 400, "not a supported log level", "<td>INFO</td>")
+		status, response = u.post("/diagnostics/log", "node", "7", "level", "WARN")
+		u.expectPage(status, response, 400, "unknown broker")
 	})
 }
 
-// Who looks at the page learns what clients would find, also where clients can't get to.
-func TestTheConsoleSaysWhatClientsFind(t *testing.T) {
+// The page shows what clients would find, including addresses that they cannot reach.
+func TestConsoleShowsListenerReachability(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		free, err := bubble.Net(t).Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -58,12 +58,12 @@ func TestTheConsoleSaysWhatClientsFind(t *testing.T) {
 	})
 }
 
-func TestTheConsoleHasTheBundleAsADownload(t *testing.T) {
+func TestConsoleServesDiagnosticBundle(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.expect("GET /diagnostics/bundle", "", 200, "streambus debug bundle --admin=http://"+u.address)
-		status, answer := u.post("/diagnostics/bundle", "seconds", "31")
-		u.expectPage(status, answer, 400, "not between 0 and 30")
+		status, response := u.post("/diagnostics/bundle", "seconds", "31")
+		u.expectPage(status, response, 400, "not between 0 and 30")
 		u.header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 		resp := u.open("POST /diagnostics/bundle", strings.NewReader(url.Values{"seconds": {"0"}}.Encode()))
 		defer resp.Body.Close()
@@ -93,8 +93,8 @@ func TestTheConsoleHasTheBundleAsADownload(t *testing.T) {
 	})
 }
 
-// Who may not do what a page is for is not led there, and refused if he goes there all the same.
-func TestDiagnosticsAreForWhoMay(t *testing.T) {
+// A user without the permission for a page sees no link to it, and a direct request is rejected.
+func TestConsoleDiagnosticsRequirePermission(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
@@ -105,15 +105,15 @@ func TestDiagnosticsAreForWhoMay(t *testing.T) {
 		for _, page := range []string{"/diagnostics/log", "/diagnostics/bundle"} {
 			link := `<a href="` + page + `"`
 			admin.expect("GET /diagnostics", "", 200, link)
-			if answer := bob.must("GET /diagnostics", ""); strings.Contains(answer, link) {
+			if response := bob.must("GET /diagnostics", ""); strings.Contains(response, link) {
 				t.Errorf("%s is offered to bob", page)
 			}
 		}
 		bob.expect("GET /diagnostics/log", "", 403, "CLUSTER_AUTHORIZATION_FAILED")
-		status, answer := bob.post("/diagnostics/log", "node", "1", "level", "ERROR")
-		bob.expectPage(status, answer, 403, "CLUSTER_AUTHORIZATION_FAILED")
-		status, answer = bob.post("/diagnostics/bundle", "seconds", "0")
-		bob.expectPage(status, answer, 403, "ALTER permission on the cluster")
+		status, response := bob.post("/diagnostics/log", "node", "1", "level", "ERROR")
+		bob.expectPage(status, response, 403, "CLUSTER_AUTHORIZATION_FAILED")
+		status, response = bob.post("/diagnostics/bundle", "seconds", "0")
+		bob.expectPage(status, response, 403, "ALTER permission on the cluster")
 		admin.expect("GET /diagnostics/log", "", 200, "<td>INFO</td>")
 	})
 }

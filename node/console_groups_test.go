@@ -12,7 +12,7 @@ import (
 
 // Users of other consoles see a lag that never ends once the last record of a partition was written in a transaction (kafbat/kafka-ui#1039): what
 // follows it is a marker, which no consumer reads.
-func TestTheConsoleShowsNoLagBehindATransaction(t *testing.T) {
+func TestConsoleLagIgnoresTrailingMarker(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
 		createOrders(t, n)
@@ -31,7 +31,7 @@ func TestTheConsoleShowsNoLagBehindATransaction(t *testing.T) {
 }
 
 // Other consoles call groups of the newer protocols dead (redpanda-data/console#1815, provectus/kafka-ui#4544).
-func TestTheConsoleShowsMembersOfEachProtocolAlive(t *testing.T) {
+func TestConsoleShowsMembersOfEachProtocol(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t, "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
 		createOrders(t, n)

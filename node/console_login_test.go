@@ -56,8 +56,8 @@ func (b browser) visit(address string, pairs ...string) (at, page string) {
 	return resp.Request.URL.RequestURI(), string(text)
 }
 
-// Elsewhere a login needs a licence (redpanda-data/console#1307, #1515). Here it is that of Kafka.
-func TestASessionOfTheConsoleIsGoodOnAllNodesUntilThePasswordChanges(t *testing.T) {
+// Other consoles need a licence for authentication (redpanda-data/console#1307, #1515). This one uses Kafka's users.
+func TestConsoleSessionIsValidOnAllNodesUntilPasswordChanges(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, withSecret, "admin.listener=127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users=User:admin", "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")

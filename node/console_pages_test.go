@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
+func TestConsoleShowsAndChangesGroups(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -22,22 +22,22 @@ func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
 		u.expect("GET /groups?type=share", "", 200, "No groups found")
 		u.expect("GET /group?name=billing", "", 200, "Offsets")
 		u.expect("GET /group?name=nope", "", 404, "GROUP_ID_NOT_FOUND")
-		status, answer := u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
-		u.expectPage(status, answer, 200, "rewind 1", "streambus group reset-offsets billing --topic=orders:0 --to-earliest --execute")
+		status, response := u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
+		u.expectPage(status, response, 200, "rewind 1", "streambus group reset-offsets billing --topic=orders:0 --to-earliest --execute")
 		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":0`)
-		status, answer = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
-		u.expectPage(status, answer, 200, `Total lag</dt><dd class="number">1<`)
-		status, answer = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
-		u.expectPage(status, answer, 400, "soon", `name="to" value="soon"`)
-		status, answer = u.post("/group:delete", "name", "billing")
-		u.expectPage(status, answer, 200, "will be deleted")
+		status, response = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
+		u.expectPage(status, response, 200, `Total lag</dt><dd class="number">1<`)
+		status, response = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
+		u.expectPage(status, response, 400, "soon", `name="to" value="soon"`)
+		status, response = u.post("/group:delete", "name", "billing")
+		u.expectPage(status, response, 200, "will be deleted")
 		u.expect("GET /v1/groups/billing", "", 200, "")
 		u.post("/group:delete", "name", "billing", "sure", "yes")
 		u.expect("GET /v1/groups/billing", "", 404, "")
 	})
 }
 
-func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
+func TestConsoleShowsNodesAndConfigs(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -49,20 +49,20 @@ func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 		for _, page := range []string{"/access", "/audit", "/backups", "/tiered-storage", "/schemas"} {
 			u.expect("GET "+page, "", 200, "not enabled")
 		}
-		status, answer := u.post("/brokers:elect")
-		u.expectPage(status, answer, 200, "No leader can move")
+		status, response := u.post("/brokers:elect")
+		u.expectPage(status, response, 200, "No leader can move")
 		u.expect("GET /configs", "", 200, "streambus config describe broker --default")
 		u.expect("GET /configs?kind=broker&name=1&filter=log.retention", "", 200, "log.retention.ms")
 		u.expect("GET /configs?kind=topic&name=orders", "", 200, "100000000")
 		u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown resource type")
 		u.must("POST /v1/topics", `{"topic":"payments"}`)
 		u.expect("GET /configs?kind=topic&name=orders&other=payments", "", 200, "retention.ms")
-		status, answer = u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "7000000")
-		u.expectPage(status, answer, 200, "streambus config set broker log.retention.ms=7000000 --default")
+		status, response = u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "7000000")
+		u.expectPage(status, response, 200, "streambus config set broker log.retention.ms=7000000 --default")
 	})
 }
 
-func TestTheOverviewHasTheLastChanges(t *testing.T) {
+func TestConsoleOverviewShowsRecentChanges(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "audit.file=audit.log", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
@@ -94,15 +94,15 @@ func TestTheOverviewHasTheLastChanges(t *testing.T) {
 	})
 }
 
-func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
+func TestConsoleShowsAndChangesAccess(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 		u.user, u.password = "admin", "admin-secret"
 		fill(u)
-		status, answer := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
-		u.expectPage(status, answer, 200, "User:alice", "prefixed")
+		status, response := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		u.expectPage(status, response, 200, "User:alice", "prefixed")
 		u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
 		u.expect("GET /access?topic=orders", "", 200, "User:alice")
 		u.expect("GET /access?topic=payments", "", 200, "No ACLs found")
@@ -118,32 +118,32 @@ func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
 		for name := range values {
 			pairs = append(pairs, name, values.Get(name))
 		}
-		status, answer = u.post("/access/remove", pairs...)
-		if u.expectPage(status, answer, 200, "User:bob"); strings.Contains(answer, "User:alice") {
-			t.Errorf("alice's ACL is still there: %s", answer)
+		status, response = u.post("/access/remove", pairs...)
+		if u.expectPage(status, response, 200, "User:bob"); strings.Contains(response, "User:alice") {
+			t.Errorf("alice's ACL is still there: %s", response)
 		}
 
-		status, answer = u.post("/access/users", "user", "carol", "password", "carol-secret")
-		if u.expectPage(status, answer, 200, "carol", "SCRAM-SHA-512"); strings.Contains(answer, "carol-secret") {
+		status, response = u.post("/access/users", "user", "carol", "password", "carol-secret")
+		if u.expectPage(status, response, 200, "carol", "SCRAM-SHA-512"); strings.Contains(response, "carol-secret") {
 			t.Error("the page has the password")
 		}
 		u.expect("GET /access/users/remove?user=carol", "", 200, "credentials of carol will be deleted")
 		u.post("/access/users/remove", "user", "carol", "sure", "yes")
-		if answer := u.must("GET /v1/users", ""); strings.Contains(answer, "carol") {
-			t.Errorf("carol is still there: %s", answer)
+		if response := u.must("GET /v1/users", ""); strings.Contains(response, "carol") {
+			t.Errorf("carol is still there: %s", response)
 		}
 
 		u.expect("GET /access/quotas", "", 200, "1000000")
-		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "value", "5000")
-		u.expectPage(status, answer, 200, "streambus quota set --user=alice --client-defaults producer_byte_rate=5000", "1000000")
-		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
-		u.expectPage(status, answer, 200, "streambus quota remove --user=alice --client-defaults producer_byte_rate")
-		status, answer = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "sure", "yes")
-		u.expectPage(status, answer, 200, "No quotas")
+		status, response = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "value", "5000")
+		u.expectPage(status, response, 200, "streambus quota set --user=alice --client-defaults producer_byte_rate=5000", "1000000")
+		status, response = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
+		u.expectPage(status, response, 200, "streambus quota remove --user=alice --client-defaults producer_byte_rate")
+		status, response = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "sure", "yes")
+		u.expectPage(status, response, 200, "No quotas")
 	})
 }
 
-func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
+func TestConsoleShowsAndAbortsTransactions(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
@@ -171,13 +171,13 @@ func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
 		u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
 		u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
 		u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
-		status, answer := u.post("/transactions/abort", "id", "billing-1", "sure", "yes")
-		u.expectPage(status, answer, 200, "billing-1")
-		if answer := u.must("GET /v1/transactions/billing-1", ""); strings.Contains(answer, "Ongoing") {
-			t.Errorf("it is still open: %s", answer)
+		status, response := u.post("/transactions/abort", "id", "billing-1", "sure", "yes")
+		u.expectPage(status, response, 200, "billing-1")
+		if response := u.must("GET /v1/transactions/billing-1", ""); strings.Contains(response, "Ongoing") {
+			t.Errorf("it is still open: %s", response)
 		}
 		u.expect("GET /transactions/hanging/abort?topic=orders&partition=x&offset=0", "", 400, "is not a number")
-		status, answer = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
-		u.expectPage(status, answer, 400, "no open transaction")
+		status, response = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
+		u.expectPage(status, response, 400, "no open transaction")
 	})
 }

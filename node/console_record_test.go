@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-func TestThePageOfARecordHasTheCommandThatReadsIt(t *testing.T) {
+func TestConsoleRecordPageShowsConsumeCommand(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
 		u.must("POST /v1/topics", `{"topic":"orders"}`)

@@ -27,8 +27,8 @@ func fieldsOf(page string) (pairs []string) {
 	return pairs
 }
 
-// Users of other consoles ask for this, for many records at once (kafbat/kafka-ui#1920, tchiotludo/akhq#579).
-func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) {
+// Users of other consoles request this feature, for many records at once (kafbat/kafka-ui#1920, tchiotludo/akhq#579).
+func TestConsoleRedrivesRecordsByHeader(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -49,10 +49,10 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 		if !strings.Contains(plan, "Replay 10,000 records") || !strings.Contains(plan, "topic not found") {
 			t.Fatalf("the plan is %s", plan)
 		}
-		status, answer := u.post("/topics/dead/replay", fieldsOf(plan)...)
-		u.expectPage(status, answer, 200, "Done: 10,000 records produced", "resume from here")
-		status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...) // somebody loads the page again
-		u.expectPage(status, answer, 400, "has already run")
+		status, response := u.post("/topics/dead/replay", fieldsOf(plan)...)
+		u.expectPage(status, response, 200, "Done: 10,000 records produced", "resume from here")
+		status, response = u.post("/topics/dead/replay", fieldsOf(plan)...) // the user reloads the page
+		u.expectPage(status, response, 400, "has already run")
 		for _, topic := range []string{"orders", "payments"} {
 			var got []string
 			for line := range strings.Lines(u.must("GET /v1/topics/"+topic+"/records", "")) {
@@ -71,8 +71,8 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 		}
 
 		plan = u.must("GET /topics/dead/replay?record=0:3&record=0:900&into=payments", "")
-		status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...)
-		u.expectPage(status, answer, 200, "Done: 2 records produced")
+		status, response = u.post("/topics/dead/replay", fieldsOf(plan)...)
+		u.expectPage(status, response, 200, "Done: 2 records produced")
 		if got := u.must("GET /v1/topics/payments/records?from=-2", ""); !strings.Contains(got, `"v3"`) || !strings.Contains(got, `"v900"`) {
 			t.Errorf("the ticked records are %s", got)
 		}
@@ -89,7 +89,7 @@ type found struct {
 	Next                  map[string]int64
 }
 
-// events reads the events of a stream until one says that it has ended, or until it has seen enough.
+// events reads the events of a stream until one marks its end, or until enough returns true.
 func events(t *testing.T, u apiUser, path string, enough func(found) bool) (last found, places []string) {
 	t.Helper()
 	resp := u.open("GET "+path, http.NoBody)
@@ -117,8 +117,8 @@ func events(t *testing.T, u apiUser, path string, enough func(found) bool) (last
 	}
 }
 
-// A search that stops and goes on, in either direction, finds each record once; so does who follows a topic, stops and follows again.
-func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
+// A search that stops and resumes, in either direction, finds each record once. So does following a topic.
+func TestConsoleSearchResumes(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -152,7 +152,7 @@ func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
 			}
 		}
 		next := "0:1000-,1:1000-,2:1000-"
-		for i := range 3 { // what is written while nobody follows comes later
+		for i := range 3 { // records that are written while following is paused arrive later
 			u.must("POST /v1/records?topic=orders", fmt.Sprintf(`{"partition":%d,"value":"new"}`, i)+"\n"+`{"partition":0,"value":"new"}`+"\n")
 			want := 2
 			count := 0
@@ -168,7 +168,7 @@ func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
 	})
 }
 
-func TestTheConsoleShowsWhatNodesSayOfThemselves(t *testing.T) {
+func TestConsoleShowsNodeStatus(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)

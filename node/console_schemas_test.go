@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// The list and the page of a record show Avro by the schemas of a registry. Without the registry they show the bytes, and say why.
-func TestTheConsoleShowsRecordsByTheirSchemas(t *testing.T) {
+// The list and the page of a record decode Avro with the schemas of a registry. Without the registry they show the
+// bytes and the reason.
+func TestConsoleDecodesRecordsWithSchemas(t *testing.T) {
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); r.URL.Path != "/schemas/ids/7" || user != "console" || password != "of-the-registry" {
 			w.WriteHeader(http.StatusNotFound)

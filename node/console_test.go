@@ -26,19 +26,19 @@ func (u apiUser) post(path string, pairs ...string) (int, string) {
 	return u.call("POST "+path, form.Encode())
 }
 
-func (u apiUser) expectPage(status int, answer string, wantStatus int, texts ...string) {
+func (u apiUser) expectPage(status int, response string, wantStatus int, texts ...string) {
 	u.t.Helper()
 	for _, text := range texts {
-		if !strings.Contains(answer, text) {
-			u.t.Errorf("%q is missing in %d %s", text, status, answer)
+		if !strings.Contains(response, text) {
+			u.t.Errorf("%q is missing in %d %s", text, status, response)
 		}
 	}
 	if status != wantStatus {
-		u.t.Errorf("status %d, want %d: %s", status, wantStatus, answer)
+		u.t.Errorf("status %d, want %d: %s", status, wantStatus, response)
 	}
 }
 
-func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
+func TestConsoleShowsAndChangesTopics(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -59,46 +59,46 @@ func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
 		u.expect("GET /nope", "", 404, "page /nope not found")
 		u.expect("GET /console.css", "", 200, "color-scheme")
 
-		status, answer := u.post("/topics", "topic", "new", "partitions", "3")
-		u.expectPage(status, answer, 200, "streambus topic create new --partitions=3", `name="sure" value="yes"`)
+		status, response := u.post("/topics", "topic", "new", "partitions", "3")
+		u.expectPage(status, response, 200, "streambus topic create new --partitions=3", `name="sure" value="yes"`)
 		u.expect("GET /v1/topics/new", "", 404, "")
-		status, answer = u.post("/topics", "topic", "new", "partitions", "3", "sure", "yes")
-		u.expectPage(status, answer, 200, "<h1>new</h1>")
-		status, answer = u.post("/topics", "topic", "a/b", "sure", "yes")
-		u.expectPage(status, answer, 400, "INVALID_TOPIC_EXCEPTION", `value="a/b"`)
+		status, response = u.post("/topics", "topic", "new", "partitions", "3", "sure", "yes")
+		u.expectPage(status, response, 200, "<h1>new</h1>")
+		status, response = u.post("/topics", "topic", "a/b", "sure", "yes")
+		u.expectPage(status, response, 400, "INVALID_TOPIC_EXCEPTION", `value="a/b"`)
 
-		status, answer = u.post("/topics/new", "key", "k", "value", "a\r\nb", "headers", "trace: 1", "into", "2")
-		u.expectPage(status, answer, 200, "a\nb", "<dt>trace</dt><dd>1</dd>", "/topics/new/records/2/0")
+		status, response = u.post("/topics/new", "key", "k", "value", "a\r\nb", "headers", "trace: 1", "into", "2")
+		u.expectPage(status, response, 200, "a\nb", "<dt>trace</dt><dd>1</dd>", "/topics/new/records/2/0")
 		u.expect("GET /v1/topics/new/records", "", 200, `"value":"a\nb"`)
-		status, answer = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000")
-		u.expectPage(status, answer, 200, "5000000", "streambus config set topic new retention.ms=5000000")
-		status, answer = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000", "sure", "yes")
-		u.expectPage(status, answer, 200, "dynamic topic config")
+		status, response = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000")
+		u.expectPage(status, response, 200, "5000000", "streambus config set topic new retention.ms=5000000")
+		status, response = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000", "sure", "yes")
+		u.expectPage(status, response, 200, "dynamic topic config")
 
-		status, answer = u.post("/topics/new/partitions", "count", "2")
-		u.expectPage(status, answer, 400, "INVALID_PARTITIONS")
-		status, answer = u.post("/topics/new/partitions", "count", "4")
-		u.expectPage(status, answer, 200, "from 3 partitions to 4", "streambus topic alter new --partitions=4")
+		status, response = u.post("/topics/new/partitions", "count", "2")
+		u.expectPage(status, response, 400, "INVALID_PARTITIONS")
+		status, response = u.post("/topics/new/partitions", "count", "4")
+		u.expectPage(status, response, 200, "from 3 partitions to 4", "streambus topic alter new --partitions=4")
 		u.post("/topics/new/partitions", "count", "4", "sure", "yes")
 		u.expect("GET /v1/topics/new/partitions", "", 200, `"partition":3`)
 
-		status, answer = u.post("/topics:delete", "topic", "new")
-		u.expectPage(status, answer, 200, "will be deleted", "streambus topic delete new")
+		status, response = u.post("/topics:delete", "topic", "new")
+		u.expectPage(status, response, 200, "will be deleted", "streambus topic delete new")
 		u.expect("GET /v1/topics/new", "", 200, "")
 		u.post("/topics:delete", "topic", "new", "sure", "yes")
 		u.expect("GET /v1/topics/new", "", 404, "")
 	})
 }
 
-// What people wrote into topics is shown as they wrote it, and nothing of it is taken for a part of the page.
-func TestTheConsoleEscapesWhatUsersWrote(t *testing.T) {
+// The content of topics is shown verbatim, and never interpreted as HTML.
+func TestConsoleEscapesUserContent(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		const evil = `"><script>alert('1')</script>{{.}}`
 		for _, value := range []string{evil, strings.Repeat(evil, 20)} {
-			if status, answer := u.post("/topics/orders", "key", evil, "value", value, "headers", evil+": "+evil); status != 200 {
-				t.Fatal(answer)
+			if status, response := u.post("/topics/orders", "key", evil, "value", value, "headers", evil+": "+evil); status != 200 {
+				t.Fatal(response)
 			}
 		}
 		resp := u.open("GET /topics/orders", http.NoBody)
@@ -111,15 +111,15 @@ func TestTheConsoleEscapesWhatUsersWrote(t *testing.T) {
 			"/topics/orders", "/topics/orders?filter=" + url.QueryEscape(evil), "/topics/orders?from=" + url.QueryEscape(evil), "/topics?filter=" + url.QueryEscape(evil),
 			"/topics/orders/groups", "/topics/" + url.PathEscape(evil), "/" + url.PathEscape(evil),
 		} {
-			_, answer := u.call("GET "+path, "")
-			if strings.Contains(answer, "<script>") || !strings.Contains(html.UnescapeString(answer), "alert('1')") {
-				t.Errorf("%s: %s", path, answer)
+			_, response := u.call("GET "+path, "")
+			if strings.Contains(response, "<script>") || !strings.Contains(html.UnescapeString(response), "alert('1')") {
+				t.Errorf("%s: %s", path, response)
 			}
 		}
 	})
 }
 
-func TestTheConsoleShowsAHundredRowsAPage(t *testing.T) {
+func TestConsolePaginatesRows(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
@@ -151,7 +151,7 @@ func TestTheConsoleShowsAHundredRowsAPage(t *testing.T) {
 	})
 }
 
-func TestTheConsoleIsForWhoMay(t *testing.T) {
+func TestConsoleRequiresPermission(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
@@ -176,12 +176,12 @@ func TestTheConsoleIsForWhoMay(t *testing.T) {
 			}
 		}
 		bob.expect("GET /topics/orders", "", 403, "TOPIC_AUTHORIZATION_FAILED")
-		status, answer := bob.post("/topics:delete", "topic", "orders", "sure", "yes")
-		bob.expectPage(status, answer, 403, "TOPIC_AUTHORIZATION_FAILED")
+		status, response := bob.post("/topics:delete", "topic", "orders", "sure", "yes")
+		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
 
 		admin.header = http.Header{"Origin": {"https://evil.example"}}
-		status, answer = admin.post("/topics:delete", "topic", "orders", "sure", "yes")
-		admin.expectPage(status, answer, 403, "cross-origin")
+		status, response = admin.post("/topics:delete", "topic", "orders", "sure", "yes")
+		admin.expectPage(status, response, 403, "cross-origin")
 		admin.header = http.Header{"Host": {"evil.example"}}
 		admin.expect("GET /topics", "", 403, "Host header evil.example is not allowed")
 		admin.header = nil

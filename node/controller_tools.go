@@ -9,31 +9,33 @@ import (
 	"github.com/streambus/streambus/config"
 )
 
-// controllerTools are the parts that serve Kafka's tools at a controller.
+// controllerTools serves Kafka's admin tools on a controller's cluster listener.
 type controllerTools struct {
-	server             *broker.ControllerServer // nil: tools are refused
-	securityByListener securityByListener       // apart from the broker's, whose users may also log in to the admin listener
+	server *broker.ControllerServer // nil: connections of tools are rejected
+	// listenerSecurity is separate from the broker's, whose users are also accepted by the admin listener.
+	listenerSecurity listenerSecurity
 }
 
-// serveTools lets Kafka's tools call a controller's cluster listener (--bootstrap-controller). They come in as the controllers' listener is
-// configured. The node starts even if they can't: other nodes need none of those settings.
+// serveTools lets Kafka's admin tools connect to a controller's cluster listener (--bootstrap-controller). They
+// authenticate as configured for the controller listener. Invalid settings do not fail the startup, because other nodes
+// need none of them.
 func (n *Node) serveTools() {
 	if !n.settings.controller {
 		return
 	}
 	t := &controllerTools{}
-	n.securityByListener.tools = t
+	n.listenerSecurity.tools = t
 	if err := t.open(n); err != nil {
 		n.log.Info("tools can't use --bootstrap-controller with this node", "reason", err)
 		return
 	}
 	o := broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, Quorum: n.quorum, Logger: n.log,
-		Listeners: t.securityByListener.options, Audit: cmp.Or(n.securityByListener.audit, t.securityByListener.audit),
+		Listeners: t.listenerSecurity.options, Audit: cmp.Or(n.listenerSecurity.audit, t.listenerSecurity.audit),
 		CheckListeners: n.secret.password.CheckConfig, CheckScram: n.secret.password.CheckScram,
 	}
 	if n.settings.broker {
-		o.CheckListeners = n.securityByListener.check
+		o.CheckListeners = n.listenerSecurity.check
 	}
 	t.server = broker.NewControllerServer(o)
 	n.quorum.ServeTools(t.server.Serve)
@@ -42,11 +44,12 @@ func (n *Node) serveTools() {
 func (t *controllerTools) close() {
 	if t != nil {
 		t.server.Close()
-		t.securityByListener.close()
+		t.listenerSecurity.close()
 	}
 }
 
-// open refuses to open a way around a login: if nodes or any clients must prove who they are, so must the tools.
+// open sets up the security of the tools' listener. It fails if that listener would bypass authentication: if nodes or
+// any clients must authenticate, so must the tools.
 func (t *controllerTools) open(n *Node) error {
 	l, err := config.ControllerListener(n.o.Config)
 	if err != nil {
@@ -56,8 +59,8 @@ func (t *controllerTools) open(n *Node) error {
 	if !authenticates(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, authenticates)) {
 		return errors.New("authentication is required, but listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
 	}
-	if err := t.securityByListener.prepare(n, n.securityByListener.audit == nil); err != nil {
+	if err := t.listenerSecurity.prepare(n, n.listenerSecurity.audit == nil); err != nil {
 		return err
 	}
-	return t.securityByListener.open(n, l)
+	return t.listenerSecurity.open(n, l)
 }

@@ -15,48 +15,68 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// directory is one of log.dirs. The first one also holds the metadata, so the node can't start without it. Any other may be offline, as
-// long as one directory has an engine.
+// directory is one entry of log.dirs. The first one also holds the metadata, so the node cannot start without it. Any
+// other may be offline, as long as one directory has a working engine.
 type directory struct {
 	path   string
-	dir    *log.Directory // nil if it could not be opened: see offlineErr
-	engine *log.Engine    // nil if the logs could not be opened: see offlineErr
-	// offlineErr is why the start did not bring the directory into service. A directory that fails later has failed set instead.
+	dir    *log.Directory // nil if the directory could not be opened; see offlineErr
+	engine *log.Engine    // nil if its logs could not be opened; see offlineErr
+	// offlineErr is the reason why startup did not bring the directory online. A failure at run time sets failed
+	// instead.
 	offlineErr error
-	damage     error       // the damage that recovery found in synced records; openDamaged handles it
-	clean      bool        // it was closed cleanly: there was nothing to recover
+	corruption error       // found by recovery in synced records; see openCorruptDirectories
+	clean      bool        // it was closed cleanly, so recovery had nothing to do
 	failed     bool        // its engine has failed
-	serving    atomic.Bool // the start has opened the quorum and the partitions
+	serving    atomic.Bool // startup has opened the quorum and the partition manager
 }
 
-// Notes in meta.properties.
+// Keys of the notes that the node stores in meta.properties.
 const (
-	// noteReplicaDirs, in the first directory, lists the ids of all directories that hold replicas of this node.
+	// noteReplicaDirs, in the first directory, lists the IDs of all directories that may hold replicas of this node. It
+	// lets startup distinguish a lost or unmounted disk from a new one. It is empty for a node with a single directory.
 	noteReplicaDirs = "streambus.directories"
-	// noteFailedDirs, in the directories that still work, lists the ids of those that have failed and have not been opened since.
+	// noteFailedDirs, in the directories that still work, lists the IDs of those that have failed and have not been
+	// recovered since.
 	noteFailedDirs = "streambus.failed.directories"
 )
 
-// splitIDs returns the ids that a note lists.
+// splitIDs returns the directory IDs in a note.
 func splitIDs(note string) []string {
 	return slices.DeleteFunc(strings.Split(note, ","), func(s string) bool { return s == "" })
 }
 
 func idOf(d *log.Directory) string { return kafkaproto.TopicID(d.ID()).String() }
 
-// openDirectories locks the data directories and recovers the engines in them.
+// openDirectories locks the data directories, validates them, and recovers their storage engines. All validation
+// precedes the first recovery, so a misconfigured node does not modify any log.
+//
+// A replica that is missing must not be recreated silently: an empty log of an only replica would hide the loss and
+// reuse its offsets. The node therefore compares the directories that it finds with noteReplicaDirs. If log.dirs=/a,/b
+// and the note lists the IDs A and B:
+//
+//   - /b does not exist, as when its disk is not mounted. It stays offline and is not created (openMissing). Its
+//     replicas are offline.
+//   - /b is empty, or was removed from log.dirs. B is then lost (checkDirectories). The broker registers as unclean and
+//     copies the replicas from other brokers. Partitions without another replica stay offline, unless
+//     unsafe.accept.corruption is set. B stays in the note until all replicas exist again, so a restart in between does
+//     not forget the loss.
+//   - /c is added to log.dirs, and A and B are both present. It is a new directory, and is created.
+//   - /a is replaced, and the note with it. The note is rebuilt from the broker's last registration
+//     (rebuildReplicaDirsNote).
+//
+// Corrupt directories are left to openCorruptDirectories, and takeOffline decides which errors fail the startup.
 func (n *Node) openDirectories(context.Context) error {
 	began := n.o.Env.Clock.Now()
 	if err := n.openImport(); err != nil {
 		return err
 	}
-	if err := n.refuseKafkaData(); err != nil {
+	if err := n.rejectKafkaData(); err != nil {
 		return err
 	}
 	for _, path := range n.settings.dirs {
 		n.dirs = append(n.dirs, &directory{path: path})
 	}
-	var missing []*directory // opened last: openMissing has to know the ids of all others
+	var missing []*directory // opened last, because openMissing needs the IDs of all others
 	for i, d := range n.dirs {
 		if i > 0 && !n.exists(d.path) {
 			missing = append(missing, d)
@@ -87,7 +107,7 @@ func (n *Node) openDirectories(context.Context) error {
 	return nil
 }
 
-// openDirectory locks one directory.
+// openDirectory locks one directory, or takes it offline.
 func (n *Node) openDirectory(d *directory) (err error) {
 	if d.dir, err = log.OpenDirectory(n.o.Env, d.path, n.settings.nodeID); err != nil {
 		return n.takeOffline(d, err)
@@ -95,8 +115,8 @@ func (n *Node) openDirectory(d *directory) (err error) {
 	return nil
 }
 
-// openMissing creates a directory that does not exist. If a directory that held replicas is missing, it may be this one: then the directory
-// goes offline instead.
+// openMissing creates a directory that does not exist. But if a directory that held replicas has not been found, it may
+// be this one, so it goes offline instead.
 func (n *Node) openMissing(d *directory) error {
 	unseen := splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))
 	for _, o := range n.dirs {
@@ -110,7 +130,7 @@ func (n *Node) openMissing(d *directory) error {
 	return n.openDirectory(d)
 }
 
-// without removes an id from a list, in place.
+// without removes an ID from a list, in place.
 func without(list []string, id string) []string {
 	return slices.DeleteFunc(list, func(s string) bool { return s == id })
 }
@@ -120,12 +140,19 @@ func (n *Node) exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// takeOffline marks a directory as offline because of an error, and lets the node start without it. It returns the error, which ends the
-// start, if no other directory can serve, if the first directory could not be opened, or if the error means that the configuration is
-// wrong.
+// takeOffline marks a directory as offline because of err, and returns nil if the node can start without it. It returns
+// err, which fails the startup, in three cases:
+//
+//   - The error indicates a misconfiguration rather than a bad disk: another process has the lock, meta.properties is
+//     missing, or the directory belongs to another node or a newer release.
+//   - No other directory can serve.
+//   - The first directory, which holds the metadata, could not be opened. If only its engine has failed, the metadata
+//     is still usable.
+//
+// An offline directory makes the broker's registration unclean.
 func (n *Node) takeOffline(d *directory, err error) error {
-	for _, wrong := range []error{log.ErrLocked, log.ErrNoMeta, log.ErrOtherNode, log.ErrNewerFormat} {
-		if errors.Is(err, wrong) {
+	for _, misconfiguration := range []error{log.ErrLocked, log.ErrNoMeta, log.ErrOtherNode, log.ErrNewerFormat} {
+		if errors.Is(err, misconfiguration) {
 			return err
 		}
 	}
@@ -142,7 +169,7 @@ func (n *Node) takeOffline(d *directory, err error) error {
 	return nil
 }
 
-// checkClusterID refuses directories that belong to another cluster than cluster.id says.
+// checkClusterID rejects directories that belong to a cluster other than the configured cluster.id.
 func (n *Node) checkClusterID() error {
 	for _, d := range n.dirs {
 		if d.dir == nil || n.settings.clusterID == "" || d.dir.ClusterID() == "" || d.dir.ClusterID() == n.settings.clusterID {
@@ -154,7 +181,9 @@ func (n *Node) checkClusterID() error {
 	return nil
 }
 
-// checkDirectories refuses two directories with the same id, and finds out whether directories that held replicas are lost.
+// checkDirectories rejects two directories with the same ID, and determines whether directories that held replicas are
+// lost. An ID that is not found counts as lost only if every directory could be opened. Otherwise it may belong to an
+// offline one.
 func (n *Node) checkDirectories() error {
 	seen := map[string]string{}
 	for _, d := range n.dirs {
@@ -162,7 +191,7 @@ func (n *Node) checkDirectories() error {
 			continue
 		}
 		id := idOf(d.dir)
-		if other, twice := seen[id]; twice {
+		if other, duplicate := seen[id]; duplicate {
 			return fmt.Errorf("%s and %s have the same directory.id %s: one is a copy of the other", other, d.path, id)
 		}
 		seen[id] = d.path
@@ -180,9 +209,9 @@ func (n *Node) checkDirectories() error {
 	return nil
 }
 
-// recallDirectories rebuilds noteReplicaDirs from the broker's last registration if the first directory, which holds that note, was
-// replaced while others remain. If all were replaced, the controller keeps the partitions offline.
-func (n *Node) recallDirectories() error {
+// rebuildReplicaDirsNote rebuilds noteReplicaDirs from the broker's last registration if the first directory, which
+// holds that note, was replaced while others remain. If all were replaced, the controller keeps the partitions offline.
+func (n *Node) rebuildReplicaDirsNote() error {
 	first := n.dirs[0].dir
 	b, known := n.quorum.Image().Broker(n.settings.nodeID)
 	registered := func(id [16]byte) bool { return known && slices.Contains(b.Directories, id) }
@@ -199,27 +228,29 @@ func (n *Node) recallDirectories() error {
 	return n.checkDirectories()
 }
 
-// saveReplicaDirs writes down which directories hold replicas (noteReplicaDirs). It runs before replicas are created in them.
+// saveReplicaDirs records in noteReplicaDirs which directories may hold replicas. It must run before replicas are
+// created in them.
 func (n *Node) saveReplicaDirs() error {
-	var now []string
+	var ids []string
 	for _, d := range n.dirs {
 		if d.dir == nil {
-			now = append(now, splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))...) // its own id is one of these
+			ids = append(ids, splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))...) // the unreadable ID is among these
 		} else {
-			now = append(now, idOf(d.dir))
+			ids = append(ids, idOf(d.dir))
 		}
 	}
 	if n.lost.directories {
-		now = append(now, splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))...) // until forgetLostDirectories removes them
+		ids = append(ids, splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))...) // kept until forgetLostDirectories
 	}
-	if len(now) == 1 {
-		now = nil
+	if len(ids) == 1 {
+		ids = nil
 	}
-	slices.Sort(now)
-	return n.dirs[0].dir.SetNote(noteReplicaDirs, strings.Join(slices.Compact(now), ","))
+	slices.Sort(ids)
+	return n.dirs[0].dir.SetNote(noteReplicaDirs, strings.Join(slices.Compact(ids), ","))
 }
 
-// forgetLostDirectories removes the lost directories from the note, once all replicas that were in them exist again.
+// forgetLostDirectories removes the lost directories from noteReplicaDirs once all of the broker's replicas exist
+// again.
 func (n *Node) forgetLostDirectories() error {
 	if !n.lost.directories || !n.manager.Whole() {
 		return nil
@@ -231,7 +262,7 @@ func (n *Node) forgetLostDirectories() error {
 // directoryWithRecords returns the path of a data directory that holds records, or "" if none does.
 func (n *Node) directoryWithRecords() string {
 	for _, d := range n.dirs {
-		if d.damage != nil || d.engine != nil && d.engine.HasData() {
+		if d.corruption != nil || d.engine != nil && d.engine.HasData() {
 			return d.path
 		}
 	}
@@ -240,8 +271,8 @@ func (n *Node) directoryWithRecords() string {
 
 func (n *Node) raftDir() string { return filepath.Join(n.settings.dirs[0], "raft") }
 
-// joinCluster writes the cluster's id into all directories. It also removes the notes about directories that had failed and could be opened
-// now: recovery has read their unsealed records from the disk, so these can be trusted again.
+// joinCluster writes the cluster ID into all directories. It also removes from noteFailedDirs the directories that had
+// failed and are online now: recovery has read their unsealed records from disk, so they can be trusted again.
 func (n *Node) joinCluster(id string) error {
 	for _, d := range n.dirs {
 		if d.dir == nil {
@@ -265,7 +296,8 @@ func (n *Node) joinCluster(id string) error {
 	return n.saveReplicaDirs()
 }
 
-// directoryFailed is called by an engine that has failed. The node goes on with its other directories, or ends if none can serve.
+// directoryFailed handles the failure of an engine. The node continues with its other directories, or shuts down if
+// none can serve.
 func (n *Node) directoryFailed(d *directory, err error) {
 	err = fmt.Errorf("data directory %s failed: %w", d.path, err)
 	n.dirsMu.Lock()
@@ -288,11 +320,11 @@ func (n *Node) directoryFailed(d *directory, err error) {
 		}
 	}
 	if manager != nil {
-		manager.DirFailed() // a manager that is made later finds out by itself
+		manager.DirFailed() // a manager that is created later detects the failure itself
 	}
 }
 
-// canServeLocked returns true if at least one directory can serve. The caller holds dirsMu.
+// canServeLocked reports whether at least one directory can serve. The caller must hold dirsMu.
 func (n *Node) canServeLocked() bool {
 	return slices.ContainsFunc(n.dirs, func(d *directory) bool { return d.offlineErr == nil && !d.failed })
 }
@@ -306,8 +338,8 @@ func (n *Node) engines(yield func(*log.Engine) bool) {
 	}
 }
 
-// alive is the answer to /healthz: an error if no engine works.
-func (n *Node) alive() (err error) {
+// checkLiveness implements /healthz. It returns an error if all engines have failed.
+func (n *Node) checkLiveness() (err error) {
 	for e := range n.engines {
 		if err = e.Failed(); err == nil {
 			return nil
@@ -330,11 +362,11 @@ func (n *Node) countOffline() (count int) {
 
 // stats returns the sum of the engines' statistics.
 func (n *Node) stats() log.Stats {
-	var sum log.Stats
+	var total log.Stats
 	for e := range n.engines {
-		sum.Add(e.Stats())
+		total.Add(e.Stats())
 	}
-	return sum
+	return total
 }
 
 // partitionDirs returns the directories in the form that package partition needs.
@@ -345,7 +377,7 @@ func (n *Node) partitionDirs() (out []partition.Dir) {
 	return out
 }
 
-// directoryIDs returns the ids of the open directories, for the registration.
+// directoryIDs returns the IDs of the open directories, for the broker registration.
 func (n *Node) directoryIDs() (out [][16]byte) {
 	for _, d := range n.dirs {
 		if d.dir != nil {

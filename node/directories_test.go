@@ -22,7 +22,8 @@ import (
 
 const twoDirs = "log.dirs=data,other"
 
-// spreadAndStop leaves a stopped node's disk with a topic in both directories, and says which partitions are in the other one.
+// spreadAndStop leaves a stopped node's disk with a topic in both directories, and returns the partitions in the
+// directory "other".
 func spreadAndStop(t *testing.T, fs env.FS) []kafkaproto.PartitionID {
 	t.Helper()
 	n, err := tryNode(t, fs, twoDirs)
@@ -34,7 +35,8 @@ func spreadAndStop(t *testing.T, fs env.FS) []kafkaproto.PartitionID {
 	return other
 }
 
-// spread produces a record into each partition of a new topic of eight, and says which partitions are in the directory other.
+// spread produces a record to each partition of a new topic with eight, and returns the partitions in the directory
+// "other".
 func spread(t *testing.T, n *Node, topic string) (other []kafkaproto.PartitionID) {
 	t.Helper()
 	_, err := adminOf(t, n).CreateTopic(t.Context(), 8, 1, nil, topic)
@@ -55,7 +57,7 @@ func spread(t *testing.T, n *Node, topic string) (other []kafkaproto.PartitionID
 	return other
 }
 
-// produceTo tries one record, without patience.
+// produceTo tries to produce one record, with a short timeout.
 func produceTo(t *testing.T, n *Node, topic string, id kafkaproto.PartitionID, value string) error {
 	t.Helper()
 	return produceWithin(t, n, time.Second, topic, id, value)
@@ -73,7 +75,7 @@ func produceWithin(t *testing.T, n *Node, timeout time.Duration, topic string, i
 	return c.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: int32(id), Value: []byte(value)}).FirstErr()
 }
 
-// failOther has every sync of files in the directory other fail.
+// failOther makes every file sync in the directory "other" fail.
 func failOther(fs *env.FaultFS) {
 	fs.Change(func(h *env.FaultHooks) {
 		h.SyncData = func(name string) error {
@@ -85,8 +87,8 @@ func failOther(fs *env.FaultFS) {
 	})
 }
 
-// has checks how many records the partitions of a topic of eight have each.
-func has(t *testing.T, n *Node, topic string, records int) {
+// expectRecordCounts checks the number of records in each of a topic's eight partitions.
+func expectRecordCounts(t *testing.T, n *Node, topic string, records int) {
 	t.Helper()
 	for i := range kafkaproto.PartitionID(8) {
 		if got := values(t, leader(t, n, topic, i)); len(got) != records {
@@ -95,8 +97,8 @@ func has(t *testing.T, n *Node, topic string, records int) {
 	}
 }
 
-// offlineAre checks which partitions of a topic of eight are offline.
-func offlineAre(t *testing.T, n *Node, topic string, want []kafkaproto.PartitionID) {
+// expectOffline checks which of a topic's eight partitions are offline.
+func expectOffline(t *testing.T, n *Node, topic string, want []kafkaproto.PartitionID) {
 	t.Helper()
 	made, _ := n.quorum.Image().Topic(topic)
 	for i := range kafkaproto.PartitionID(8) {
@@ -107,7 +109,7 @@ func offlineAre(t *testing.T, n *Node, topic string, want []kafkaproto.Partition
 	}
 }
 
-func TestPartitionsAreSpreadOverDirectoriesAndFoundThereAgain(t *testing.T) {
+func TestPartitionsSpreadOverLogDirsSurviveRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs, twoDirs)
@@ -133,7 +135,7 @@ func TestPartitionsAreSpreadOverDirectoriesAndFoundThereAgain(t *testing.T) {
 	})
 }
 
-func TestADirectoryThatFailsLeavesTheOthersServing(t *testing.T) {
+func TestFailedLogDirLeavesOthersServing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		mem := env.NewMem()
 		fs := env.NewFaultFS(mem)
@@ -156,7 +158,7 @@ func TestADirectoryThatFailsLeavesTheOthersServing(t *testing.T) {
 			}
 			acked[i] = true
 		}
-		if err := n.serving(); err != nil || n.countOffline() != 1 {
+		if err := n.checkReadiness(); err != nil || n.countOffline() != 1 {
 			t.Errorf("the node is not ready: %v; %d directories are offline", err, n.countOffline())
 		}
 		p := leader(t, n, "orders", other[1])
@@ -174,7 +176,7 @@ func TestADirectoryThatFailsLeavesTheOthersServing(t *testing.T) {
 		}
 		stopNode(t, n)
 
-		n = startNode(t, mem.CrashClone(vfs.CrashCloneCfg{}), twoDirs) // the disk is well again
+		n = startNode(t, mem.CrashClone(vfs.CrashCloneCfg{}), twoDirs) // the disk works again
 		if got := n.dirs[0].dir.Note(noteFailedDirs); got != "" {
 			t.Errorf("the directory still counts as failed: %s", got)
 		}
@@ -187,7 +189,7 @@ func TestADirectoryThatFailsLeavesTheOthersServing(t *testing.T) {
 	})
 }
 
-func TestTheNodeEndsWhenAllDirectoriesHaveFailed(t *testing.T) {
+func TestNodeStopsWhenAllLogDirsFail(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewFaultFS(env.NewMem())
 		n := startNode(t, fs, twoDirs)
@@ -205,7 +207,7 @@ func TestTheNodeEndsWhenAllDirectoriesHaveFailed(t *testing.T) {
 	})
 }
 
-func TestWhatIsInADirectoryThatIsNotThereIsNotMadeAnew(t *testing.T) {
+func TestMissingLogDirKeepsReplicasOffline(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		other := spreadAndStop(t, fs)
@@ -216,18 +218,18 @@ func TestWhatIsInADirectoryThatIsNotThereIsNotMadeAnew(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		offlineAre(t, n, "orders", other)
+		expectOffline(t, n, "orders", other)
 		produce(t, client(t, n), "new", "one")
 		stopNode(t, n)
 		if err := fs.Rename("away", "other"); err != nil {
 			t.Fatal(err)
 		}
 		n = startNode(t, fs, twoDirs)
-		has(t, n, "orders", 1)
+		expectRecordCounts(t, n, "orders", 1)
 	})
 }
 
-func TestDirectoriesThatAreCopiesAreRefused(t *testing.T) {
+func TestDuplicateDirectoryIDsAreRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -248,9 +250,9 @@ func TestDirectoriesThatAreCopiesAreRefused(t *testing.T) {
 	})
 }
 
-// Three brokers with two directories each. One loses a directory: others lead what it led there, nothing that was acknowledged
-// is lost, and after a start with a new disk in its place the replicas are whole again.
-func TestReplicasOfAFailedDirectoryLeaveTheISRAndAreMadeAnewFromOthers(t *testing.T) {
+// Three brokers have two directories each, and one directory fails. Other brokers take over its leaderships, no
+// acknowledged record is lost, and its replicas are rebuilt after a restart with a new disk.
+func TestReplicasOfFailedLogDirLeaveISRAndAreRebuilt(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var disks [4]env.FS
 		mem := env.NewMem()
@@ -320,7 +322,7 @@ func TestReplicasOfAFailedDirectoryLeaveTheISRAndAreMadeAnewFromOthers(t *testin
 
 func text(s string) *string { return &s }
 
-func TestAReplicaMovesBetweenDirectoriesOnRequest(t *testing.T) {
+func TestReplicaMovesBetweenLogDirsOnRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs, twoDirs)
@@ -356,12 +358,13 @@ func TestAReplicaMovesBetweenDirectoriesOnRequest(t *testing.T) {
 		}
 		stopNode(t, n)
 		n = startNode(t, fs, twoDirs)
-		has(t, n, "orders", 2)
+		expectRecordCounts(t, n, "orders", 2)
 	})
 }
 
-// A disk is replaced by an empty one, and comes back later beside it. Of two logs of a name the one counts that was written last.
-func TestAReplacedDirectoryIsMadeAnewAndTheOldOneDoesNotWin(t *testing.T) {
+// A disk is replaced by an empty one, and later returns beside it. Of the two logs of a partition, the one that was
+// written last must be used.
+func TestReturningLogDirDoesNotOverrideItsReplacement(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		other := spreadAndStop(t, fs)
@@ -372,7 +375,7 @@ func TestAReplacedDirectoryIsMadeAnewAndTheOldOneDoesNotWin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		offlineAre(t, n, "orders", other)
+		expectOffline(t, n, "orders", other)
 		stopNode(t, n)
 		if n, err = tryNode(t, fs, twoDirs, "unsafe.accept.corruption=true"); err != nil {
 			t.Fatal(err)
@@ -420,13 +423,14 @@ func TestReplacedFirstLogDirKeepsReplicasOffline(t *testing.T) {
 		lost := slices.DeleteFunc([]kafkaproto.PartitionID{0, 1, 2, 3, 4, 5, 6, 7}, func(id kafkaproto.PartitionID) bool { return slices.Contains(other, id) })
 		for range 2 {
 			n = startNode(t, fs, settings...)
-			offlineAre(t, n, "orders", lost)
+			expectOffline(t, n, "orders", lost)
 			stopNode(t, n)
 		}
 	})
 }
 
-// Leader and followers move between their directories while records come: all replicas stay the same, and whole.
+// The leader and the followers move between their directories while records are produced. All replicas must stay
+// identical and complete.
 //
 // Not in a bubble: its moves must meet requests in flight, and virtual time passes only between requests.
 func TestReplicasMoveWhileTheyAreReplicated(t *testing.T) {

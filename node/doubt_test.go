@@ -85,7 +85,7 @@ func TestCorruptRangeKeepsOnlyTheUnreplicatedPartitionOffline(t *testing.T) {
 	testwait.Until(t, "the intact record", func() bool { return values(t, leader(t, accepting, "single", 0))[0] == "kept" })
 }
 
-func TestDeletingATopicEndsTheDoubtAboutIt(t *testing.T) {
+func TestTopicDeletionClearsReplicaInDoubt(t *testing.T) {
 	disk := env.NewMem()
 	n := startNode(t, disk)
 	produce(t, client(t, n), "single", "one")

@@ -23,7 +23,7 @@ var (
 	points = flag.Int("crash-points", 60, "how many moments TestNothingAcknowledgedIsLostWhenPowerGoes cuts the power at")
 )
 
-func TestUnderAlwaysNothingIsToldBeforeTheSync(t *testing.T) {
+func TestFlushAlwaysExposesNothingBeforeSync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewFaultFS(env.NewMem())
 		n := startNode(t, fs)
@@ -40,10 +40,10 @@ func TestUnderAlwaysNothingIsToldBeforeTheSync(t *testing.T) {
 				return nil
 			}
 		})
-		answered := make(chan error, 2)
+		completed := make(chan error, 2)
 		for _, acks := range []kgo.Acks{kgo.AllISRAcks(), kgo.LeaderAck()} {
 			c := client(t, n, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite())
-			c.Produce(context.Background(), &kgo.Record{Topic: "orders", Value: []byte("two")}, func(_ *kgo.Record, err error) { answered <- err })
+			c.Produce(context.Background(), &kgo.Record{Topic: "orders", Value: []byte("two")}, func(_ *kgo.Record, err error) { completed <- err })
 		}
 		<-held
 		for p.Status().End < 3 { // both are written; only the sync is missing
@@ -59,13 +59,13 @@ func TestUnderAlwaysNothingIsToldBeforeTheSync(t *testing.T) {
 			t.Errorf("ListOffsets says %d before the sync, want 1", got)
 		}
 		select {
-		case err := <-answered:
+		case err := <-completed:
 			t.Errorf("an acknowledgement left before the sync (error %v)", err)
 		case <-time.After(50 * time.Millisecond):
 		}
 		close(release)
 		for range 2 {
-			if err := <-answered; err != nil {
+			if err := <-completed; err != nil {
 				t.Error(err)
 			}
 		}
@@ -75,7 +75,7 @@ func TestUnderAlwaysNothingIsToldBeforeTheSync(t *testing.T) {
 	})
 }
 
-// latest asks ListOffsets for the end of orders.
+// latest returns the end offset of orders from ListOffsets.
 func latest(t testing.TB, c *kgo.Client) int64 {
 	t.Helper()
 	req := kmsg.NewPtrListOffsetsRequest()
@@ -97,8 +97,8 @@ func latest(t testing.TB, c *kgo.Client) int64 {
 	return got.Offset
 }
 
-// place is where a record was acknowledged.
-type place struct {
+// recordPosition is the partition and offset at which a record was acknowledged.
+type recordPosition struct {
 	topic     string
 	partition int32
 	offset    int64
@@ -108,7 +108,7 @@ type place struct {
 type load struct {
 	mu     sync.Mutex
 	sent   map[string]bool
-	acked  map[place]string
+	acked  map[recordPosition]string
 	topics map[string]int32
 }
 
@@ -140,7 +140,7 @@ func (l *load) produce(ctx context.Context, c *kgo.Client, worker int, rng *rand
 		for _, r := range c.ProduceSync(ctx, records...) {
 			if r.Err == nil {
 				l.mu.Lock()
-				l.acked[place{r.Record.Topic, r.Record.Partition, r.Record.Offset}] = string(r.Record.Value)
+				l.acked[recordPosition{r.Record.Topic, r.Record.Partition, r.Record.Offset}] = string(r.Record.Value)
 				l.mu.Unlock()
 			}
 		}
@@ -160,10 +160,10 @@ func (l *load) create(ctx context.Context, c *kgo.Client, name string) {
 }
 
 // acknowledged copies what was acknowledged up to now.
-func (l *load) acknowledged() (records map[place]string, topics map[string]int32) {
+func (l *load) acknowledged() (records map[recordPosition]string, topics map[string]int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	records, topics = make(map[place]string, len(l.acked)), make(map[string]int32, len(l.topics))
+	records, topics = make(map[recordPosition]string, len(l.acked)), make(map[string]int32, len(l.topics))
 	for k, v := range l.acked {
 		records[k] = v
 	}
@@ -181,11 +181,11 @@ func crashPoints() int {
 	return *points
 }
 
-// The power goes at random moments, and of what was not synced any subset of blocks survives: in the WAL, in the index, in
-// the metadata. What was acknowledged before must be there, at its offset, and nothing that was never sent.
+// Power fails at random moments, and any subset of the unsynced blocks survives, in the WAL, the index and the
+// metadata. Every acknowledged record must be at its offset afterwards, and no record may appear that was never sent.
 //
 // Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
-func TestNothingAcknowledgedIsLostWhenPowerGoes(t *testing.T) {
+func TestAcknowledgedRecordsSurvivePowerLoss(t *testing.T) {
 	const perRun = 20
 	for done, seed := 0, uint64(1); done < crashPoints(); seed++ {
 		batch := min(perRun, crashPoints()-done)
@@ -201,7 +201,7 @@ func crashRun(t *testing.T, seed uint64, crashes int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	fs := env.NewMem()
 	n := startNode(t, fs, "num.partitions=4", "log.wal.file.bytes=1048576")
-	l := &load{sent: map[string]bool{}, acked: map[place]string{}, topics: map[string]int32{}}
+	l := &load{sent: map[string]bool{}, acked: map[recordPosition]string{}, topics: map[string]int32{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -210,7 +210,7 @@ func crashRun(t *testing.T, seed uint64, crashes int) {
 	}()
 	type crash struct {
 		fs     *env.MemFS
-		acked  map[place]string
+		acked  map[recordPosition]string
 		topics map[string]int32
 		sent   map[string]bool
 	}
@@ -234,7 +234,7 @@ func crashRun(t *testing.T, seed uint64, crashes int) {
 	<-ended
 }
 
-func check(t *testing.T, i int, fs *env.MemFS, acked map[place]string, topics map[string]int32, sent map[string]bool) {
+func check(t *testing.T, i int, fs *env.MemFS, acked map[recordPosition]string, topics map[string]int32, sent map[string]bool) {
 	t.Helper()
 	n, err := tryNode(t, fs, "num.partitions=4", "log.wal.file.bytes=1048576")
 	if err != nil {
@@ -248,11 +248,11 @@ func check(t *testing.T, i int, fs *env.MemFS, acked map[place]string, topics ma
 			t.Errorf("crash %d: topic %s, whose creation was acknowledged, is gone", i, name)
 		}
 	}
-	found := map[place]string{}
+	found := map[recordPosition]string{}
 	for topic := range img.Topics() {
 		for _, part := range topic.Partitions {
 			for o, v := range values(t, leader(t, n, topic.Name, part.ID)) {
-				found[place{topic.Name, int32(part.ID), int64(o)}] = v
+				found[recordPosition{topic.Name, int32(part.ID), int64(o)}] = v
 				if !sent[v] {
 					t.Errorf("crash %d: %s-%d has at %d what was never sent: %.40q", i, topic.Name, part.ID, o, v)
 				}

@@ -7,9 +7,9 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// applyDynamicConfig applies the dynamic broker configs of a new image to this node. It must run before partition.Manager gets the image,
-// because topics take their defaults from the configuration. It logs only the names of bad configs: values may be secrets
-// (listener.name.X.sasl.jaas.config).
+// applyDynamicConfig applies the dynamic broker configs of a new image to this node. It must run before
+// partition.Manager gets the image, because topics take their defaults from the configuration. It logs only the names
+// of invalid configs, because values may be secrets (listener.name.X.sasl.jaas.config).
 func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) {
 	if !c.ConfigsOf(controller.BrokerConfig) {
 		return
@@ -17,24 +17,25 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	for _, name := range setDynamicConfig(n.o.Config, next, n.settings.nodeID) {
 		n.log.Warn("dynamic broker config is invalid on this broker", "key", name)
 	}
-	n.running.Go(n.securityByListener.tls.reload) // opening a store takes too long for here
+	n.running.Go(n.listenerSecurity.tls.reload) // opening a key store is too slow for the metadata watcher
 	if sessions := n.http.sessions.Load(); sessions != nil {
 		n.running.Go(sessions.Prune)
 	}
 	n.metrics.SetSlowRequests(n.o.Config.Duration("slow.request.ms"))
-	if n.objects.carrier != nil {
-		n.objects.carrier.SetLimits(storeLimits(n.o.Config))
+	if n.stores.remoteLogs != nil {
+		n.stores.remoteLogs.SetLimits(storeLimits(n.o.Config))
 	}
 	for e := range n.engines {
 		e.SetProducerExpiration(n.o.Config.Duration("producer.id.expiration.ms"))
 		e.SetFlushInterval(flushInterval(n.o.Config))
-		e.SetCleaning(cleaning(n.o.Config, &n.settings.budget))
+		e.SetCleaning(cleanerSettings(n.o.Config, &n.settings.budget))
 		e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))
 	}
 }
 
-// setDynamicConfig gives the configuration what is set on brokers while they run, and returns the names of what can't be used.
-func setDynamicConfig(c *config.Config, image *controller.Image, node int32) (bad []string) {
+// setDynamicConfig overlays c with the image's dynamic configs for a broker and for the cluster. It returns the names
+// of the invalid ones.
+func setDynamicConfig(c *config.Config, image *controller.Image, node int32) (invalid []string) {
 	return c.SetDynamic(config.Dynamic{
 		Broker:  image.Config(controller.BrokerConfig, strconv.Itoa(int(node))),
 		Cluster: image.Config(controller.BrokerConfig, ""),

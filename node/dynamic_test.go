@@ -25,7 +25,7 @@ func setOnBroker(t *testing.T, c *kgo.Client, name, key, value string) {
 	}
 }
 
-func TestWhatIsSetOnBrokersTakesEffectAndOutlivesARestart(t *testing.T) {
+func TestDynamicBrokerConfigAppliesAndSurvivesRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n := startNode(t, fs)

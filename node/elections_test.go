@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-func TestCrashDuringRegistrationIsNotTakenForASnapshot(t *testing.T) {
+func TestCrashDuringRegistrationIsNotMistakenForSnapshot(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		disk := env.NewMem()

@@ -38,17 +38,18 @@ func startThreeWithTopic(t *testing.T, topic string) (nodes [4]*Node, leader *No
 	return nodes, leader, others
 }
 
-// A metadata answer that names a leader whose process is dead is held back until it is fenced: the client may not ask again
-// for seconds.
+// A Metadata response that would name a dead leader is delayed until that leader is fenced, because the client may not
+// refresh its metadata for seconds.
 func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, leader, others := startThreeWithTopic(t, "orders")
 		id := leader.settings.nodeID
 		c := client(t, others[0])
 		c.PurgeTopicsFromClient()
-		askMetadata(t, c, others[0]) // connects
+		requestMetadata(t, c, others[0]) // connects
 		await(t, "a connection to the leader", others[:1], func(*controller.Image) bool { return slices.Contains(others[0].peers.Connected(), id) })
-		// Its Kafka side dies. That its cluster side lives keeps the controller from seeing it, until it is told.
+		// Only its Kafka listeners die. Its cluster listener keeps running, so the controller does not notice until the
+		// test fences it.
 		for _, l := range leader.clients {
 			_ = l.Close()
 		}
@@ -59,7 +60,7 @@ func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 			_, _ = others[1].quorum.Submit(context.Background(), controller.FenceBroker{ID: id, Epoch: leader.session.epoch.Load()})
 		}()
 		began := time.Now()
-		resp := askMetadata(t, c, others[0])
+		resp := requestMetadata(t, c, others[0])
 		took := time.Since(began)
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
@@ -68,18 +69,18 @@ func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 				}
 			}
 		}
-		// Clients that wait for a connection to the dead broker go on only while it is named.
-		if !tellsOf(resp, id) {
+		// Clients that wait for a connection to the dead broker make progress only while it is listed.
+		if !listsBroker(resp, id) {
 			t.Errorf("broker %d has just died, and is not named any more", id)
 		}
 	})
 }
 
-func tellsOf(m *kmsg.MetadataResponse, id int32) bool {
+func listsBroker(m *kmsg.MetadataResponse, id int32) bool {
 	return slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
 }
 
-func askMetadata(t *testing.T, c *kgo.Client, n *Node) *kmsg.MetadataResponse {
+func requestMetadata(t *testing.T, c *kgo.Client, n *Node) *kmsg.MetadataResponse {
 	t.Helper()
 	resp, err := c.Broker(int(n.settings.nodeID)).Request(t.Context(), kmsg.NewPtrMetadataRequest())
 	if err != nil {
@@ -88,8 +89,8 @@ func askMetadata(t *testing.T, c *kgo.Client, n *Node) *kmsg.MetadataResponse {
 	return resp.(*kmsg.MetadataResponse)
 }
 
-// A producer that comes while its leader stops is told who leads now, instead of being hung up on.
-func TestProducersAreToldOfTheNewLeaderBeforeTheDoorsClose(t *testing.T) {
+// A producer whose leader is shutting down is redirected to the new leader, instead of being disconnected.
+func TestProducersAreRedirectedBeforeListenersClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, leader, others := startThreeWithTopic(t, "orders")
 		id := leader.settings.nodeID
@@ -119,7 +120,7 @@ func TestProducersAreToldOfTheNewLeaderBeforeTheDoorsClose(t *testing.T) {
 	})
 }
 
-// emptyProduce asks to append nothing, which a leader refuses for other reasons than others do.
+// emptyProduce sends a Produce request without records, which a leader and a non-leader reject with different errors.
 func emptyProduce(t *testing.T, b *kgo.Broker, topic kafkaproto.TopicID) (code int16, leader int32) {
 	t.Helper()
 	req := kmsg.NewPtrProduceRequest()
@@ -137,12 +138,12 @@ func emptyProduce(t *testing.T, b *kgo.Broker, topic kafkaproto.TopicID) (code i
 	return p.ErrorCode, p.CurrentLeader.LeaderID
 }
 
-// deafen keeps nodes from hearing of what is decided from here on, until again is called. hearing is none of them.
-func deafen(t *testing.T, hearing *Node, nodes ...*Node) (again func()) {
+// pauseMetadata keeps nodes from applying new metadata until resume is called. via must not be one of them.
+func pauseMetadata(t *testing.T, via *Node, nodes ...*Node) (resume func()) {
 	t.Helper()
 	hear := make(chan struct{})
-	again = sync.OnceFunc(func() { close(hear) })
-	t.Cleanup(again)
+	resume = sync.OnceFunc(func() { close(hear) })
+	t.Cleanup(resume)
 	for _, n := range nodes {
 		n.quorum.Watch(func(image *controller.Image, _ controller.Changes) {
 			if partitionOf(image, "deaf") != nil {
@@ -150,11 +151,11 @@ func deafen(t *testing.T, hearing *Node, nodes ...*Node) (again func()) {
 			}
 		})
 	}
-	createAt(t, hearing, "deaf")
-	return again
+	createAt(t, via, "deaf")
+	return resume
 }
 
-// createAt creates a topic by way of a node.
+// createAt creates a topic through a node.
 func createAt(t *testing.T, n *Node, topic string) {
 	t.Helper()
 	_, err := n.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{
@@ -165,12 +166,12 @@ func createAt(t *testing.T, n *Node, topic string) {
 	}
 }
 
-// A producer that another node has sent to the new leader, before that one has heard of it, is taken all the same.
-func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
+// A new leader accepts a producer that another node has redirected to it before it has applied the election.
+func TestNewLeaderCatchesUpBeforeRejectingProduce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		allowSlowCatchUp(t)
 		nodes, leader, others := startThreeWithTopic(t, "orders")
-		again := deafen(t, leader, others...)
+		again := pauseMetadata(t, leader, others...)
 		stopped := make(chan struct{})
 		go func() {
 			defer close(stopped)
@@ -197,13 +198,13 @@ func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
 	})
 }
 
-// Whoever has created a topic by way of one node finds it on every other.
-func TestATopicIsFoundOnANodeThatHasNotHeardOfItYet(t *testing.T) {
+// A client that has created a topic through one node finds it on every other.
+func TestNewTopicIsFoundOnLaggingNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		allowSlowCatchUp(t)
 		nodes, _, _ := startThree(t)
 		late := nodes[3]
-		again := deafen(t, nodes[1], late)
+		again := pauseMetadata(t, nodes[1], late)
 		createAt(t, nodes[1], "orders")
 		c := client(t, late)
 		time.AfterFunc(10*time.Millisecond, again)

@@ -20,7 +20,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// frontAddress is what gateways advertise. Nobody dials it: the tests' clients are their own load balancer.
+// frontAddress is the address that gateways advertise. It is never dialed, because the tests' clients are their own
+// load balancer.
 const frontAddress = "127.0.0.1:1"
 
 // gateways are three nodes with a gateway listener, and the topic orders, of which each node has one partition.
@@ -113,7 +114,7 @@ func (c gatewayConn) receive(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-func (c gatewayConn) ask(req kmsg.Request) kmsg.Response {
+func (c gatewayConn) roundTrip(req kmsg.Request) kmsg.Response {
 	c.t.Helper()
 	c.send(req)
 	return c.receive(req)

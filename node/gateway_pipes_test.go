@@ -25,13 +25,13 @@ func (g *gateways) fill(lengths ...int) (leaders [3]gatewayConn) {
 		for _, n := range lengths {
 			value := make([]byte, n)
 			rand.Read(value)
-			leaders[p].ask(oneRecordEach(1, string(value), int32(p)))
+			leaders[p].roundTrip(oneRecordEach(1, string(value), int32(p)))
 		}
 	}
 	return leaders
 }
 
-func TestLongRecordsPassAGatewayUnchanged(t *testing.T) {
+func TestLargeRecordsPassGatewayUnchanged(t *testing.T) {
 	for _, protocol := range []string{"PLAINTEXT", "SSL"} {
 		t.Run(protocol, func(t *testing.T) {
 			g := startGateways(t, append(withTLS(t)[1:], "ssl.client.auth=none", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:"+protocol)...)
@@ -46,9 +46,9 @@ func TestLongRecordsPassAGatewayUnchanged(t *testing.T) {
 				for p := range leaders {
 					req.Topics[0].Partitions[p].PartitionMaxBytes = 3 << 20
 				}
-				through := consumer.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions
+				through := consumer.roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions
 				for p, leader := range leaders {
-					got, want := through[p].RecordBatches, leader.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[p].RecordBatches
+					got, want := through[p].RecordBatches, leader.roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions[p].RecordBatches
 					if len(want) == 0 || !bytes.Equal(got, want) {
 						t.Fatalf("version %d, partition %d: %d bytes differ from the leader's %d", version, p, len(got), len(want))
 					}
@@ -58,7 +58,7 @@ func TestLongRecordsPassAGatewayUnchanged(t *testing.T) {
 	}
 }
 
-func TestAGatewayClosesThePipesOfRecordsThatNobodyGets(t *testing.T) {
+func TestGatewayClosesPipesOfUndeliveredRecords(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has such pipes")
 	}
@@ -68,30 +68,30 @@ func TestAGatewayClosesThePipesOfRecordsThatNobodyGets(t *testing.T) {
 		t.Helper()
 		g.await(what, func() bool { return env.OpenPipes() > 0 == open })
 	}
-	askForOne := func(c gatewayConn) { // two leaders' records wait for the next fetch then
+	fetchOne := func(c gatewayConn) { // two leaders' records wait for the next fetch then
 		t.Helper()
 		req := fetchAt([3]int64{})
 		req.MaxBytes = 1
-		c.ask(req)
+		c.roundTrip(req)
 		pipes("records wait in pipes", true)
 	}
 	consumer, atEnd := g.dial(1), fetchAt([3]int64{2, 2, 2})
 	atEnd.MaxWaitMillis = 0
-	askForOne(consumer)
-	consumer.ask(atEnd)
+	fetchOne(consumer)
+	consumer.roundTrip(atEnd)
 	pipes("no pipes after a fetch at other offsets", false)
 
-	askForOne(consumer)
+	fetchOne(consumer)
 	atEnd.Topics[0].Partitions = atEnd.Topics[0].Partitions[:1]
-	consumer.ask(atEnd)
+	consumer.roundTrip(atEnd)
 	pipes("no pipes after a fetch of other partitions", false)
 
 	tooFew := fetchAt([3]int64{})
 	tooFew.MinBytes, tooFew.MaxWaitMillis = 10<<20, 50
-	consumer.ask(tooFew)
+	consumer.roundTrip(tooFew)
 	pipes("no pipes after leaders were asked again", false)
 
-	askForOne(consumer)
+	fetchOne(consumer)
 	consumer.Close()
 	pipes("no pipes after the client has left", false)
 

@@ -28,16 +28,16 @@ import (
 // Every version of every API that names a partition, a group or a transaction: a new one that lacks its route fails here.
 //
 // Not in a bubble: a gateway splices fetched records only between real sockets.
-func TestNoRequestThroughAGatewayEndsAtTheWrongNode(t *testing.T) {
+func TestGatewayRoutesEveryRequestToCorrectNode(t *testing.T) {
 	g := startGateways(t)
 	c := g.dial(1)
 	for kind := range int8(3) { // which makes the coordinators' topics
-		c.ask(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: kind, CoordinatorKeys: []string{kafkaproto.ShareKey("g", g.orders.ID, 0)}})
+		c.roundTrip(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: kind, CoordinatorKeys: []string{kafkaproto.ShareKey("g", g.orders.ID, 0)}})
 	}
 	wrongNode := func(code int64) bool {
 		return slices.Contains([]int16{kerr.NotLeaderForPartition.Code, kerr.NotCoordinator.Code, kerr.CoordinatorLoadInProgress.Code}, int16(code))
 	}
-	for _, api := range c.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, api := range c.roundTrip(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		for version := api.MinVersion; version <= api.MaxVersion && kmsg.Key(api.ApiKey) != kmsg.DeleteTopics; version++ {
 			for n := range 3 {
 				req := kmsg.RequestForKey(api.ApiKey)
@@ -49,14 +49,14 @@ func TestNoRequestThroughAGatewayEndsAtTheWrongNode(t *testing.T) {
 					p.Acks = 1
 				}
 				g.await(fmt.Sprintf("%T v%d finds its nodes", req, version), func() bool {
-					return !slices.ContainsFunc(fieldsCalled("ErrorCode", c.ask(req)), wrongNode)
+					return !slices.ContainsFunc(fieldsCalled("ErrorCode", c.roundTrip(req)), wrongNode)
 				})
 			}
 		}
 	}
 }
 
-func TestAGatewayShowsAllNodesAsOneBroker(t *testing.T) {
+func TestGatewayShowsAllNodesAsOneBroker(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		g := startGateways(t)
 		admin, ctx := kadm.NewClient(g.client()), t.Context()
@@ -88,7 +88,7 @@ func TestAGatewayShowsAllNodesAsOneBroker(t *testing.T) {
 }
 
 // Not in a bubble: a gateway splices fetched records only between real sockets.
-func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
+func TestGatewayFetchCompletesOnRecordFromAnyLeader(t *testing.T) {
 	g := startGateways(t)
 	consumer, producer := g.dial(1), g.dial(2)
 	var at [3]int64
@@ -97,7 +97,7 @@ func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
 			req, value := fetchAt(at), fmt.Sprint("record ", at)
 			req.Version = version
 			consumer.send(req)
-			producer.ask(oneRecordEach(1, value, p))
+			producer.roundTrip(oneRecordEach(1, value, p))
 			at[p]++
 			resp := consumer.receive(req).(*kmsg.FetchResponse)
 			if !slices.Equal(fieldsCalled("HighWatermark", resp), at[:]) || !strings.Contains(string(resp.Topics[0].Partitions[p].RecordBatches), value) {
@@ -105,11 +105,12 @@ func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
 			}
 		}
 	}
-	// The questions that are open now must not hold up others. Each answer has room for one batch, and all leaders get their turns.
+	// The pending fetches must not block other requests. Each response has space for one batch, and no leader may be
+	// starved.
 	for at = [3]int64{}; slices.Min(at[:]) < 5; {
 		req, batches := fetchAt(at), 0
 		req.MaxBytes, req.MaxWaitMillis = 1, 0
-		for _, p := range consumer.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions {
+		for _, p := range consumer.roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions {
 			if len(p.RecordBatches) > 0 {
 				at[p.Partition]++
 				batches++
@@ -122,7 +123,7 @@ func TestAFetchThroughAGatewayEndsWithAnyLeadersRecord(t *testing.T) {
 }
 
 // Not in a bubble: a gateway splices fetched records only between real sockets.
-func TestANodeThatIsGoneCostsAGatewaysClientOnlyItsPartitions(t *testing.T) {
+func TestGatewayFailsOnlyPartitionsOfDeadNode(t *testing.T) {
 	g := startGateways(t)
 	c, req := g.dial(1), fetchAt([3]int64{})
 	c.send(req)
@@ -130,7 +131,7 @@ func TestANodeThatIsGoneCostsAGatewaysClientOnlyItsPartitions(t *testing.T) {
 	if codes := fieldsCalled("ErrorCode", c.receive(req)); !slices.Equal(codes, []int64{0, 0, 0, int64(kerr.NotLeaderForPartition.Code)}) {
 		t.Errorf("fetch: %v", codes)
 	}
-	resp := c.ask(oneRecordEach(-1, "x", 1, 2, 0))
+	resp := c.roundTrip(oneRecordEach(-1, "x", 1, 2, 0))
 	codes := fieldsCalled("ErrorCode", resp)
 	if !slices.Equal(fieldsCalled("BaseOffset", resp), []int64{0, -1, 0}) || !kerr.IsRetriable(kerr.ErrorForCode(int16(codes[1]))) {
 		t.Errorf("produce: %+v", resp)
@@ -171,7 +172,7 @@ func TestRecordsWithoutAcksPassAGatewayInOrder(t *testing.T) {
 	})
 }
 
-func TestRulesAndQuotasBehindAGatewayAreTheClientsOwn(t *testing.T) {
+func TestGatewayAppliesClientACLsAndQuotas(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		g := startGateways(t, withSecret, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
 			strings.Replace(plainUsers, "sasl_plaintext", "one", 1), "super.users=User:ANONYMOUS",
@@ -210,7 +211,7 @@ func TestTransactionsAndShareGroupsPassAGateway(t *testing.T) {
 	g := startGateways(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	g.dial(1).ask(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+	g.dial(1).roundTrip(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
 			{Name: "share.auto.offset.reset", Value: new("earliest")}, {Name: "share.isolation.level", Value: new("read_committed")},
 		},
@@ -225,10 +226,10 @@ func TestTransactionsAndShareGroupsPassAGateway(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	read := func(c *kgo.Client, most int) {
+	read := func(c *kgo.Client, limit int) {
 		for seen := 0; seen < 12; {
 			fetches := c.PollFetches(ctx)
-			if err := fetches.Err(); err != nil || fetches.NumRecords() > most {
+			if err := fetches.Err(); err != nil || fetches.NumRecords() > limit {
 				t.Fatalf("%d records after %d: %v", fetches.NumRecords(), seen, err)
 			}
 			for _, r := range fetches.Records() {
@@ -246,14 +247,14 @@ func TestTransactionsAndShareGroupsPassAGateway(t *testing.T) {
 // shareByTwoConnections fetches through one node, and acknowledges through another.
 func (g *gateways) shareByTwoConnections() {
 	c := g.dial(1)
-	c.ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "id0", MemberID: "id0", SubscribedTopicNames: []string{"orders"}})
+	c.roundTrip(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "id0", MemberID: "id0", SubscribedTopicNames: []string{"orders"}})
 	req := &kmsg.ShareFetchRequest{}
 	g.name(reflect.ValueOf(req).Elem(), "", 0)
 	req.Version, req.MinBytes, req.MaxRecords, req.BatchSize = 2, 1, 10_000, 10_000
 	var resp kmsg.Response
 	fetch := func() bool {
-		c.ask(oneRecordEach(1, "work", 2))
-		resp = c.ask(req)
+		c.roundTrip(oneRecordEach(1, "work", 2))
+		resp = c.roundTrip(req)
 		req.ShareSessionEpoch++
 		return len(fieldsCalled("FirstOffset", resp)) > 0
 	}
@@ -267,13 +268,13 @@ func (g *gateways) shareByTwoConnections() {
 	ack.Topics[0].Partitions[2].AcknowledgementBatches = []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 		{FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{int8(kgo.AckRelease)}},
 	}
-	if codes := fieldsCalled("ErrorCode", g.dial(2).ask(ack)); !slices.Equal(codes, []int64{0, 0}) {
+	if codes := fieldsCalled("ErrorCode", g.dial(2).roundTrip(ack)); !slices.Equal(codes, []int64{0, 0}) {
 		g.t.Errorf("releasing a record: %v", codes)
 	}
 	req.ShareSessionEpoch++
 	g.await("the record comes again", func() bool { return fetch() && slices.Contains(fieldsCalled("DeliveryCount", resp), 2) })
 	req.ShareSessionEpoch = 1
-	if code := c.ask(req).(*kmsg.ShareFetchResponse).ErrorCode; code != kerr.InvalidShareSessionEpoch.Code {
+	if code := c.roundTrip(req).(*kmsg.ShareFetchResponse).ErrorCode; code != kerr.InvalidShareSessionEpoch.Code {
 		g.t.Errorf("an old epoch: %d", code)
 	}
 }

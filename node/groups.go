@@ -12,7 +12,8 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// openGroups makes the host of the group coordinators. It starts each coordinator when the metadata makes this node its leader.
+// openGroups creates the host of the group coordinators. The host starts a coordinator when this node becomes the
+// leader of its partition.
 func (n *Node) openGroups() {
 	c := n.o.Config
 	n.groups = n.newShareParts()
@@ -27,15 +28,16 @@ func (n *Node) openGroups() {
 	})
 }
 
-// metadataWatcher returns a function that applies each new image of the metadata to this node. The order matters: partitions read the
-// configuration, and coordinators read their partitions. The quorum answers a command only after this function has applied its changes.
+// metadataWatcher returns a function that applies each new metadata image to this node. The order matters: partitions
+// read the configuration, and coordinators read their partitions. The quorum completes a command only after this
+// function has applied its changes.
 func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 	var last *controller.Image
 	var topics *cluster.Topics
 	return func(next *controller.Image, c controller.Changes) {
 		n.applyDynamicConfig(next, c)
-		n.changedBrokers(last, next, c, func(old, b *controller.Broker) {
-			n.forgetOldConnections(old, b)
+		n.forEachChangedBroker(last, next, c, func(old, b *controller.Broker) {
+			n.closeStaleConnections(old, b)
 			n.liveness.BrokerChanged(old, b)
 		})
 		n.manager.Apply(next, c)
@@ -58,14 +60,14 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 	}
 }
 
-// deletedTopics returns the topics that are in last but not in next. Coordinators also need their ids: a new topic of the same name may
-// already have committed offsets when they learn of the deletion.
+// deletedTopics returns the topics that are in last but not in next. Coordinators also need the topic IDs, because a
+// new topic with the same name may already have committed offsets when they learn of the deletion.
 func deletedTopics(last, next *controller.Image, c controller.Changes) (deleted groups.TopicsDeleted) {
 	if last == nil {
 		return deleted
 	}
 	check := func(t *controller.Topic) {
-		if _, still := next.TopicByID(t.ID); !still {
+		if _, exists := next.TopicByID(t.ID); !exists {
 			deleted.Topics, deleted.IDs = append(deleted.Topics, t.Name), append(deleted.IDs, t.ID)
 		}
 	}
@@ -83,24 +85,25 @@ func deletedTopics(last, next *controller.Image, c controller.Changes) (deleted 
 	return deleted
 }
 
-// countWait limits how long a scrape of the metrics waits for the coordinators.
-const countWait = time.Second
+// countGroupsTimeout limits how long a metrics scrape waits for the coordinators.
+const countGroupsTimeout = time.Second
 
-// countGroups returns how many groups this node coordinates, by state. It returns nil if the coordinators don't answer in time.
+// countGroups returns how many groups this node coordinates, by state. It returns nil if the coordinators fail or do
+// not reply in time.
 func (n *Node) countGroups() map[string]int {
-	answer := make(chan []any, 1)
+	replies := make(chan []any, 1)
 	n.groups.Each(groups.ListGroups{}, func(values []any, err error) {
 		if err != nil {
-			close(answer)
+			close(replies)
 			return
 		}
-		answer <- values
+		replies <- values
 	})
-	timer := n.o.Env.Clock.NewTimer(countWait)
+	timer := n.o.Env.Clock.NewTimer(countGroupsTimeout)
 	defer timer.Stop()
 	var lists []any
 	select {
-	case values, ok := <-answer:
+	case values, ok := <-replies:
 		if !ok {
 			return nil
 		}

@@ -64,7 +64,7 @@ func createOrders(t testing.TB, n *Node) *kadm.Client {
 	return c
 }
 
-func TestTheFirstCommitOnAFreshBrokerSucceedsAndIsKeptByAStop(t *testing.T) {
+func TestFirstOffsetCommitSucceedsAndSurvivesRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -83,7 +83,8 @@ func TestTheFirstCommitOnAFreshBrokerSucceedsAndIsKeptByAStop(t *testing.T) {
 	})
 }
 
-// Groups commit while the process is killed, or the power goes: what was acknowledged is the least that a start knows.
+// Groups commit while the process is killed or power fails. After a restart, each offset is at least the acknowledged
+// one.
 //
 // Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
 func TestNoAcknowledgedCommitIsLost(t *testing.T) {
@@ -117,13 +118,13 @@ func TestNoAcknowledgedCommitIsLost(t *testing.T) {
 			for i := range 4 {
 				time.Sleep(time.Duration(rng.IntN(40)) * time.Millisecond)
 				mu.Lock()
-				least := acked
+				minOffsets := acked
 				mu.Unlock()
 				cfg := vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng} // a kill leaves all that was written
 				if power {
 					cfg.UnsyncedDataPercent = rng.IntN(101)
 				}
-				checkCommits(t, i, fs.CrashClone(cfg), least[:])
+				checkCommits(t, i, fs.CrashClone(cfg), minOffsets[:])
 			}
 			cancel()
 			wg.Wait()
@@ -131,7 +132,7 @@ func TestNoAcknowledgedCommitIsLost(t *testing.T) {
 	}
 }
 
-func checkCommits(t *testing.T, i int, fs env.FS, least []int64) {
+func checkCommits(t *testing.T, i int, fs env.FS, minOffsets []int64) {
 	t.Helper()
 	n, err := tryNode(t, fs, "offsets.topic.num.partitions=5")
 	if err != nil {
@@ -139,14 +140,14 @@ func checkCommits(t *testing.T, i int, fs env.FS, least []int64) {
 	}
 	defer stopNode(t, n)
 	c := adminOf(t, n)
-	for w, want := range least {
+	for w, want := range minOffsets {
 		if got := committed(t, c, fmt.Sprint("group-", w)); got < want {
 			t.Errorf("crash %d: group %d is at %d, but %d was acknowledged", i, w, got, want)
 		}
 	}
 }
 
-func TestAGroupOfConsumersSharesPartitionsAndResumes(t *testing.T) {
+func TestConsumerGroupSharesPartitionsAndResumes(t *testing.T) {
 	bubble.Run(t, "classic", func(t *testing.T) { shareAndResume(t) })
 	bubble.Run(t, "consumer", func(t *testing.T) { shareAndResume(t, kgo.ServerSideBalancer()) })
 }
@@ -213,7 +214,7 @@ func shareAndResume(t *testing.T, options ...kgo.Opt) {
 	}
 }
 
-func TestDeletingATopicTakesItsCommittedOffsetsAlong(t *testing.T) {
+func TestTopicDeletionRemovesCommittedOffsets(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startNode(t, env.NewMem())
 		c := createOrders(t, n)
@@ -262,7 +263,7 @@ func TestDeletedTopicsAreFoundInEveryKindOfChange(t *testing.T) {
 	}
 }
 
-func TestACodecThatDoesNotExistIsRefusedAtTheStart(t *testing.T) {
+func TestUnknownOffsetsCodecFailsStartup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		if _, err := tryNode(t, env.NewMem(), "offsets.topic.compression.codec=5"); err == nil || !strings.Contains(err.Error(), "offsets.topic.compression.codec") {
 			t.Errorf("got %v, want an error that names the property", err)
@@ -270,8 +271,8 @@ func TestACodecThatDoesNotExistIsRefusedAtTheStart(t *testing.T) {
 	})
 }
 
-// A member that waits for others to join can wait for minutes: a stop does not.
-func TestAStopDoesNotWaitForMembersThatWaitToJoin(t *testing.T) {
+// A JoinGroup request can wait for other members for minutes, and must not delay a shutdown.
+func TestShutdownDoesNotWaitForPendingJoins(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, err := tryNode(t, env.NewMem(), "group.initial.rebalance.delay.ms=300000")
 		if err != nil {

@@ -32,7 +32,7 @@ func startNode(t testing.TB, fs env.FS, settings ...string) *Node {
 	return n
 }
 
-// tryNode is startNode for those who expect an error or stop the node themselves.
+// tryNode is startNode for tests that expect an error or stop the node themselves.
 func tryNode(t testing.TB, fs env.FS, settings ...string) (*Node, error) {
 	t.Helper()
 	e := bubble.Env(t)
@@ -40,7 +40,7 @@ func tryNode(t testing.TB, fs env.FS, settings ...string) (*Node, error) {
 	return tryNodeIn(t, e, settings...)
 }
 
-// tryNodeIn is tryNode with more than its disk made up.
+// tryNodeIn is tryNode with a whole simulated environment.
 func tryNodeIn(t testing.TB, e env.Env, settings ...string) (*Node, error) {
 	t.Helper()
 	cfg, _, err := config.Load(config.Sources{Set: append([]string{
@@ -80,7 +80,7 @@ func stopNode(t testing.TB, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if err := n.Stop(ctx); err != nil && n.alive() == nil {
+	if err := n.Stop(ctx); err != nil && n.checkLiveness() == nil {
 		t.Errorf("stopping the node: %v", err)
 	}
 }

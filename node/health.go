@@ -28,16 +28,17 @@ func (n *Node) connectMonitor() {
 	})
 }
 
-// startMonitoring is the last step of a start: the node reports itself as up from here on. The functions are nil without a broker.
+// startMonitoring is the last step of startup: from here on, the node reports itself as up. Both arguments are nil on a
+// dedicated controller.
 func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
-		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
-		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.objects.guards.Conflict,
+		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
+		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
 	}
 	if n.settings.broker {
 		s.Lag = n.lagSampler()
-		s.Iceberg = n.objects.iceberg.LocalStatus
+		s.Iceberg = n.stores.iceberg.LocalStatus
 	}
 	if registry := n.http.registry.service; registry != nil {
 		s.SkippedSchemaRecords = registry.SkippedRecords

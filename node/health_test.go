@@ -274,7 +274,7 @@ func TestHealthOfExpiringCertificate(t *testing.T) {
 		n, o := startOnCall(t, disk, "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location=keys.pem")
 		o.finds("certificate_expiring listener SSL on node 1")
 		issue(90)
-		n.securityByListener.tls.reload() // as the periodic check does
+		n.listenerSecurity.tls.reload() // as the periodic check does
 		o.clears()
 	})
 }
@@ -378,19 +378,19 @@ func (s listenSpy) Listen(network, address string) (net.Listener, error) {
 	return l, err
 }
 
-func TestAdminPortAnswersWithoutQuorum(t *testing.T) {
+func TestAdminPortRespondsWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		founder := clusterAddr(t, startNode(t, env.NewMem()))
+		seed := clusterAddr(t, startNode(t, env.NewMem()))
 		wall := &firewall{Net: bubble.Net(t)}
-		wall.rules.Store(founder, false)
+		wall.rules.Store(seed, false)
 		spy := listenSpy{wall, make(chan string, 1)}
 		e := bubble.Env(t)
 		e.FS = env.NewMem()
 		e.Net = spy
 		started := make(chan *Node, 1)
 		go func() {
-			n, err := tryNodeIn(t, e, "node.id=2", "admin.listener=127.0.0.1:0", "controller.quorum.bootstrap.servers="+founder)
+			n, err := tryNodeIn(t, e, "node.id=2", "admin.listener=127.0.0.1:0", "controller.quorum.bootstrap.servers="+seed)
 			if err != nil {
 				t.Error(err)
 			}

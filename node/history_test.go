@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/telemetry/history"
 )
 
-// Each node keeps figures of what it leads and coordinates. Whichever is asked tells those of the whole cluster.
-func TestEveryNodeTellsTheHistoryOfTheCluster(t *testing.T) {
+// Each node records metrics of the partitions and groups that it serves. Any node returns those of the whole cluster.
+func TestEveryNodeReturnsClusterMetricHistory(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, join := startThree(t, "admin.listener=127.0.0.1:0")
@@ -65,8 +65,8 @@ func TestEveryNodeTellsTheHistoryOfTheCluster(t *testing.T) {
 	})
 }
 
-// Those who may not see a topic or a group don't see its figures either.
-func TestFiguresNeedTheRightsOfTheirTopicOrGroup(t *testing.T) {
+// A user who may not describe a topic or a group does not see its metrics either.
+func TestMetricHistoryRespectsTopicAndGroupACLs(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",

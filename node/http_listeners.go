@@ -20,17 +20,19 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// httpListeners are the listeners of the admin API, the REST proxy and the schema registry. Each is nil if there is none.
+// httpListeners are the listeners of the admin API, the REST proxy and the schema registry. Each is nil if it is
+// disabled.
 type httpListeners struct {
 	admin, restProxy net.Listener
 	registry         registryParts
 	server           *admin.Server                      // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
-	starting         *startup.Listener                  // admin, if it was opened early
+	starting         *startup.Listener                  // the same as admin, if openAdminEarly succeeded
 }
 
-// openAdminEarly lets the admin port report the progress of the start. Errors are left to openHTTPListeners and serveHTTPListeners,
-// which run after the checks of the data directories, and know the dynamic configs.
+// openAdminEarly opens the admin port so that it can report the progress of startup. It ignores errors. They are
+// reported by openHTTPListeners and serveHTTPListeners, which run after the data directories are validated and know the
+// dynamic configs.
 func (n *Node) openAdminEarly() {
 	h := &n.http
 	if n.settings.admin == "" {
@@ -47,7 +49,7 @@ func (n *Node) openAdminEarly() {
 			keys = t
 		}
 	}
-	if port, err := n.listenBelow(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err == nil {
+	if port, err := n.listenWithCeiling(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err == nil {
 		h.starting = startup.Serve(port, func(l net.Listener) net.Listener { return withHTTPS(l, keys) }, "opening the data directories")
 		h.admin = h.starting
 	}
@@ -59,7 +61,8 @@ func (h *httpListeners) setPhase(phase string) {
 	}
 }
 
-// reportWait also responds after finishStart: probes must not queue for as long as the quorum is away.
+// reportWait reports a long wait for the quorum on the admin port. It undoes finishStart, because probes must not queue
+// for as long as the quorum is unavailable.
 func (h *httpListeners) reportWait(phase string) {
 	if h.starting != nil {
 		h.starting.SetPhase(phase)
@@ -67,18 +70,18 @@ func (h *httpListeners) reportWait(phase string) {
 	}
 }
 
-// finishStart queues further requests for the admin server.
+// finishStart stops the progress responses. Later requests queue until the admin server accepts them.
 func (h *httpListeners) finishStart() {
 	if h.starting != nil {
 		h.starting.Finish()
 	}
 }
 
-// openHTTPListeners binds the listeners, and doesn't accept connections yet.
+// openHTTPListeners binds the HTTP listeners. It does not accept connections yet.
 func (n *Node) openHTTPListeners() (err error) {
 	h := &n.http
 	if n.settings.admin != "" && h.admin == nil {
-		if h.admin, err = n.listenBelow(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
+		if h.admin, err = n.listenWithCeiling(n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
 			return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
 		}
 	}
@@ -86,7 +89,7 @@ func (n *Node) openHTTPListeners() (err error) {
 		if h.admin == nil {
 			return errors.New("schema.registry.listener needs an admin listener: set admin.listener")
 		}
-		if h.registry.listener, err = n.listenBelow(n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
+		if h.registry.listener, err = n.listenWithCeiling(n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
 			return listenError("the schema registry listener", "schema.registry.listener (empty: none)", err)
 		}
 	} else if n.settings.schemaRegistry != "" {
@@ -98,13 +101,13 @@ func (n *Node) openHTTPListeners() (err error) {
 	if h.admin == nil {
 		return errors.New("rest.listener needs an admin listener: set admin.listener")
 	}
-	if h.restProxy, err = n.listenBelow(n.settings.budget.descriptors.Clients, "rest", n.settings.restProxy); err != nil {
+	if h.restProxy, err = n.listenWithCeiling(n.settings.budget.descriptors.Clients, "rest", n.settings.restProxy); err != nil {
 		return listenError("the REST Proxy listener", "rest.listener (empty: none)", err)
 	}
 	return nil
 }
 
-// close is for listeners that nobody serves.
+// close closes the sessions and the listeners, including those that were bound but never served.
 func (h *httpListeners) close() error {
 	if sessions := h.sessions.Load(); sessions != nil {
 		sessions.Close()
@@ -123,37 +126,37 @@ func (n *Node) serveHTTPListeners() error {
 	if h.admin == nil {
 		return nil
 	}
-	if !n.settings.broker { // a broker has done this with its Kafka listeners
-		if err := n.securityByListener.prepare(n, true); err != nil {
+	if !n.settings.broker { // a broker has done this together with its Kafka listeners
+		if err := n.listenerSecurity.prepare(n, true); err != nil {
 			return err
 		}
-		if err := n.securityByListener.openHTTP(n); err != nil {
+		if err := n.listenerSecurity.openHTTP(n); err != nil {
 			return err
 		}
 	}
 	access := &httpAccess{
-		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.securityByListener.options, audit: n.securityByListener.audit,
+		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.listenerSecurity.options, audit: n.listenerSecurity.audit,
 		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
 	}
 	sessions := adminauth.NewSessions(adminauth.SessionOptions{
 		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: n.dialAdminAPI,
 	})
 	h.sessions.Store(sessions)
-	authenticators, err := n.securityByListener.httpAuthenticators(n, access, sessions)
+	authenticators, err := n.listenerSecurity.httpAuthenticators(n, access, sessions)
 	if err != nil {
 		return err
 	}
 	auth := authenticators[config.AdminHTTP]
 	o := admin.Options{
-		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: n.newAdminAPI(access),
+		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.checkLiveness, Ready: n.checkReadiness, API: n.newAdminAPI(access),
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
 		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.icebergCatalogOptions(),
 		MayProfile: func(r *http.Request) error {
-			if !access.required() {
+			if !access.requiresAuthentication() {
 				return nil
 			}
-			return access.authorize(auth, r, kmsg.ACLOperationAlter) // profiles show the memory of the process
+			return access.authorize(auth, r, kmsg.ACLOperationAlter) // profiles expose the process's memory
 		},
 	}
 	if auth.AcceptsPasswords() {
@@ -171,26 +174,26 @@ func (n *Node) serveHTTPListeners() error {
 		o.RegistryLogin = authenticators[config.RegistryHTTP].User
 	}
 	h.server = admin.New(o)
-	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.securityByListener.tls[config.AdminHTTP])) })
+	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.listenerSecurity.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
 	if h.restProxy != nil {
-		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.securityByListener.tls[config.RESTHTTP])) })
+		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.listenerSecurity.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
 	if h.registry.listener != nil {
 		n.running.Go(func() {
-			h.server.ServeSchemaRegistry(withHTTPS(h.registry.listener, n.securityByListener.tls[config.RegistryHTTP]))
+			h.server.ServeSchemaRegistry(withHTTPS(h.registry.listener, n.listenerSecurity.tls[config.RegistryHTTP]))
 		})
 		n.log.Info("listening", "listener", "REGISTRY", "address", h.registry.listener.Addr().String())
 	}
-	if access.moreOpenThanClients() {
+	if access.moreExposedThanKafka() {
 		n.log.Warn("admin.listener, rest.listener or schema.registry.listener requires authentication, because it is reachable remotely and no client listener " +
 			"is. Create the first user on this machine: streambus user add NAME")
 	}
 	return nil
 }
 
-// schemaRegistry returns nil if the configuration names none.
+// schemaRegistry returns the console's client of an external schema registry, or nil if none is configured.
 func schemaRegistry(c *config.Config) *schemas.Registry {
 	o := externalRegistry(c)
 	if len(o.URLs) == 0 {

@@ -20,15 +20,15 @@ type warehouse struct {
 	binding *ownership.Binding
 }
 
-// startIceberg starts a broker's part of Iceberg topics. The schema registry must have been started.
+// startIceberg starts the broker's Iceberg service. The schema registry must have been started.
 func (n *Node) startIceberg() *iceberg.Service {
 	o := iceberg.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Partitions: n.manager, MemoryBytes: n.settings.budget.memory.Iceberg(),
 		Image: n.quorum.LatestImage, Submit: n.quorum.Submit, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
-			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, callTimeout)
+			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, clusterDialTimeout)
 		},
-		Warehouse: n.objects.warehouse.tables,
+		Warehouse: n.stores.warehouse.tables,
 	}
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
@@ -36,7 +36,7 @@ func (n *Node) startIceberg() *iceberg.Service {
 	if n.http.admin != nil { // otherwise no metrics are served
 		o.OnRound = n.metrics.IcebergRound
 	}
-	service := iceberg.New(n.ending, o)
+	service := iceberg.New(n.ctx, o)
 	n.quorum.Watch(service.Apply)
 	n.running.Go(service.Wait)
 	return service
@@ -44,31 +44,32 @@ func (n *Node) startIceberg() *iceberg.Service {
 
 // icebergCatalogOptions returns nil on a node without the built-in catalog.
 func (n *Node) icebergCatalogOptions() *admin.IcebergOptions {
-	if n.objects.iceberg == nil || n.objects.iceberg.Catalog() == nil {
+	if n.stores.iceberg == nil || n.stores.iceberg.Catalog() == nil {
 		return nil
 	}
 	return &admin.IcebergOptions{
-		Catalog: n.objects.iceberg.Catalog(),
-		Rights:  func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
-		Audit:   n.securityByListener.audit.Note,
+		Catalog: n.stores.iceberg.Catalog(),
+		Rights:  func(client security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
+		Audit:   n.listenerSecurity.audit.Note,
 		Failed:  func(err error) { n.metrics.Retrying("iceberg_catalog", err) },
 	}
 }
 
-// openWarehouse precedes the broker's registration, because an unavailable store delays it.
+// openWarehouse opens, binds and guards the Iceberg warehouse, if one is configured. It runs before the broker
+// registers, because an unavailable store delays it.
 func (n *Node) openWarehouse(ctx context.Context) error {
 	const property = "iceberg.warehouse.url"
 	c := n.o.Config
 	if err := iceberg.CheckConfig(c); err != nil || c.String(property) == "" {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	ctx, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
 	store, err := n.openProbed(ctx, property, objstore.Options{Env: n.o.Env, Attempts: 3, GroupReadable: true})
 	if err != nil {
 		return err
 	}
-	w := &n.objects.warehouse
+	w := &n.stores.warehouse
 	w.binding = ownership.NewWarehouseBinding(ownership.BindingOptions{
 		Clock: n.o.Env.Clock, Logger: n.log, Store: store, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
 	})

@@ -11,7 +11,7 @@ import (
 )
 
 func (w *icebergTest) metadataDir(table string) string {
-	location, _, err := w.node.objects.iceberg.Catalog().Load(w.Context(), table)
+	location, _, err := w.node.stores.iceberg.Catalog().Load(w.Context(), table)
 	w.check(err)
 	return filepath.Dir(strings.TrimPrefix(location, "file://"))
 }

@@ -73,7 +73,7 @@ func (w *icebergTest) awaitStatus(what string, ok func(icebergstatus.Topic) bool
 		}
 	}()
 	testwait.Until(w, what, func() bool {
-		for _, status = range w.node.objects.iceberg.Status(w.Context(), []string{"orders"}, true) {
+		for _, status = range w.node.stores.iceberg.Status(w.Context(), []string{"orders"}, true) {
 			return ok(status)
 		}
 		return false
@@ -125,13 +125,13 @@ func (w *icebergTest) expectTable(name, want string) {
 }
 
 func (w *icebergTest) tables() []string {
-	names, err := w.node.objects.iceberg.Catalog().Tables(w.Context())
+	names, err := w.node.stores.iceberg.Catalog().Tables(w.Context())
 	w.check(err)
 	return names
 }
 
 func (w *icebergTest) dataFiles(table string) (paths []string) {
-	_, text, err := w.node.objects.iceberg.Catalog().Load(w.Context(), table)
+	_, text, err := w.node.stores.iceberg.Catalog().Load(w.Context(), table)
 	if errors.Is(err, fs.ErrNotExist) {
 		w.Fatalf("no table %s among %q", table, w.tables())
 	}

@@ -158,7 +158,7 @@ func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
 	w := newIcebergTest(t)
 	disk := env.NewMem()
 	w.startOn(disk)
-	w.check(w.node.objects.warehouse.binding.Check(t.Context()))
+	w.check(w.node.stores.warehouse.binding.Check(t.Context()))
 	stopNode(t, w.node)
 	w.check(os.RemoveAll(w.warehouse))
 	w.check(os.Mkdir(w.warehouse, 0o750))

@@ -20,20 +20,22 @@ import (
 	"github.com/streambus/streambus/takeover/disk"
 )
 
-// stopDelay is how long a node goes on after the last step, so that the others and the command learn of that step, too.
+// stopDelay is how long a node keeps running after the last step of a rollback, so that the other nodes and the command
+// also learn of that step.
 const stopDelay = 2 * time.Second
 
-// wayBack is this node's part of `streambus import back`. cli.ImportBack explains the steps.
-type wayBack struct {
+// importRollback is this node's part of `streambus import back`, which returns an imported cluster to Kafka.
+// cli.ImportBack explains the steps.
+type importRollback struct {
 	n      *Node
 	origin func() (*controller.Image, error)
 
 	mu      sync.Mutex
-	current *backStep // nil until the first image has come
+	current *rollbackStep // nil until the first metadata image
 }
 
-// backStep is the work for one value of import.back.step. back and err may be read when done is closed.
-type backStep struct {
+// rollbackStep is the work for one value of import.back.step. back and err may be read once done is closed.
+type rollbackStep struct {
 	name    string
 	cancel  context.CancelFunc
 	written atomic.Int64
@@ -42,28 +44,28 @@ type backStep struct {
 	err     error
 }
 
-// watchWayBack has a node of an imported cluster follow the steps.
-func (n *Node) watchWayBack() *wayBack {
-	w := &wayBack{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
+// watchImportRollback makes a node of an imported cluster execute the rollback steps that appear in the metadata.
+func (n *Node) watchImportRollback() *importRollback {
+	w := &importRollback{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
 	if n.quorum.Image().Config(controller.OriginConfig, "") != nil {
 		n.quorum.Watch(func(next *controller.Image, _ controller.Changes) { w.begin(next.BackStep()) })
 	}
 	return w
 }
 
-// begin cancels the step before, and does the next one when that has ended.
-func (w *wayBack) begin(name string) {
+// begin cancels the previous step, and runs the named one after that has ended.
+func (w *importRollback) begin(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.current
-	if before != nil && before.name == name || w.n.ending.Err() != nil {
+	if before != nil && before.name == name || w.n.ctx.Err() != nil {
 		return
 	}
 	if name != "" {
 		w.n.log.Warn("writes are rejected until streambus import back completes or is run with --cancel", "step", name)
 	}
-	ctx, cancel := context.WithCancel(w.n.ending)
-	step := &backStep{name: name, cancel: cancel, done: make(chan struct{})}
+	ctx, cancel := context.WithCancel(w.n.ctx)
+	step := &rollbackStep{name: name, cancel: cancel, done: make(chan struct{})}
 	w.current = step
 	w.n.running.Go(func() {
 		defer close(step.done)
@@ -77,14 +79,16 @@ func (w *wayBack) begin(name string) {
 	})
 }
 
-func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
+// do executes a step. Staging, placing and stopping each require that this process has completed the preceding step, so
+// a restart fails the rollback.
+func (w *importRollback) do(ctx context.Context, step, before *rollbackStep) (err error) {
 	n := w.n
 	follows := func(name string) bool { return before != nil && before.name == name && before.err == nil }
 	switch {
 	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
 		n.log.Info("import back complete, shutting down: Kafka can be started")
 		if env.Sleep(ctx, n.o.Env.Clock, stopDelay) {
-			n.end(errStopped)
+			n.cancel(errStopped)
 		}
 	case !n.settings.broker:
 	case step.name == "" || step.name == cli.BackHold:
@@ -105,7 +109,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 	return err
 }
 
-func (w *wayBack) plan() (*disk.Back, error) {
+func (w *importRollback) plan() (*disk.Back, error) {
 	origin, err := w.origin()
 	if err != nil {
 		return nil, err
@@ -119,7 +123,7 @@ func (w *wayBack) plan() (*disk.Back, error) {
 	return nil, nil
 }
 
-func (w *wayBack) logOf(id kafkaproto.TopicPartition) *log.Log {
+func (w *importRollback) logOf(id kafkaproto.TopicPartition) *log.Log {
 	p, err := w.n.manager.Partition(id)
 	if err != nil {
 		return nil
@@ -128,13 +132,13 @@ func (w *wayBack) logOf(id kafkaproto.TopicPartition) *log.Log {
 	return l
 }
 
-// answer returns a cli.BackPlan if the question is cli.AskPlan, else a cli.BackState.
-func (w *wayBack) answer(question []byte) ([]byte, error) {
+// handleRequest returns a cli.BackPlan for the request cli.AskPlan, and a cli.BackState for any other.
+func (w *importRollback) handleRequest(request []byte) ([]byte, error) {
 	origin, err := w.origin()
 	if err != nil {
 		return nil, err
 	}
-	if string(question) == cli.AskPlan {
+	if string(request) == cli.AskPlan {
 		return w.describePlan(origin, w.n.quorum.Image())
 	}
 	w.mu.Lock()
@@ -146,7 +150,7 @@ func (w *wayBack) answer(question []byte) ([]byte, error) {
 	state := cli.BackState{Step: step.name, Written: step.written.Load()}
 	select {
 	case <-step.done:
-		state.Done, state.Ends = true, w.ends(origin)
+		state.Done, state.Ends = true, w.logEnds(origin)
 		if err = step.err; err == nil && step.back != nil {
 			err = step.back.Unchanged()
 		}
@@ -158,7 +162,7 @@ func (w *wayBack) answer(question []byte) ([]byte, error) {
 	return json.Marshal(state)
 }
 
-func (w *wayBack) describePlan(origin, now *controller.Image) ([]byte, error) {
+func (w *importRollback) describePlan(origin, now *controller.Image) ([]byte, error) {
 	plan := cli.BackPlan{Step: now.BackStep(), Commands: takeover.Changes(origin, now)}
 	back, err := w.plan()
 	if err != nil {
@@ -170,8 +174,8 @@ func (w *wayBack) describePlan(origin, now *controller.Image) ([]byte, error) {
 	for t := range now.Topics() {
 		for _, p := range t.Partitions {
 			id, replicas := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, p.Replicas
-			if was, known := origin.Partition(id); known {
-				replicas = slices.Concat(replicas, was.Replicas)
+			if original, known := origin.Partition(id); known {
+				replicas = slices.Concat(replicas, original.Replicas)
 			} else if l := w.logOf(id); l != nil && l.Ends().Next > l.Ends().Start {
 				plan.NewPartitions = append(plan.NewPartitions, fmt.Sprintf("%s-%d", t.Name, p.ID))
 			}
@@ -184,8 +188,8 @@ func (w *wayBack) describePlan(origin, now *controller.Image) ([]byte, error) {
 	return json.Marshal(plan)
 }
 
-// ends tells where this node's replicas of Kafka's partitions end.
-func (w *wayBack) ends(origin *controller.Image) map[string]cli.LogEnd {
+// logEnds returns the end offset and last epoch of this node's replicas of the imported partitions.
+func (w *importRollback) logEnds(origin *controller.Image) map[string]cli.LogEnd {
 	all := map[string]cli.LogEnd{}
 	for t := range origin.Topics() {
 		for _, p := range t.Partitions {

@@ -11,7 +11,8 @@ import (
 	"github.com/streambus/streambus/takeover/disk"
 )
 
-// openImport has the node use the directories that `streambus import` has made of those in log.dirs, if it has.
+// openImport replaces the configured directories with those that `streambus import` has created from them, if there was
+// an import.
 func (n *Node) openImport() error {
 	imported, err := disk.LayoutOf(n.o.Env, n.o.Config).Open()
 	if imported != nil {
@@ -20,10 +21,11 @@ func (n *Node) openImport() error {
 	return err
 }
 
-// firstImage returns the metadata of a restore or an import, if the cluster has not begun with it yet.
-func (n *Node) firstImage() (*controller.Image, *quorum.KafkaEnd, error) {
+// bootstrapImage returns the metadata that a restore or an import has left for bootstrapping the cluster, or nil. For
+// an import it also returns the end of Kafka's metadata log.
+func (n *Node) bootstrapImage() (*controller.Image, *quorum.KafkaEnd, error) {
 	for _, dir := range n.settings.dirs[1:] {
-		if image, _ := backup.ReadImage(n.o.Env.FS, dir); image != nil { // an unreadable directory is offline
+		if image, _ := backup.ReadImage(n.o.Env.FS, dir); image != nil { // an unreadable directory is already offline
 			return nil, nil, fmt.Errorf("%s was restored as the first of log.dirs: list the directories as in the restore. "+
 				"To replace one disk of a node, start with an empty directory in its place", dir)
 		}
@@ -40,17 +42,19 @@ func (n *Node) firstImage() (*controller.Image, *quorum.KafkaEnd, error) {
 	return image, &quorum.KafkaEnd{Epoch: epoch, Offset: offset}, nil
 }
 
-// removeFirstImage notes that the cluster has begun.
-func (n *Node) removeFirstImage() error {
+// removeBootstrapImage records that the cluster has been bootstrapped, so that later startups do not use the image
+// again.
+func (n *Node) removeBootstrapImage() error {
 	if err := backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0]); err != nil || n.kafka.imported == nil {
 		return err
 	}
 	return n.kafka.imported.Joined()
 }
 
-// succeedKafka changes the registration that replaces Kafka's own: this broker has that one's logs, as complete as it left them. A node that is
-// imported once more while its cluster has gone on can't say so, and counts as one with a new disk.
-func (n *Node) succeedKafka(c *controller.RegisterBroker) {
+// inheritKafkaRegistration adjusts the registration that replaces the Kafka broker's. It claims that broker's
+// directory, because this broker has its logs, and it is clean only if Kafka shut down cleanly. A node that is imported
+// again after it has registered cannot make this claim, and counts as a broker with a new disk.
+func (n *Node) inheritKafkaRegistration(c *controller.RegisterBroker) {
 	before, known := n.quorum.Image().Broker(c.ID)
 	if n.kafka.imported != nil && known && slices.Equal(before.Directories, [][16]byte{takeover.KafkaDirectory}) {
 		c.Directories, c.Clean = append(c.Directories, takeover.KafkaDirectory), c.Clean && n.kafka.imported.Clean()

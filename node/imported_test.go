@@ -21,8 +21,8 @@ import (
 	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
-// importedDisk is that of a node of Kafka, imported. Node 1 is a controller. Of the brokers 2 to 4, the last one was behind: it knows an
-// older epoch, and has a record that nobody has acknowledged.
+// importedDisk returns the imported disk of a Kafka node. Node 1 is a controller. Of the brokers 2 to 4, the last one
+// was behind: it has an older epoch, and an unacknowledged record.
 func importedDisk(t *testing.T, id int32) (*env.FaultFS, []string) {
 	t.Helper()
 	all, settings := []int32{4, 2, 3}, []string{"log.dirs=/kafka", fmt.Sprint("node.id=", id), "process.roles=broker"}
@@ -54,7 +54,7 @@ func importedDisk(t *testing.T, id int32) (*env.FaultFS, []string) {
 	return f, settings
 }
 
-func TestAnImportedClusterGoesBackOnlyAsAWhole(t *testing.T) {
+func TestImportRollbackRequiresAllNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var nodes [5]*Node
 		var disks [5]*env.FaultFS
@@ -87,7 +87,7 @@ func TestAnImportedClusterGoesBackOnlyAsAWhole(t *testing.T) {
 		disks[3].Set(env.FaultHooks{})
 		produce(t, c, "orders", "four")
 
-		// As a command leaves it that was killed.
+		// Set the state that a killed command leaves behind.
 		if _, err := kadm.NewClient(c).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "import.back.step", Value: kadm.StringPtr(cli.BackStage)}}); err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func TestAnImportedClusterGoesBackOnlyAsAWhole(t *testing.T) {
 		}
 		goBack("<nil>")
 		select {
-		case <-nodes[1].ending.Done():
+		case <-nodes[1].ctx.Done():
 		case <-time.After(time.Minute):
 			t.Error("the controller does not end")
 		}

@@ -26,7 +26,7 @@ func clusterAddr(t *testing.T, n *Node) string {
 	return ""
 }
 
-func TestNodesJoinWithTheRolesThatTheyHave(t *testing.T) {
+func TestNodesJoinWithConfiguredRoles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := startNode(t, env.NewMem(), "node.id=1")
 		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
@@ -57,7 +57,7 @@ func TestNodesJoinWithTheRolesThatTheyHave(t *testing.T) {
 	})
 }
 
-func TestBrokerAloneNeedsControllersToJoin(t *testing.T) {
+func TestBrokerOnlyNodeNeedsControllersToJoin(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		if n, err := tryNode(t, env.NewMem(), "process.roles=broker"); err == nil || !strings.Contains(err.Error(), "--join") {
 			t.Errorf("%v", err)

@@ -12,41 +12,42 @@ import (
 	"github.com/streambus/streambus/takeover/disk"
 )
 
-// formerKafka is what a node has of an Apache Kafka that ran in its place.
-type formerKafka struct {
-	imported  *disk.Imported // nil if the node runs on no import
-	mixedDirs []string       // data directories that hold data of Kafka beside that of StreamBus
+// kafkaMigration describes the data of an Apache Kafka node that previously ran in this node's directories.
+type kafkaMigration struct {
+	imported  *disk.Imported // nil unless the node runs on imported directories
+	mixedDirs []string       // data directories that hold both Kafka's and StreamBus's files
 }
 
-// errKafkaData: a data directory holds data of Apache Kafka.
+// errKafkaData means that a data directory holds Apache Kafka data that was not imported.
 var errKafkaData = errors.New("the data directory contains Apache Kafka data that was not imported")
 
-// ownNames are the directories that StreamBus creates in a data directory.
-var ownNames = []string{"wal", "index", "raft", "moves"}
+// streambusDirs are the directories that StreamBus creates in a data directory.
+var streambusDirs = []string{"wal", "index", "raft", "moves"}
 
-// kafkaNames are files that Kafka's log manager writes when it starts. A directory that was only formatted (kafka-storage.sh) has
-// none of them and no data to lose. It is used like a new directory, and keeps its cluster id.
-var kafkaNames = []string{
+// kafkaFiles are files that Kafka's log manager writes when it starts. A directory that was only formatted
+// (kafka-storage.sh) has none of them, and no data to lose. It is used like a new directory, and keeps its cluster ID.
+var kafkaFiles = []string{
 	".kafka_cleanshutdown", "cleaner-offset-checkpoint", "log-start-offset-checkpoint", "recovery-point-offset-checkpoint",
 	"replication-offset-checkpoint",
 }
 
-// kafkaSegment is the name of a segment of a Kafka partition.
+// kafkaSegment matches the file name of a Kafka log segment.
 var kafkaSegment = regexp.MustCompile(`^\d{20}\.log$`)
 
-// kafkaData returns the name of something in a directory that only Kafka writes, or "" if there is nothing like that. It only reads.
-func kafkaData(f env.FS, dir string) string {
+// findKafkaData returns the name of an entry in dir that only Kafka writes, or "" if there is none. It does not modify
+// dir.
+func findKafkaData(f env.FS, dir string) string {
 	names, err := f.List(dir)
 	if err != nil {
-		return "" // a new directory, or one that can't be read: then opening it returns the error
+		return "" // dir is new, or unreadable, which opening it will report
 	}
 	for _, name := range names {
-		if slices.Contains(kafkaNames, name) {
+		if slices.Contains(kafkaFiles, name) {
 			return name
 		}
 	}
 	for _, name := range names {
-		if slices.Contains(ownNames, name) {
+		if slices.Contains(streambusDirs, name) {
 			continue
 		}
 		files, _ := f.List(filepath.Join(dir, name)) // fails for a file, and without permission (lost+found)
@@ -61,15 +62,15 @@ func kafkaData(f env.FS, dir string) string {
 	return ""
 }
 
-// refuseKafkaData refuses directories that Kafka has written to. It runs before StreamBus writes anything there, because Kafka does not
-// start if it finds directories that it does not know. If an earlier start of StreamBus has already created some, refuseLeftovers decides
-// later, when it is known whether they hold anything.
-func (n *Node) refuseKafkaData() error {
+// rejectKafkaData rejects directories that Kafka has written to. It runs before StreamBus writes anything there,
+// because Kafka does not start if it finds unknown directories. If an earlier StreamBus startup has already created
+// some, the decision is left to checkMixedDirectories, which knows whether they hold any data.
+func (n *Node) rejectKafkaData() error {
 	f := n.o.Env.FS
 	for _, dir := range append(slices.Clone(n.settings.dirs), n.settings.metadataDir) {
 		found := ""
 		if dir != "" {
-			found = kafkaData(f, dir)
+			found = findKafkaData(f, dir)
 		}
 		if found == "" {
 			continue
@@ -84,9 +85,9 @@ func (n *Node) refuseKafkaData() error {
 	return nil
 }
 
-// refuseLeftovers refuses directories with Kafka's data if StreamBus was started there before but has stored nothing. If it has, the node
-// serves what it stored.
-func (n *Node) refuseLeftovers() error {
+// checkMixedDirectories rejects directories with Kafka's data in which StreamBus was started before but has stored
+// nothing. If it has stored data, the node serves that and logs a warning.
+func (n *Node) checkMixedDirectories() error {
 	if len(n.kafka.mixedDirs) == 0 {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (n *Node) refuseLeftovers() error {
 	_, known := image.Broker(n.settings.nodeID)
 	if n.directoryWithRecords() == "" && (image.NumTopics() == 0 || n.settings.broker && !known) {
 		return fmt.Errorf("%w: %s. An earlier start left only empty StreamBus files there. Give StreamBus a directory of its own: log.dirs, or"+
-			" --data-dir. To start Kafka again, first move %s elsewhere", errKafkaData, dirs, strings.Join(ownNames, ", "))
+			" --data-dir. To start Kafka again, first move %s elsewhere", errKafkaData, dirs, strings.Join(streambusDirs, ", "))
 	}
 	n.log.Warn("data directory also contains Apache Kafka data, which is not served", "dir", dirs)
 	return nil

@@ -27,7 +27,7 @@ func put(t *testing.T, fs env.FS, files map[string]string) {
 	}
 }
 
-func TestDirectoriesOfKafkaAreRefusedAndLeftAsTheyAre(t *testing.T) {
+func TestKafkaDirectoriesAreRejectedUnmodified(t *testing.T) {
 	const segment = "00000000000000000000.log"
 	for name, files := range map[string]map[string]string{
 		"stopped":          {"data/.kafka_cleanshutdown": "{}", "data/orders-0/" + segment: "x"},
@@ -67,7 +67,8 @@ func names(t *testing.T, fs env.FS, dir string) []string {
 	return list
 }
 
-// What is not Kafka's is no reason to refuse, and a directory that Kafka has formatted and never used is a new one.
+// Files that are not Kafka's do not fail the startup, and a directory that Kafka has formatted but never used counts as
+// new.
 func TestDirectoriesWithOtherFilesOpen(t *testing.T) {
 	for name, files := range map[string]map[string]string{
 		"stray files": {"data/lost+found/x": "", "data/.DS_Store": "", "data/notes-1/todo.log": "", "data/.lock": ""},
@@ -84,8 +85,8 @@ func TestDirectoriesWithOtherFilesOpen(t *testing.T) {
 	}
 }
 
-// An operator put Kafka's files beside what StreamBus has.
-func TestADirectoryInUseOpensThoughKafkasFilesAreThere(t *testing.T) {
+// An operator has put Kafka's files beside those of StreamBus.
+func TestUsedDirectoryOpensDespiteKafkaFiles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -103,7 +104,7 @@ func TestADirectoryInUseOpensThoughKafkasFilesAreThere(t *testing.T) {
 }
 
 // An earlier version started there once, and left directories that keep Kafka from starting.
-func TestAnEmptyClusterInKafkasDirectoryIsRefused(t *testing.T) {
+func TestEmptyClusterInKafkaDirectoryIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -121,7 +122,7 @@ func TestAnEmptyClusterInKafkasDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
+func TestConfiguredClusterIDIsKept(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text: a=b"} {
@@ -145,7 +146,7 @@ func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
 	})
 }
 
-func TestANodeThatWasGivenAnotherClusterDoesNotJoin(t *testing.T) {
+func TestNodeWithAnotherClusterIDDoesNotJoin(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := startNode(t, env.NewMem(), "cluster.id=one")
 		fs := env.NewMem()

@@ -34,7 +34,7 @@ func tryKerberosNode(t *testing.T, settings ...string) (*Node, error) {
 	return n, err
 }
 
-func TestInvalidKerberosSettingsStopTheStart(t *testing.T) {
+func TestInvalidKerberosSettingsFailStartup(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		for setting, want := range map[string]string{

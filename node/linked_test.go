@@ -16,8 +16,8 @@ import (
 	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
-// The first check of node 2 finds the damage before node 3, which has the records, is started. Nobody reads them.
-func TestDamageInAnImportedSegmentIsFetchedFromAReplica(t *testing.T) {
+// Node 2's first check finds the corruption before node 3, which has the records, is started. No client reads them.
+func TestCorruptImportedSegmentIsRepairedFromReplica(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var batches []kafkaproto.Batch
 		for i := range kafkaproto.Offset(9) {

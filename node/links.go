@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/link"
 )
 
-// newLinks makes the broker's part of links to other clusters.
+// newLinks creates the broker's service for links to other clusters.
 func (n *Node) newLinks() *link.Service {
 	return link.New(link.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
@@ -15,9 +15,9 @@ func (n *Node) newLinks() *link.Service {
 	})
 }
 
-// startLinks is called when the server is made, and before it accepts clients.
+// startLinks starts the link service. It must be called after the server is created, and before it accepts clients.
 func (n *Node) startLinks(ctx context.Context, links *link.Service) {
 	links.AskPeers(ctx)
-	n.running.Go(func() { links.Run(n.ending) })
+	n.running.Go(func() { links.Run(n.ctx) })
 	n.metrics.WatchLinks(links.Figures)
 }

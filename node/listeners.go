@@ -20,58 +20,59 @@ import (
 	"github.com/streambus/streambus/security/kerberos"
 )
 
-// listenerTLS are the keys and certificates of the listeners that have TLS, by the listener's name.
+// listenerTLS holds the keys and certificates of the TLS listeners, by listener name.
 type listenerTLS map[string]*certs.TLS
 
-// securityByListener are how the listeners encrypt and know their clients.
-type securityByListener struct {
-	options      map[string]*broker.ListenerOptions // of the Kafka listeners, by name
-	http         map[string]*broker.ListenerOptions // of the HTTP listeners
+// listenerSecurity holds the encryption and authentication settings of all listeners.
+type listenerSecurity struct {
+	options      map[string]*broker.ListenerOptions // the Kafka listeners, by name
+	http         map[string]*broker.ListenerOptions // the HTTP listeners, by name
 	tls          listenerTLS
-	logins       *sasl.Builder
+	saslBuilder  *sasl.Builder
 	nodePassword *clusterauth.Password // may be nil
 	replays      kerberos.ReplayCache
-	audit        *audit.Log       // nil: there is none
+	audit        *audit.Log       // nil without audit.file
 	tools        *controllerTools // nil unless this node is a controller
 }
 
-// openListenerSecurity reads them. They may have been changed while the node ran, so it needs the metadata.
+// openListenerSecurity loads the key stores and SASL mechanisms of a broker's listeners. It needs the metadata, because
+// dynamic configs may override them.
 func (n *Node) openListenerSecurity(context.Context) error {
 	setDynamicConfig(n.o.Config, n.quorum.Image(), n.settings.nodeID)
 	if err := config.CheckStoredDynamic(n.o.Config); err != nil {
 		return err
 	}
-	if err := n.securityByListener.prepare(n, true); err != nil {
+	if err := n.listenerSecurity.prepare(n, true); err != nil {
 		return err
 	}
 	for _, l := range n.settings.listeners {
-		if err := n.securityByListener.open(n, l); err != nil {
+		if err := n.listenerSecurity.open(n, l); err != nil {
 			return err
 		}
 	}
 	for _, name := range n.o.Config.List("cluster.secret.listeners") {
-		o := n.securityByListener.options[strings.ToUpper(name)]
+		o := n.listenerSecurity.options[strings.ToUpper(name)]
 		if o == nil {
 			return fmt.Errorf("cluster.secret.listeners: %s is not a broker listener in listeners", name)
 		}
 		o.ClientsOnly = false
 	}
-	return n.securityByListener.openHTTP(n)
+	return n.listenerSecurity.openHTTP(n)
 }
 
-func (n *Node) newLogins() (*sasl.Builder, error) {
+func (n *Node) newSASLBuilder() (*sasl.Builder, error) {
 	return sasl.New(sasl.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
-		Replays: &n.securityByListener.replays,
+		Replays: &n.listenerSecurity.replays,
 		Image:   func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
 	})
 }
 
-// prepare opens what listeners share.
-func (e *securityByListener) prepare(n *Node, withAudit bool) (err error) {
+// prepare opens the components that all listeners share: the SASL builder and the audit log.
+func (e *listenerSecurity) prepare(n *Node, withAudit bool) (err error) {
 	e.options, e.tls = map[string]*broker.ListenerOptions{}, listenerTLS{}
 	e.nodePassword = n.secret.password
-	if e.logins, err = n.newLogins(); err != nil {
+	if e.saslBuilder, err = n.newSASLBuilder(); err != nil {
 		return err
 	}
 	if file := n.o.Config.String("audit.file"); file != "" && withAudit {
@@ -82,13 +83,13 @@ func (e *securityByListener) prepare(n *Node, withAudit bool) (err error) {
 	return nil
 }
 
-func (e *securityByListener) open(n *Node, l config.Listener) (err error) {
+func (e *listenerSecurity) open(n *Node, l config.Listener) (err error) {
 	e.options[l.Name], err = e.build(n, l)
 	return err
 }
 
 // build opens the TLS stores and SASL mechanisms of a Kafka or HTTP listener.
-func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
+func (e *listenerSecurity) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
 	o = &broker.ListenerOptions{ClientsOnly: l.Name != n.settings.interBroker}
 	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
@@ -97,7 +98,7 @@ func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.Listen
 	if l.TLS() {
 		o.TLS, err = certs.Open(certs.Options{
 			Listener: l.Name, View: v, Env: n.o.Env, Logger: n.log, SASL: l.SASL(),
-			BetweenBrokers: l.Name == n.settings.interBroker && n.settings.hasOthers(),
+			BetweenBrokers: l.Name == n.settings.interBroker && n.settings.hasOtherNodes(),
 		})
 		if err != nil {
 			return nil, err
@@ -109,52 +110,53 @@ func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.Listen
 		}
 	}
 	if l.SASL() {
-		o.Login, err = e.logins.Mechanisms(l)
+		o.Login, err = e.saslBuilder.Mechanisms(l)
 	}
 	return o, err
 }
 
-// check returns an error if the listeners could not work with another configuration.
-func (e *securityByListener) check(next *config.Config) error {
+// check returns an error if the listeners could not work with the configuration next. It validates dynamic config
+// changes.
+func (e *listenerSecurity) check(next *config.Config) error {
 	for name, t := range e.tls {
 		if err := t.Check(next.Listener(name)); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(e.logins.Check(next), e.nodePassword.CheckConfig(next))
+	return cmp.Or(e.saslBuilder.Check(next), e.nodePassword.CheckConfig(next))
 }
 
-func (e *securityByListener) close() {
+func (e *listenerSecurity) close() {
 	e.tools.close()
 	e.audit.Close()
 	for _, t := range e.tls {
 		t.Close()
 	}
-	e.logins.Close()
+	e.saslBuilder.Close()
 }
 
-// hasOthers tells whether the settings name other nodes of the cluster.
-func (s *settings) hasOthers() bool {
+// hasOtherNodes reports whether the configuration names other nodes of the cluster.
+func (s *settings) hasOtherNodes() bool {
 	return len(s.voters) > 1 || len(s.join) > 0 || len(s.servers) > 1
 }
 
-// expire returns when the certificate of each listener ends.
-func (all listenerTLS) expire() map[string]time.Time {
-	ends := map[string]time.Time{}
+// expiryTimes returns the expiry time of each listener's certificate.
+func (all listenerTLS) expiryTimes() map[string]time.Time {
+	expiry := map[string]time.Time{}
 	for name, t := range all {
-		ends[name] = t.Expires()
+		expiry[name] = t.Expires()
 	}
-	return ends
+	return expiry
 }
 
 func (all listenerTLS) reload() {
 	for _, t := range all {
-		_ = t.Reload() // the log has the error
+		_ = t.Reload() // Reload logs the error
 	}
 }
 
-// between returns the network over which brokers connect to each other: with TLS if their listener has it.
-func (all listenerTLS) between(listener string, e env.Env) env.Net {
+// interBrokerNet returns the network over which brokers connect to each other. It adds TLS if their listener uses it.
+func (all listenerTLS) interBrokerNet(listener string, e env.Env) env.Net {
 	if t := all[listener]; t != nil {
 		return tlsNet{e.Net, e.Clock, t}
 	}
@@ -167,7 +169,7 @@ type tlsNet struct {
 	tls   *certs.TLS
 }
 
-// Dial returns when both sides trust each other. Both steps have the whole time.
+// Dial connects and completes the TLS handshake. The timeout applies to each of these steps separately.
 func (d tlsNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

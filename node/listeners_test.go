@@ -33,7 +33,7 @@ func pem(t testing.TB, names ...string) string {
 	return all
 }
 
-// withTLS are the settings of a node whose only listener has TLS and asks for certificates.
+// withTLS returns the settings of a node whose only listener has TLS and requests client certificates.
 func withTLS(t testing.TB) []string {
 	return []string{"listeners=SSL://127.0.0.1:0", "ssl.client.auth=required",
 		"ssl.keystore.certificate.chain=" + pem(t, "chain.pem"), "ssl.keystore.key=" + pem(t, "key.pem"), "ssl.truststore.certificates=" + pem(t, "ca.pem")}
@@ -69,7 +69,7 @@ func TestBrokersReplicateOverTLS(t *testing.T) {
 	})
 }
 
-func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
+func TestDynamicConfigReplacesCertificate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := env.NewMem()
 		write := func(name, text string) {
@@ -81,19 +81,19 @@ func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
 		write("new.pem", pem(t, "chain.pem", "key-sec1.pem"))
 		write("bad.pem", "nonsense")
 		n := startNode(t, disk, "listeners=SSL://127.0.0.1:0", "ssl.keystore.location=old.pem")
-		before := n.securityByListener.tls["SSL"].Server()
+		before := n.listenerSecurity.tls["SSL"].Server()
 		admin := kadm.NewClient(client(t, n, dialTLS(t, clientTLS(t))))
 		set := func(file string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			answers, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &file}}, 1)
+			results, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &file}}, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if answers[0].Err == nil {
+			if results[0].Err == nil {
 				return nil
 			}
-			return &config.Error{Text: answers[0].ErrMessage}
+			return &config.Error{Text: results[0].ErrMessage}
 		}
 		if err := set("bad.pem"); err == nil || !strings.Contains(err.Error(), "neither JKS nor PKCS12 nor PEM") {
 			t.Errorf("a bad store is taken: %v", err)
@@ -101,6 +101,6 @@ func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
 		if err := set("new.pem"); err != nil {
 			t.Fatal(err)
 		}
-		testwait.Until(t, "the new store is used", func() bool { return n.securityByListener.tls["SSL"].Server() != before })
+		testwait.Until(t, "the new store is used", func() bool { return n.listenerSecurity.tls["SSL"].Server() != before })
 	})
 }

@@ -48,55 +48,58 @@ type Options struct {
 	QuorumTimeout time.Duration
 
 	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
-	noSocketPairs  bool          // for tests in virtual time, which stands still while a goroutine waits on a socket
+	noSocketPairs  bool          // for tests in virtual time, which does not advance while a goroutine waits on a socket
 }
 
 // Node is one StreamBus process: a broker, a controller or both.
 type Node struct {
-	o                  Options
-	log                *slog.Logger
-	settings           settings
-	metrics            *telemetry.Metrics
-	dirs               []*directory
-	dirsMu             sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
-	quorum             *quorum.Quorum
-	manager            *partition.Manager
-	objects            objects
-	peers              *peer.Pool
-	liveness           *liveness.Monitor
-	catchUps           rounds.Group // of syncMetadata
-	groups             groupParts
-	txns               *shard.Host
-	secret             clusterSecret
-	courier            *courier.Courier
-	server             *broker.Server
-	monitor            *monitor.Monitor
-	lost               lost
-	kafka              formerKafka
-	session            brokerSession
-	disks              *stall.Detector
-	clients            []net.Listener
-	securityByListener securityByListener // how clients come in to the listeners
-	http               httpListeners
-	ready              chan struct{} // closed when clients are served
+	o        Options
+	log      *slog.Logger
+	settings settings
+	metrics  *telemetry.Metrics
+	dirs     []*directory
+	// dirsMu must be held to change manager, or a directory's engine, offlineErr or failed, because an engine may fail
+	// during startup.
+	dirsMu           sync.Mutex
+	quorum           *quorum.Quorum
+	manager          *partition.Manager
+	stores           objectStores
+	peers            *peer.Pool
+	liveness         *liveness.Monitor
+	catchUps         rounds.Group // coalesces calls of syncMetadata
+	groups           groupParts
+	txns             *shard.Host
+	secret           clusterSecret
+	markerSender     *courier.Courier
+	server           *broker.Server
+	monitor          *monitor.Monitor
+	lost             dataLoss
+	kafka            kafkaMigration
+	session          brokerSession
+	disks            *stall.Detector
+	clients          []net.Listener
+	listenerSecurity listenerSecurity
+	http             httpListeners
+	ready            chan struct{} // closed when clients are served
 
-	ending  context.Context // ends when a stop begins or something fatal happened
-	end     context.CancelCauseFunc
+	ctx     context.Context // canceled when shutdown begins or on a fatal error
+	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
 	stop    stopResult
 }
 
-// lost says what a start has not found.
-type lost struct {
-	records     bool // that were synced
-	directories bool // that held replicas, and none is offline that could be one of them
+// dataLoss describes the data that startup has found to be missing.
+type dataLoss struct {
+	records     bool // synced records are missing or offline, so the broker must register as unclean
+	directories bool // directories that held replicas are missing, and no offline directory could be one of them
 }
 
-// errStopped is the cause of ending after Stop.
+// errStopped is the cancellation cause of Node.ctx after Stop.
 var errStopped = errors.New("stopped")
 
-// Start starts a node. When it returns without an error, the broker is registered and serves clients. After an error nothing of the node
-// runs any more. Without a metadata quorum it waits until ctx ends, or as long as Options.QuorumTimeout says.
+// Start starts a node. When it returns without an error, the broker is registered and serves clients. After an error,
+// all components that were started have been closed. Without a metadata quorum, Start waits until ctx ends or
+// Options.QuorumTimeout expires.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	set, err := readSettings(o.Config)
 	if err != nil {
@@ -114,37 +117,55 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), append(slices.Clone(set.dirs), n.raftDir())...)
 	n.o.Env.FS = n.disks.FS
 	n.catchUps = rounds.Group{Go: n.running.Go, Work: func() {
-		ctx, cancel := context.WithTimeout(n.ending, o.catchUpTimeout)
+		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
 		defer cancel()
-		if err := n.syncMetadata(ctx); err != nil && n.ending.Err() == nil {
+		if err := n.syncMetadata(ctx); err != nil && n.ctx.Err() == nil {
 			n.log.Debug("timed out catching up with the controller's metadata", "error", err)
 		}
 	}}
-	n.ending, n.end = context.WithCancelCause(context.Background())
-	n.monitor = monitor.New(n.ending, o.version(), o.Env.Clock.Now())
+	n.ctx, n.cancel = context.WithCancelCause(context.Background())
+	n.monitor = monitor.New(n.ctx, o.version(), o.Env.Clock.Now())
 	n.log.Info("starting", "version", o.version(), "node", set.nodeID)
+
+	// The admin port opens first, and reports the progress of these steps:
+	//
+	//  1. openDirectories locks the data directories and recovers the logs. The quorum needs the first directory's ID, and
+	//     must not bootstrap empty metadata if the directories hold records.
+	//  2. openQuorum starts or joins the metadata quorum, and waits for the committed metadata.
+	//  3. openCorruptDirectories decides about corrupt directories. It needs the metadata to know which records exist on
+	//     other brokers.
+	//  4. openListenerSecurity loads certificates and SASL settings, which dynamic configs in the metadata may override.
+	//  5. bind opens the ports without accepting connections. The registration contains their addresses, and a port
+	//     conflict fails the startup before the controller has changed any leader or ISR.
+	//  6. register registers the broker, with any data loss that steps 1 to 3 have found. It then opens the partitions, and
+	//     only afterwards unfences the broker, so that the broker is not elected before it can lead.
+	//  7. serve starts the heartbeats and background services, and accepts clients.
+	//
+	// A dedicated controller skips step 4, and runs serveController in place of steps 6 and 7. Node.close describes the
+	// order of shutdown.
 	n.openAdminEarly()
-	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openListenerSecurity, n.bind, n.register, n.serve}
+	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openCorruptDirectories, n.openListenerSecurity, n.bind, n.register, n.serve}
 	if !set.broker {
-		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
+		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openCorruptDirectories, n.bind, n.serveController}
 	}
 	ctx, cancel := n.startContext(ctx)
 	defer cancel()
 	for _, step := range steps {
 		err := withExpiredLimit(ctx, step(ctx))
 		if err == nil || errors.Is(err, context.Canceled) {
-			err = cmp.Or(context.Cause(n.ending), err)
+			err = cmp.Or(context.Cause(n.ctx), err)
 		}
 		if err != nil {
-			n.end(err)
-			_ = n.close(context.Background()) // err is the cause
+			n.cancel(err)
+			_ = n.close(context.Background()) // err is the more useful error
 			return nil, err
 		}
 	}
 	return n, nil
 }
 
-// openQuorum starts this node's part of the metadata quorum, and waits until it has the committed metadata.
+// openQuorum starts this node's member of the metadata quorum, and waits until it has the committed metadata. It then
+// completes the checks of the data directories that need the metadata.
 func (n *Node) openQuorum(ctx context.Context) error {
 	const phase = "waiting for the metadata quorum"
 	n.http.setPhase(phase)
@@ -153,15 +174,15 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err := n.readSecret(); err != nil {
 		return err
 	}
-	users, err := firstUsers(&n.o)
+	users, err := bootstrapUsers(&n.o)
 	if err != nil {
 		return err
 	}
-	restored, imported, err := n.firstImage()
+	restored, imported, err := n.bootstrapImage()
 	if err != nil {
 		return err
 	}
-	l, err := n.listenBelow(n.settings.budget.descriptors.Cluster, "cluster", n.settings.cluster.Addr())
+	l, err := n.listenWithCeiling(n.settings.budget.descriptors.Cluster, "cluster", n.settings.cluster.Addr())
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
@@ -198,27 +219,27 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err := n.awaitQuorum(ctx, phase, n.quorum.WaitReady); err != nil {
 		return err
 	}
-	if err := n.refuseLeftovers(); err != nil {
+	if err := n.checkMixedDirectories(); err != nil {
 		return err
 	}
-	if err := n.removeFirstImage(); err != nil {
+	if err := n.removeBootstrapImage(); err != nil {
 		return err
 	}
 	n.quorum.Watch(newOverrideWarnings(n.log, n.o.Config).apply)
-	if err := n.recallDirectories(); err != nil {
+	if err := n.rebuildReplicaDirsNote(); err != nil {
 		return err
 	}
 	return n.joinCluster(n.quorum.Image().ClusterID())
 }
 
-// bind opens the listeners for clients, but does not accept connections yet. It runs before the registration, which contains the addresses,
-// and so that a port that is in use ends the start before anything has changed.
+// bind opens the client listeners, but does not accept connections yet. It precedes the registration, which contains
+// their addresses. That way, a port conflict also fails the startup before the broker's registration has changed.
 func (n *Node) bind(context.Context) error {
 	// Scripts wait for the Kafka port and then call the admin API. From here on, those requests queue instead of getting a 503.
 	n.http.finishStart()
 	for i := range n.settings.listeners {
 		name := n.settings.listeners[i].Name
-		l, err := n.listenBelow(n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
+		l, err := n.listenWithCeiling(n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
 		if err != nil {
 			return listenError("listener "+n.settings.listeners[i].Name, "listeners (--listen)", err)
 		}
@@ -227,7 +248,7 @@ func (n *Node) bind(context.Context) error {
 	return n.openHTTPListeners()
 }
 
-// listenError returns an error that names the listener that can't be opened and the setting of its address.
+// listenError explains why a listener cannot be opened, and names the setting of its address.
 func listenError(name, setting string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -240,7 +261,7 @@ func listenError(name, setting string, err error) error {
 	return fmt.Errorf("%s can't be opened: %w; the address is set by %s", name, err, setting)
 }
 
-// advertised returns the host:port at which others reach the listener c, which is bound to l.
+// advertised returns the advertised host:port of listener c, which is bound to l.
 func advertised(c config.Listener, l net.Listener) string {
 	return net.JoinHostPort(c.AdvertisedHost, strconv.Itoa(advertisedPort(c, l)))
 }
@@ -255,12 +276,14 @@ func advertisedPort(c config.Listener, l net.Listener) int {
 	return 0
 }
 
-// register registers the broker. The controller then gives every partition that this broker leads a new leader epoch, and register opens
-// the partitions in that epoch. At the end it asks the controller to unfence the broker.
+// register creates the partition manager and the coordinators, and registers the broker. The controller then gives
+// every partition that this broker leads a new leader epoch. The metadata watcher is installed only afterwards, so the
+// partitions open in that epoch. Once it has applied the first image, register requests that the controller unfence the
+// broker.
 func (n *Node) register(ctx context.Context) error {
 	n.openPeers()
-	n.courier = n.newCourier()
-	if err := n.openCarrier(ctx); err != nil {
+	n.markerSender = n.newMarkerSender()
+	if err := n.openTieredStorage(ctx); err != nil {
 		return err
 	}
 	if err := n.openWarehouse(ctx); err != nil {
@@ -271,22 +294,22 @@ func (n *Node) register(ctx context.Context) error {
 	manager := partition.NewManager(partition.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
-		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.courier, Carrier: n.objects.carrier,
+		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
 		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager
 	n.dirsMu.Unlock()
-	n.running.Go(func() { bypass.Run(n.ending, n.o.Env.Clock, manager.SlowDisks) })
+	n.running.Go(func() { bypass.Run(n.ctx, n.o.Env.Clock, manager.SlowDisks) })
 	n.openGroups()
 	n.openTransactions()
-	n.scrub()
+	n.startScrubbers()
 	cmd := n.session.firstRegistration(previous)
-	n.succeedKafka(&cmd)
+	n.inheritKafkaRegistration(&cmd)
 	phase := fmt.Sprintf("registering broker %d", n.settings.nodeID)
 	registering, cancel := n.registrationContext(ctx)
 	defer cancel()
-	defer n.http.finishStart() // a long wait resumes the responses that bind has ended
+	defer n.http.finishStart() // after a long wait, reportWait has undone the call in bind
 	if err := n.awaitQuorum(registering, phase, func(ctx context.Context) error { return n.session.register(ctx, cmd) }); err != nil {
 		return err
 	}
@@ -309,36 +332,36 @@ func (n *Node) register(ctx context.Context) error {
 		return err
 	}
 	logLostReplicas(n.log, n.quorum.Image(), n.settings.nodeID)
-	warnOfWeakTopics(n.log, n.quorum.Image(), n.settings.defaults)
+	warnOfLowDurability(n.log, n.quorum.Image(), n.settings.defaults)
 	return nil
 }
 
-// serve starts to accept connections from clients.
+// serve starts the broker's server, heartbeats and background services, and begins to accept clients.
 func (n *Node) serve(ctx context.Context) error {
 	if err := n.startTracing(); err != nil {
 		return err
 	}
 	events := n.metrics.BrokerEvents()
 	if n.http.admin == nil {
-		events.ClientMetrics = nil // nobody could read them
+		events.ClientMetrics = nil // there is no endpoint to scrape them from
 	}
 	links := n.newLinks()
 	n.connectMonitor()
-	replicaCheck := replicacheck.New(n.ending, replicacheck.Options{
+	replicaCheck := replicacheck.New(n.ctx, replicacheck.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, MemoryBytes: int64(n.settings.budget.memory),
 		Image: n.quorum.LatestImage, Partitions: n.manager, Broker: n.peers.Requestor, Retrying: n.metrics.Retrying,
 	})
 	n.quorum.Watch(replicaCheck.Apply)
 	n.running.Go(replicaCheck.Run)
 	schemas := n.startRegistry()
-	n.objects.iceberg = n.startIceberg()
+	n.stores.iceberg = n.startIceberg()
 	n.server = broker.NewServer(broker.Options{
-		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.objects.forkTimeline,
-		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
+		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.stores.forkTimeline,
+		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.markerSender, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
-		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchWayBack().answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
-		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: schemas,
-		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.objects.iceberg.Status,
+		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,
+		NodeLogin: n.secret.saslMechanism(), AnyoneMayBeANode: n.secret.optional, Audit: n.listenerSecurity.audit, Schemas: schemas,
+		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status,
 	})
 	n.running.Go(n.session.run)
 	n.startLinks(ctx, links)
@@ -350,13 +373,13 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, SlowDisks: n.manager.SlowDisks, Iceberg: n.objects.iceberg.LocalStatus,
-		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: n.startSampling(), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
+		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, SlowDisks: n.manager.SlowDisks, Iceberg: n.stores.iceberg.LocalStatus,
+		Replicas: n.manager, Groups: n.countGroups, Certificates: n.listenerSecurity.tls.expiryTimes, Lag: n.startSampling(), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.serveHTTPListeners(); err != nil {
 		return err
 	}
-	n.running.Go(func() { n.backUp() })
+	n.running.Go(func() { n.runBackups() })
 	n.serveTools()
 	n.startMonitoring(links.Figures, replicaCheck.Findings)
 	close(n.ready)
@@ -365,13 +388,13 @@ func (n *Node) serve(ctx context.Context) error {
 	return nil
 }
 
-// serveController replaces register and serve on a node that is only a controller. Its part of the quorum already runs.
+// serveController replaces register and serve on a dedicated controller. Its quorum member is already running.
 func (n *Node) serveController(ctx context.Context) error {
 	if err := n.openStore(ctx); err != nil {
 		return err
 	}
 	n.startBalancer()
-	n.watchWayBack()
+	n.watchImportRollback()
 	n.connectMonitor()
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
@@ -381,26 +404,26 @@ func (n *Node) serveController(ctx context.Context) error {
 	if err := n.serveHTTPListeners(); err != nil {
 		return err
 	}
-	n.running.Go(func() { n.backUp() })
+	n.running.Go(func() { n.runBackups() })
 	n.serveTools()
 	n.startMonitoring(nil, nil)
 	close(n.ready)
 	return nil
 }
 
-// serving is the answer to /readyz: an error unless the node serves.
-func (n *Node) serving() error {
+// checkReadiness implements /readyz. It returns an error unless the node is serving.
+func (n *Node) checkReadiness() error {
 	select {
-	case <-n.ending.Done():
-		return context.Cause(n.ending)
+	case <-n.ctx.Done():
+		return context.Cause(n.ctx)
 	case <-n.ready:
-		return cmp.Or(n.alive(), n.monitor.InCluster())
+		return cmp.Or(n.checkLiveness(), n.monitor.InCluster())
 	default:
 		return errors.New("starting")
 	}
 }
 
-// Addr returns the address of the first client listener, or "" on a node that is only a controller.
+// Addr returns the address of the first client listener, or "" on a dedicated controller.
 func (n *Node) Addr() string {
 	if len(n.clients) == 0 {
 		return ""
@@ -422,13 +445,14 @@ func (n *Node) Quorum() *quorum.Quorum { return n.quorum }
 // fail logs a fatal error and makes Wait return it.
 func (n *Node) fail(err error) {
 	n.log.Error("fatal error, shutting down", "error", err)
-	n.end(err)
+	n.cancel(err)
 }
 
-// Wait returns when the node ends: nil if that is because of Stop, else the reason. Stop must be called in both cases.
+// Wait blocks until the node begins to shut down. It returns nil if Stop was the cause, and otherwise the fatal error.
+// Stop must be called in both cases.
 func (n *Node) Wait() error {
-	<-n.ending.Done()
-	if err := context.Cause(n.ending); !errors.Is(err, errStopped) {
+	<-n.ctx.Done()
+	if err := context.Cause(n.ctx); !errors.Is(err, errStopped) {
 		return err
 	}
 	return nil

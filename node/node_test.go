@@ -23,7 +23,7 @@ func produce(t testing.TB, c *kgo.Client, topic string, vals ...string) {
 	}
 }
 
-func TestWhatWasProducedIsThereAfterARestart(t *testing.T) {
+func TestRecordsSurviveRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -55,7 +55,7 @@ func TestWhatWasProducedIsThereAfterARestart(t *testing.T) {
 	})
 }
 
-func TestADirectoryServesOneProcessAndOneNode(t *testing.T) {
+func TestDirectoryBelongsToOneProcessAndNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -72,7 +72,7 @@ func TestADirectoryServesOneProcessAndOneNode(t *testing.T) {
 	})
 }
 
-func TestRecordsWithoutMetadataAreRefusedAndTheWayOutIsNamed(t *testing.T) {
+func TestRecordsWithoutMetadataFailStartupWithRemedy(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		n, err := tryNode(t, fs)
@@ -111,7 +111,7 @@ func TestRecordsWithoutMetadataAreRefusedAndTheWayOutIsNamed(t *testing.T) {
 	})
 }
 
-func TestATakenPortChangesNothing(t *testing.T) {
+func TestPortConflictChangesNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, err := bubble.Net(t).Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -126,7 +126,7 @@ func TestATakenPortChangesNothing(t *testing.T) {
 	})
 }
 
-func TestAFailedDiskEndsTheNode(t *testing.T) {
+func TestDiskFailureStopsNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewFaultFS(env.NewMem())
 		n := startNode(t, fs)
@@ -142,7 +142,7 @@ func TestAFailedDiskEndsTheNode(t *testing.T) {
 	})
 }
 
-func TestDamageToDurableRecordsIsNamedAndSoIsTheWayOut(t *testing.T) {
+func TestCorruptSyncedRecordsFailStartupWithRemedy(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		mem := env.NewMem()
 		n := startNode(t, mem)
@@ -150,7 +150,7 @@ func TestDamageToDurableRecordsIsNamedAndSoIsTheWayOut(t *testing.T) {
 		produce(t, c, "orders", "one")
 		produce(t, c, "orders", "two-to-be-damaged", "three")
 		crashed := mem.CrashClone(vfs.CrashCloneCfg{})
-		damage(t, crashed, "two-to-be-damaged")
+		corruptWAL(t, crashed, "two-to-be-damaged")
 
 		_, err := tryNode(t, crashed)
 		if err == nil || !strings.Contains(err.Error(), "offsets 1-1") || !strings.Contains(err.Error(), "unsafe.accept.corruption") {
@@ -167,8 +167,8 @@ func TestDamageToDurableRecordsIsNamedAndSoIsTheWayOut(t *testing.T) {
 	})
 }
 
-// damage flips a byte of text in whichever WAL file holds it.
-func damage(t testing.TB, fs env.FS, text string) {
+// corruptWAL flips a byte of text in whichever WAL file holds it.
+func corruptWAL(t testing.TB, fs env.FS, text string) {
 	t.Helper()
 	names, err := fs.List("data/wal")
 	if err != nil {

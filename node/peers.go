@@ -11,27 +11,30 @@ import (
 	"github.com/streambus/streambus/peer"
 )
 
-// These allow for a round-trip time of 1 s.
+// These timeouts allow for a round-trip time of 1 s.
 const (
 	peerDialTimeout      = 4 * time.Second
 	peerHandshakeTimeout = 8 * time.Second
 )
 
-// openPeers makes the pool of connections to other brokers, over which followers fetch. It does not connect yet.
+// openPeers creates the pool of connections to other brokers, over which followers fetch, and the liveness monitor. It
+// does not connect yet.
 func (n *Node) openPeers() {
 	failed := func(id int32, _ int, err error) { n.liveness.ConnectionFailed(id, err) }
 	n.peers = peer.NewPool(peer.Options{
-		Net: n.securityByListener.tls.between(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerLogin(),
+		Net: n.listenerSecurity.tls.interBrokerNet(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerAuthentication(),
 		DialTimeout: peerDialTimeout, HandshakeTimeout: peerHandshakeTimeout, Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
 	})
-	n.liveness = liveness.New(n.ending, liveness.Options{
+	n.liveness = liveness.New(n.ctx, liveness.Options{
 		Clock: n.o.Env.Clock, Image: n.quorum.Image, Peers: n.peers, SessionTimeout: n.settings.defaults.SessionTimeout, Go: n.running.Go,
 	})
 }
 
-// brokerAddress returns the address of a broker's inter-broker listener, as it is in the metadata.
-// A fetch can start while the metadata watcher is applying the broker's new registration. Quorum.Image would still have the old address then,
-// and the connection would stay with whichever process listens there.
+// brokerAddress returns the address of a broker's inter-broker listener.
+//
+// It uses the latest image, because a fetch can start while the metadata watcher is applying the broker's new
+// registration. Quorum.Image would still have the old address then, and the connection would stay with whichever
+// process listens there.
 func (n *Node) brokerAddress(id int32) (string, bool) {
 	b, ok := n.quorum.LatestImage().Broker(id)
 	if !ok {
@@ -45,8 +48,9 @@ func (n *Node) brokerAddress(id int32) (string, bool) {
 	return "", false
 }
 
-// changedBrokers calls f with the old and the new state of each other broker that may have changed; the new one is nil if it is gone.
-func (n *Node) changedBrokers(last, next *controller.Image, c controller.Changes, f func(old, b *controller.Broker)) {
+// forEachChangedBroker calls f with the old and new state of each other broker that may have changed. The new state is
+// nil if the broker was unregistered.
+func (n *Node) forEachChangedBroker(last, next *controller.Image, c controller.Changes, f func(old, b *controller.Broker)) {
 	check := func(id int32) {
 		if old, existed := last.Broker(id); existed && id != n.settings.nodeID {
 			b, _ := next.Broker(id)
@@ -66,9 +70,9 @@ func (n *Node) changedBrokers(last, next *controller.Image, c controller.Changes
 	}
 }
 
-// forgetOldConnections closes the connections to a broker that was fenced, unregistered or registered again. Requests to a dead process
-// then fail at once, and requests to a restarted one don't wait for the end of a back-off.
-func (n *Node) forgetOldConnections(old, b *controller.Broker) {
+// closeStaleConnections closes the connections to a broker that was fenced, unregistered or registered again. Requests
+// to a dead process then fail immediately, and requests to a restarted one do not wait for a reconnect backoff.
+func (n *Node) closeStaleConnections(old, b *controller.Broker) {
 	if b == nil || b.Epoch != old.Epoch || b.Fenced && !old.Fenced {
 		n.peers.Forget(old.ID)
 	}

@@ -183,7 +183,7 @@ func TestPrivateTagsAndNamesAreUnique(t *testing.T) {
 		if extension.ServiceNamed(service.Name) != service {
 			t.Errorf("two services are named %q", service.Name)
 		}
-		if _, err := security.ParseClient(service.Name); err == nil || strings.HasPrefix(service.Name, ofGateway) {
+		if _, err := security.ParseClient(service.Name); err == nil || strings.HasPrefix(service.Name, gatewayPrefix) {
 			t.Errorf("the service %q could be mistaken for a client", service.Name)
 		}
 	}

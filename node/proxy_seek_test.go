@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// A consumer that seeks in one of its partitions goes on in the others where it was, here at what the group has committed.
-func TestSeekingInOnePartitionLeavesTheOthersOfTheRESTProxy(t *testing.T) {
+// A consumer that seeks in one partition keeps its position in the others, which here is the group's committed offset.
+func TestRESTProxySeekKeepsOtherPartitions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startRESTProxy(t)
 		apiUser{t: t, address: n.AdminAddr()}.must("POST /v1/topics", `{"topic":"two","partitions":2}`)

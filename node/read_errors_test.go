@@ -111,7 +111,7 @@ func (b *bothTopics) await(orders string) {
 }
 
 // Not in a bubble: the consumer repeats a failed fetch without a pause.
-func TestALeaderWithABadSectorIsRepaired(t *testing.T) {
+func TestLeaderWithBadSectorIsRepaired(t *testing.T) {
 	disk := &badSectorFS{FS: env.NewMem()}
 	nodes, _ := startThreeOn(t, [4]env.FS{1: disk, 2: env.NewMem(), 3: env.NewMem()}, "log.scrub.bytes.per.second=0", "log.cleaner.backoff.ms=100")
 	topicsOn(t, nodes[1], 1, 2, 3)
@@ -135,7 +135,7 @@ func TestALeaderWithABadSectorIsRepaired(t *testing.T) {
 }
 
 // Not in a bubble: the consumer repeats a failed fetch without a pause.
-func TestAnOnlyReplicaServesWhatIsReadable(t *testing.T) {
+func TestOnlyReplicaServesReadableBatches(t *testing.T) {
 	disk := &badSectorFS{FS: env.NewMem()}
 	n := startNode(t, disk, "log.scrub.bytes.per.second=0", "log.cleaner.backoff.ms=100")
 	topicsOn(t, n, 1)

@@ -57,10 +57,10 @@ func TestRepairOfLostAbortMarkerKeepsTransactionAborted(t *testing.T) {
 				}
 				intact := func() error {
 					l := logOf(f)
-					_, damaged := l.FirstHole()
+					_, corrupt := l.FirstHole()
 					aborted, err := l.Aborted(0, end)
-					if damaged || l.Ends().Flushed != end || len(aborted) != 1 || aborted[0].First != first || aborted[0].Last != marker {
-						return fmt.Errorf("damaged: %v, ends %+v, aborted %+v, error %v", damaged, l.Ends(), aborted, err)
+					if corrupt || l.Ends().Flushed != end || len(aborted) != 1 || aborted[0].First != first || aborted[0].Last != marker {
+						return fmt.Errorf("damaged: %v, ends %+v, aborted %+v, error %v", corrupt, l.Ends(), aborted, err)
 					}
 					return nil
 				}

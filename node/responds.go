@@ -10,10 +10,10 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Responds returns when the node has answered a request as it answers a client's, and when nobody holds the lock of a log for long. It is for
-// watchdogs: on a node that hangs it does not return. An error says that no client can be served any more.
+// Responds is a probe for watchdogs. It sends a request through the same path as a client's, and briefly locks each
+// log, so it does not return if the node is deadlocked. An error means that the node can no longer serve any client.
 //
-// It waits for no other node and writes nothing, because a restart mends neither the network nor a disk.
+// It waits for no other node and writes nothing, because a restart repairs neither the network nor a disk.
 func (n *Node) Responds() error {
 	if n.server != nil {
 		if err := n.requestLocalMetadata(); err != nil {
@@ -23,10 +23,10 @@ func (n *Node) Responds() error {
 	if !n.disks.Stalled() { // a stalled write may hold a lock
 		n.stats() // locks each log
 	}
-	return n.alive()
+	return n.checkLiveness()
 }
 
-// requestLocalMetadata sends a request for the metadata of no topic over a connection of its own.
+// requestLocalMetadata sends a Metadata request without topics to the local broker, over a new connection.
 func (n *Node) requestLocalMetadata() error {
 	conn, err := n.dialAdminBroker(n.settings.nodeID, security.Client{Principal: security.Anonymous, Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// heldClock lets nobody know the time while somebody holds it, so a request hangs on the way through the broker.
+// heldClock blocks every read of the time while it is held, so that a request hangs inside the broker.
 type heldClock struct {
 	env.Clock
 	held sync.RWMutex
@@ -22,7 +22,7 @@ func (c *heldClock) Now() time.Time {
 }
 
 // Not in a bubble: it makes the node hang on a mutex.
-func TestANodeThatHangsDoesNotRespond(t *testing.T) {
+func TestHungNodeDoesNotRespond(t *testing.T) {
 	e := bubble.Env(t)
 	e.FS = env.NewMem()
 	clock := &heldClock{Clock: e.Clock}
@@ -36,21 +36,21 @@ func TestANodeThatHangsDoesNotRespond(t *testing.T) {
 		t.Fatal(err)
 	}
 	clock.held.Lock()
-	answered := make(chan error, 1)
-	go func() { answered <- n.Responds() }()
+	completed := make(chan error, 1)
+	go func() { completed <- n.Responds() }()
 	select {
-	case err := <-answered:
+	case err := <-completed:
 		clock.held.Unlock()
 		t.Fatalf("it responds: %v", err)
 	case <-time.After(100 * time.Millisecond): // there is nothing to await: that nothing happens is the outcome
 	}
 	clock.held.Unlock()
-	if err := <-answered; err != nil {
+	if err := <-completed; err != nil {
 		t.Errorf("it goes on: %v", err)
 	}
 }
 
-func TestAStoppedNodeDoesNotRespond(t *testing.T) {
+func TestStoppedNodeDoesNotRespond(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, err := tryNode(t, env.NewMem())
 		if err != nil {
@@ -63,7 +63,7 @@ func TestAStoppedNodeDoesNotRespond(t *testing.T) {
 	})
 }
 
-func TestAControllerResponds(t *testing.T) {
+func TestControllerResponds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startNode(t, env.NewMem(), "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
 		if err := n.Responds(); err != nil {

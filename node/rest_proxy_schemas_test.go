@@ -109,12 +109,12 @@ func TestRESTProxyWithAnExternalRegistry(t *testing.T) {
 
 	instance := u.assignedConsumer("avro", "t")
 	down.Store(true)
-	answer := "[]"
-	for end := time.Now().Add(time.Minute); answer == "[]" && time.Now().Before(end); {
-		_, answer = u.call("GET "+instance+"/records?timeout=1000", "")
+	response := "[]"
+	for end := time.Now().Add(time.Minute); response == "[]" && time.Now().Before(end); {
+		_, response = u.call("GET "+instance+"/records?timeout=1000", "")
 	}
-	if !strings.Contains(answer, "40801") {
-		t.Errorf("during the outage: %s", answer)
+	if !strings.Contains(response, "40801") {
+		t.Errorf("during the outage: %s", response)
 	}
 	down.Store(false)
 	if got := u.receive(instance); !strings.Contains(got, `"value":5`) {

@@ -19,19 +19,19 @@ func startRESTProxy(t *testing.T, settings ...string) (*Node, apiUser) {
 	return n, apiUser{t: t, address: n.http.restProxy.Addr().String(), header: http.Header{"Content-Type": {jsonRecords}, "Accept": {jsonRecords}}}
 }
 
-// receive asks a consumer for records until it has some: it must join its group first.
+// receive polls a consumer until it returns records, because it must join its group first.
 func (u apiUser) receive(instance string) string {
 	u.t.Helper()
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
-		if answer := u.must("GET "+instance+"/records?timeout=1000", ""); answer != "[]" {
-			return answer
+		if response := u.must("GET "+instance+"/records?timeout=1000", ""); response != "[]" {
+			return response
 		}
 	}
 	u.t.Fatalf("%s gets no records", instance)
 	return ""
 }
 
-func TestTheCallsOfTheRESTProxyMoveRecords(t *testing.T) {
+func TestRESTProxyProducesAndConsumes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startRESTProxy(t)
 		const first, second = `[{"topic":"jsontest","key":"k","value":{"foo":"bar"},"partition":0,"offset":0}`, `{"topic":"jsontest","key":null,"value":[1,2],"partition":0,"offset":1}]`
@@ -99,7 +99,7 @@ func TestTheCallsOfTheRESTProxyMoveRecords(t *testing.T) {
 	})
 }
 
-func TestConsumersOfTheRESTProxyBelongToTheirUser(t *testing.T) {
+func TestRESTProxyConsumersBelongToTheirUser(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startRESTProxy(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")

@@ -10,13 +10,14 @@ import (
 	"github.com/streambus/streambus/telemetry/lag"
 )
 
-// startSampling takes samples of what a scrape could not ask for, until the node ends: how far the groups that it coordinates are behind, rates, and the
-// history. It returns where the newest lag is. Without an admin listener nobody could read it, so nothing is sampled.
+// startSampling periodically samples the metrics that a scrape cannot compute on demand: the lag of the groups that
+// this node coordinates, rates, and the metric history. It returns a function that returns the latest lag sample.
+// Without an admin listener the samples could not be read, so none are taken.
 func (n *Node) startSampling() func() *lag.Sample {
-	take, last := func(context.Context) {}, func() *lag.Sample { return &lag.Sample{} }
+	sample, last := func(context.Context) {}, func() *lag.Sample { return &lag.Sample{} }
 	if n.settings.broker {
 		s := n.lagSampler()
-		take, last = s.Take, s.Last
+		sample, last = s.Take, s.Last
 	}
 	if n.http.admin == nil {
 		return last
@@ -26,11 +27,11 @@ func (n *Node) startSampling() func() *lag.Sample {
 		defer timer.Stop()
 		for {
 			select {
-			case <-n.ending.Done():
+			case <-n.ctx.Done():
 				return
 			case <-timer.C():
 			}
-			take(n.ending)
+			sample(n.ctx)
 			n.metrics.Record()
 			timer.Reset(history.Step)
 		}

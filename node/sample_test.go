@@ -29,7 +29,7 @@ func lagOf(t *testing.T, samplers []*lag.Sampler, group string) lag.Partition {
 }
 
 // In a cluster of three, most groups have another coordinator than the leader of what they read.
-func TestLagIsToldByTheCoordinatorWhoeverLeadsThePartition(t *testing.T) {
+func TestCoordinatorReportsLagOfRemotePartitions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t)
 		c := client(t, nodes[2], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
@@ -70,7 +70,7 @@ func commitAll(t *testing.T, admin *kadm.Client, offset int64, groups ...string)
 }
 
 // A member that commits the offset behind the last record of a transaction has read all: only the marker follows.
-func TestBehindACommittedTransactionTheLagIsZero(t *testing.T) {
+func TestLagIsZeroAfterCommittedTransaction(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startNode(t, env.NewMem())
 		createOrders(t, n)

@@ -27,7 +27,7 @@ import (
 
 const plainUsers = "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"a-secret\" user_bob=\"b-secret\";"
 
-// issuerOfTokens serves a key, and returns its URL and what signs a token for a user.
+// issuerOfTokens serves a key, and returns its URL and a function that signs a token for a user.
 func issuerOfTokens(t *testing.T) (url string, token func(user string) string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -55,7 +55,7 @@ func issuerOfTokens(t *testing.T) (url string, token func(user string) string) {
 	}
 }
 
-func TestClientsLogInByEachMechanism(t *testing.T) {
+func TestClientsAuthenticateWithEachMechanism(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		url, token := issuerOfTokens(t)
 		n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,GSSAPI",
@@ -65,14 +65,14 @@ func TestClientsLogInByEachMechanism(t *testing.T) {
 		with := func(m sasl.Mechanism) *kadm.Client {
 			return kadm.NewClient(client(t, n, kgo.SASL(m), kgo.RequestRetries(0), kgo.RetryTimeout(5*time.Second)))
 		}
-		ask := func(who string, a *kadm.Client) error {
+		describe := func(who string, a *kadm.Client) error {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			_, err := a.CreateTopic(ctx, 1, 1, nil, "topic-of-"+who)
 			return err
 		}
 		admin := with(plain.Auth{User: "admin", Pass: "a-secret"}.AsMechanism())
-		if err := ask("admin", admin); err != nil {
+		if err := describe("admin", admin); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
@@ -84,7 +84,7 @@ func TestClientsLogInByEachMechanism(t *testing.T) {
 		carol := scram.Auth{User: "carol", Pass: "c-secret"}
 		asDave := oauth.Auth{Token: token("dave")}
 		for who, m := range map[string]sasl.Mechanism{"carol256": carol.AsSha256Mechanism(), "carol512": carol.AsSha512Mechanism(), "dave": asDave.AsMechanism()} {
-			if err := ask(who, with(m)); err != nil {
+			if err := describe(who, with(m)); err != nil {
 				t.Errorf("%s: %v", who, err)
 			}
 		}
@@ -93,7 +93,7 @@ func TestClientsLogInByEachMechanism(t *testing.T) {
 			t.Fatal(err)
 		}
 		byToken := scram.Auth{User: made.TokenID, Pass: base64.StdEncoding.EncodeToString(made.HMAC), IsToken: true}
-		if err := ask("token", with(byToken.AsSha256Mechanism())); err != nil {
+		if err := describe("token", with(byToken.AsSha256Mechanism())); err != nil {
 			t.Errorf("with a token: %v", err)
 		}
 		for want, m := range map[string]sasl.Mechanism{
@@ -102,14 +102,14 @@ func TestClientsLogInByEachMechanism(t *testing.T) {
 			"invalid credentials":  scram.Auth{User: "carol", Pass: "x"}.AsSha256Mechanism(),
 			"oauth response":       oauth.Auth{Token: "a.b.c"}.AsMechanism(),
 		} {
-			if err := ask("none", with(m)); err == nil || !strings.Contains(err.Error(), want) {
+			if err := describe("none", with(m)); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %s", err, want)
 			}
 		}
 	})
 }
 
-func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
+func TestPlainUsersChangeWithoutRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startNode(t, env.NewMem(), "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", plainUsers, "connection.failed.authentication.delay.ms=0")
 		as := func(user, password string) *kadm.Client {
@@ -117,11 +117,11 @@ func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
 		}
 		key := strings.SplitN(plainUsers, "=", 2)[0]
 		set := func(value string) error {
-			answers, err := as("admin", "a-secret").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, 1)
+			results, err := as("admin", "a-secret").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return answers[0].Err
+			return results[0].Err
 		}
 		if err := set("nonsense"); err == nil {
 			t.Error("nonsense is taken")
@@ -139,7 +139,7 @@ func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
 	})
 }
 
-func TestListenersToWhichNobodyCanLogInAreRefused(t *testing.T) {
+func TestUnusableSASLListenerIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for _, row := range []struct {
 			settings []string

@@ -26,11 +26,11 @@ type registryParts struct {
 // startRegistry returns the validator for produced records, or nil if the registry is off.
 func (n *Node) startRegistry() topicconfig.Validator {
 	c := n.o.Config
-	n.http.registry.service = registry.New(n.ending, registry.Options{
+	n.http.registry.service = registry.New(n.ctx, registry.Options{
 		Enabled: n.http.registry.listener != nil, NodeID: n.settings.nodeID, Partitions: n.manager, Controller: n.quorum, Lease: n.quorum.Lease,
 		Clock: n.o.Env.Clock, Logger: n.log, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
-			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, callTimeout)
+			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, clusterDialTimeout)
 		},
 		SyncMetadata: n.syncMetadata,
 		ReplicationFactor: func() int16 {
@@ -53,12 +53,13 @@ func (n *Node) startRegistry() topicconfig.Validator {
 
 func (n *Node) registryHandlerOptions() *registry.HandlerOptions {
 	return n.http.registry.service.HandlerOptions(registry.HandlerOptions{
-		Audit: n.securityByListener.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
-		Rights: func(who security.Client) registry.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
+		Audit: n.listenerSecurity.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
+		Rights: func(client security.Client) registry.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
 	})
 }
 
-// client returns a client of the registry that the console uses too, or nil if there is none.
+// client returns a client of the external registry if one is configured, and otherwise of the built-in one. It returns
+// nil if there is neither.
 func (r *registryParts) client(c *config.Config) *registryclient.Client {
 	external := externalRegistry(c)
 	if len(external.URLs) == 0 {

@@ -20,12 +20,13 @@ type brokerSession struct {
 	node     *Node
 	epoch    atomic.Int64 // changes when the broker returns after a stalled disk
 	started  atomic.Bool  // heartbeats have begun
-	deadline time.Time    // of the first registration, once the start has waited for the quorum (start_wait.go)
+	deadline time.Time    // of the first registration; set by registrationContext
 }
 
-// servingEpoch returns false while the broker is starting or stopping, when a heartbeat would unfence it.
+// servingEpoch returns the broker epoch. The bool is false while the broker is starting or stopping, when an additional
+// heartbeat would unfence it.
 func (s *brokerSession) servingEpoch() (int64, bool) {
-	return s.epoch.Load(), s.started.Load() && s.node.ending.Err() == nil
+	return s.epoch.Load(), s.started.Load() && s.node.ctx.Err() == nil
 }
 
 // registration returns the command that registers a new incarnation of the broker.
@@ -49,8 +50,12 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 	return cmd
 }
 
-// firstRegistration returns the registration of a start. It must say where acknowledged records may be missing, or the controller would
-// elect this broker there. Under log.flush.policy=always that is only in topics with their own flush.ms, and the others still recover.
+// firstRegistration returns the registration for startup. It must report where acknowledged records may be missing, or
+// the controller could elect this broker there.
+//
+// Known data loss makes the whole registration unclean. After a mere crash, the loss is limited to unsynced writes.
+// Under log.flush.policy=always those exist only in topics with their own flush.ms, so the registration lists them, and
+// counts as clean for the other topics.
 func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node
 	cmd := s.registration(!n.lost.records, previous)
@@ -64,12 +69,15 @@ func (s *brokerSession) firstRegistration(previous controller.PreviousRun) contr
 	return cmd
 }
 
-// registerPause is the time between two attempts to register, while another process may have the node id.
-const registerPause = 100 * time.Millisecond
+// registerBackoff is the delay between two attempts to register.
+const registerBackoff = 100 * time.Millisecond
 
-// register registers the broker. If its disk was replaced, the controller takes the former process for another broker with the
-// same id until that process's session ends. So it tries again for the length of a session; if the id is still taken then, it returns the
-// error.
+// register registers the broker, and stores its new epoch in the data directories. The incarnation ID is stored first,
+// so that the next startup recognizes the registration as its own after a crash in between.
+//
+// If the broker's disk was replaced, the controller regards the previous process as another broker with the same ID
+// until that process's session expires. So register retries a duplicate registration for one session timeout, and then
+// returns the error.
 func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroker) error {
 	n := s.node
 	for _, d := range n.dirs {
@@ -78,22 +86,22 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 		}
 	}
 	clock := n.o.Env.Clock
-	var end time.Time // counts from the first rejection, because there may be no controller before
+	var deadline time.Time // counts from the first rejection, because there may be no controller before that
 	for {
-		answer, err := s.submit(ctx, c)
-		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && len(c.Unflushed) > 0 { // an older controller knows no exemptions
+		reply, err := s.submit(ctx, c)
+		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && len(c.Unflushed) > 0 { // an older controller does not support Unflushed
 			c.Clean = false
 			c.Unflushed = nil
 			continue
 		}
-		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // a controller of an older release compares no logs
+		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // an older controller does not support Previous
 			latest, known := n.quorum.Image().Broker(c.ID)
 			c.Clean = c.Clean && !(known && c.Previous.Stale(latest))
 			c.Previous = nil
 			continue
 		}
 		if err == nil {
-			s.epoch.Store(answer.(controller.RegisterBrokerAnswer).Epoch)
+			s.epoch.Store(reply.(controller.RegisterBrokerAnswer).Epoch)
 			for _, d := range n.dirs {
 				if d.engine != nil && d.engine.Failed() == nil {
 					s.storeEpoch(d, false)
@@ -103,33 +111,33 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 				}
 			}
 		}
-		if end.IsZero() {
-			end = clock.Now().Add(n.settings.defaults.Session() + time.Second)
+		if deadline.IsZero() {
+			deadline = clock.Now().Add(n.settings.defaults.Session() + time.Second)
 		}
-		if !errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || clock.Now().After(end) || !env.Sleep(ctx, clock, registerPause) {
+		if !errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || clock.Now().After(deadline) || !env.Sleep(ctx, clock, registerBackoff) {
 			return err
 		}
 	}
 }
 
-// submit repeats an idempotent command after the controller's own timeout, until ctx ends.
+// submit submits an idempotent command, and retries it after each REQUEST_TIMED_OUT until ctx ends.
 func (s *brokerSession) submit(ctx context.Context, c controller.Command) (any, error) {
 	n := s.node
 	for {
-		answer, err := n.quorum.Submit(ctx, c)
-		if !errors.Is(err, kafkaproto.ErrRequestTimedOut) || !env.Sleep(ctx, n.o.Env.Clock, registerPause) {
-			return answer, err
+		reply, err := n.quorum.Submit(ctx, c)
+		if !errors.Is(err, kafkaproto.ErrRequestTimedOut) || !env.Sleep(ctx, n.o.Env.Clock, registerBackoff) {
+			return reply, err
 		}
 	}
 }
 
-// unfence tells the controller that the broker is ready to serve.
+// unfence notifies the controller that the broker is ready to serve.
 func (s *brokerSession) unfence(ctx context.Context) error {
 	_, err := s.submit(ctx, controller.UnfenceBroker{ID: s.node.settings.nodeID, Epoch: s.epoch.Load()})
 	return err
 }
 
-// heartbeat returns when this node has applied all metadata that was committed before the call.
+// heartbeat sends one heartbeat. It returns when this node has applied all metadata that was committed before the call.
 func (s *brokerSession) heartbeat(ctx context.Context) error {
 	_, err := s.node.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: s.node.settings.nodeID, Epoch: s.epoch.Load()})
 	return err
@@ -138,10 +146,11 @@ func (s *brokerSession) heartbeat(ctx context.Context) error {
 // maxHeartbeatsInFlight covers a response time of four seconds at the default interval.
 const maxHeartbeatsInFlight = 8
 
-// run sends heartbeats until the node ends.
+// run sends heartbeats until the node stops.
 //
-// A heartbeat does not wait for the response to the previous one. A response takes two round trips, because the controller confirms its
-// leadership first, and the lease counts from the request. One at a time, the session timeout would have to cover two whole exchanges.
+// Heartbeats are pipelined: one does not wait for the response to the previous one. A response takes two round trips,
+// because the controller confirms its leadership first, and the lease counts from the request. With one heartbeat at a
+// time, the session timeout would have to cover two whole exchanges.
 func (s *brokerSession) run() {
 	n := s.node
 	s.started.Store(true)
@@ -152,14 +161,14 @@ func (s *brokerSession) run() {
 	for {
 		var err error
 		select {
-		case <-n.ending.Done():
+		case <-n.ctx.Done():
 			return
 		case <-t.C():
 			t.Reset(n.settings.heartbeatInterval)
 			if inFlight < maxHeartbeatsInFlight {
 				inFlight++
 				n.running.Go(func() {
-					ctx, cancel := context.WithTimeout(n.ending, n.settings.defaults.SessionTimeout)
+					ctx, cancel := context.WithTimeout(n.ctx, n.settings.defaults.SessionTimeout)
 					defer cancel()
 					results <- s.heartbeat(ctx)
 				})
@@ -168,12 +177,12 @@ func (s *brokerSession) run() {
 		case err = <-results:
 			inFlight--
 		}
-		if err == nil && s.mayReturn() {
+		if err == nil && s.mayRegisterAgain() {
 			err = s.registerAgain()
 		}
 		switch {
-		case err == nil || n.ending.Err() != nil:
-		case s.endedBy(err):
+		case err == nil || n.ctx.Err() != nil:
+		case s.isRegistrationLost(err):
 			n.fail(fmt.Errorf("broker registration lost: another process has node id %d, or the broker was unregistered: %w", n.settings.nodeID, err))
 			return
 		default:
@@ -182,9 +191,11 @@ func (s *brokerSession) run() {
 	}
 }
 
-// endedBy returns true if the controller refused a request because this process's registration is not valid any more. Another process has
-// registered with the same node id, or the broker was unregistered. The controller then ignores this process, so it can't serve anything.
-func (s *brokerSession) endedBy(err error) bool {
+// isRegistrationLost reports whether err means that this process's registration is no longer valid, because another
+// process has registered with the same node ID or the broker was unregistered. The controller then ignores this
+// process, so it cannot serve anything. The image must confirm a stale epoch, because a heartbeat in flight may predate
+// registerAgain.
+func (s *brokerSession) isRegistrationLost(err error) bool {
 	if !errors.Is(err, kafkaproto.ErrStaleBrokerEpoch) && !errors.Is(err, kafkaproto.ErrBrokerIDNotRegistered) {
 		return errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration)
 	}
@@ -192,12 +203,12 @@ func (s *brokerSession) endedBy(err error) bool {
 	return !ok || b.Epoch != s.epoch.Load()
 }
 
-// mayReturn reports whether the broker has withdrawn because of a stalled disk, and that disk has recovered.
-func (s *brokerSession) mayReturn() bool {
+// mayRegisterAgain reports whether the broker has withdrawn because of a stalled disk, and that disk has recovered.
+func (s *brokerSession) mayRegisterAgain() bool {
 	n := s.node
 	image := n.quorum.Image()
 	b, ok := image.Broker(n.settings.nodeID)
-	return ok && b.ShuttingDown && n.ending.Err() == nil && n.disks.MayReturn(image)
+	return ok && b.ShuttingDown && n.ctx.Err() == nil && n.disks.MayReturn(image)
 }
 
 // registerTimeout limits one attempt of registerAgain, whose failure is then reported.
@@ -211,14 +222,14 @@ func (s *brokerSession) registerAgain() error {
 	n := s.node
 	cmd := s.registration(true, controller.PreviousRun{Epoch: s.epoch.Load(), CleanShutdown: true})
 	for {
-		ctx, cancel := context.WithTimeout(n.ending, registerTimeout)
+		ctx, cancel := context.WithTimeout(n.ctx, registerTimeout)
 		err := s.register(ctx, cmd)
 		cancel()
 		if err == nil {
 			n.log.Info("broker registered again after a stalled disk", "epoch", s.epoch.Load())
 			return nil
 		}
-		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || !env.Sleep(n.ending, n.o.Env.Clock, n.settings.heartbeatInterval) {
+		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || !env.Sleep(n.ctx, n.o.Env.Clock, n.settings.heartbeatInterval) {
 			return err
 		}
 		n.metrics.Retrying("broker_heartbeat", err)

@@ -16,16 +16,16 @@ import (
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
-// settings are the checked values that a node takes from its configuration.
+// settings are the validated values that a node reads from its configuration at startup.
 type settings struct {
 	nodeID             int32
 	dirs               []string // the first holds the metadata too
-	cordoned           []string // cordoned.log.dirs without what is set while the broker runs
+	cordoned           []string // the static value of cordoned.log.dirs
 	listeners          []config.Listener
-	interBroker        string // name of the listener that brokers use among themselves
+	interBroker        string // the name of the inter-broker listener
 	cluster            config.Listener
 	admin              string // empty if there is no admin listener
-	restProxy          string // empty if the calls of the REST Proxy are not served
+	restProxy          string // empty if the REST proxy is off
 	schemaRegistry     string // empty if the schema registry is off
 	rack               *string
 	heartbeatInterval  time.Duration
@@ -33,12 +33,12 @@ type settings struct {
 	defaults           controller.Defaults
 	voters             []quorum.Voter
 	join               []string // cluster listeners of members to join
-	servers            []string // all of controller.quorum.bootstrap.servers: nodes that may found a cluster together
-	ownServer          string   // the one of servers that is this node's; empty if its listeners don't tell
-	clusterID          string   // as the operator has set it; empty if any will do
-	metadataDir        string   // metadata.log.dir, in a configuration that was written for Kafka
-	broker             bool     // holds partitions
-	controller         bool     // votes on metadata, if there is room
+	servers            []string // controller.quorum.bootstrap.servers: nodes that may bootstrap a cluster together
+	ownServer          string   // this node's entry of servers; empty if its listeners match none
+	clusterID          string   // the configured cluster.id; empty accepts any
+	metadataDir        string   // metadata.log.dir, from a configuration that was written for Kafka
+	broker             bool     // the node hosts partitions
+	controller         bool     // the node is a voter, unless the quorum is full
 	allowEmptyMetadata bool     // unsafe.allow.empty.metadata
 }
 
@@ -75,14 +75,14 @@ func readSettings(c *config.Config) (settings, error) {
 	}
 	s.dirs, s.cordoned = c.List("log.dirs"), c.List("cordoned.log.dirs")
 	s.clusterID, s.metadataDir = c.String("cluster.id"), c.String("metadata.log.dir")
-	err := offsetsCodec(c)
+	err := checkOffsetsCodec(c)
 	if err != nil {
 		return s, err
 	}
 	if s.budget, err = readBudget(c); err != nil {
 		return s, err
 	}
-	if err = s.members(c); err != nil {
+	if err = s.readMembership(c); err != nil {
 		return s, err
 	}
 	if s.listeners, err = c.Listeners(); err != nil {
@@ -95,12 +95,13 @@ func readSettings(c *config.Config) (settings, error) {
 	return s, err
 }
 
-// heartbeatInterval is the time between two heartbeats: broker.heartbeat.interval.ms, or a third of the session timeout if that is shorter.
+// heartbeatInterval returns broker.heartbeat.interval.ms, or a third of the session timeout if that is shorter.
 func heartbeatInterval(c *config.Config) time.Duration {
 	return min(c.Duration("broker.heartbeat.interval.ms"), max(c.Duration("broker.session.timeout.ms")/3, time.Millisecond))
 }
 
-// quorumTimeouts reads controller.quorum.*.timeout.ms. Kafka accepts values down to 0, with which raft cannot work.
+// quorumTimeouts reads controller.quorum.*.timeout.ms. It applies a minimum, because Kafka accepts values down to 0,
+// with which Raft cannot work.
 func quorumTimeouts(c *config.Config) quorum.Timeouts {
 	const minTimeout = 50 * time.Millisecond
 	return quorum.Timeouts{
@@ -110,17 +111,17 @@ func quorumTimeouts(c *config.Config) quorum.Timeouts {
 	}
 }
 
-// offsetsCodec refuses a codec that does not exist. Kafka does so when it starts, too.
-func offsetsCodec(c *config.Config) error {
+// checkOffsetsCodec rejects an unknown compression codec, as Kafka does at startup.
+func checkOffsetsCodec(c *config.Config) error {
 	if codec := c.Int64("offsets.topic.compression.codec"); codec < 0 || codec > int64(kafkaproto.CodecZstd) {
 		return fmt.Errorf("offsets.topic.compression.codec is %d, but must be 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)", codec)
 	}
 	return nil
 }
 
-// members sets the fields that say how this node finds the others. If controller.quorum.voters names this node, it is one of the first
-// voters. Otherwise it joins the nodes that are named as voters or as nodes to join.
-func (s *settings) members(c *config.Config) error {
+// readMembership sets the node's roles and the fields by which it finds the other nodes. If controller.quorum.voters
+// names this node, it is an initial voter. Otherwise it joins through the listed voters and join addresses.
+func (s *settings) readMembership(c *config.Config) error {
 	named, err := c.Voters()
 	if err != nil {
 		return err
@@ -129,7 +130,7 @@ func (s *settings) members(c *config.Config) error {
 		return err
 	}
 	if len(named) == 0 {
-		s.founders(c.List("controller.quorum.bootstrap.servers"))
+		s.setBootstrapServers(c.List("controller.quorum.bootstrap.servers"))
 	}
 	if slices.ContainsFunc(named, func(v config.Voter) bool { return v.ID == s.nodeID }) {
 		s.join = nil
@@ -153,9 +154,9 @@ func (s *settings) members(c *config.Config) error {
 	return nil
 }
 
-// founders sets servers, the nodes that may found a cluster together, and ownServer. If the list names only one node and there is no
-// node to join, servers stays empty, and this node founds a cluster by itself.
-func (s *settings) founders(list []string) {
+// setBootstrapServers sets servers, the nodes that may bootstrap a cluster together, and ownServer. If the list names
+// only one node and there is no node to join, servers stays empty, and this node bootstraps a cluster alone.
+func (s *settings) setBootstrapServers(list []string) {
 	for _, server := range list {
 		if !slices.Contains(s.servers, server) {
 			s.servers = append(s.servers, server)
@@ -214,23 +215,23 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 	return o
 }
 
-// maintenanceInterval returns how often the engine looks for due retention and compaction: every second, or as often as their configured
-// intervals require, down to 100 ms.
+// maintenanceInterval returns how often the engine checks whether retention or compaction is due: every second, or as
+// often as their configured intervals require, down to 100 ms.
 func maintenanceInterval(c *config.Config) time.Duration {
 	shortest := min(c.Duration("log.retention.check.interval.ms"), c.Duration("log.cleaner.backoff.ms"), time.Second)
 	return max(shortest, 100*time.Millisecond)
 }
 
-// cleaning returns the engine's settings for compaction from log.cleaner.*. A rate of 0 means no limit.
-func cleaning(c *config.Config, b *budget) (interval time.Duration, mapBytes, bytesPerSecond int64) {
+// cleanerSettings returns the engine's compaction settings from log.cleaner.*. A rate of 0 means no limit.
+func cleanerSettings(c *config.Config, b *budget) (interval time.Duration, mapBytes, bytesPerSecond int64) {
 	if rate := c.Float("log.cleaner.io.max.bytes.per.second"); rate < 1<<62 {
 		bytesPerSecond = max(int64(rate), 1)
 	}
 	return max(c.Duration("log.cleaner.backoff.ms"), time.Millisecond), b.cleanerBytes(c), bytesPerSecond
 }
 
-// flushInterval returns the interval of log.flush.policy=interval. 0 stands for the engine's default, because Kafka's default is no
-// interval.
+// flushInterval returns the interval for log.flush.policy=interval. If none is configured it returns 0, which selects
+// the engine's default, because Kafka's default is never to flush.
 func flushInterval(c *config.Config) time.Duration {
 	if c.IsSet("log.flush.interval.ms") && c.Origin("log.flush.interval.ms") != config.OriginDefault {
 		return c.Duration("log.flush.interval.ms")
@@ -238,8 +239,8 @@ func flushInterval(c *config.Config) time.Duration {
 	return 0
 }
 
-// internalReplicas returns the replication factors that the coordinators' topics grow to as brokers join. A topic whose factor the
-// operator has set is not in it.
+// internalReplicas returns the replication factors that the internal topics grow to as brokers join. It omits topics
+// whose factor is configured explicitly.
 func internalReplicas(c *config.Config) map[string]int16 {
 	targets := map[string]int16{}
 	for topic, key := range map[string]string{

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/shares/persister"
 )
 
-// groupParts are the coordinators of groups, with what share groups need beside them.
+// groupParts are the group coordinators and the additional components of share groups.
 type groupParts struct {
 	*shard.Host
 	shares     *shard.Host // the share coordinators
@@ -19,7 +19,8 @@ type groupParts struct {
 	deliveries *shareleader.Leader
 }
 
-// newShareParts makes all but the coordinators of groups. It starts each share coordinator when the metadata makes this node its leader.
+// newShareParts creates everything in groupParts except the group coordinators. The host starts a share coordinator
+// when this node becomes the leader of its partition.
 func (n *Node) newShareParts() (g groupParts) {
 	c, image := n.o.Config, n.quorum.Image
 	g.state = &persister.Persister{Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: image, Peers: n.peers, Partitions: n.manager, Retrying: n.metrics.Retrying}
@@ -27,7 +28,7 @@ func (n *Node) newShareParts() (g groupParts) {
 		return shareleader.OptionsOf(c, image(), group)
 	}}
 	g.deliveries.Send = (&letters.Sender{
-		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: c, Image: image, Peers: n.peers, Partitions: n.manager, Submit: n.quorum.Submit, Ending: n.ending,
+		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: c, Image: image, Peers: n.peers, Partitions: n.manager, Submit: n.quorum.Submit, Ending: n.ctx,
 		Logger: n.log, Written: n.metrics.DeadLetters,
 	}).Send
 	g.shares = shard.NewHost(shard.Options{
@@ -44,7 +45,8 @@ func (n *Node) newShareParts() (g groupParts) {
 	return g
 }
 
-// applyToShares brings new metadata to share coordinators, and to the deliveries of this node.
+// applyToShares applies a new metadata image to the share coordinators and to the share partitions that this node
+// leads.
 func (g *groupParts) applyToShares(config *config.Config, next *controller.Image, c controller.Changes) {
 	if c.All || len(c.Topics) > 0 || c.ConfigsOf(controller.BrokerConfig) {
 		g.shares.Publish(persister.Metadata(config, next))
@@ -55,7 +57,7 @@ func (g *groupParts) applyToShares(config *config.Config, next *controller.Image
 	}
 }
 
-// close ends all coordinators.
+// close stops the group coordinators, share partitions and share coordinators.
 func (g *groupParts) close() {
 	if g.Host != nil {
 		g.Host.Close()

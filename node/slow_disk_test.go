@@ -74,7 +74,7 @@ func (c *stallCluster) setTopicConfig(via *Node, topic, key, value string) {
 	}
 }
 
-func TestSlowDiskGivesWayAndReturns(t *testing.T) {
+func TestSlowDiskHandsOverAndReturns(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		c := startSlowDiskCluster(t)

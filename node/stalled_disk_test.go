@@ -103,7 +103,7 @@ func (c *stallCluster) awaitReturn(id int32, topic string) {
 		p := partitionOf(img, topic)
 		return img.Active(id) && p.Leader != controller.NoLeader && len(p.ISR) == len(p.Replicas)
 	})
-	testwait.NoError(c.t, c.nodes[id].serving)
+	testwait.NoError(c.t, c.nodes[id].checkReadiness)
 }
 
 // awaitValues checks a node's replica. Retries may have duplicated values.
@@ -185,7 +185,7 @@ func TestStalledNodeHandsOverAndReturns(t *testing.T) {
 					low, err := followed.LowWatermark()
 					return err == nil && low == 1
 				})
-				if err := c.nodes[id].serving(); err == nil || !strings.Contains(err.Error(), "disk_stalled") {
+				if err := c.nodes[id].checkReadiness(); err == nil || !strings.Contains(err.Error(), "disk_stalled") {
 					t.Errorf("readiness: %v", err)
 				}
 				if err := c.nodes[id].Responds(); err != nil {

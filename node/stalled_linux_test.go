@@ -27,13 +27,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A page that sendfile has lent to a socket is sent as it is when it leaves, which may be long after the call has returned. So
-// bytes that somebody may still read must never change: a file goes by unlink, or is written again when nobody reads it. The first
-// test stalls a reader in the middle of an answer that goes by sendfile, has the files under it go in one of the ways there are, lets
-// others write as much again, and reads on.
+// sendfile lends a page to a socket, which may transmit it long after the call has returned. So bytes that a reader may
+// still receive must never change: a file is unlinked, or is reused only when it has no readers. The first test stalls
+// a reader in the middle of a sendfile response, removes the files in each of the possible ways, writes as much data
+// again, and then resumes reading.
 
-// sentFS is the operating system's file system. It notes from which files something was sent by sendfile: the broker asks for a
-// descriptor for nothing else.
+// sentFS is the operating system's file system. It records the files that were sent with sendfile, which is the only
+// reason why the broker requests a descriptor.
 type sentFS struct {
 	env.FS
 	mu   sync.Mutex
@@ -150,7 +150,7 @@ func (s *stalled) write(topic string, partition int32, key string) string {
 	return string(value)
 }
 
-// fetch asks for all of the topic and reads no more than where the answer begins. The socket takes little.
+// fetch requests the whole topic, and reads only the start of the response. The socket's receive buffer is small.
 func (s *stalled) fetch() (c net.Conn, size int) {
 	s.t.Helper()
 	dialer := net.Dialer{Timeout: 10 * time.Second, Control: func(_, _ string, raw syscall.RawConn) error {
@@ -181,17 +181,17 @@ func (s *stalled) fetch() (c net.Conn, size int) {
 	return c, int(binary.BigEndian.Uint32(length[:]))
 }
 
-// check reads the rest of the answer: it must be all that was written, each batch with its checksum.
+// check reads the rest of the response, which must contain every written batch with a valid checksum.
 func (s *stalled) check(c net.Conn, size int) {
 	s.t.Helper()
-	answer := make([]byte, size)
+	response := make([]byte, size)
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
-	if _, err := io.ReadFull(c, answer); err != nil {
+	if _, err := io.ReadFull(c, response); err != nil {
 		s.t.Fatal(err)
 	}
 	res := kmsg.NewPtrFetchResponse()
 	res.Version = 12
-	if err := res.ReadFrom(answer[5:]); err != nil { // after the correlation id and no tags
+	if err := res.ReadFrom(response[5:]); err != nil { // after the correlation id and no tags
 		s.t.Fatal(err)
 	}
 	p := res.Topics[0].Partitions[0]
@@ -235,7 +235,7 @@ func (s *stalled) compact(byKey bool) {
 	}
 }
 
-// settle has files go that nobody needs.
+// settle lets the node remove the files that are no longer needed.
 func (s *stalled) settle() {
 	s.t.Helper()
 	for e := range s.n.engines {
@@ -250,7 +250,7 @@ func there(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T) {
+func TestStalledReaderSurvivesFileRemoval(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		dirs    int // 1 if unset
@@ -285,7 +285,8 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 				t.Fatal(err)
 			}
 		}},
-		// As a follower's log is cut where it has parted from its leader's, and goes on with other records at the same offsets.
+		// This imitates a follower that truncates its divergent log, and continues with other records at the same
+		// offsets.
 		{name: "truncation", do: func(t *testing.T, s *stalled) {
 			p := leader(t, s.n, stalledTopic, 0)
 			l, ok := p.Dir().Engine.Log(p.ID())
@@ -330,7 +331,7 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 				s.settle()
 				return !slices.ContainsFunc(sent, there)
 			})
-			for range stalledCount / 2 { // in the room that they took
+			for range stalledCount / 2 { // in the space that they occupied
 				s.write("later", 0, "")
 				s.write("later", 1, "")
 			}
@@ -347,8 +348,8 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 	}
 }
 
-// An answer that is wholly in the socket has been sent, as far as the broker knows.
-func TestAnAnswerThatIsStillInTheSocketIsWhatWasWritten(t *testing.T) {
+// The broker regards a response as sent once all of it is in the socket.
+func TestResponseInSocketIsNotOverwritten(t *testing.T) {
 	s := newStalled(t, nil, 1, 0)
 	c, err := net.Dial("tcp", s.n.Addr())
 	if err != nil {
@@ -390,8 +391,8 @@ func TestAnAnswerThatIsStillInTheSocketIsWhatWasWritten(t *testing.T) {
 	s.check(c, int(binary.BigEndian.Uint32(length[:])))
 }
 
-// Followers say when an answer has come, so that what they were sent may be written again.
-func TestFilesThatFollowersHaveReadAreWrittenAgain(t *testing.T) {
+// A follower's next fetch confirms that it has received a response, so the files that it was sent may be reused.
+func TestFilesReadByFollowersAreRecycled(t *testing.T) {
 	fs := &sentFS{FS: env.NewOSFS(), sent: map[string]bool{}}
 	var nodes [4]*Node
 	for id := 1; id <= 3; id++ {
@@ -405,18 +406,18 @@ func TestFilesThatFollowersHaveReadAreWrittenAgain(t *testing.T) {
 		nodes[id] = startNode(t, fs, own...)
 	}
 	s := &stalled{t: t, n: nodes[1], c: client(t, nodes[1]), rng: rand.New(rand.NewPCG(1, 2))}
-	spares := func() (least int, recycled int64) {
-		least = 100
+	spares := func() (minSpares int, recycled int64) {
+		minSpares = 100
 		for _, n := range nodes[1:] {
 			for e := range n.engines {
 				if err := e.Retain(); err != nil {
 					t.Fatal(err)
 				}
-				least = min(least, e.Stats().Spares)
+				minSpares = min(minSpares, e.Stats().Spares)
 				recycled += e.Stats().Recycled
 			}
 		}
-		return least, recycled
+		return minSpares, recycled
 	}
 	for _, name := range []string{"one", "two"} {
 		if _, err := kadm.NewClient(s.c).CreateTopic(t.Context(), 1, 3, nil, name); err != nil {

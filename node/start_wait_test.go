@@ -14,13 +14,13 @@ import (
 
 // withoutQuorum returns the environment and the settings of a node that cannot reach its cluster.
 func withoutQuorum(t *testing.T) (env.Env, []string) {
-	founder := clusterAddr(t, startNode(t, env.NewMem()))
+	seed := clusterAddr(t, startNode(t, env.NewMem()))
 	wall := &firewall{Net: bubble.Net(t)}
-	wall.rules.Store(founder, false)
+	wall.rules.Store(seed, false)
 	e := bubble.Env(t)
 	e.FS = env.NewMem()
 	e.Net = wall
-	return e, []string{"node.id=2", "controller.quorum.bootstrap.servers=" + founder}
+	return e, []string{"node.id=2", "controller.quorum.bootstrap.servers=" + seed}
 }
 
 func TestStartEndsAtTheConfiguredLimit(t *testing.T) {
@@ -36,7 +36,7 @@ func TestStartEndsAtTheConfiguredLimit(t *testing.T) {
 	})
 }
 
-func TestWaitingNodeSaysWhyAndStopsOnRequest(t *testing.T) {
+func TestWaitingNodeReportsReasonAndStopsOnRequest(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		e, settings := withoutQuorum(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/node/internal/stall"
 )
 
-// stopStepTimeout limits each step of a stop, unless the caller's deadline allows more.
+// stopStepTimeout limits each step of a shutdown, unless the caller's deadline allows more.
 const stopStepTimeout = 45 * time.Second
 
 type stopResult struct {
@@ -19,21 +19,36 @@ type stopResult struct {
 	err  error
 }
 
-// Stop ends the node. It accepts no more connections, answers the requests in flight until ctx ends, and then closes all parts in an order
-// that leaves clean data directories. It may be called more than once.
+// Stop shuts the node down. It transfers leadership, stops accepting connections, and completes the requests in flight
+// until ctx ends. It then closes all components in an order that leaves clean data directories. It may be called more
+// than once.
 //
-// If a step hangs, Stop returns an error: after 2 seconds if a disk is stalled, else after 45 seconds or the time that ctx allows, whichever
-// is longer. The stop then continues in the background, and the data directories stay locked until it has finished.
+// If a step hangs, Stop returns an error: after 2 seconds if a disk is stalled, and otherwise after 45 seconds or the
+// time that ctx allows, whichever is longer. The shutdown then continues in the background, and the data directories
+// stay locked until it has finished.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stop.once.Do(func() {
-		n.end(errStopped)
+		n.cancel(errStopped)
 		n.stop.err = n.close(ctx)
 	})
 	return n.stop.err
 }
 
-// close closes all parts that were started: first those that serve clients, last the data directories. Each step skips the parts that
-// a failed start has not opened.
+// close shuts down the components that were started. It also cleans up after a failed startup, so each step skips those
+// that were never opened. The caller has canceled n.ctx, which ends the heartbeats and background loops. Each component
+// is closed before those that it depends on:
+//
+//  1. transferLeadership runs while the broker still serves, so that clients are redirected to the new leaders instead
+//     of being disconnected.
+//  2. closeListeners drains the requests in flight, which still need partitions and coordinators.
+//  3. closePartitions closes the coordinators, then the partitions that they write to, then the remote log manager and
+//     the connections to other brokers that the partitions use.
+//  4. closeEngines syncs and closes the logs, which have no writers left. Only after that succeeds does it record a
+//     clean shutdown in the directory.
+//  5. closeQuorum follows, because steps 1 to 3 submit commands and read metadata.
+//  6. closeHTTP is late, so that probes and metrics are served throughout the shutdown.
+//  7. closeDirectories waits for all background goroutines and then releases the locks, so that no other process can
+//     open a directory while this one may still write to it.
 func (n *Node) close(ctx context.Context) error {
 	timeout := stopStepTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -52,12 +67,12 @@ func (n *Node) close(ctx context.Context) error {
 
 func (n *Node) transferLeadership(ctx context.Context) error {
 	if n.http.server != nil {
-		n.http.server.EndCalls() // while the brokers can still take what they commit
+		n.http.server.EndCalls() // while the brokers still accept the offset commits of those calls
 	}
 	n.releaseTimeline(ctx)
-	// A stalled node has withdrawn already, and could not apply the result.
-	if n.server != nil && !n.disks.Stalled() && n.session.handOver(ctx) {
-		n.server.Linger(ctx, lingerQuiet, lingerTime)
+	// A stalled node has already withdrawn, and could not apply the resulting metadata.
+	if n.server != nil && !n.disks.Stalled() && n.session.controlledShutdown(ctx) {
+		n.server.Linger(ctx, lingerIdle, maxLinger)
 	}
 	return nil
 }
@@ -71,7 +86,7 @@ func (n *Node) closeListeners(ctx context.Context) error {
 	for _, l := range n.clients {
 		errs = append(errs, ignoreClosed(l.Close()))
 	}
-	n.securityByListener.close()
+	n.listenerSecurity.close()
 	n.secret.policy.Close()
 	return errors.Join(errs...)
 }
@@ -84,8 +99,8 @@ func (n *Node) closePartitions() error {
 	if n.manager != nil {
 		n.manager.Close()
 	}
-	if n.objects.carrier != nil {
-		n.objects.carrier.Close()
+	if n.stores.remoteLogs != nil {
+		n.stores.remoteLogs.Close()
 	}
 	if n.peers != nil {
 		n.peers.Close()
@@ -102,8 +117,8 @@ func (n *Node) closeEngines() error {
 		switch err := d.engine.Close(); {
 		case err == nil && d.engine.Failed() == nil:
 			n.session.storeEpoch(d, true)
-		case d.engine.Failed() == nil || n.alive() != nil:
-			errs = append(errs, err) // an engine that failed while others went on has already been logged
+		case d.engine.Failed() == nil || n.checkLiveness() != nil:
+			errs = append(errs, err) // an earlier failure of one engine among several has already been logged
 		}
 	}
 	return errors.Join(errs...)
@@ -146,32 +161,34 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// handOverTime limits how long a stop waits for the controller to move leadership. If the quorum can't commit, the stop must still have
-// time to drain the clients.
-const handOverTime = 5 * time.Second
+// controlledShutdownTimeout limits how long a shutdown waits for the controller to move leadership. If the quorum
+// cannot commit, there must still be time to drain the clients.
+const controlledShutdownTimeout = 5 * time.Second
 
-// handOverRoundTrips extends handOverTime on a slow network: an election and two forwarded commands take about this many.
-const handOverRoundTrips = 12
+// controlledShutdownRoundTrips extends controlledShutdownTimeout on a slow network. An election and two forwarded
+// commands take about this many round trips.
+const controlledShutdownRoundTrips = 12
 
-// After leadership has moved, a client that still sends requests here gets an error that makes it look for the new leader at once. If its
-// connection were closed instead, it would first wait for its back-off. So the listeners stay open until no request has come for
-// lingerQuiet, but at most for lingerTime.
+// After leadership has moved, a client that still sends requests to this broker gets an error that makes it find the
+// new leader immediately. If its connection were closed instead, it would first wait for its reconnect backoff. So the
+// listeners stay open until they have been idle for lingerIdle, but at most for maxLinger.
 const (
-	lingerQuiet = 50 * time.Millisecond
-	lingerTime  = 500 * time.Millisecond
+	lingerIdle = 50 * time.Millisecond
+	maxLinger  = 500 * time.Millisecond
 )
 
-// handOver asks the controller to move this broker's leaderships to other replicas, and then, as Kafka does, to fence this broker, so that
-// metadata does not name it any more. It returns true if the controller has done both. The last active broker does not ask: no other
-// broker can lead, and there may be no controller.
-func (s *brokerSession) handOver(ctx context.Context) bool {
+// controlledShutdown requests that the controller move this broker's leaderships to other replicas and then, as in
+// Kafka, fence the broker, so that Metadata responses no longer list it. It reports whether the controller has done
+// both. The last active broker sends no request: no other broker can lead, and there may be no controller.
+func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	n := s.node
-	if lastBroker(n.quorum.Image(), n.settings.nodeID) {
+	if isLastActiveBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTime+handOverRoundTrips*n.quorum.RoundTrip())
+	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout+controlledShutdownRoundTrips*n.quorum.RoundTrip())
 	defer cancel()
-	n.quorum.StepDown() // an active controller learns of new leaders before they do, and would send clients to them too early
+	// An active controller learns of new leaders before they do, and would send clients to them too early.
+	n.quorum.StepDown()
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})
 	if err == nil {
 		_, err = n.quorum.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: s.epoch.Load()})
@@ -182,8 +199,8 @@ func (s *brokerSession) handOver(ctx context.Context) bool {
 	return err == nil
 }
 
-// lastBroker returns true if no other broker is active.
-func lastBroker(image *controller.Image, id int32) bool {
+// isLastActiveBroker reports whether no broker other than id is active.
+func isLastActiveBroker(image *controller.Image, id int32) bool {
 	for b := range image.Brokers() {
 		if b.ID != id && b.Active() {
 			return false

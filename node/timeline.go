@@ -24,7 +24,7 @@ const (
 	sweepInterval = 24 * time.Hour
 	// firstSweepDelay is short, so that nodes that restart daily sweep too.
 	firstSweepDelay = 10 * time.Minute
-	// releaseTimeout limits how long a stop waits for the store.
+	// releaseTimeout limits how long a shutdown waits for the store to release the writer token.
 	releaseTimeout = time.Second
 	// describeTimeout limits how long a fork waits for the store to accept the new descriptor.
 	describeTimeout = 30 * time.Second
@@ -32,15 +32,16 @@ const (
 	maxDeletePause = time.Hour
 )
 
-// whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
+// whileActiveController runs a task periodically while this node is the active controller, starting after delay. A
+// failed task is retried after a tenth of the interval.
 func (n *Node) whileActiveController(name string, delay, interval time.Duration, task func() error) {
-	for env.Sleep(n.ending, n.o.Env.Clock, delay) {
+	for env.Sleep(n.ctx, n.o.Env.Clock, delay) {
 		delay = time.Second
 		if !n.isActiveController() {
 			continue
 		}
 		delay = interval
-		if err := task(); err != nil && n.ending.Err() == nil {
+		if err := task(); err != nil && n.ctx.Err() == nil {
 			n.metrics.Retrying(name, err)
 			delay = interval / 10
 		}
@@ -61,13 +62,13 @@ func (n *Node) markDirectories() error {
 	return timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, id)
 }
 
-// startGuard starts the guard of the store for tiers and backups, or that of the Iceberg warehouse.
+// startGuard starts the writer token guard of the store for tiered storage and backups, or of the Iceberg warehouse.
 func (n *Node) startGuard(ctx context.Context, store *objstore.Store, warehouse bool) *ownership.Guard {
-	guard := ownership.New(n.ending, ownership.Options{
+	guard := ownership.New(n.ctx, ownership.Options{
 		Env: n.o.Env, Logger: n.log, Store: store, NodeID: n.settings.nodeID, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
 		ActiveController: func() bool { return n.isActiveController() }, Warehouse: warehouse,
 	})
-	n.objects.guards = append(n.objects.guards, guard)
+	n.stores.guards = append(n.stores.guards, guard)
 	guard.Refresh(ctx)
 	n.running.Go(guard.Run)
 	return guard
@@ -76,26 +77,26 @@ func (n *Node) startGuard(ctx context.Context, store *objstore.Store, warehouse 
 // guardStore gives the node a store that rejects writes and deletions unless the cluster owns its timeline.
 func (n *Node) guardStore(ctx context.Context, store *objstore.Store) {
 	guard := n.startGuard(ctx, store, false)
-	n.objects.guard = guard
-	n.objects.unguarded = store
-	n.objects.store = store.Guarded(guard.Permit)
-	n.objects.describeFork = func(takeOver bool) error {
+	n.stores.guard = guard
+	n.stores.unguarded = store
+	n.stores.store = store.Guarded(guard.Permit)
+	n.stores.writeForkDescriptor = func(takeOver bool) error {
 		d := n.describeTimeline(n.quorum.LatestImage())
 		d.TakingOver = takeOver
-		ctx, cancel := context.WithTimeout(n.ending, describeTimeout)
+		ctx, cancel := context.WithTimeout(n.ctx, describeTimeout)
 		defer cancel()
-		return timeline.Write(ctx, store, d) // no other cluster has the new timeline
+		return timeline.Write(ctx, store, d) // unguarded, because no other cluster has the new timeline
 	}
 }
 
 // releaseTimeline releases the writer tokens when the last broker stops.
 func (n *Node) releaseTimeline(ctx context.Context) {
-	if len(n.objects.guards) == 0 || ctx.Err() != nil || n.disks.Stalled() || !n.isActiveController() || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
+	if len(n.stores.guards) == 0 || ctx.Err() != nil || n.disks.Stalled() || !n.isActiveController() || !isLastActiveBroker(n.quorum.Image(), n.settings.nodeID) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	for _, guard := range n.objects.guards {
+	for _, guard := range n.stores.guards {
 		if err := guard.Release(ctx); err != nil {
 			n.log.Debug("writer token not released", "error", err) // only delays the first write after the next start
 		}
@@ -103,7 +104,7 @@ func (n *Node) releaseTimeline(ctx context.Context) {
 }
 
 // forkTimeline serves extension.ForkTimeline.
-func (o *objects) forkTimeline(body []byte) ([]byte, error) {
+func (o *objectStores) forkTimeline(body []byte) ([]byte, error) {
 	var request cli.ForkTimelineOptions
 	if err := json.Unmarshal(body, &request); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
@@ -112,9 +113,10 @@ func (o *objects) forkTimeline(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Heartbeats begin only after the restart. Without a descriptor, retiring the parent would delete the inherited objects.
+	// The descriptor's periodic updates begin only after the restart. Without a descriptor, retiring the parent would
+	// delete the inherited objects.
 	if o.store != nil {
-		err = o.describeFork(request.TakeOver)
+		err = o.writeForkDescriptor(request.TakeOver)
 	}
 	if err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("the cluster is on timeline %s, but the store has no record of it; run the command again: %w", forked.ID, err)
@@ -122,17 +124,19 @@ func (o *objects) forkTimeline(body []byte) ([]byte, error) {
 	return json.Marshal(cli.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})
 }
 
-// deletePause is how long a node deletes nothing from the store after its start. It may be a clone with a shorter retention, or without
-// backups, to which the objects of the original's restore points look expired.
+// deletePause returns how long a node deletes nothing from the store after startup. The node may be a clone with a
+// shorter retention, or without backups, to which the objects of the original's restore points look expired. The pause
+// gives the operator time to stop such a clone if it has become the owner.
 func deletePause(c *config.Config) time.Duration {
 	return min(c.Duration("remote.log.delete.delay.ms"), maxDeletePause)
 }
 
-// maintainStore starts the timeline's heartbeat and the sweep.
+// maintainStore starts two tasks of the active controller: updating the heartbeat in the timeline's descriptor, and
+// sweepStore.
 func (n *Node) maintainStore() {
 	n.running.Go(func() {
 		n.whileActiveController("tiered_storage", time.Millisecond, timeline.HeartbeatInterval, func() error {
-			return timeline.Write(n.ending, n.objects.store, n.describeTimeline(n.quorum.Image()))
+			return timeline.Write(n.ctx, n.stores.store, n.describeTimeline(n.quorum.Image()))
 		})
 	})
 	n.running.Go(func() {
@@ -175,16 +179,16 @@ func (n *Node) sweepStore() error {
 	exists := map[kafkaproto.TopicID]bool{}
 	for t := range image.Topics() {
 		exists[storageID(image, t)] = true
-		exists[t.ID] = true // releases without generations tier under this id
+		exists[t.ID] = true // releases without generations upload under this ID
 	}
 	own := n.describeTimeline(image)
-	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
+	if err := timeline.Write(n.ctx, n.stores.store, own); err != nil {
 		return err
 	}
-	retired, err := backup.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
+	retired, err := backup.CollectAncestors(n.ctx, n.stores.store, own, n.o.Config.Bool("backup.enable"))
 	for _, id := range retired {
 		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}
-	o := carrier.Options{Env: n.o.Env, Store: n.objects.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config)}
-	return errors.Join(err, carrier.Sweep(n.ending, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
+	o := carrier.Options{Env: n.o.Env, Store: n.stores.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config)}
+	return errors.Join(err, carrier.Sweep(n.ctx, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
 }

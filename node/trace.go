@@ -6,7 +6,8 @@ import (
 	"github.com/streambus/streambus/telemetry/tracing"
 )
 
-// startTracing begins to send spans, if requests are to be traced, and the metrics of clients, if OpenTelemetry's variable asks for that.
+// startTracing starts the OTLP exporters: for spans if requests are sampled, and for client metrics if
+// OTEL_METRICS_EXPORTER selects it.
 func (n *Node) startTracing() (err error) {
 	if n.o.Config.Float("trace.sample.ratio") > 0 {
 		err = n.startExporter(tracing.Traces, n.metrics.Trace)
@@ -26,7 +27,7 @@ func (n *Node) startExporter(signal tracing.Signal, use func(*tracing.Exporter))
 		n.log.Warn("OTLP export failed, dropping data until the endpoint recovers", "signal", signal, "error", err)
 	})
 	use(e)
-	n.running.Go(func() { e.Run(n.ending) })
+	n.running.Go(func() { e.Run(n.ctx) })
 	return nil
 }
 

@@ -56,8 +56,8 @@ func TestTracesOfRequestsAreSent(t *testing.T) {
 	}
 }
 
-// An endpoint that does not answer costs spans, not requests.
-func TestWithoutAnEndpointProduceGoesOn(t *testing.T) {
+// An endpoint that does not respond loses spans, but does not fail requests.
+func TestProduceContinuesWithoutTraceEndpoint(t *testing.T) {
 	closed := httptest.NewServer(http.NotFoundHandler())
 	closed.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", closed.URL)
@@ -143,7 +143,7 @@ func spansOf(t *testing.T, body []byte) (spans []sentSpan) {
 
 // On three nodes the stages of a produce request follow one another without a gap, and lie within the time that the client has waited. The trace is linked to the
 // producer's own span.
-func TestTheStagesOfAProduceRequestAddUpToWhatTheClientSaw(t *testing.T) {
+func TestProduceStagesAddUpToClientLatency(t *testing.T) {
 	bodies := make(chan []byte, 1000)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/txns/courier"
 )
 
-// openTransactions makes the host of the transaction coordinators, and connects the courier with what it needs. It starts each coordinator
-// when the metadata makes this node its leader.
+// openTransactions creates the host of the transaction coordinators, and completes the marker sender. The host starts a
+// coordinator when this node becomes the leader of its partition.
 func (n *Node) openTransactions() {
 	c := n.o.Config
 	n.txns = shard.NewHost(shard.Options{
@@ -17,15 +17,16 @@ func (n *Node) openTransactions() {
 		New: func(_ int32, epoch kafkaproto.LeaderEpoch) shard.Machine {
 			return txns.New(n.transactionOptions(n.quorum.Image()), int32(epoch))
 		},
-		Timer: func(key string) any { return txns.TimerFired{Key: key} }, Writes: txns.Writes, Courier: n.courier,
+		Timer: func(key string) any { return txns.TimerFired{Key: key} }, Writes: txns.Writes, Courier: n.markerSender,
 		CommitTimeout: c.Duration("request.timeout.ms"), LoadBytes: c.Int("transaction.state.log.load.buffer.size"),
 		Lease: n.quorum.Lease, Logger: n.log, Events: n.metrics.TransactionEvents(),
 	})
-	n.courier.Partitions, n.courier.Transactions, n.courier.Groups = n.manager, n.txns, n.groups.Host
+	n.markerSender.Partitions, n.markerSender.Transactions, n.markerSender.Groups = n.manager, n.txns, n.groups.Host
 }
 
-// newCourier makes a courier that openTransactions completes: partitions need it before there are coordinators.
-func (n *Node) newCourier() *courier.Courier {
+// newMarkerSender creates the component that sends transaction markers and verification requests (courier.Courier). The
+// partitions need it before the coordinators exist, so openTransactions sets its remaining fields.
+func (n *Node) newMarkerSender() *courier.Courier {
 	c := n.o.Config
 	return &courier.Courier{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: n.quorum.Image, Peers: n.peers,

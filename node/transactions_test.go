@@ -22,7 +22,7 @@ import (
 
 // On a node without others, the coordinator's record and the batch that follows it are flushed by one sync, and so are the decision and its
 // markers.
-func TestTheStepsOfATransactionShareSyncs(t *testing.T) {
+func TestTransactionStepsShareSyncs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewFaultFS(env.NewMem())
 		n := startNode(t, fs)
@@ -73,16 +73,17 @@ func transact(t testing.TB, c *kgo.Client, value string) {
 	}
 }
 
-// mover commits one transaction after the other. Transaction i writes the value i to both partitions of its topic, and commits the offset i.
-type mover struct {
+// transactor commits one transaction after another. Transaction i writes the value i to both partitions of its topic,
+// and commits the offset i.
+type transactor struct {
 	name string
 
-	mu    sync.Mutex
-	asked int // the last transaction that it wanted to commit
-	acked int // the last one whose commit was acknowledged
+	mu        sync.Mutex
+	requested int // the last transaction that it wanted to commit
+	acked     int // the last one whose commit was acknowledged
 }
 
-func (m *mover) run(ctx context.Context, t *testing.T, n *Node) {
+func (m *transactor) run(ctx context.Context, t *testing.T, n *Node) {
 	c := client(t, n, kgo.TransactionalID(m.name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	for i := 1; ctx.Err() == nil; i++ {
 		if err := m.move(ctx, n, c, i); err != nil {
@@ -94,7 +95,7 @@ func (m *mover) run(ctx context.Context, t *testing.T, n *Node) {
 	}
 }
 
-func (m *mover) move(ctx context.Context, n *Node, c *kgo.Client, i int) error {
+func (m *transactor) move(ctx context.Context, n *Node, c *kgo.Client, i int) error {
 	if err := c.BeginTransaction(); err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func (m *mover) move(ctx context.Context, n *Node, c *kgo.Client, i int) error {
 		return err
 	}
 	m.mu.Lock()
-	m.asked = i
+	m.requested = i
 	m.mu.Unlock()
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (m *mover) move(ctx context.Context, n *Node, c *kgo.Client, i int) error {
 	return nil
 }
 
-func (m *mover) commitOffset(ctx context.Context, n *Node, c *kgo.Client, offset int64) error {
+func (m *transactor) commitOffset(ctx context.Context, n *Node, c *kgo.Client, offset int64) error {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.TransactionalID, req.Group, req.Generation = m.name, m.name, -1
 	var err error
@@ -142,27 +143,27 @@ func errorOf(code int16) error {
 	return nil
 }
 
-// moved is what must be known of a mover after a crash.
-type moved struct{ least, most int }
+// commitBounds are the bounds of a transactor's last committed transaction after a crash.
+type commitBounds struct{ lower, upper int }
 
-func (m *mover) moved() moved {
+func (m *transactor) commitBounds() commitBounds {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return moved{m.acked, m.asked}
+	return commitBounds{m.acked, m.requested}
 }
 
-// The power goes at random moments, and of what was not synced any subset of blocks survives. Each transaction is there with its records in
-// all partitions and its offset, or with none of them, and none stays open for ever.
+// Power fails at random moments, and any subset of the unsynced blocks survives. Each transaction must have its records
+// in all partitions and its offset, or none of them, and no transaction may stay open forever.
 //
 // Not in a bubble: its faults must meet requests in flight, and virtual time passes only between requests.
-func TestTransactionsAreWholeAfterThePowerHasGone(t *testing.T) {
+func TestTransactionsAreAtomicAfterPowerLoss(t *testing.T) {
 	for seed, dirs := range []string{"data", "data,more"} {
 		t.Run(dirs, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(uint64(seed), 0))
 			settings := []string{"num.partitions=2", "log.wal.file.bytes=1048576", "log.dirs=" + dirs}
 			fs := env.NewMem()
 			n := startNode(t, fs, settings...)
-			movers := []*mover{{name: "a"}, {name: "b"}, {name: "c"}}
+			movers := []*transactor{{name: "a"}, {name: "b"}, {name: "c"}}
 			ctx, cancel := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			for _, m := range movers {
@@ -172,13 +173,13 @@ func TestTransactionsAreWholeAfterThePowerHasGone(t *testing.T) {
 			defer cancel()
 			for crash := range crashPoints() / 6 {
 				time.Sleep(time.Duration(rng.IntN(30)) * time.Millisecond)
-				var bounds []moved
+				var bounds []commitBounds
 				for _, m := range movers {
-					bounds = append(bounds, moved{least: m.moved().least})
+					bounds = append(bounds, commitBounds{lower: m.commitBounds().lower})
 				}
 				clone := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 				for i, m := range movers {
-					bounds[i].most = m.moved().most
+					bounds[i].upper = m.commitBounds().upper
 				}
 				checkMoved(t, clone, settings, movers, bounds)
 				if t.Failed() {
@@ -189,7 +190,7 @@ func TestTransactionsAreWholeAfterThePowerHasGone(t *testing.T) {
 	}
 }
 
-func checkMoved(t *testing.T, fs *env.MemFS, settings []string, movers []*mover, bounds []moved) {
+func checkMoved(t *testing.T, fs *env.MemFS, settings []string, movers []*transactor, bounds []commitBounds) {
 	t.Helper()
 	n, err := tryNode(t, fs, settings...)
 	if err != nil {
@@ -202,12 +203,12 @@ func checkMoved(t *testing.T, fs *env.MemFS, settings []string, movers []*mover,
 	admin := kadm.NewClient(client(t, n))
 	for i, m := range movers {
 		if _, ok := n.quorum.Image().Topic(m.name); !ok {
-			if bounds[i].least > 0 {
+			if bounds[i].lower > 0 {
 				t.Errorf("topic %s is gone", m.name)
 			}
 			continue
 		}
-		// The next producer of that id has the coordinator abort what is open.
+		// The next producer with that ID makes the coordinator abort the open transaction.
 		if _, _, err := client(t, n, kgo.TransactionalID(m.name)).ProducerID(ctx); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
@@ -230,8 +231,8 @@ func checkMoved(t *testing.T, fs *env.MemFS, settings []string, movers []*mover,
 		}
 		offset, _ := offsets.Lookup(m.name, 0)
 		ends = append(ends, int(max(offset.At, 0)))
-		if slices.Min(ends) != slices.Max(ends) || ends[0] < bounds[i].least || ends[0] > bounds[i].most {
-			t.Errorf("%s: the partitions and the offset end with transactions %v, want all the same, from %d to %d", m.name, ends, bounds[i].least, bounds[i].most)
+		if slices.Min(ends) != slices.Max(ends) || ends[0] < bounds[i].lower || ends[0] > bounds[i].upper {
+			t.Errorf("%s: the partitions and the offset end with transactions %v, want all the same, from %d to %d", m.name, ends, bounds[i].lower, bounds[i].upper)
 		}
 	}
 }

@@ -52,8 +52,9 @@ func (w *overrideWarnings) apply(image *controller.Image, c controller.Changes) 
 	}
 }
 
-// warnOfWeakTopics logs the topics that are less durable than the configuration suggests, as they are after a cluster has grown.
-func warnOfWeakTopics(log *slog.Logger, image *controller.Image, d controller.Defaults) {
+// warnOfLowDurability logs the topics that are less durable than the configuration suggests, which happens after a
+// cluster has grown.
+func warnOfLowDurability(log *slog.Logger, image *controller.Image, d controller.Defaults) {
 	brokers := 0
 	for range image.Brokers() {
 		brokers++

@@ -26,7 +26,7 @@ func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes
 	lan = &network{owner: map[string]int{}, calls: map[*call]bool{}}
 	start := func(id int, settings ...string) {
 		e := bubble.Env(t)
-		e.FS, e.Net = env.NewMem(), spot{e.Net, lan, id}
+		e.FS, e.Net = env.NewMem(), nodeNetwork{e.Net, lan, id}
 		n, err := tryNodeIn(t, e, append(settings, fmt.Sprintf("node.id=%d", id), "broker.session.timeout.ms=4000", "min.insync.replicas=2",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0")...)
 		if err != nil {
@@ -101,7 +101,7 @@ func TestClientsAreServedWithoutAController(t *testing.T) {
 		lan.isolate(dedicatedController)
 		for _, n := range nodes[1:4] {
 			testwait.Until(t, "the lease expires", n.manager.LeaseExpired)
-			testwait.Until(t, "the broker is ready", func() bool { return n.serving() == nil })
+			testwait.Until(t, "the broker is ready", func() bool { return n.checkReadiness() == nil })
 			resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), client(t, n).SeedBrokers()[0])
 			if err != nil || resp.ErrorCode != 0 {
 				t.Errorf("a producer id from broker %d: %+v, %v", n.settings.nodeID, resp, err)
@@ -144,7 +144,7 @@ func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 		produce(t, producer, "orders", "after") // waits at broker 1 at first
 		awaitValue("after")
 
-		testwait.Until(t, "broker 1 is not ready", func() bool { return nodes[1].serving() != nil })
+		testwait.Until(t, "broker 1 is not ready", func() bool { return nodes[1].checkReadiness() != nil })
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("orders")}}
 		metadata, err := request.RequestWith(t.Context(), client(t, nodes[1]).SeedBrokers()[0])
@@ -160,7 +160,7 @@ func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 		}
 
 		lan.isolate(0)
-		testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].serving() == nil })
+		testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].checkReadiness() == nil })
 		if brokers, err := kadm.NewClient(client(t, nodes[1])).ListBrokers(t.Context()); err != nil || !slices.Contains(brokers.NodeIDs(), 1) {
 			t.Errorf("after its return, the brokers are %v: %v", brokers, err)
 		}
@@ -196,7 +196,7 @@ func TestIsolatedGatewayDisconnectsItsClients(t *testing.T) {
 					return false
 				}
 			})
-			if nodes[2].serving() == nil {
+			if nodes[2].checkReadiness() == nil {
 				t.Fatal("a node that is ready has disconnected its client")
 			}
 		}

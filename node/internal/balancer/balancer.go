@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/peer"
 )
 
-// Values of balancer.mode beside off.
+// The values of balancer.mode, other than off.
 const (
 	balanceAll     = "on"
 	balanceLeaders = "leaders"
@@ -28,13 +28,16 @@ const (
 const (
 	// Interval is the minimum time between two plans.
 	Interval = 2 * time.Second
-	moveTick = 250 * time.Millisecond // between two looks at moves that go on
-	// maxDelay is how late a look may be. If it is later, this process was paused, and has not heard of brokers that have come back.
+	moveTick = 250 * time.Millisecond // the time between two checks of running moves
+	// maxDelay is how late an iteration may be. A later one means that this process was paused, and may not know of
+	// brokers that have returned.
 	maxDelay = 10 * time.Second
-	// pinTime is how long a partition stays where somebody has moved it, by hand or not. Only a dead broker is a reason to move it again.
+	// pinTime is how long a partition stays where it was moved, manually or by the balancer. Only a dead broker
+	// overrides that.
 	pinTime = time.Hour
-	// planPart is the part of its time that the balancer plans at most, on a cluster so large that a plan takes long: one in planPart.
-	planPart = 50
+	// planTimeRatio limits planning to 1/planTimeRatio of the balancer's time, on a cluster so large that planning is
+	// slow.
+	planTimeRatio = 50
 
 	submitTimeout   = 30 * time.Second
 	describeTimeout = 5 * time.Second
@@ -65,18 +68,18 @@ type Balancer struct {
 
 	mu      sync.Mutex
 	last    *controller.Image
-	down    map[int32]time.Time                     // when each broker that does not live was first seen so
-	movedAt map[kafkaproto.TopicPartition]time.Time // within pinTime
+	down    map[int32]time.Time                     // when each fenced broker was first seen to be fenced
+	movedAt map[kafkaproto.TopicPartition]time.Time // the partitions that were moved within pinTime
 
-	// These belong to the goroutine of Run.
+	// Only the goroutine of Run uses these fields.
 	plan     []balance.Move
-	begun    []balance.Move // whose first replica is to lead when they have ended
-	dead     int            // brokers, when the plan was made
+	started  []balance.Move // submitted moves, whose preferred replica is elected when they complete
+	dead     int            // the number of dead brokers when the plan was made
 	nextPlan time.Time
 	pace     balance.Pace
 }
 
-// New returns a balancer. It needs Watch and Run.
+// New returns a balancer. The caller must pass every metadata image to Watch, and call Run.
 func New(o Options) *Balancer { return &Balancer{o: o} }
 
 // Watch records fenced brokers and reassigned partitions. It must be called with every metadata image.
@@ -97,13 +100,13 @@ func (b *Balancer) Watch(next *controller.Image, c controller.Changes) {
 	b.down = down
 	for _, id := range c.Topics {
 		if t, ok := next.TopicByID(id); ok && b.last != nil {
-			b.noteMoves(t, now)
+			b.recordMoves(t, now)
 		}
 	}
 	b.last = next
 }
 
-func (b *Balancer) noteMoves(t *controller.Topic, now time.Time) {
+func (b *Balancer) recordMoves(t *controller.Topic, now time.Time) {
 	before, ok := b.last.TopicByID(t.ID)
 	if !ok {
 		return
@@ -123,34 +126,34 @@ func (b *Balancer) Run(ctx context.Context) {
 	clock := b.o.Clock
 	t := clock.NewTimer(Interval)
 	defer t.Stop()
-	looked := clock.Now()
+	lastIteration := clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C():
 		}
-		if clock.Now().Sub(looked) > maxDelay {
-			b.forgetDown()
+		if clock.Now().Sub(lastIteration) > maxDelay {
+			b.resetDownTimes()
 		}
 		began, mode := clock.Now(), b.o.Config.String("balancer.mode")
 		if b.o.Active() && (mode == balanceAll || mode == balanceLeaders) {
 			b.step(ctx, mode)
 		} else {
-			b.plan, b.begun = nil, nil
+			b.plan, b.started = nil, nil
 		}
 		took := clock.Now().Sub(began)
-		looked = clock.Now()
-		if len(b.plan)+len(b.begun) > 0 {
-			t.Reset(min(max(moveTick, 10*took), Interval)) // a look takes long on a large cluster
+		lastIteration = clock.Now()
+		if len(b.plan)+len(b.started) > 0 {
+			t.Reset(min(max(moveTick, 10*took), Interval)) // an iteration is slow on a large cluster
 		} else {
 			t.Reset(Interval)
 		}
 	}
 }
 
-// forgetDown counts the time that brokers are down anew.
-func (b *Balancer) forgetDown() {
+// resetDownTimes restarts the downtime of all fenced brokers.
+func (b *Balancer) resetDownTimes() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range b.down {
@@ -158,11 +161,11 @@ func (b *Balancer) forgetDown() {
 	}
 }
 
-// step begins the next moves of the plan, or makes a plan when nothing moves.
+// step starts the next moves of the plan. If the plan is exhausted, it first makes a new one.
 func (b *Balancer) step(ctx context.Context, mode string) {
 	now, image := b.o.Clock.Now(), b.o.Quorum.Image()
-	b.elect(ctx, image)
-	if dead := b.countDead(now); dead != b.dead { // their replicas come first
+	b.electPreferred(ctx, image)
+	if dead := b.countDead(now); dead != b.dead { // plan again, because the replicas of dead brokers have priority
 		b.plan, b.dead = nil, dead
 	}
 	moving, copying := 0, 0
@@ -170,33 +173,34 @@ func (b *Balancer) step(ctx context.Context, mode string) {
 		for _, p := range t.Partitions {
 			if p.Moving() {
 				moving++
-				if p.Leader != controller.NoLeader && allActive(image, p.Adding) { // else it may never end, and must not hold up others
+				if p.Leader != controller.NoLeader && allActive(image, p.Adding) { // any other move may never complete, and must not block the rest
 					copying++
 				}
 			}
 		}
 	}
 	if len(b.plan) == 0 && !now.Before(b.nextPlan) {
-		c, calm := b.cluster(image, now)
-		calm = calm && moving == 0
-		sized := mode == balanceAll && b.disks(ctx, &c)
+		c, stable := b.cluster(image, now)
+		stable = stable && moving == 0
+		sized := mode == balanceAll && b.addSizes(ctx, &c)
 		switch {
-		case mode == balanceAll && calm && sized:
+		case mode == balanceAll && stable && sized:
 			b.plan, _ = balance.Plan(c, balance.Even)
 		case mode == balanceAll:
 			b.plan, _ = balance.Plan(c, balance.Racks)
 		}
-		if len(b.plan) == 0 && calm && !sized {
+		if len(b.plan) == 0 && stable && !sized {
 			b.plan = balance.Leaders(c)
 		}
 		took := b.o.Clock.Now().Sub(now)
-		b.nextPlan = now.Add(max(Interval, planPart*took))
+		b.nextPlan = now.Add(max(Interval, planTimeRatio*took))
 	}
 	limit := b.o.Config.Int("balancer.concurrent.moves")
-	if b.o.Peers == nil { // it can't ask for sizes, so balancer.bytes.per.second does not say when the next copy may begin
+	// Without replica sizes, balancer.bytes.per.second cannot pace the moves.
+	if b.o.Peers == nil {
 		limit = 1
 	}
-	b.begin(ctx, image, now, limit-copying)
+	b.startMoves(ctx, image, now, limit-copying)
 }
 
 func allActive(image *controller.Image, brokers []int32) bool {
@@ -214,10 +218,11 @@ func (b *Balancer) countDead(now time.Time) (dead int) {
 	return dead
 }
 
-// elect gives the partitions whose moves have ended to their first replicas. The controller would do that only minutes later.
-func (b *Balancer) elect(ctx context.Context, image *controller.Image) {
+// electPreferred elects the preferred leaders of the partitions whose moves have completed. The controller would do
+// that only minutes later.
+func (b *Balancer) electPreferred(ctx context.Context, image *controller.Image) {
 	var c controller.ElectLeaders
-	b.begun = slices.DeleteFunc(b.begun, func(m balance.Move) bool {
+	b.started = slices.DeleteFunc(b.started, func(m balance.Move) bool {
 		t, ok := image.Topic(m.Topic)
 		if !ok || int(m.Partition) >= len(t.Partitions) {
 			return true
@@ -238,8 +243,9 @@ func (b *Balancer) elect(ctx context.Context, image *controller.Image) {
 	}
 }
 
-// begin submits as many moves as there is room for. If the cluster is not any more what the plan was made for, the rest of the plan is dropped.
-func (b *Balancer) begin(ctx context.Context, image *controller.Image, now time.Time, room int) {
+// startMoves submits the next moves of the plan, of which at most slots may copy data. If the cluster no longer matches
+// the plan, it drops the rest of the plan.
+func (b *Balancer) startMoves(ctx context.Context, image *controller.Image, now time.Time, slots int) {
 	var c controller.AlterReassignments
 	for len(b.plan) > 0 {
 		m := b.plan[0]
@@ -251,12 +257,12 @@ func (b *Balancer) begin(ctx context.Context, image *controller.Image, now time.
 			break
 		}
 		if len(added) > 0 {
-			if room <= 0 || !b.pace.Allows(now, m.Bytes, b.o.Config.Int64("balancer.bytes.per.second")) {
+			if slots <= 0 || !b.pace.Allows(now, m.Bytes, b.o.Config.Int64("balancer.bytes.per.second")) {
 				break
 			}
-			room--
+			slots--
 		}
-		b.plan, b.begun = b.plan[1:], append(b.begun, m)
+		b.plan, b.started = b.plan[1:], append(b.started, m)
 		c.Partitions = append(c.Partitions, controller.Reassignment{Topic: m.Topic, Partition: kafkaproto.PartitionID(m.Partition), Replicas: m.To})
 		b.o.Logger.Info("balancer is reassigning a partition", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
 	}
@@ -265,9 +271,9 @@ func (b *Balancer) begin(ctx context.Context, image *controller.Image, now time.
 	}
 	bounded, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	answer, err := b.o.Quorum.Submit(bounded, c)
-	if answers, ok := answer.([]controller.ReassignmentAnswer); ok && err == nil {
-		for i, a := range answers {
+	reply, err := b.o.Quorum.Submit(bounded, c)
+	if results, ok := reply.([]controller.ReassignmentAnswer); ok && err == nil {
+		for i, a := range results {
 			if a.Err != nil {
 				b.o.Retrying("balancer_reassignment", a.Err, "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition)
 			}
@@ -277,10 +283,11 @@ func (b *Balancer) begin(ctx context.Context, image *controller.Image, now time.
 	}
 }
 
-// cluster describes the cluster to the planner, without sizes. calm is false while a broker is drained or may come back soon: then nothing is
-// evened out. Drained brokers are for the command that drains them, and the balancer only leaves them alone.
-func (b *Balancer) cluster(image *controller.Image, now time.Time) (c balance.Cluster, calm bool) {
-	calm = true
+// cluster describes the cluster to the planner, without sizes. stable is false while a broker is drained, or is down
+// and may return soon; load is not evened out then. The balancer leaves drained brokers to the command that drains
+// them.
+func (b *Balancer) cluster(image *controller.Image, now time.Time) (c balance.Cluster, stable bool) {
+	stable = true
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	drained := image.DrainedBrokers()
@@ -291,7 +298,7 @@ func (b *Balancer) cluster(image *controller.Image, now time.Time) (c balance.Cl
 			item.Rack = *broker.Rack
 		}
 		if item.Down && !item.Dead || item.Cordoned || image.TakesNoLeaders(broker.ID) {
-			calm = false
+			stable = false
 		}
 		item.Cordoned = item.Cordoned || image.Cordoned(broker.ID)
 		c.Brokers = append(c.Brokers, item)
@@ -310,23 +317,24 @@ func (b *Balancer) cluster(image *controller.Image, now time.Time) (c balance.Cl
 			})
 		}
 	}
-	return c, calm
+	return c, stable
 }
 
-// disks asks the brokers how full their disks are, and how large their replicas. It returns false if one that lives did not tell.
-func (b *Balancer) disks(ctx context.Context, c *balance.Cluster) bool {
+// addSizes requests the disk usage and replica sizes of the active brokers, and adds them to c. It reports whether all
+// of them responded.
+func (b *Balancer) addSizes(ctx context.Context, c *balance.Cluster) bool {
 	if b.o.Peers == nil {
-		return false // a node that is only a controller has no way to ask
+		return false // a dedicated controller has no connections to brokers
 	}
-	told, known := map[int32]*kmsg.DescribeLogDirsResponse{}, true
+	responses, known := map[int32]*kmsg.DescribeLogDirsResponse{}, true
 	bounded, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	for _, broker := range c.Brokers {
 		if broker.Down {
 			continue
 		}
-		answer, err := b.o.Peers.Do(bounded, broker.ID, 0, kmsg.NewPtrDescribeLogDirsRequest())
-		resp, ok := answer.(*kmsg.DescribeLogDirsResponse)
+		reply, err := b.o.Peers.Do(bounded, broker.ID, 0, kmsg.NewPtrDescribeLogDirsRequest())
+		resp, ok := reply.(*kmsg.DescribeLogDirsResponse)
 		if err == nil && ok && resp.ErrorCode != 0 {
 			err = kafkaproto.ErrorForCode(resp.ErrorCode)
 		}
@@ -337,8 +345,8 @@ func (b *Balancer) disks(ctx context.Context, c *balance.Cluster) bool {
 			known = false
 			continue
 		}
-		told[broker.ID] = resp
+		responses[broker.ID] = resp
 	}
-	balance.AddSizes(c, told)
+	balance.AddSizes(c, responses)
 	return known
 }

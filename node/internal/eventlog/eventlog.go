@@ -56,7 +56,7 @@ func (l *Log) Apply(next *controller.Image, c controller.Changes) {
 type event struct {
 	level           slog.Level
 	message, reason string
-	broker          int32 // that the reason refers to
+	broker          int32 // the broker that the reason refers to
 }
 
 type change struct {
@@ -64,7 +64,7 @@ type change struct {
 	before, after *controller.Partition
 }
 
-// group is the partitions that have the same event.
+// group collects the partitions that have the same event.
 type group struct {
 	event
 	count int
@@ -174,7 +174,8 @@ func (d *diff) leaderEvent(c change) event {
 	return event{slog.LevelInfo, changed, "preferred leader election", leader}
 }
 
-// compared reports whether the partition was waiting for a comparison of its logs, which has now chosen the leader.
+// compared reports whether the partition was waiting for a comparison of its replicas' logs, which has now chosen the
+// leader.
 func (d *diff) compared(c change) bool {
 	t, ok := d.before.Topic(c.topic)
 	if !ok {
@@ -204,7 +205,7 @@ func (d *diff) slow(c change, id int32) bool {
 	return ok && slices.Contains(controller.SlowReplicas{Image: d.after}.Of(t.ID, c.after), id)
 }
 
-// departure says how a broker went out of service, or is empty if it has not.
+// departure returns the reason why a broker went out of service, or "" if it has not.
 func (d *diff) departure(id int32) string {
 	reason, cached := d.departures[id]
 	if cached {

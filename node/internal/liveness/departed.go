@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// BrokerChanged compares what the metadata says of a broker with what it said before.
+// BrokerChanged is called with a broker's previous and current registration. If an active broker was fenced, it starts
+// the period in which JustDied reports it.
 func (m *Monitor) BrokerChanged(old, b *controller.Broker) {
 	if b == nil || !b.Fenced || !old.Active() {
 		return
@@ -16,15 +17,16 @@ func (m *Monitor) BrokerChanged(old, b *controller.Broker) {
 	m.mu.Lock()
 	m.departed[b.ID] = m.o.Clock.Now().Add(m.o.SessionTimeout)
 	m.mu.Unlock()
-	m.o.Go(func() { m.check(b.ID) })
+	m.o.Go(func() { m.dropIfUnreachable(b.ID) })
 }
 
-// refusalTimeout is how long a host has to say that nobody listens.
-const refusalTimeout = time.Second
+// hostProbeTimeout is how long the host of a fenced broker has to accept or reset a connection.
+const hostProbeTimeout = time.Second
 
-// check drops a broker whose host is silent: its session is over already, and clients would wait for their connections.
-func (m *Monitor) check(id int32) {
-	if err := m.requestVersions(id, refusalTimeout); errors.Is(err, context.DeadlineExceeded) {
+// dropIfUnreachable stops listing a fenced broker whose host does not respond. Its session has already expired, and
+// clients would wait for their connection attempts to time out.
+func (m *Monitor) dropIfUnreachable(id int32) {
+	if err := m.requestVersions(id, hostProbeTimeout); errors.Is(err, context.DeadlineExceeded) {
 		m.mu.Lock()
 		delete(m.departed, id)
 		m.mu.Unlock()

@@ -64,12 +64,13 @@ type suspect struct {
 const (
 	pingTimeout  = 100 * time.Millisecond
 	fenceTimeout = 1500 * time.Millisecond
-	probeTimeout = 300 * time.Millisecond // how long a broker that could not be asked is tried to be asked again
+	probeTimeout = 300 * time.Millisecond // how long probe retries a broker whose connection failed
 	fencePoll    = time.Millisecond
 	probePause   = 10 * time.Millisecond
 )
 
-// AwaitFencing returns when the metadata names no dead broker, as far as this node can tell within fenceTimeout.
+// AwaitFencing waits until the controller has fenced every broker that this node suspects to be dead, for at most
+// fenceTimeout.
 func (m *Monitor) AwaitFencing(ctx context.Context) {
 	clock := m.o.Clock
 	end := clock.Now().Add(fenceTimeout)
@@ -101,7 +102,8 @@ func (m *Monitor) pingAll() {
 	all.Wait()
 }
 
-// ping suspects a broker whose connection fails. After a timeout, the decision is left to its session.
+// ping marks a broker as a suspect if its connection fails. A timeout proves nothing, and is left to the broker's
+// session timeout.
 func (m *Monitor) ping(id int32) {
 	if err := m.requestVersions(id, pingTimeout); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		m.ConnectionFailed(id, err)
@@ -131,8 +133,9 @@ func (m *Monitor) ConnectionFailed(id int32, err error) {
 	m.o.Go(func() { m.probe(id, suspected.epoch) })
 }
 
-// probe clears a broker that answers, or of which nothing can be told. Only a refused connection proves that a process is dead. That a
-// connection is accepted does not prove that it lives: a process that is being killed accepts connections for some milliseconds more.
+// probe clears the suspicion of a broker that responds, or whose state is still unknown after probeTimeout. Only a
+// refused connection proves that a process is dead. An accepted connection does not prove that it is alive, because a
+// process that is being killed accepts connections for a few more milliseconds.
 func (m *Monitor) probe(id int32, epoch int64) {
 	clock := m.o.Clock
 	for end := clock.Now().Add(probeTimeout); clock.Now().Before(end); {
@@ -151,7 +154,7 @@ func (m *Monitor) probe(id int32, epoch int64) {
 	}
 }
 
-// anySuspect says whether the metadata, as clients are told it now, still names a broker that may be dead.
+// anySuspect reports whether the current metadata still lists a suspect as active.
 func (m *Monitor) anySuspect() (waiting bool) {
 	image, now := m.o.Image(), m.o.Clock.Now()
 	m.mu.Lock()
@@ -163,7 +166,7 @@ func (m *Monitor) anySuspect() (waiting bool) {
 			delete(m.suspects, id)
 		case !now.After(s.until):
 			waiting = true
-		} // else the controller does not fence it: later answers do not wait for that again
+		} // otherwise the controller has not fenced it in time, and later responses do not wait again
 	}
 	return waiting
 }

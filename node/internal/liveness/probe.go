@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// stoppedProbeInterval is the least time between two probes of a broker for Stopped.
+	// stoppedProbeInterval is the minimum time between two probes of a broker for Stopped.
 	stoppedProbeInterval = 250 * time.Millisecond
-	// reachTimeout allows for a new connection and its handshakes on a slow network. It is also how long a refusal counts.
+	// reachTimeout allows for a new connection and its handshakes on a slow network. It is also how long the result of
+	// a probe is valid.
 	reachTimeout = 5 * time.Second
 	// maxReachProbes bounds the connections that ReachesAnyBroker opens.
 	maxReachProbes = 8
@@ -18,13 +19,13 @@ const (
 
 // probeResult is the outcome of the probes of one broker for Stopped.
 type probeResult struct {
-	refused  bool
-	finished time.Time
-	running  bool
+	notListening bool
+	finished     time.Time
+	running      bool
 }
 
-// Stopped reports whether the last probe of a broker was refused, and starts another one. It does not block, so the first call returns
-// false.
+// Stopped reports whether the last probe of a broker ended with "connection refused", and starts another probe. It does
+// not block, so the first call returns false.
 func (m *Monitor) Stopped(id int32) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,13 +35,13 @@ func (m *Monitor) Stopped(id int32) bool {
 		last.running = true
 		m.probes[id] = last
 		go func() { // ends with m.ctx
-			refused := errors.Is(m.requestVersions(id, reachTimeout), peer.ErrRefused)
+			notListening := errors.Is(m.requestVersions(id, reachTimeout), peer.ErrRefused)
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.probes[id] = probeResult{refused: refused, finished: m.o.Clock.Now()}
+			m.probes[id] = probeResult{notListening: notListening, finished: m.o.Clock.Now()}
 		}()
 	}
-	return last.refused && age < reachTimeout
+	return last.notListening && age < reachTimeout
 }
 
 // ReachesAnyBroker reports whether another active broker responds. It tries only a few.

@@ -41,7 +41,7 @@ type Sources struct {
 	Probation func() time.Duration
 	// TimelineConflict returns why the node may not write to the object store, or "". It may be nil.
 	TimelineConflict func() string
-	// The rest is nil without a broker.
+	// The remaining fields are nil on a dedicated controller.
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
 	Links      telemetry.LinkFigures
@@ -53,27 +53,28 @@ type Sources struct {
 	InvalidSchemas       func() (list []health.Object, complete bool)
 }
 
-// Local makes the status of this node. It exists from the beginning of the start, so that other nodes can tell starting from unreachable.
+// Local collects the status of this node. It exists from the beginning of startup, so that other nodes can distinguish
+// a starting node from an unreachable one.
 type Local struct {
-	ctx     context.Context
-	version string
-	started time.Time
-	sources atomic.Pointer[Sources] // nil while starting
-	rounds  rounds.Group            // a hung disk blocks one goroutine, however many requests arrive
-	last    atomic.Pointer[health.NodeStatus]
+	ctx         context.Context
+	version     string
+	started     time.Time
+	sources     atomic.Pointer[Sources] // nil while starting
+	collections rounds.Group            // coalesces requests, so a hung disk blocks only one goroutine
+	last        atomic.Pointer[health.NodeStatus]
 
 	progress progress
 
 	backupMu   sync.Mutex
 	backup     health.Backup
-	pointAt    time.Time // of the newest restore point; zero unless this node watches them
+	pointAt    time.Time // the time of the newest restore point; zero unless this node watches them
 	pointCause string
 }
 
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
 func newLocal(ctx context.Context, version string, now time.Time) *Local {
 	l := &Local{ctx: ctx, version: version, started: now}
-	l.rounds = rounds.Group{Work: l.collect, Go: func(f func()) { go f() }}
+	l.collections = rounds.Group{Work: l.collect, Go: func(f func()) { go f() }}
 	return l
 }
 
@@ -88,7 +89,7 @@ func (l *Local) Run() {
 	}
 }
 
-// ObserveBackup adds the recording of each round's outcome to event handlers.
+// ObserveBackup wraps the backup's event handlers, so that they also record the outcome of each round.
 func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 	events := next
 	events.Done = func(at time.Time, bytes int64) {
@@ -123,7 +124,7 @@ func (l *Local) Status(ctx context.Context) health.NodeStatus {
 	if stalls := l.stalls(); len(stalls) > 0 && l.ctx.Err() == nil {
 		return l.stalledStatus(stalls)
 	}
-	l.rounds.Wait(ctx)
+	l.collections.Wait(ctx)
 	switch {
 	case l.ctx.Err() != nil:
 		return l.newStatus(health.NodeStopping)
@@ -140,7 +141,7 @@ func (l *Local) stalls() []health.Stall {
 	return nil
 }
 
-// probation returns 0 unless the probation after a stall keeps the broker out of service.
+// probation returns how much longer the probation after a disk stall keeps the broker out of service, or 0.
 func (l *Local) probation() time.Duration {
 	s := l.sources.Load()
 	if s == nil || s.Probation == nil {
@@ -274,20 +275,20 @@ func (s *Sources) addTiering(status *health.NodeStatus) {
 	if !s.Config.Bool("remote.log.storage.system.enable") {
 		return
 	}
-	sum := &health.Tiering{}
+	total := &health.Tiering{}
 	for _, t := range s.Partitions.TopicTraffic() {
 		if t.Store == nil {
 			continue
 		}
-		sum.RemoteBytes += int64(t.Store.Bytes)
-		sum.RemoteObjects += int64(t.Store.Objects)
-		sum.PendingBytes += int64(t.Store.WaitingBytes)
-		sum.FailingPartitions += int(t.Store.Failing)
+		total.RemoteBytes += int64(t.Store.Bytes)
+		total.RemoteObjects += int64(t.Store.Objects)
+		total.PendingBytes += int64(t.Store.WaitingBytes)
+		total.FailingPartitions += int(t.Store.Failing)
 		if t.Store.Failing+t.Store.Unavailable > 0 {
 			status.TieredTopics = append(status.TieredTopics, health.TieredTopic{Name: t.Topic, Failing: int(t.Store.Failing), Unavailable: int(t.Store.Unavailable)})
 		}
 	}
-	status.Tiering = sum
+	status.Tiering = total
 }
 
 func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
@@ -322,7 +323,8 @@ func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
 	}
 }
 
-// schemaRegistryIssue names no validated topic, because ACLs can hide it.
+// schemaRegistryIssue describes a misconfiguration of the schema registry, or returns "". It does not name the
+// validated topic, because ACLs can hide it.
 func (s *Sources) schemaRegistryIssue() string {
 	image := s.Image()
 	if s.Config.String("schema.registry.listener") == "" {

@@ -1,8 +1,10 @@
-// Package monitor collects the input of the health model (health). Any node can do so, with or without a quorum: it combines its own
-// copy of the metadata with the status that each node returns over the cluster listener. Nothing is written to disk, and every wait is bounded.
+// Package monitor collects the input of the health model (package health). Any node can do so, with or without a
+// quorum: it combines its own copy of the metadata with the status that each node returns over the cluster listener.
+// Nothing is written to disk, and every wait is bounded.
 //
-// monitor.go assembles the snapshot, remote.go exchanges statuses, local.go makes this node's status, progress.go detects offsets that
-// do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the unauthenticated HTTP endpoints.
+// monitor.go assembles the snapshot, remote.go exchanges statuses, local.go collects this node's status, progress.go
+// detects offsets that do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the
+// unauthenticated HTTP endpoints.
 package monitor
 
 import (
@@ -31,7 +33,7 @@ const (
 	statusTimeout   = 3 * time.Second // for one node's status
 	metadataTimeout = time.Second     // for applying the metadata that another node already has
 	metadataPoll    = 5 * time.Millisecond
-	// minInterval separates collections, which bounds the load that callers can cause.
+	// minInterval is the minimum time between two collections, which bounds the load that callers can cause.
 	minInterval = 100 * time.Millisecond
 	// A scrape reuses a snapshot up to scrapeReuse old. It waits scrapeWait for a new one, then settles for one up to scrapeMaxAge old.
 	scrapeReuse  = 5 * time.Second
@@ -45,27 +47,27 @@ type Options struct {
 	Config *config.Config
 	NodeID int32
 	Quorum *quorum.Quorum
-	// The rest is nil without a broker.
+	// The remaining fields are nil on a dedicated controller.
 	Peers      *peer.Pool
 	Partitions *partition.Manager
 	Liveness   *liveness.Monitor
 }
 
-// Monitor answers health requests. Concurrent requests share one collection.
+// Monitor serves health requests. Concurrent requests share one collection.
 type Monitor struct {
 	Local *Local
 
-	o        Options
-	ctx      context.Context
-	rounds   rounds.Group
-	last     atomic.Pointer[health.Cluster]
-	caughtUp atomic.Bool // at some time since the start
+	o           Options
+	ctx         context.Context
+	collections rounds.Group
+	last        atomic.Pointer[health.Cluster]
+	caughtUp    atomic.Bool // CaughtUp has succeeded since startup
 }
 
 // New returns a Monitor that works until ctx ends. Only its Local may be used before Connect.
 func New(ctx context.Context, version string, now time.Time) *Monitor {
 	m := &Monitor{Local: newLocal(ctx, version, now), ctx: ctx}
-	m.rounds = rounds.Group{Work: m.collect, Go: func(f func()) { go f() }}
+	m.collections = rounds.Group{Work: m.collect, Go: func(f func()) { go f() }}
 	return m
 }
 
@@ -106,7 +108,7 @@ func (m *Monitor) Recent() *health.Report {
 	if !within(scrapeReuse) {
 		ctx, cancel := context.WithTimeout(m.ctx, scrapeWait)
 		defer cancel()
-		m.rounds.Wait(ctx)
+		m.collections.Wait(ctx)
 	}
 	if !within(scrapeMaxAge) {
 		return nil
@@ -118,15 +120,15 @@ func (m *Monitor) snapshot(ctx context.Context, checks []*health.Check, o health
 	if err := health.ValidateNames(checks, o.Ignore); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
-	m.rounds.Wait(ctx)
+	m.collections.Wait(ctx)
 	if m.ctx.Err() != nil {
 		return nil, kafkaproto.ErrBrokerNotAvailable.With("node %d is stopping", m.o.NodeID)
 	}
 	return m.last.Load(), ctx.Err()
 }
 
-// collect takes a snapshot. It reads the metadata last, and at least as new as any node has it: older metadata could list a broker in ISRs
-// that it left when it restarted.
+// collect takes a snapshot. It reads the metadata last, and waits until that is as new as any node's, because older
+// metadata could list a broker in ISRs that it left when it restarted.
 func (m *Monitor) collect() {
 	if last := m.last.Load(); last != nil {
 		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.Now)))
@@ -175,7 +177,7 @@ func (m *Monitor) collect() {
 	m.last.Store(c)
 }
 
-// addStatuses concurrently asks the quorum members and registered brokers that statuses lacks.
+// addStatuses concurrently requests the status of each quorum member and registered broker that is not in statuses yet.
 func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bool, image *controller.Image) {
 	ids := slices.Collect(maps.Keys(members))
 	for b := range image.Brokers() {
@@ -202,7 +204,8 @@ func (m *Monitor) awaitMetadata(index uint64) *controller.Image {
 	}
 }
 
-// voterLagging compares only times of the leader's clock.
+// voterLagging reports whether a voter has not fetched, or not caught up, for health.MaxVoterLag. It compares only
+// times from the leader's clock.
 func voterLagging(state *controller.QuorumState, id int32) bool {
 	find := func(id int32) int {
 		return slices.IndexFunc(state.Voters, func(v controller.QuorumMember) bool { return v.ID == id })

@@ -32,8 +32,9 @@ func (m *Monitor) InCluster() error {
 	return m.servesWithoutController()
 }
 
-// servesWithoutController judges a broker whose lease has expired. One replicated partition that it serves makes it ready, because taking
-// it out of rotation would stop that too. A broker that leads nothing still directs clients to the others, if it reaches them.
+// servesWithoutController checks the readiness of a broker whose lease may have expired. Serving one replicated
+// partition makes it ready, because taking it out of rotation would stop that too. A broker that leads nothing still
+// directs clients to the others, if it reaches them.
 func (m *Monitor) servesWithoutController() error {
 	led, expired := m.o.Partitions.Leaderships()
 	switch {

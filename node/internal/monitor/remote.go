@@ -40,8 +40,8 @@ type response struct {
 	clock  *health.ClockOffset // nil if the node reported no time
 }
 
-// timed adds the clock offset to a status that has just arrived, and was requested after a time.
-func (m *Monitor) timed(s health.NodeStatus, reading health.ClockReading, requested time.Time) response {
+// withClockOffset adds the clock offset to a status that has just arrived. requested is the time of its request.
+func (m *Monitor) withClockOffset(s health.NodeStatus, reading health.ClockReading, requested time.Time) response {
 	if offset, ok := reading.Offset(requested, m.o.Clock.Now()); ok {
 		return response{s, &offset}
 	}
@@ -52,7 +52,7 @@ func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
 	return health.NodeStatus{Node: health.Node{State: state, Error: reason}}
 }
 
-// status returns a node's status, or why there is none, within statusTimeout plus the time that the network takes.
+// status returns a node's status, or the reason why there is none, within statusTimeout plus the network's round trips.
 func (m *Monitor) status(id int32) response {
 	timeout := statusTimeout + (statusRoundTrips * m.o.Quorum.RoundTrip()).Truncate(100*time.Millisecond)
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
@@ -86,7 +86,7 @@ func (m *Monitor) requestStatus(ctx context.Context, id int32) response {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	status, reading := readStatus(c)
-	return m.timed(status, reading, requested)
+	return m.withClockOffset(status, reading, requested)
 }
 
 const olderRelease = "it runs an older release"
@@ -105,7 +105,8 @@ func readStatus(r io.Reader) (s health.NodeStatus, reading health.ClockReading) 
 	return s, reading
 }
 
-// requestFromBroker uses the inter-broker listener. A secured cluster without a cluster secret may not accept forwarded connections.
+// requestFromBroker requests a status through the inter-broker listener. It is the fallback for a secured cluster
+// without a cluster secret, whose cluster listeners may reject the connection.
 func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection error) (s health.NodeStatus) {
 	if m.o.Peers == nil || !m.o.Quorum.Image().Active(id) {
 		return withoutStatus(health.NodeUnknown, rejection.Error())
@@ -133,5 +134,5 @@ func (m *Monitor) addBrokerClock(ctx context.Context, id int32, s health.NodeSta
 	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true}, &reading) != nil {
 		return response{status: s}
 	}
-	return m.timed(s, reading, requested)
+	return m.withClockOffset(s, reading, requested)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/health"
 )
 
-// addSlowDisks follows addDisk. It never waits for a disk.
+// addSlowDisks reports the slow directories. It must run after addDisk, and never waits for a disk.
 func (s *Sources) addSlowDisks(status *health.NodeStatus) {
 	for _, d := range s.Partitions.SlowDisks() {
 		path := d.Dir.Absolute()

@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// unservedPartitions returns the partitions that the metadata has this node lead, and whose requests it rejects.
+// unservedPartitions returns the partitions that this node leads according to the metadata, but whose requests it
+// rejects.
 func (s *Sources) unservedPartitions() (issues []health.PartitionIssue) {
 	for t := range s.Image().Topics() {
 		for _, p := range t.Partitions {
@@ -23,7 +24,8 @@ func (s *Sources) unservedPartitions() (issues []health.PartitionIssue) {
 	return issues
 }
 
-// suspendedPartitions returns the partitions that this node leads without authority.
+// suspendedPartitions returns the partitions whose leadership this node cannot confirm, because its lease has expired
+// and not all followers fetch.
 func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
 	if !s.Partitions.LeaseExpired() {
 		return nil
@@ -43,7 +45,8 @@ func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
 	return issues
 }
 
-// whyUnserved considers only storage errors. The others mean that a metadata change is still being applied.
+// whyUnserved returns the reason why a replica rejects requests, or "". It considers only storage errors. Other errors
+// mean that a metadata change is still being applied.
 func (s *Sources) whyUnserved(id kafkaproto.TopicPartition) string {
 	replica, err := s.Partitions.Partition(id)
 	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {

@@ -31,9 +31,9 @@ type BindingOptions struct {
 	Submit func(context.Context, controller.Command) (any, error)
 }
 
-// Binding distinguishes a cluster's object store from an empty mount point or a wrong prefix, in which the absence of objects would look
-// normal. The store holds a marker object, and the metadata records that it was written. The marker comes first, so a recorded marker that
-// is missing means the wrong store. A Binding is safe for concurrent use.
+// Binding distinguishes a cluster's object store from an empty mount point or a wrong prefix, in which the absence of
+// objects would look normal. The store holds a marker object, and the metadata records that it was written. The marker
+// is written first, so if it is recorded but missing, the store is the wrong one. A Binding is safe for concurrent use.
 type Binding struct {
 	o      BindingOptions
 	marker marker
@@ -41,7 +41,7 @@ type Binding struct {
 	trusted atomic.Bool
 }
 
-// marker is the stored form of a binding.
+// marker defines how one kind of binding is stored, in the object store and in the metadata.
 type marker struct {
 	write    func(context.Context) error // succeeds if the object exists already
 	verify   func(context.Context) error
@@ -49,7 +49,7 @@ type marker struct {
 	recorded func(*controller.Image) bool
 	// movable reports whether the cluster may adopt another store, although the marker is recorded.
 	movable func(*controller.Image) bool
-	// recordOptional lets Check succeed while the controller rejects the record, as those of older releases do.
+	// recordOptional lets Check succeed while the controller rejects the record, as controllers of older releases do.
 	recordOptional bool
 }
 

@@ -8,15 +8,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// revocationLead puts a revoking token ahead of any that the previous owner has issued and not yet stored. Release 0.4.0 needs that.
+// revocationLead is added to the sequence number of a revoking token. That puts it ahead of any token that the previous
+// owner has issued and not yet stored, which matters to release 0.4.0, because it compares only sequence numbers.
 const revocationLead = 1 << 32
 
 var errNoConflict = errors.New("no other cluster owns timeline")
 
-// Fork moves a stale cluster to a new child timeline, on which each node writes after its next start. The cluster cannot simply resume the
-// old one, whose manifests and backup describe the other cluster's history by now.
+// Fork moves a stale cluster to a new child timeline, to which each node writes after its next restart. The cluster
+// cannot simply resume the old timeline, whose manifests and backup describe the other cluster's history by now.
 //
-// With revoke it first makes the other cluster stale too, so that no cluster deletes the inherited objects.
+// With revoke, it first makes the other cluster stale too, so that no cluster deletes the inherited objects.
 func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
 	ctx, cancel := context.WithTimeout(g.ctx, requestTimeout)
 	defer cancel()
@@ -43,7 +44,7 @@ func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
 	return forked, err
 }
 
-// revoke stores a token that no cluster has.
+// revoke stores a random token that no cluster has issued, which makes every cluster on the timeline stale.
 func (g *Guard) revoke(ctx context.Context) error {
 	id := g.randomID()
 	for {

@@ -16,15 +16,20 @@ import (
 )
 
 const (
-	// challengeTimeout is how long a running owner has to respond. It delays the first write after a crash of all nodes.
+	// challengeTimeout is how long a running owner has to respond to a challenge. It delays the first write after a
+	// crash of all nodes.
 	challengeTimeout = 5 * time.Second
-	// leaseTime is how long one read of the token permits writes. It must be shorter than challengeTimeout.
+	// leaseTime is how long one read of the token permits writes. It must be shorter than challengeTimeout, so that all
+	// leases have expired before a challenger takes over.
 	leaseTime = 2 * time.Second
-	// The active controller and the first few brokers look for challenges at pollInterval. The other nodes only refresh their status.
+	// The active controller and the pollingBrokers active brokers with the lowest IDs check for challenges every
+	// pollInterval. The other nodes only refresh their status, every slowPollInterval, which saves requests to the
+	// store.
 	pollInterval     = time.Second
 	pollingBrokers   = 2
 	slowPollInterval = 15 * time.Second
-	// advanceInterval is the age at which a snapshot is stale even if the original has crashed.
+	// advanceInterval is how often an owner advances the token. An older snapshot of the disks is stale, even if the
+	// original has crashed since.
 	advanceInterval = time.Minute
 	retryInterval   = 200 * time.Millisecond
 	requestTimeout  = 30 * time.Second
@@ -41,16 +46,18 @@ var (
 type Options struct {
 	Env              env.Env
 	Logger           *slog.Logger
-	Store            *objstore.Store // unguarded
+	Store            *objstore.Store // unguarded, so that the guard can write the token
 	NodeID           int32
 	Image            func() *controller.Image
 	Submit           func(context.Context, controller.Command) (any, error)
 	ActiveController func() bool
-	// Warehouse selects the token of the Iceberg warehouse. Stores cannot share one, because a clone may be given only one of them.
+	// Warehouse selects the token of the Iceberg warehouse. Each store needs its own token, because a clone may be
+	// configured with only one of the stores.
 	Warehouse bool
 }
 
-// Guard decides whether a node may write to the timeline on which it started.
+// Guard decides whether a node may write to the timeline on which it started. It is safe for concurrent use. The
+// package comment describes the protocol.
 type Guard struct {
 	o         Options
 	ctx       context.Context
@@ -58,9 +65,9 @@ type Guard struct {
 	object    string
 	refreshes rounds.Group
 	last      atomic.Pointer[outcome]
-	stale     atomic.Bool // result of the last comparison
+	stale     atomic.Bool // the result of the last comparison with an existing token
 
-	mu    sync.Mutex // serializes the steps of the protocol
+	mu    sync.Mutex // serializes the steps of the protocol, and guards claim
 	claim claim
 }
 
@@ -70,12 +77,13 @@ type outcome struct {
 	leaseEnd time.Time
 }
 
-// New returns the guard of a node that has the committed metadata. It permits nothing after ctx has ended.
+// New returns a guard. The node must already have the committed metadata, because the guard treats the current token as
+// one that a clone may share. The guard permits nothing after ctx has ended.
 func New(ctx context.Context, o Options) *Guard {
 	image := o.Image()
 	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID}
 	g.claim.initial = g.token().ID
-	g.object = folder + timeline.Root(image.ClusterID(), g.timeline)
+	g.object = tokenPrefix + timeline.Root(image.ClusterID(), g.timeline)
 	if o.Warehouse {
 		g.object = warehousePrefix + g.object
 	}
@@ -84,7 +92,7 @@ func New(ctx context.Context, o Options) *Guard {
 	return g
 }
 
-// Refresh compares the tokens now, and takes the steps that need no waiting.
+// Refresh compares the tokens now, and takes the steps of the protocol that need not wait for a challenge.
 func (g *Guard) Refresh(ctx context.Context) { g.refreshes.Wait(ctx) }
 
 // Run responds to challenges and advances the token until the guard's context ends.
@@ -98,6 +106,8 @@ func (g *Guard) Run() {
 	}
 }
 
+// polls reports whether this node is one of those that respond to challenges promptly and advance the token
+// periodically.
 func (g *Guard) polls() bool {
 	lower := 0
 	for b := range g.o.Image().Brokers() {
@@ -108,13 +118,15 @@ func (g *Guard) polls() bool {
 	return lower < pollingBrokers || g.o.ActiveController()
 }
 
+// forked reports whether the cluster has moved to another timeline since this node started.
 func (g *Guard) forked() bool { return g.o.Image().Timeline().ID != g.timeline }
 
 func (g *Guard) leased() bool {
 	return g.o.Env.Clock.Now().Before(g.last.Load().leaseEnd) && !g.forked() && g.ctx.Err() == nil
 }
 
-// Permit returns nil if the node may write or delete now. It waits for the outcome of a challenge.
+// Permit returns nil if the node may write or delete now. It renews an expired lease, and waits for the outcome of a
+// pending challenge.
 func (g *Guard) Permit(ctx context.Context) error {
 	deadline := g.o.Env.Clock.Now().Add(3 * challengeTimeout)
 	for !g.leased() {
@@ -134,7 +146,8 @@ func (g *Guard) Permit(ctx context.Context) error {
 	return nil
 }
 
-// Stale reports whether another cluster may have written what the node has read from its timeline so far. It never writes to the store.
+// Stale reports whether another cluster may have written the objects that this node has read from its timeline so far.
+// It never writes to the store.
 func (g *Guard) Stale(ctx context.Context) (bool, error) {
 	if g.leased() {
 		return false, nil
@@ -146,7 +159,7 @@ func (g *Guard) Stale(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// Conflict returns why the node needs an operator to write again, or "".
+// Conflict returns the reason why the node cannot write until an operator intervenes, or "".
 func (g *Guard) Conflict() string {
 	switch {
 	case g.forked():

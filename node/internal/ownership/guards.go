@@ -7,7 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Guards are those of all stores of a node. The stores share the timeline, so a conflict in either is resolved by one fork.
+// Guards are the guards of all of a node's stores. The stores share the timeline, so one fork resolves a conflict in
+// any of them.
 type Guards []*Guard
 
 // Conflict returns the first guard's conflict, or "".
@@ -20,7 +21,7 @@ func (gs Guards) Conflict() string {
 	return ""
 }
 
-// Fork is Guard.Fork. The first stale guard forks the timeline, and the later ones only revoke.
+// Fork calls Guard.Fork for each store. The first stale guard forks the timeline, and the later ones only revoke.
 func (gs Guards) Fork(revoke bool) (forked controller.Timeline, err error) {
 	err = kafkaproto.ErrInvalidRequest.With("this broker uses no object store")
 	for _, g := range gs {

@@ -10,21 +10,23 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// claim is a node's progress towards the permission to write.
+// claim is a node's progress towards the permission to write. It exists only in memory, so every process, including a
+// clone's, must establish ownership again.
 type claim struct {
-	initial  string    // ID of the cluster's token when the claim began; a clone may have it too
-	owner    bool      // the store has taken a later token
+	initial  string    // the ID of the cluster's token when the claim began; a clone may have it too
+	owner    bool      // the store has been seen to hold a later token of this cluster
 	sequence uint64    // of the store's token, as last read
 	seenAt   time.Time // when that sequence number was first read
 
-	challenged   storedToken // with the challenge whose timeout is running
+	challenged   storedToken // the stored token with the challenge whose timeout is running
 	challengedAt time.Time
 }
 
-// maxSteps bounds the retries of nodes that compete for the token.
+// maxSteps bounds the steps of one refresh, which repeat while nodes compete for the token.
 const maxSteps = 8
 
-// refresh takes steps until the permission is decided or depends on a challenge.
+// refresh runs steps until writes are permitted or denied, or the result depends on a pending challenge. A lease counts
+// from before the step's read of the store, so a slow response cannot extend it past a challenger's timeout.
 func (g *Guard) refresh() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -48,17 +50,37 @@ func (g *Guard) refresh() {
 	g.last.Store(&outcome{err: errUndecided})
 }
 
-// olderController reports whether the active controller cannot issue tokens. A cluster that is not stale then writes as that release does.
+// olderController reports whether err means that the active controller is of a release without writer tokens. A cluster
+// that is not stale then writes without a token, as that release does.
 func olderController(err error) bool { return errors.Is(err, kafkaproto.ErrUnsupportedVersion) }
 
-// step permits writes, fails, or makes one change after which the tokens must be compared again.
+// step compares the cluster's token (own) with the store's (stored), and makes at most one change. It returns true if
+// the node may write, an error if it may not, and neither if the tokens must be compared again.
+//
+// After compare has succeeded, stored is missing, own, or a predecessor of own, unless own is Recovered. The node
+// becomes an owner when the store holds own, and own is newer than the claim: no copy of the disks from before this
+// startup can have that token. The first matching case then applies:
+//
+//  1. The store is behind the metadata, and this node may complete the advance. It may if it is an owner, or if the
+//     advance is unfinished. The terms of unfinished are: own was issued to replace exactly this stored token; it was
+//     issued after the claim began, and so by an owner or at the end of a challenge; and it is not left over from
+//     before a recovery.
+//  2. A new token is needed without waiting. Either the store has none or it was released, so there is no owner to
+//     challenge. Or this node is an owner and must respond to a challenge. It gets no lease until it has.
+//  3. The node is not an owner yet, so it challenges, even if the tokens match.
+//  4. The token is due for its periodic advance. A failure to commit it does not block writes, because the node still
+//     owns the current token.
+//
+// Otherwise the node is an owner and the token is current and unchallenged, so it may write.
 func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err error) {
 	own, stored, err := g.compare(ctx)
 	if err != nil {
 		return false, err
 	}
 	c := &g.claim
-	if stored.exists() && stored.Sequence < c.sequence { // another store, such as a mount that has come back
+	// A token never goes back, so this is another store, such as a mount that has returned. Ownership does not carry
+	// over.
+	if stored.exists() && stored.Sequence < c.sequence {
 		*c = claim{initial: own.ID}
 	}
 	if stored.Sequence != c.sequence {
@@ -67,7 +89,8 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 	}
 	current := stored.exists() && stored.ID == own.ID
 	c.owner = c.owner || current && own.ID != c.initial
-	// A token from before the start needs a challenge, even if it replaces the store's: it may have been issued for a copy of this store.
+	// A token from before the claim needs a challenge even if it replaces the store's, because it may have been issued
+	// for a copy of this store.
 	unfinished := stored.ID == own.Replaces && own.ID != c.initial && !own.Recovered
 	switch {
 	case !current && (c.owner || unfinished):
@@ -86,6 +109,13 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 }
 
 // compare reads both tokens. It returns errStale or errForked if the cluster does not own the guard's timeline.
+//
+// An unknown token in the store proves nothing yet: another node of this cluster may have issued it, and this node's
+// image may lag. But every token is committed before it is stored. So compare waits for the committed metadata, and
+// starts over if that has changed the cluster's token.
+//
+// A Recovered cluster is not stale, because it may have lost the record of its own tokens; challenge decides instead. A
+// missing token leaves the previous result unchanged, so deleting it does not let a running stale node write.
 func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored storedToken, err error) {
 	var foreign bool
 	for {
@@ -97,7 +127,7 @@ func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored
 		if stored, err = g.read(ctx); err != nil {
 			return own, stored, err
 		}
-		if foreign = stored.foreign(own, history); foreign { // or this node's metadata lags
+		if foreign = stored.foreign(own, history); foreign { // unless this node's metadata lags
 			if err := g.syncMetadata(ctx); err != nil && !olderController(err) {
 				return own, stored, err
 			}
@@ -115,14 +145,25 @@ func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored
 	return own, stored, nil
 }
 
-// challenge gives a running owner time to advance the token, and advances it otherwise.
+// challenge advances the challenge of a node that is not an owner yet. It returns errUndecided while the timeout is
+// running. It first confirms that own is the committed token, because another node of the cluster may already have
+// responded. The cases are:
+//
+//  1. The cluster is Recovered, and the stored token has changed since the challenge, to one that is not own. So the
+//     cluster that was presumed lost is still running. Clearing Recovered makes this cluster stale.
+//  2. The store has no challenge, so the node adds one.
+//  3. The node reads this challenge for the first time, and starts the timeout. Only now is the challenge known to be
+//     visible to an owner. It may be another node's: starting nodes share one challenge, since replacing it would
+//     restart each other's timeouts.
+//  4. The same challenge is still there after challengeTimeout, so no owner responds and all leases have expired. The
+//     node issues the next token. now precedes the read, so that read was made after the timeout.
 func (g *Guard) challenge(ctx context.Context, now time.Time, own controller.WriterToken, stored storedToken) error {
 	if err := g.syncMetadata(ctx); err != nil || own != g.token() {
 		return err
 	}
 	c := &g.claim
 	switch {
-	case own.Recovered && c.challenged.exists() && c.challenged.ID != stored.ID: // the cluster that was thought lost has responded
+	case own.Recovered && c.challenged.exists() && c.challenged.ID != stored.ID:
 		conceded := own
 		conceded.Recovered = false
 		return g.submit(ctx, controller.SwapWriterToken{Old: own, New: conceded})
@@ -139,13 +180,17 @@ func (g *Guard) challenge(ctx context.Context, now time.Time, own controller.Wri
 	return errUndecided
 }
 
-// issue commits the next token, unless another node does so first. The next step writes it to the store.
+// issue commits the next token to the metadata, unless another node does so first. The next step writes it to the
+// store.
 func (g *Guard) issue(ctx context.Context, own controller.WriterToken, stored storedToken) error {
 	return g.submit(ctx, controller.SwapWriterToken{Old: own, New: g.successor(own, stored)})
 }
 
-// successor returns the token that follows own. Only a node that owns the timeline continues the branch: any other may be a clone's.
-// The caller holds g.mu, unless it passes no stored token.
+// successor returns the token that follows own. Only an owner continues the branch. Any other node may belong to a
+// clone and begins a new one, so that two copies of a cluster never extend the same branch (controller.TokenHistory).
+// The sequence number also exceeds the store's, which a recovered cluster may not have reached.
+//
+// The caller must hold g.mu, unless stored is the zero value.
 func (g *Guard) successor(own controller.WriterToken, stored storedToken) controller.WriterToken {
 	branch := g.randomID()
 	if stored.exists() && g.claim.owner {
@@ -157,8 +202,8 @@ func (g *Guard) successor(own controller.WriterToken, stored storedToken) contro
 	}
 }
 
-// Release advances the token at the cluster's shutdown, after the guard's context has ended. That makes all earlier snapshots stale, and
-// spares the next start a challenge.
+// Release advances the token when the cluster shuts down, after the guard's context has ended. That makes all earlier
+// snapshots stale. It marks the stored token as released, so that the next startup needs no challenge.
 func (g *Guard) Release(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -193,6 +238,8 @@ func (g *Guard) tokenAndHistory() (controller.WriterToken, controller.TokenHisto
 
 func (g *Guard) randomID() string { return fmt.Sprintf("%016x", g.o.Env.Rand.Uint64()) }
 
+// syncMetadata returns once this node has applied all committed metadata. It submits a swap that changes nothing as a
+// barrier.
 func (g *Guard) syncMetadata(ctx context.Context) error {
 	return g.submit(ctx, controller.SwapWriterToken{})
 }

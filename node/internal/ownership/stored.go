@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	// folder holds the token of each timeline. It is not part of the descriptor, which release 0.3.0 rewrites without unknown fields.
-	folder          = "writers/"
+	// tokenPrefix is the prefix of each timeline's token object. The token is not part of the timeline's descriptor,
+	// because release 0.3.0 drops unknown fields when it rewrites that.
+	tokenPrefix     = "writers/"
 	warehousePrefix = "iceberg-"
 	formatVersion   = 1
 	maxTokenBytes   = 4096
 )
 
-// storedToken is a timeline's token in the store. The zero value stands for a missing one.
+// storedToken is a timeline's token in the store. The zero value means that there is none.
 type storedToken struct {
 	Format    int    `json:"version"`
 	Sequence  uint64 `json:"sequence"`
 	ID        string `json:"id"`
-	Challenge string `json:"challenge,omitempty"` // random; asks the owner to advance
+	Challenge string `json:"challenge,omitempty"` // random; requests that the owner advance the token
 	Released  bool   `json:"released,omitempty"`  // the owner has shut down, so no challenge is needed
 
 	version objstore.Version
@@ -37,7 +38,8 @@ func (s storedToken) foreign(own controller.WriterToken, history controller.Toke
 	return s.exists() && !history.Includes(own, controller.WriterToken{Sequence: s.Sequence, ID: s.ID})
 }
 
-// replacedBy returns the object with which a token replaces s.
+// replacedBy returns the object that replaces s with t. It has no challenge, and its write is conditional on the
+// version of s.
 func (s storedToken) replacedBy(t controller.WriterToken) storedToken {
 	return storedToken{Sequence: t.Sequence, ID: t.ID, version: s.version}
 }
@@ -57,7 +59,8 @@ func (g *Guard) read(ctx context.Context) (s storedToken, err error) {
 	return s, nil
 }
 
-// write replaces the version that s was derived from. A conflict is no error, because callers read the token again.
+// write stores s if the object still has the version that s was derived from. A conflict is not an error, because
+// callers read the token again.
 func (g *Guard) write(ctx context.Context, s storedToken) error {
 	s.Format = formatVersion
 	data, err := json.Marshal(s)

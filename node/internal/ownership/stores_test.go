@@ -121,7 +121,7 @@ func (c *cluster) issueOld() {
 	own := c.machine.Image().Timeline().Token
 	next := controller.WriterToken{Sequence: own.Sequence + 1, ID: fmt.Sprintf("%016x", own.Sequence+1), Replaces: own.ID}
 	c.apply(controller.SwapWriterToken{Old: own, New: next})
-	c.bucket.Poke(folder+"C", fmt.Appendf(nil, `{"version":1,"sequence":%d,"id":%q}`, next.Sequence, next.ID))
+	c.bucket.Poke(tokenPrefix+"C", fmt.Appendf(nil, `{"version":1,"sequence":%d,"id":%q}`, next.Sequence, next.ID))
 }
 
 func TestTokensOfPreviousRelease(t *testing.T) {

@@ -1,7 +1,7 @@
-// Package quorumtest is a controller without raft or a network, for the tests of a node's components.
+// Package quorumtest is a controller without Raft or a network, for the tests of a node's components.
 //
-// Commands go through the real controller.Machine, so tests see the images that a cluster would produce. No broker runs: sessions
-// never expire, and a reassignment that adds a replica never completes. Start with [New].
+// Commands go through the real controller.Machine, so tests see the images that a cluster would produce. No broker
+// runs: sessions never expire, and a reassignment that adds a replica never completes. Start with [New].
 package quorumtest
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// Quorum commits each command at once.
+// Quorum commits each command immediately.
 type Quorum struct {
 	t       testing.TB
 	mu      sync.Mutex
@@ -55,7 +55,7 @@ func (q *Quorum) Submit(_ context.Context, c controller.Command) (any, error) {
 	return result.Replies[0].Value, result.Replies[0].Err
 }
 
-// MustSubmit is Submit that fails the test on an error.
+// MustSubmit is like Submit, but fails the test on an error.
 func (q *Quorum) MustSubmit(c controller.Command) any {
 	q.t.Helper()
 	response, err := q.Submit(q.t.Context(), c)

@@ -1,5 +1,6 @@
-// Package repairplan decides whether a start may repair a corrupt log directory from other brokers, without the operator. It changes
-// nothing: package node opens the directory according to the plan, and package log enforces its limits.
+// Package repairplan decides whether startup may repair a corrupt log directory from other brokers, without the
+// operator. It changes nothing: package node opens the directory according to the plan, and package log enforces its
+// limits. Start with Decide.
 package repairplan
 
 import (
@@ -15,19 +16,25 @@ import (
 
 // Plan is the decision for one directory.
 type Plan struct {
-	// Blocker names a partition because of which the directory must stay untouched and offline. It is empty if there is none.
+	// Blocker names a partition that requires the directory to stay unmodified and offline. It is empty if the repair
+	// may proceed.
 	Blocker string
-	// OnlyReplicas are the partitions that may be in the directory, and that no other broker is in sync with or eligible to lead.
+	// OnlyReplicas are the partitions that may be in the directory, and have no other broker in their ISR or ELR.
 	OnlyReplicas []kafkaproto.TopicPartition
 }
 
-// Decide plans the repair of a directory of broker self, for which log.Open has returned the error corruption. elsewhere reports the
-// replicas that are known to be in another directory.
+// Decide plans the repair of a directory of broker self, for which log.Open has returned the error corruption.
+// elsewhere reports the replicas that are known to be in another directory.
 //
-// An only replica blocks the repair if the error names it. If the error does not name all affected logs, the only replicas are merely in
-// doubt, and can stay offline one by one. They block the repair nevertheless:
-//   - if no partition could be repaired, as on a single node;
-//   - if one of them has out-of-sync replicas. The controller compares those with this broker's log after an unclean start.
+// A partition is repairable if another broker is in its ISR or ELR, because that broker has every committed record.
+// Otherwise this broker has its only complete replica, which blocks the repair if the error names it.
+//
+// If the error does not name all affected logs, the only replicas are merely in doubt, and can stay offline
+// individually. They still block the repair in two cases:
+//
+//   - No partition could be repaired, as on a single node, so accepting the corruption gains nothing.
+//   - One of them has out-of-sync replicas. The controller compares those with this broker's log after an unclean
+//     startup.
 func Decide(image *controller.Image, self int32, corruption error, elsewhere func(kafkaproto.TopicPartition) bool) (plan Plan) {
 	named, unknown := log.Damaged(corruption)
 	other := func(id int32) bool { return id != self }
@@ -52,20 +59,21 @@ func Decide(image *controller.Image, self int32, corruption error, elsewhere fun
 	return plan
 }
 
-// Elsewhere returns a function that reports whether a replica is in another open directory than this one. A quarantined log does not
-// count, nor does the incomplete copy of a move. If both directories have the log, only a completed move proves which one is the replica:
-// the other may be left over from a move, or be in a replaced directory that has returned.
+// Elsewhere returns a function that reports whether a replica is in an open directory other than this. A quarantined
+// log does not count, nor does the incomplete copy of a move. If both directories have the log, only a completed move
+// proves which one is the replica: the other may be left over from a move, or be in a replaced directory that has
+// returned.
 func Elsewhere(dirs []partition.Dir, this *log.Directory) func(kafkaproto.TopicPartition) bool {
-	here := map[kafkaproto.TopicPartition]bool{}
-	there := map[kafkaproto.TopicPartition]bool{}
+	inThis := map[kafkaproto.TopicPartition]bool{}
+	inOther := map[kafkaproto.TopicPartition]bool{}
 	movedAway := map[kafkaproto.TopicPartition]bool{}
 	for _, d := range dirs {
 		if d.Directory == nil {
 			continue
 		}
-		found := there
+		found := inOther
 		if d.Directory == this {
-			found = here
+			found = inThis
 		} else if d.Engine == nil {
 			continue
 		}
@@ -80,19 +88,19 @@ func Elsewhere(dirs []partition.Dir, this *log.Directory) func(kafkaproto.TopicP
 		}
 		for id, move := range moves {
 			if move == log.MoveTaken && d.Directory == this {
-				here[id] = true // known even if the engine is not open
+				inThis[id] = true // known even if the engine is not open
 			} else if move == log.MoveTaken {
 				movedAway[id] = true
 			}
 		}
 	}
-	return func(id kafkaproto.TopicPartition) bool { return there[id] && (!here[id] || movedAway[id]) }
+	return func(id kafkaproto.TopicPartition) bool { return inOther[id] && (!inThis[id] || movedAway[id]) }
 }
 
 // maxNames bounds the length of a log line.
 const maxNames = 20
 
-// Names lists the first of the partitions, for a message.
+// Names lists up to maxNames partitions, for a log message.
 func Names(image *controller.Image, ids []kafkaproto.TopicPartition) string {
 	var names []string
 	for _, id := range ids[:min(len(ids), maxNames)] {

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// settleTime delays the background run after a start, and each retry of the partitions that it could not verify.
+	// settleTime delays the first background run after startup, and each retry of the partitions that a run could not
+	// verify.
 	settleTime = time.Hour
 	// partitionPause limits the request rate of a run over many small partitions.
 	partitionPause = 20 * time.Millisecond
@@ -31,7 +32,8 @@ func (s *Service) runBackground() {
 	}
 }
 
-// checkAll checks the topics from a name on, and returns the partitions whose result was incomplete. A restart resumes the run.
+// checkAll checks the topics in name order, starting at resumeAt, and returns the partitions whose result was
+// incomplete. It saves its position about once a minute, so that the run resumes after a restart.
 func (s *Service) checkAll(resumeAt string, rate int64) (incomplete []kafkaproto.TopicPartition) {
 	clock := s.o.Env.Clock
 	noted := clock.Now()

@@ -1,6 +1,6 @@
 package replicacheck
 
-// The driver that checks and repairs one partition, for the command and for the background run.
+// This file drives the check and repair of one partition, for both the command and the background run.
 
 import (
 	"context"
@@ -37,7 +37,7 @@ type check struct {
 	id             kafkaproto.TopicPartition
 	bytesPerSecond int64 // for each replica; 0: unlimited
 
-	// The current attempt:
+	// The state of the current attempt.
 	partition *controller.Partition
 	brokers   []int32
 	dirs      map[int32]string
@@ -55,7 +55,8 @@ func (e *replicaError) Unwrap() error { return e.err }
 
 var errDeleted = errors.New("the topic was deleted")
 
-// run checks the partition and, if the request says so, repairs one replica after another. Each repair is based on a new comparison.
+// run checks the partition and, if the request includes a repair, repairs one replica after another. Each repair is
+// based on a new comparison.
 func (c *check) run(req consistency.Request) consistency.Result {
 	var repaired []int32
 	var removed []consistency.Difference
@@ -157,7 +158,7 @@ func (c *check) compareOnce(failed, skipped map[int32]string) (compare.Outcome, 
 	c.dirs = map[int32]string{}
 	for _, broker := range slices.Sorted(slices.Values(p.Replicas)) {
 		switch {
-		case !slices.Contains(p.ISR, broker): // its log may have records that it has yet to truncate
+		case !slices.Contains(p.ISR, broker): // its log may have divergent records that it has not truncated yet
 			skipped[broker] = "it is not in the ISR"
 		case failed[broker] != "":
 			skipped[broker] = failed[broker]
@@ -175,7 +176,8 @@ func (c *check) compareOnce(failed, skipped map[int32]string) (compare.Outcome, 
 	return compare.Compare(c, compare.Options{Brokers: c.brokers, MaxSuspects: c.s.maxSuspects(), Seed: binary.LittleEndian.Uint64(seed[:])})
 }
 
-// send sends a request for the leader epoch of the current attempt.
+// send sends a request to one replica. It carries the leader epoch of the current attempt, so it fails after a leader
+// change.
 func (c *check) send(broker int32, req replicaRequest, buffer []byte) (resp replicaResponse, err error) {
 	req.Topic = c.id.Topic
 	req.Partition = c.id.Partition
@@ -214,8 +216,8 @@ func (c *check) Query(broker int32, q compare.Query, buffer []byte) (compare.Pag
 	return resp.Page, nil
 }
 
-// End implements compare.Replicas. It begins with the leader's log end offset, because a new leader's high watermark can be lower than
-// its predecessor's.
+// End implements compare.Replicas. It takes the leader's log end offset, and waits until every replica's high watermark
+// has reached it. The leader's high watermark would not do, because a new leader's can be lower than its predecessor's.
 func (c *check) End(stable bool) (kafkaproto.Offset, error) {
 	leader, err := c.send(c.partition.Leader, replicaRequest{}, nil)
 	if err != nil {
@@ -272,7 +274,7 @@ func (c *check) publish(result *consistency.Result) {
 	}
 }
 
-// repair returns when the replica has fetched its records again and is back in the ISR.
+// repair makes a replica fetch its records again, and returns when it is back in the ISR.
 func (c *check) repair(r compare.Repair) error {
 	if _, err := c.send(r.Broker, replicaRequest{RefetchFrom: &r.From}, nil); err != nil {
 		return err

@@ -1,6 +1,6 @@
 package replicacheck
 
-// The requests of `streambus cluster verify`. A check can take hours, so it runs as a job that the command polls.
+// This file serves `streambus cluster verify`. A check can take hours, so it runs as a job that the command polls.
 
 import (
 	"context"

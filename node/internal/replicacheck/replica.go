@@ -1,6 +1,6 @@
 package replicacheck
 
-// The requests that the checking broker sends to each replica, and how a replica serves them.
+// This file defines the requests that the checking broker sends to each replica, and serves them.
 
 import (
 	"bytes"
@@ -17,7 +17,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// replicaRequest is the request of extension.VerifyReplica. Without an operation it returns only the state.
+// replicaRequest is the request of extension.VerifyReplica. Without an operation, the response has only the replica's
+// offsets and directory.
 type replicaRequest struct {
 	Topic       kafkaproto.TopicID     `json:"topic"`
 	Partition   kafkaproto.PartitionID `json:"partition"`
@@ -118,7 +119,7 @@ const readBytes = 1 << 20
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// scan answers a query from the local part of a log.
+// scan serves a query from the local part of a log.
 func scan(l *log.Log, q compare.Query, fingerprints []byte) (compare.Page, error) {
 	scanner := compare.NewScanner(q, fingerprints)
 	buffer := buffers.Get().(*[]byte)
@@ -147,7 +148,7 @@ func scan(l *log.Log, q compare.Query, fingerprints []byte) (compare.Page, error
 type chunk struct {
 	batches []byte
 	next    kafkaproto.Offset
-	aborted map[kafkaproto.ProducerID][]log.AbortedTxn // by first offset
+	aborted map[kafkaproto.ProducerID][]log.AbortedTxn // each list is sorted by first offset
 }
 
 func readChunk(l *log.Log, from kafkaproto.Offset, q compare.Query, buffer []byte) (c chunk, err error) {
@@ -190,7 +191,7 @@ func abortedByProducer(l *log.Log, from, to kafkaproto.Offset) (map[kafkaproto.P
 	return aborted, err
 }
 
-// addTo returns false if the page is complete, or the log has ended.
+// addTo adds the chunk's batches to scanner. It returns false if the page is complete, or the log has ended.
 func (c *chunk) addTo(scanner *compare.Scanner) (more bool, err error) {
 	for rest := c.batches; len(rest) > 0; {
 		var b kafkaproto.Batch
@@ -204,7 +205,7 @@ func (c *chunk) addTo(scanner *compare.Scanner) (more bool, err error) {
 	return more, err
 }
 
-// isAborted must be called in offset order.
+// isAborted reports whether a batch belongs to an aborted transaction. It must be called in offset order.
 func (c *chunk) isAborted(b kafkaproto.Batch) bool {
 	if !b.IsTransactional() {
 		return false

@@ -1,6 +1,7 @@
-// Package replicacheck verifies that the replicas of a partition hold the same committed records, for `streambus cluster verify` and in
-// the background. One broker, normally the leader, drives the check of a partition (check.go) and queries every replica (replica.go).
-// The package compare makes all decisions. A repair never copies records itself: the replica truncates its log and fetches them again.
+// Package replicacheck verifies that the replicas of a partition hold the same committed records, for `streambus
+// cluster verify` and in the background. One broker, normally the leader, drives the check of a partition (check.go,
+// which is the place to start) and queries every replica (replica.go). Subpackage compare makes all decisions. A repair
+// never copies records itself: the replica truncates its log and fetches them again.
 package replicacheck
 
 import (
@@ -68,7 +69,7 @@ func (s *Service) Run() {
 			env.Sleep(s.ctx, s.o.Env.Clock, waitTimeout)
 		}
 	}
-	s.mu.Lock() // startJob sees from here on that the context has ended
+	s.mu.Lock() // after this lock, startJob sees that the context has ended
 	clear(s.jobs)
 	s.mu.Unlock()
 	s.running.Wait()
@@ -92,8 +93,8 @@ func (s *Service) Apply(image *controller.Image, c controller.Changes) {
 	}
 }
 
-// noteCompacted remembers which topics are compacted. Their replicas may differ physically for good, even after cleanup.policy changes
-// back, and neither the metadata nor a copied log keeps that history.
+// noteCompacted remembers which topics are compacted. Their replicas may differ physically forever, even after
+// cleanup.policy changes back, and neither the metadata nor a copied log keeps that history.
 func (s *Service) noteCompacted(image *controller.Image, c controller.Changes) {
 	note := func(t *controller.Topic, exists bool) {
 		if !exists || s.state.wasCompacted(t.ID) {

@@ -42,7 +42,7 @@ func (f finding) id() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: f.Topic, Partition: f.Partition}
 }
 
-// state is what a broker remembers across restarts. Every log directory has a copy.
+// state is the data that a broker keeps across restarts. Every log directory has a copy.
 type state struct {
 	fs      env.FS
 	dirs    []string
@@ -116,7 +116,8 @@ func (s *state) lastRun() (started time.Time, resumeAt string) {
 	return s.data.RunStarted, s.data.ResumeAt
 }
 
-// save writes the state if it has changed, without the topics that image lacks. One copy is enough. Only one goroutine calls it.
+// save writes the state if it has changed, omitting deleted topics. It succeeds if at least one copy was written. Only
+// one goroutine calls it.
 func (s *state) save(image *controller.Image) error {
 	s.mu.Lock()
 	data := s.data

@@ -53,13 +53,14 @@ func Start(e env.Env, limit time.Duration, dirs ...string) *Detector {
 	return d
 }
 
-// Close ends the detector and its Withdraw.
+// Close stops the detector, and the goroutine that Withdraw has started.
 func (d *Detector) Close() {
 	d.cancel()
 	d.running.Wait()
 }
 
-// run counts timer expirations instead of reading the clock. A paused process or a clock step thus adds at most one interval to an age.
+// run samples the age of the unfinished writes. It counts timer expirations instead of reading the clock, so a paused
+// process or a clock step adds at most one interval to an age.
 func (d *Detector) run() {
 	var previous time.Duration
 	for env.Sleep(d.ctx, d.clock, d.interval) {

@@ -22,7 +22,7 @@ type probation struct {
 	active  bool
 }
 
-// observe takes the age of the oldest unfinished write, and the time since the previous call.
+// observe updates the probation with the age of the oldest unfinished write, and the time since the previous call.
 func (p *probation) observe(oldest, elapsed time.Duration) {
 	if oldest >= p.limit && !p.active {
 		p.active = true
@@ -41,9 +41,9 @@ func (p *probation) observe(oldest, elapsed time.Duration) {
 	}
 }
 
-// MayReturn reports whether a broker that has withdrawn may register again. Probation protects clients from a second stall, so it must not
-// itself keep them from writing. It is skipped while a partition needs the broker, and while most brokers are out of service, as after a
-// pause of shared storage.
+// MayReturn reports whether a broker that has withdrawn may register again. Probation protects clients from a second
+// stall, so it must not itself keep them from writing. Once the latest sample is healthy, it is skipped if a partition
+// needs the broker, or if more than half of the brokers are out of service, as after a pause of shared storage.
 func (d *Detector) MayReturn(image *controller.Image) bool {
 	d.mu.Lock()
 	p := d.probation
@@ -51,7 +51,7 @@ func (d *Detector) MayReturn(image *controller.Image) bool {
 	return !d.Stalled() && (!p.active || p.healthy > 0 && (mostBrokersInactive(image) || d.roles.Defaults.NeedsBroker(image, d.roles.NodeID)))
 }
 
-// ProbationLeft returns for how much longer no write may be slow, or 0 without a probation.
+// ProbationLeft returns how much longer the disk must stay free of slow writes, or 0 if there is no probation.
 func (d *Detector) ProbationLeft() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -7,11 +7,12 @@ import (
 	"github.com/streambus/streambus/controller/quorum"
 )
 
-// Redirect is the quorum as the broker's request handlers see it. It sends the clients of a stalled node to the new leaders.
+// Redirect is the quorum as the broker's request handlers see it. It sends the clients of a stalled node to the new
+// leaders.
 //
-// A stalled node cannot apply the metadata that moves its leaderships. Left alone, it would keep naming itself as the leader, answer
-// fetches without records, and never complete the requests that wait for the disk. So the withdrawal fetches the metadata into memory, and
-// the broker answers from that copy and closes its connections.
+// A stalled node cannot apply the metadata that moves its leaderships. Without Redirect, it would keep naming itself as
+// the leader, respond to fetches without records, and never complete the requests that wait for the disk. So the
+// withdrawal fetches the metadata into memory, and the broker responds from that copy and closes its connections.
 type Redirect struct {
 	*quorum.Quorum
 
@@ -21,7 +22,7 @@ type Redirect struct {
 
 // Image returns the newest metadata, which the node may not have applied yet.
 func (r *Redirect) Image() *controller.Image {
-	unapplied := r.unapplied.Load() // first, so that successive results never go back
+	unapplied := r.unapplied.Load() // loaded first, so that successive results never go back
 	applied := r.Quorum.Image()
 	if unapplied == nil {
 		return applied
@@ -36,7 +37,7 @@ func (r *Redirect) Image() *controller.Image {
 // Unapplied reports whether Image is ahead of the node's partitions.
 func (r *Redirect) Unapplied() bool { return r.unapplied.Load() != nil }
 
-// TakeHandover reports whether the broker has handed over partitions since the last call.
+// TakeHandover reports whether the broker has handed over partitions since the last call, and resets that flag.
 func (r *Redirect) TakeHandover() bool { return r.handover.Swap(false) }
 
 func countLeaderships(image *controller.Image, broker int32) (n int) {

@@ -20,12 +20,14 @@ const (
 	slowRequestTimeout = 5 * time.Second
 )
 
-// SlowBypass keeps a node's part of the quorum from waiting for a slow log directory, whose disk usually holds the metadata log too.
+// SlowBypass keeps a node's quorum member from waiting for a slow log directory, whose disk usually holds the metadata
+// log too.
 //
-// As the active controller, the node would need a sync or two for each step of its own handover, so it resigns first. As a Raft follower
-// it learns of a new controller only after several syncs, and of each change after one or two more. Meanwhile its session would expire,
-// and it would keep the clients of partitions that it no longer leads. So it sends its requests to all voters, and applies the committed
-// metadata from memory. Unlike on a stalled node, the watchers can apply it: they rarely need the disk, and then only wait for a while.
+// As the active controller, the node would need a sync or two for each step of its own handover, so it resigns first.
+// As a Raft follower it learns of a new controller only after several syncs, and of each change after one or two more.
+// Meanwhile its session would expire, and it would keep the clients of partitions that it no longer leads. So it sends
+// its requests to all voters, and applies the committed metadata from memory. Unlike on a stalled node, the watchers
+// can apply it: they rarely need the disk, and are then only delayed.
 type SlowBypass struct {
 	roles Roles
 

@@ -9,7 +9,7 @@ import (
 // stalledStepTimeout is how long a step of a shutdown may run while a disk is stalled.
 const stalledStepTimeout = 2 * time.Second
 
-// Step is one part of a shutdown. Name completes "timed out while".
+// Step is one step of a shutdown. Name completes the error message "timed out while".
 type Step struct {
 	Name string
 	Run  func() error

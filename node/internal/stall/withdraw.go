@@ -37,7 +37,7 @@ type withdrawal struct {
 	roles       Roles
 	detector    *Detector
 	bypass      quorum.DiskBypass
-	leaderships int // at the last handover of the current stall
+	leaderships int // the partitions that the broker still led after the last handover of the current stall
 }
 
 func (w *withdrawal) run() {
@@ -57,7 +57,7 @@ func (w *withdrawal) run() {
 			w.resign()
 		}
 		w.heartbeat(stalled)
-		// Last, because the log may be on the stalled disk.
+		// Logging comes last, because the log file may be on the stalled disk.
 		if stalled && !wasStalled {
 			w.roles.Logger.Error("disk is stalled, handing over leaderships until it completes writes again", "dir", stalls[0].Path, "age", stalls[0].Age)
 		} else if wasStalled && !stalled {
@@ -67,7 +67,8 @@ func (w *withdrawal) run() {
 	}
 }
 
-// attempt limits a request, so that several fit into a session. A request that times out may still be carried out.
+// attempt returns the context for one request, whose timeout lets several attempts fit into a session. A request that
+// times out may still be executed.
 func (w *withdrawal) attempt() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(w.detector.ctx, min(w.roles.SessionTimeout/3, time.Second)+2*w.roles.Quorum.RoundTrip())
 }
@@ -80,9 +81,12 @@ func (w *withdrawal) resign() {
 	}
 }
 
-// heartbeat also keeps the session alive. The broker's regular heartbeats wait until it has applied the metadata, which needs the disk.
-// Without this one, a slow disk would get the broker fenced and unfenced in turn, and a stalled one would take the partitions offline of
-// which it has the last in-sync replica.
+// heartbeat sends a heartbeat that bypasses the disk. On a stalled node with other brokers, it requests a controlled
+// shutdown.
+//
+// It also keeps the session alive, because the broker's regular heartbeats wait until it has applied the metadata,
+// which needs the disk. Without it, a slow disk would get the broker fenced and unfenced repeatedly, and a stalled one
+// would take offline the partitions of which it has the last in-sync replica.
 func (w *withdrawal) heartbeat(stalled bool) {
 	r := &w.roles
 	epoch, serving := r.BrokerEpoch()
@@ -102,7 +106,8 @@ func (w *withdrawal) heartbeat(stalled bool) {
 	}
 }
 
-// redirectClients publishes the metadata that has resulted from the withdrawal. A partition that had to stay may be handed over later.
+// redirectClients publishes the metadata that has resulted from the withdrawal. It runs after every heartbeat, because
+// a partition without another eligible leader may be handed over later.
 func (w *withdrawal) redirectClients() error {
 	ctx, cancel := context.WithTimeout(w.detector.ctx, w.roles.SessionTimeout/3+6*w.roles.Quorum.RoundTrip())
 	defer cancel()
@@ -119,7 +124,8 @@ func (w *withdrawal) redirectClients() error {
 	return nil
 }
 
-// hasOtherBrokers includes fenced brokers, because the image of a stalled node may be old.
+// hasOtherBrokers reports whether another broker is registered. It counts fenced brokers, because the image of a
+// stalled node may be old.
 func hasOtherBrokers(image *controller.Image, self int32) bool {
 	for b := range image.Brokers() {
 		if b.ID != self {

@@ -1,5 +1,6 @@
-// Package startup answers on the admin port while a node starts, and then hands the port to the admin server without closing it. It serves
-// only the phase of the start: users and ACLs are in the metadata, which is not loaded yet.
+// Package startup serves the admin port while a node starts, and then hands the port to the admin server without
+// closing it. It reports only the phase of the startup, because users and ACLs are in the metadata, which is not loaded
+// yet.
 package startup
 
 import (
@@ -72,7 +73,7 @@ func (v view) Close() error {
 // Addr implements net.Listener.
 func (v view) Addr() net.Addr { return v.port.Addr() }
 
-// Serve starts answering on port. secure adds TLS to a listener if it is configured.
+// Serve starts to respond on port with the given phase. secure adds TLS to a listener if it is configured.
 func Serve(port net.Listener, secure func(net.Listener) net.Listener, phase string) *Listener {
 	conns := make(chan accepted)
 	l := &Listener{view: newView(port, conns), secure: secure}

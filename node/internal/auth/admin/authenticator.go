@@ -69,7 +69,7 @@ func (a *Authenticator) User(r *http.Request) (rpc.User, error) {
 	return user, err
 }
 
-// Authenticate is User for requests that always need a credential.
+// Authenticate is like User, but always requires a credential.
 func (a *Authenticator) Authenticate(r *http.Request) (rpc.User, error) {
 	if err := a.checkTransport(r); err != nil {
 		return rpc.User{}, err
@@ -117,7 +117,7 @@ func (a *Authenticator) checkTransport(r *http.Request) error {
 	return nil
 }
 
-// verify uses the Authorization header, or else the cookie, or else the certificate.
+// verify authenticates a request by its Authorization header, or else its cookie, or else its certificate.
 func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
 	now := a.o.Now()
 	if user, password, ok := r.BasicAuth(); ok {
@@ -148,7 +148,7 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 		return err // no credential was checked
 	}
 	from := remoteAddress(r)
-	// The audit log keeps the event, and the path shares its memory with the query.
+	// The path is cloned, because the audit log retains the event and the path shares its memory with the query.
 	event := audit.Event{Event: audit.LoggedIn, Host: from.String(), Listener: strings.ToUpper(a.o.Listener), API: strings.Clone(r.URL.Path)}
 	if err == nil {
 		if a.auditDue(security.Client{Principal: login.Principal, Groups: login.Groups, Address: from}) {
@@ -168,23 +168,24 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 	return err
 }
 
-func (a *Authenticator) auditDue(who security.Client) bool {
+func (a *Authenticator) auditDue(client security.Client) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.o.Now()
-	if last, ok := a.audited[who]; ok && now.Sub(last) < auditInterval {
+	if last, ok := a.audited[client]; ok && now.Sub(last) < auditInterval {
 		return false
 	}
 	if len(a.audited) >= maxEntries {
 		clear(a.audited)
 	}
-	a.audited[who] = now
+	a.audited[client] = now
 	return true
 }
 
 func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
-// remoteAddress returns the zero address, which is not loopback, for a connection that is not TCP.
+// remoteAddress returns the client's IP address. For a connection that is not TCP it returns the zero address, which is
+// not loopback.
 func remoteAddress(r *http.Request) netip.Addr {
 	address, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return address.Addr().Unmap().WithZone("")

@@ -40,33 +40,33 @@ func TestGuessingAcrossUsersIsThrottled(t *testing.T) {
 			t.Fatalf("%s from %v: got %v, want accepted=%v", user, from, err, accepted)
 		}
 	}
-	here := netip.MustParseAddr("2001:db8::1")
+	address := netip.MustParseAddr("2001:db8::1")
 	elsewhere := netip.MustParseAddr("192.0.2.1")
-	for p.throttle.queueOf(elsewhere) == p.throttle.queueOf(here) {
+	for p.throttle.queueOf(elsewhere) == p.throttle.queueOf(address) {
 		elsewhere = elsewhere.Next()
 	}
-	expect(here, "alice", time.Minute, true)
+	expect(address, "alice", time.Minute, true)
 	for i := range failureBurst + 1 {
-		_, _ = p.verify(t.Context(), here, fmt.Sprint("user-", i), "wrong")
+		_, _ = p.verify(t.Context(), address, fmt.Sprint("user-", i), "wrong")
 	}
-	expect(here, "alice", time.Minute, true)
+	expect(address, "alice", time.Minute, true)
 	expect(elsewhere, "bob", time.Minute, true)
-	expect(here, "bob", 20*time.Millisecond, false) // although the password is cached
-	expect(here.Next(), "bob", 20*time.Millisecond, false)
+	expect(address, "bob", 20*time.Millisecond, false) // although the password is cached
+	expect(address.Next(), "bob", 20*time.Millisecond, false)
 	endDelay()
-	expect(here, "bob", time.Minute, true)
+	expect(address, "bob", time.Minute, true)
 }
 
 func TestLockoutIsPerUserAndAddress(t *testing.T) {
 	t.Parallel()
 	p := anyUser(time.Now)
 	now := time.Now()
-	here := netip.MustParseAddr("192.0.2.1")
+	address := netip.MustParseAddr("192.0.2.1")
 	for range MaxFailures {
-		_, _ = p.check(now, here, "bob", "wrong")
+		_, _ = p.check(now, address, "bob", "wrong")
 	}
 	for i := range 2 * maxEntries {
-		_, _ = p.check(now, here, fmt.Sprint("made-up-", i), "wrong")
+		_, _ = p.check(now, address, fmt.Sprint("made-up-", i), "wrong")
 	}
 	if len(p.failures) > maxEntries {
 		t.Errorf("%d counters", len(p.failures))
@@ -76,7 +76,7 @@ func TestLockoutIsPerUserAndAddress(t *testing.T) {
 		from     netip.Addr
 		after    time.Duration
 		accepted bool
-	}{{"alice", here, 0, true}, {"bob", here.Next(), 0, true}, {"bob", here, 0, false}, {"bob", here, lockoutTime, true}} {
+	}{{"alice", address, 0, true}, {"bob", address.Next(), 0, true}, {"bob", address, 0, false}, {"bob", address, lockoutTime, true}} {
 		if _, err := p.check(now.Add(c.after), c.from, c.user, "secret"); (err == nil) != c.accepted {
 			t.Errorf("%+v: %v", c, err)
 		}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// MaxFailures is the number of wrong passwords after which a user is locked out at one address.
+	// MaxFailures is the number of wrong passwords after which a user is locked out at one client address.
 	MaxFailures = 10
 	lockoutTime = time.Minute
-	maxEntries  = 10_000 // of each cache
+	maxEntries  = 10_000 // the capacity of each cache
 	// evictionSample is how many counters are compared when one has to be dropped.
 	evictionSample = 32
 )
@@ -29,8 +29,9 @@ const (
 // digest stands in for client input as a map key: it has a fixed size and keeps no password.
 type digest [sha256.Size]byte
 
-// passwords verifies the passwords that come with every request. SCRAM takes thousands of hashes by design, so a result is cached while its
-// credential is valid. Failures count per user and address: users behind one proxy don't lock each other out.
+// passwords verifies the passwords that come with every request. SCRAM takes thousands of hashes by design, so a result
+// is cached while its credential is valid. Failures count per user and address, so that users behind one proxy do not
+// lock each other out.
 type passwords struct {
 	sources *Sources
 	// external is set for the users of a directory, which has its own cache and limits, and ignores case and spaces in names.
@@ -88,8 +89,9 @@ func (p *passwords) verifyUncached(now time.Time, user, password string) (verifi
 	return p.sources.verifyPassword(now, user, password)
 }
 
-// verify is check behind the throttle of the address. A user who has authenticated from there before is limited by the lockout alone. That
-// exemption must not depend on the password, or a fast response would confirm a guess.
+// verify calls check, subject to the throttle of the client's address. A user who has authenticated from there before
+// is limited only by the lockout. That exemption must not depend on the password, or a fast response would confirm a
+// guess.
 func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password string) (verifiedLogin, error) {
 	client := p.clientKey(user, from)
 	p.mu.Lock()
@@ -117,7 +119,8 @@ func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password 
 	return result, nil
 }
 
-// check rejects even the right password during a lockout. Otherwise the response would still confirm a guess.
+// check verifies a password and counts failures. During a lockout it rejects even the correct password, because the
+// response would otherwise confirm a guess.
 func (p *passwords) check(now time.Time, from netip.Addr, user, password string) (verifiedLogin, error) {
 	client := p.clientKey(user, from)
 	given := p.digest(user, password)

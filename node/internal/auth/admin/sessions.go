@@ -176,7 +176,7 @@ type renewable interface {
 	Renew(now time.Time) (*security.Login, error)
 }
 
-// groups checks the session, and returns its current groups.
+// groups validates the session, and returns its current groups.
 func (s *session) groups(now time.Time) (security.Groups, error) {
 	if s.owner.get(s.id) == nil {
 		return security.Groups{}, security.ErrCredentialRevoked

@@ -71,7 +71,7 @@ type remoteSession struct {
 	client *http.Client
 	node   int32
 	id     sessionID
-	groups security.Groups // as in sessionUse
+	groups security.Groups // the groups at the start of the request; see sessionUse
 }
 
 func (s *remoteSession) send(ctx context.Context, method string) (status int, body []byte, err error) {
@@ -80,7 +80,7 @@ func (s *remoteSession) send(ctx context.Context, method string) (status int, bo
 		return 0, nil, err
 	}
 	response, err := s.client.Do(request)
-	if err != nil { // it has internal addresses, and the client may be unauthenticated
+	if err != nil { // err is dropped: it has internal addresses, and the client may be unauthenticated
 		return 0, nil, fmt.Errorf("node %d, which holds the session, is unreachable", s.node)
 	}
 	defer response.Body.Close()
@@ -106,7 +106,7 @@ func (s *remoteSession) lookUp(ctx context.Context) (verifiedLogin, error) {
 }
 
 func (s *remoteSession) end(ctx context.Context) error {
-	_, _, err := s.send(context.WithoutCancel(ctx), http.MethodDelete) // also if the browser is closed right after the click
+	_, _, err := s.send(context.WithoutCancel(ctx), http.MethodDelete) // must complete even if the browser is closed right after the logout
 	return err
 }
 

@@ -31,13 +31,14 @@ type Sources struct {
 	Scram []broker.LoginMechanism
 	// BrokersMayUseScram replaces InterBroker on a dedicated controller, and is nil on other nodes.
 	BrokersMayUseScram func() bool
-	// Tokens alone decides about the bearer tokens of the console's issuer. It may be nil.
+	// Tokens is the only verifier of bearer tokens from the console's issuer. It may be nil.
 	Tokens *oidc.Verifier
 	// NoPasswords rejects all passwords, and the sessions that other nodes have begun with one.
 	NoPasswords bool
 }
 
-// Mechanisms of sessions, besides those of SASL. Nodes that do not know groups do not offer them, and so reject these sessions.
+// The mechanisms of sessions that are not SASL mechanisms. Nodes of releases without groups do not offer them, and so
+// reject these sessions.
 const (
 	oidcMechanism = "OIDC"
 	ldapMechanism = "LDAP"
@@ -153,7 +154,8 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 	return verifiedLogin{}, failure
 }
 
-// verifyToken prefers a listener that reads the token's groups, so that their DENY ACLs apply whatever the order of the listeners.
+// verifyToken verifies a bearer token. It prefers a listener that reads the token's groups, so that their DENY ACLs
+// apply regardless of the order of the listeners.
 func (s *Sources) verifyToken(now time.Time, token string) (*security.Login, error) {
 	failure := &security.LoginError{Reason: "OAUTHBEARER is not enabled", ForClient: "invalid bearer token"}
 	if s.Tokens != nil {
@@ -196,8 +198,9 @@ func requestsCertificates(l *broker.ListenerOptions) bool {
 	return l != nil && l.TLS != nil && l.TLS.Server().ClientAuth != tls.NoClientCert
 }
 
-// verifyCertificate maps a certificate to the principal that it has on the client listeners, so that the same ACLs apply. If none of them
-// authenticates by that certificate, the HTTP listener's own trust counts, unless it may be inherited from settings for other listeners.
+// verifyCertificate maps a certificate to the principal that it has on the client listeners, so that the same ACLs
+// apply. If none of them accepts that certificate, the HTTP listener's own trust store decides, unless it may be
+// inherited from settings for other listeners.
 func (s *Sources) verifyCertificate(now time.Time, chain []*x509.Certificate, listener string) (*security.Login, error) {
 	const rules = "ssl.principal.mapping.rules"
 	valid := allOf{s.Own.TLS.Credential(chain)}

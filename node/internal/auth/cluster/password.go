@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// PasswordOptions say where the nodes' SASL user is configured.
+// PasswordOptions specify where the nodes' SASL user is configured.
 type PasswordOptions struct {
 	Config    *config.Config
 	Logger    *slog.Logger
@@ -44,13 +44,13 @@ type Password struct {
 	replaced atomic.Bool
 }
 
-// FindPassword returns nil if the JAAS entries have no username and password.
+// FindPassword returns the nodes' password, or nil if the JAAS entries have no username and password.
 func FindPassword(o PasswordOptions) (*Password, error) {
 	modules, err := o.Modules(o.Config)
 	if err != nil {
 		return nil, err
 	}
-	user, password := loginOf(modules)
+	user, password := credentialsOf(modules)
 	if user == "" {
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func FindPassword(o PasswordOptions) (*Password, error) {
 	return p, err
 }
 
-func loginOf(modules []security.LoginModule) (user string, password config.Secret) {
+func credentialsOf(modules []security.LoginModule) (user string, password config.Secret) {
 	for _, m := range modules {
 		if user := m.Options["username"].Reveal(); user != "" && m.Options["password"].Reveal() != "" {
 			return user, m.Options["password"]
@@ -74,15 +74,16 @@ func (p *Password) listedIn(modules []security.LoginModule) bool {
 	return accepted.Equal(p.password)
 }
 
-// replacedIn reports whether a configuration gives the nodes another login, or no longer accepts theirs.
+// replacedIn reports whether a configuration gives the nodes another username or password, or no longer accepts the
+// current ones.
 func (p *Password) replacedIn(c *config.Config) bool {
 	modules, err := p.o.Modules(c)
-	user, password := loginOf(modules)
-	otherLogin := user != "" && (user != p.user || !password.Equal(p.password))
-	return err != nil || otherLogin || p.listed && !p.listedIn(modules)
+	user, password := credentialsOf(modules)
+	otherCredentials := user != "" && (user != p.user || !password.Equal(p.password))
+	return err != nil || otherCredentials || p.listed && !p.listedIn(modules)
 }
 
-// scramUser has no known mechanism if the nodes do not use SCRAM.
+// scramUser returns the nodes' SCRAM user. Its mechanism is unknown if the nodes do not use SCRAM.
 func (p *Password) scramUser() controller.ScramUser {
 	mechanism, _ := security.ScramMechanismNamed(p.o.Mechanism)
 	return controller.ScramUser{Name: p.user, Mechanism: mechanism}
@@ -104,8 +105,8 @@ func (p *Password) CheckConfig(next *config.Config) error {
 	return p.inUse()
 }
 
-// CheckScram rejects a SCRAM credential that replaces the password in a cluster. A single node rejects only the removal (next is nil), after
-// which it could not tell that the password is revoked.
+// CheckScram rejects a SCRAM credential that replaces the password in a cluster. A single node rejects only the removal
+// (next is nil), after which it could not detect that the password is revoked.
 func (p *Password) CheckScram(user controller.ScramUser, next *security.ScramCredential) error {
 	if p == nil || user != p.scramUser() {
 		return nil

@@ -21,14 +21,14 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// SecretScope says which nodes know this node's cluster secret.
+// SecretScope specifies which nodes know this node's cluster secret.
 type SecretScope int
 
-// Scopes.
+// The values of SecretScope.
 const (
 	NoSecret      SecretScope = iota
-	BrokerSecret              // derived from the inter-broker login, which dedicated controllers don't have
-	ClusterSecret             // all nodes
+	BrokerSecret              // derived from the inter-broker password, which dedicated controllers do not have
+	ClusterSecret             // known to all nodes
 )
 
 // Options configure a Policy. All are required, except InterBroker on a dedicated controller.
@@ -52,12 +52,12 @@ type Policy struct {
 	listener   config.Listener // name and protocol of the controller listener
 	secured    bool
 	optional   bool                 // cluster.secret.optional
-	authorizer *security.Authorizer // nil: none
-	tls        *certs.TLS           // of the controller listener; nil: nodes don't use it
+	authorizer *security.Authorizer // nil if none is configured
+	tls        *certs.TLS           // of the controller listener; nil if nodes do not use it
 	names      map[nodes.Transport]*security.PrincipalMapping
 }
 
-// addSecret is the step that makes any configuration safe.
+// addSecret is the remedy in error messages. It makes any configuration safe.
 const addSecret = "set cluster.secret.file on all nodes to a file with the same secret (openssl rand -hex 32); " +
 	"in a running cluster, do one rolling restart with cluster.secret.optional=true and a second one without it"
 
@@ -230,7 +230,8 @@ func (p *Policy) Authorize(peer nodes.Peer, rules *security.Rules) (nodes.Access
 		return nodes.NoAccess, "listener " + p.listener.Name + " requires TLS: give all nodes its ssl.* settings; " +
 			"while nodes of an earlier release remain, set cluster.secret.optional=true on the upgraded ones"
 	case !p.secured && !p.o.Controller && p.listener.TLS():
-		// The controllers may require certificates although this broker's file does not say so. It must not be a way around them.
+		// The controllers may require certificates although this broker's configuration does not. The broker must not
+		// let peers bypass them.
 		return nodes.CallbackAccess | nodes.ForwardAccess, unauthenticated
 	case !p.secured:
 		return nodes.FullAccess, ""
@@ -242,7 +243,7 @@ func (p *Policy) Authorize(peer nodes.Peer, rules *security.Rules) (nodes.Access
 	return nodes.NoAccess, unauthenticated
 }
 
-// authorizeCertificate tells nodes from clients, whose certificates often come from the same authority.
+// authorizeCertificate distinguishes nodes from clients, whose certificates often come from the same authority.
 func (p *Policy) authorizeCertificate(peer nodes.Peer, rules *security.Rules) (nodes.Access, string) {
 	name, err := security.DistinguishedName(peer.Certificate.RawSubject)
 	if err == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// credential keeps the password, because only a bind shows whether an account has been locked or disabled, or its password changed.
+// credential is the security.Credential of an LDAP user. It keeps the password, because only a bind shows whether an
+// account has been locked or disabled, or its password changed.
 type credential struct {
 	directory *Directory
 	user      string // as the client sent it

@@ -26,8 +26,8 @@ import (
 
 const (
 	maxEntries       = 10_000
-	maxQueries       = 16 // at a time
-	maxRechecks      = 4  // of those, for open connections
+	maxQueries       = 16 // concurrent queries
+	maxRechecks      = 4  // how many of them may recheck open connections
 	maxUserBytes     = 256
 	maxPasswordBytes = 1024
 )
@@ -38,7 +38,8 @@ var ErrUnavailable = &security.LoginError{Reason: "the LDAP directory is unavail
 // ErrRejected marks all other errors of Authenticate.
 var ErrRejected = errors.New("LDAP login rejected")
 
-// rejected tells the client the same as for a local user. user is empty unless the directory has confirmed the name.
+// rejected returns an error whose text for the client is the same as for a local user. user is empty unless the
+// directory has confirmed the name.
 func rejected(user, reason string) error {
 	return fmt.Errorf("%w: %w", ErrRejected, &security.LoginError{Reason: reason, User: user, ForClient: "Authentication failed: Invalid username or password"})
 }
@@ -53,7 +54,7 @@ type Options struct {
 	Logger    *slog.Logger
 }
 
-// Directory is safe for concurrent use. It holds no lock during a query.
+// Directory is a caching client of an LDAP directory. It is safe for concurrent use, and holds no lock during a query.
 type Directory struct {
 	o       Options
 	key     []byte
@@ -88,7 +89,7 @@ type result struct {
 
 func (r *result) expired(now time.Time) bool { return !r.until.IsZero() && !now.Before(r.until) }
 
-// New does not connect: a node must be able to start while the directory is down.
+// New returns a Directory. It does not connect, because a node must be able to start while the directory is down.
 func New(o Options) *Directory {
 	d := &Directory{
 		o: o, key: []byte(rand.Text()), cache: map[cacheKey]*result{},
@@ -134,10 +135,10 @@ func (d *Directory) lookUp(now time.Time, user string, password config.Secret) *
 		<-r.done
 		return r
 	}
-	who, err := d.query(user, password)
+	id, err := d.query(user, password)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r.identity = who
+	r.identity = id
 	r.err = err
 	r.until = d.o.Env.Clock.Now()
 	if err == nil {
@@ -163,7 +164,8 @@ func (d *Directory) reserve(now time.Time, key cacheKey) (r *result, found bool)
 	return r, false
 }
 
-// query limits the load on the directory, and the time that clients wait for it.
+// query authenticates a user at the directory. It limits the number of concurrent queries, and the time that clients
+// wait for one.
 func (d *Directory) query(user string, password config.Secret) (identity, error) {
 	overdue := make(chan struct{})
 	timer := d.o.Env.Clock.AfterFunc(d.o.Servers.Timeout, func() { close(overdue) })
@@ -189,13 +191,13 @@ func (d *Directory) queryAnyServer(user string, password config.Secret) (identit
 	first := int(d.preferred.Load())
 	for i := range urls {
 		server := (first + i) % len(urls)
-		who, err := d.o.Servers.authenticate(d.closing, d.o.Env, urls[server], user, password)
+		id, err := d.o.Servers.authenticate(d.closing, d.o.Env, urls[server], user, password)
 		if err == nil || errors.Is(err, ErrRejected) {
 			d.preferred.Store(int32(server))
 			if d.down.Swap(false) {
 				d.o.Logger.Info("LDAP directory recovered", "server", urls[server].Host)
 			}
-			return who, err
+			return id, err
 		}
 		failures = append(failures, fmt.Errorf("%s: %w", urls[server].Host, err))
 	}

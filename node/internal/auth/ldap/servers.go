@@ -61,7 +61,8 @@ func (s Search) filter(user, dn string) string {
 	return strings.NewReplacer("{user}", goldap.EscapeFilter(user), "{dn}", goldap.EscapeFilter(dn)).Replace(s.Filter)
 }
 
-// run never returns part of a result: more than limit entries, or than the server's limit, reject the user.
+// run executes the search. It never returns a partial result: if more entries match than limit or the server's limit
+// allows, it rejects the user.
 func (s Search) run(c *goldap.Conn, user, dn string, limit int) ([]*goldap.Entry, error) {
 	result, err := c.Search(&goldap.SearchRequest{
 		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: s.filter(user, dn), Attributes: []string{s.NameAttribute},
@@ -76,7 +77,8 @@ func (s Search) run(c *goldap.Conn, user, dn string, limit int) ([]*goldap.Entry
 	return result.Entries, nil
 }
 
-// authenticate returns ErrRejected if the server has decided. After any other error, another server may be tried.
+// authenticate verifies a password at one server. ErrRejected is final. After any other error, another server may be
+// tried.
 func (s *Servers) authenticate(ctx context.Context, e env.Env, server *url.URL, user string, password config.Secret) (identity, error) {
 	if err := ctx.Err(); err != nil {
 		return identity{}, err
@@ -88,11 +90,11 @@ func (s *Servers) authenticate(ctx context.Context, e env.Env, server *url.URL, 
 		return identity{}, err
 	}
 	context.AfterFunc(ctx, func() { socket.Close() })
-	who, err := s.exchange(socket, server, user, password)
+	id, err := s.exchange(socket, server, user, password)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no response within %v", s.Timeout)
 	}
-	return who, err
+	return id, err
 }
 
 func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, password config.Secret) (identity, error) {
@@ -155,7 +157,8 @@ func (s *Servers) findUser(c *goldap.Conn, user string) (dn, name string, err er
 	return entries[0].DN, names[0], nil
 }
 
-// findGroups searches as the service account, because a user may be unable to see a group that a DENY names.
+// findGroups returns a user's groups. It searches as the service account, because a user may be unable to see a group
+// that a DENY ACL names.
 func (s *Servers) findGroups(c *goldap.Conn, user, dn string) (security.Groups, error) {
 	if s.Groups.Base == "" {
 		return security.NewGroups()

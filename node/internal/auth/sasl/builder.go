@@ -26,7 +26,7 @@ import (
 	"github.com/streambus/streambus/security/kerberos"
 )
 
-// Options are what the mechanisms depend on.
+// Options are the dependencies of a Builder.
 type Options struct {
 	Config    *config.Config
 	Env       env.Env
@@ -78,7 +78,7 @@ func (b *Builder) Close() {
 	}
 }
 
-// Check returns an error if clients could not log in with another configuration.
+// Check returns an error if clients could not authenticate with the configuration next.
 func (b *Builder) Check(next *config.Config) error {
 	if err := b.checkStaticSettings(next); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (b *Builder) Check(next *config.Config) error {
 	return nil
 }
 
-// Mechanisms returns the mechanisms by which clients log in to a listener.
+// Mechanisms returns the SASL mechanisms of a listener.
 func (b *Builder) Mechanisms(listener config.Listener) ([]broker.LoginMechanism, error) {
 	const property = "sasl.enabled.mechanisms"
 	v := b.o.Config.Listener(listener.Name)
@@ -123,7 +123,7 @@ func (b *Builder) Mechanisms(listener config.Listener) ([]broker.LoginMechanism,
 	return all, nil
 }
 
-// mechanism returns what begins a login.
+// mechanism returns the function that begins an authentication by the named mechanism.
 func (b *Builder) mechanism(listener, name string, v config.View) (func() security.Mechanism, error) {
 	if name == security.PlainMechanism {
 		if err := checkPlain(v, b.file, listener); err != nil {
@@ -140,7 +140,7 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 		return b.gssapi(listener, v)
 	}
 	if name == security.OAuthMechanism {
-		tokens, err := b.tokens(v, listener)
+		tokens, err := b.tokenChecker(v, listener)
 		return func() security.Mechanism { return &security.OAuth{Tokens: tokens} }, err
 	}
 	return nil, v.Error("sasl.enabled.mechanisms", name+" is not supported: use one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI")
@@ -151,8 +151,8 @@ func (b *Builder) LoginModules(c *config.Config, listener, mechanism string) ([]
 	return loginModules(c.Listener(listener).Mechanism(mechanism), b.file, listener, mechanism)
 }
 
-// loginModules returns the entries of JAAS that hold for a mechanism of a listener. As in Kafka, sasl.jaas.config counts only if it is set for
-// the listener and the mechanism.
+// loginModules returns the JAAS entries that apply to a mechanism of a listener. As in Kafka, sasl.jaas.config applies
+// only if it has the prefix of both the listener and the mechanism.
 func loginModules(v config.View, file security.JAASFile, listener, mechanism string) ([]security.LoginModule, error) {
 	const property = "sasl.jaas.config"
 	if !strings.HasSuffix(v.Name(property), "."+strings.ToLower(mechanism)+"."+property) {
@@ -177,7 +177,7 @@ func checkPlain(v config.View, file security.JAASFile, listener string) error {
 		listener, property, security.PlainLoginModule)}
 }
 
-// accounts finds users and delegation tokens in the metadata.
+// accounts looks up SCRAM users and delegation tokens in the metadata.
 func (b *Builder) accounts(m security.ScramMechanism) security.ScramAccounts {
 	key := b.o.Config.Secret("delegation.token.secret.key")
 	return security.ScramAccounts{Unknown: b.secretForUnknown(b.o.Image()), Find: func(name string, token bool) (security.ScramAccount, bool) {
@@ -198,8 +198,9 @@ func (b *Builder) accounts(m security.ScramMechanism) security.ScramAccounts {
 	}}
 }
 
-// secretForUnknown is the same on all nodes, and clients can't know it: the credential of the first user. Without users there is nobody to
-// hide.
+// secretForUnknown returns the secret from which SCRAM derives its responses for unknown users, so that clients cannot
+// find out which users exist. It must be the same on all nodes and unknown to clients, so it is derived from the first
+// user's credential. Without users there is nothing to hide.
 func (b *Builder) secretForUnknown(image *controller.Image) config.Secret {
 	for _, c := range image.ScramCredentials() {
 		sum := sha256.Sum256([]byte("unknown users " + c.ServerKey.Reveal()))
@@ -208,26 +209,27 @@ func (b *Builder) secretForUnknown(image *controller.Image) config.Secret {
 	return config.NewSecret(image.ClusterID())
 }
 
-// Kafka's classes that check tokens.
+// The class names of Kafka's token validators, relative to oauthPackage.
 const (
-	tokensByKeys     = ".OAuthBearerValidatorCallbackHandler"
-	tokensByKeysOld  = ".secured.OAuthBearerValidatorCallbackHandler"
-	tokensUnsigned   = ".internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
-	classesForTokens = "org.apache.kafka.common.security.oauthbearer"
+	jwksValidator       = ".OAuthBearerValidatorCallbackHandler"
+	legacyJWKSValidator = ".secured.OAuthBearerValidatorCallbackHandler"
+	unsignedValidator   = ".internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
+	oauthPackage        = "org.apache.kafka.common.security.oauthbearer"
 )
 
-// tokens returns what checks the tokens of OAUTHBEARER. Tokens without a signature are Kafka's default; here they must be asked for.
-func (b *Builder) tokens(v config.View, listener string) (security.TokenChecker, error) {
+// tokenChecker returns the validator of OAUTHBEARER tokens. Kafka accepts unsigned tokens by default; StreamBus does so
+// only if that validator is configured explicitly.
+func (b *Builder) tokenChecker(v config.View, listener string) (security.TokenChecker, error) {
 	const property = "sasl.server.callback.handler.class"
 	class := v.String(property)
-	switch strings.TrimPrefix(class, classesForTokens) {
-	case "", tokensByKeys, tokensByKeysOld:
+	switch strings.TrimPrefix(class, oauthPackage) {
+	case "", jwksValidator, legacyJWKSValidator:
 		return b.openIssuers(v, listener)
-	case tokensUnsigned:
+	case unsignedValidator:
 		b.o.Logger.Warn("unsigned OAUTHBEARER tokens are accepted: "+v.Name(property)+" is for tests only", "listener", listener)
-		return b.unsigned(v, listener)
+		return b.unsignedChecker(v, listener)
 	}
-	return nil, v.Error(property, "Java classes can't be loaded, except for Kafka's "+classesForTokens+tokensByKeys)
+	return nil, v.Error(property, "Java classes can't be loaded, except for Kafka's "+oauthPackage+jwksValidator)
 }
 
 // trust returns the CAs of token issuers: issuerCAFile, or ssl.truststore.* among the JAAS options, or nil for the system's.
@@ -252,15 +254,15 @@ func (b *Builder) trust(v config.View, listener string) (*tls.Config, error) {
 	return certs.Trust(own.Listener(listener), b.o.Env.FS)
 }
 
-// unsigned takes tokens as the options of JAAS say.
-func (b *Builder) unsigned(v config.View, listener string) (security.TokenChecker, error) {
+// unsignedChecker returns a validator of unsigned tokens, which the JAAS options configure.
+func (b *Builder) unsignedChecker(v config.View, listener string) (security.TokenChecker, error) {
 	modules, err := loginModules(v, b.file, listener, security.OAuthMechanism)
 	if err != nil {
 		return nil, err
 	}
-	option := func(name, otherwise string) string {
+	option := func(name, fallback string) string {
 		value, _ := security.Option(modules, security.OAuthLoginModule, "unsecuredValidator"+name)
-		return cmp.Or(strings.TrimSpace(value.Reveal()), otherwise)
+		return cmp.Or(strings.TrimSpace(value.Reveal()), fallback)
 	}
 	skew, err := strconv.Atoi(option("AllowableClockSkewMs", "0"))
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 	oidcRedirectURL  = "admin.oidc.redirect.url"
 )
 
-// issuers are those of one listener. A token is checked only with the keys of the issuer that it names.
+// issuers are the token issuers of one listener. A token is checked only with the keys of the issuer that it names.
 type issuers struct {
 	discovered map[string]*oidc.Verifier
 	static     *jwks.Issuer // of jwksURL, or nil
@@ -85,7 +85,7 @@ func (b *Builder) openIssuers(v config.View, listener string) (_ security.TokenC
 	return all, nil
 }
 
-// cutLabel splits an entry of issuerURLs.
+// cutLabel splits an entry of issuerURLs, [LABEL=]URL, into the prefix of its user names and the URL.
 func cutLabel(entry string) (prefix, issuer string) {
 	if label, issuer, ok := strings.Cut(entry, "="); ok && label != "" && !strings.Contains(label, "/") {
 		return label + "/", issuer
@@ -102,12 +102,12 @@ func requireExpected(v config.View, claim string) error {
 	return nil
 }
 
-// staticIssuer opens the issuer of Kafka's own properties.
+// staticIssuer opens the issuer that Kafka's JWKS properties configure.
 func (b *Builder) staticIssuer(v config.View, listener string) (*jwks.Issuer, error) {
 	if v.String(jwksURL) == "" {
 		return nil, &config.Error{Key: jwksURL, Text: fmt.Sprintf("OAUTHBEARER on listener %s cannot validate tokens: set %s to the issuer's JWKS URL, or set %s. "+
 			"To accept unsigned tokens, which anyone can create, set listener.name.%s.oauthbearer.sasl.server.callback.handler.class=%s",
-			listener, jwksURL, issuerURLs, strings.ToLower(listener), classesForTokens+tokensUnsigned)}
+			listener, jwksURL, issuerURLs, strings.ToLower(listener), oauthPackage+unsignedValidator)}
 	}
 	o, err := b.issuerOptions(v, listener, v.String(jwksURL))
 	if err := cmp.Or(requireExpected(v, "audience"), requireExpected(v, "issuer"), err); err != nil {
@@ -147,7 +147,7 @@ type providerKey struct {
 	refresh, retryMin, retryMax time.Duration
 }
 
-// verifier accepts the tokens of an OpenID Connect issuer, which property names.
+// verifier returns the verifier of an OpenID Connect issuer. property is the setting that names it, for errors.
 func (b *Builder) verifier(v config.View, listener, property, issuer string) (*oidc.Verifier, error) {
 	o, err := b.issuerOptions(v, listener, issuer)
 	if err != nil {
@@ -195,8 +195,8 @@ func (b *Builder) checkStaticSettings(next *config.Config) error {
 	return nil
 }
 
-// HTTPTokens accepts the bearer tokens of admin.oidc.issuer.url at an HTTP listener, or is nil. It reads the properties of OAUTHBEARER, so
-// that a user has the same name and groups at every port.
+// HTTPTokens returns an HTTP listener's verifier of bearer tokens from admin.oidc.issuer.url, or nil. It reads the
+// properties of OAUTHBEARER, so that a user has the same name and groups at every port.
 func (b *Builder) HTTPTokens(listener string) (*oidc.Verifier, error) {
 	v := b.o.Config.Listener(listener).Mechanism(security.OAuthMechanism)
 	if (b.o.Config.String(oidcIssuer) == "") != (b.o.Config.String(oidcClientID) == "") {
@@ -244,7 +244,8 @@ func (b *Builder) ConsoleClient(admin config.Listener, bound net.Addr) (*oidc.Cl
 	return c, err
 }
 
-// consoleOrigin never depends on a request, whose Host header the client chooses.
+// consoleOrigin returns the console's scheme and host. It never depends on a request, whose Host header the client
+// chooses.
 func (b *Builder) consoleOrigin(admin config.Listener, bound net.Addr) (string, error) {
 	text := b.o.Config.String(oidcRedirectURL)
 	if host, _, _ := net.SplitHostPort(b.o.Config.String("admin.listener")); text == "" && host != "" && !net.ParseIP(host).IsUnspecified() {

@@ -73,7 +73,7 @@ func (b *Builder) ldapServers(v config.View) (s ldap.Servers, err error) {
 	return s, err
 }
 
-// readCAFile returns nil if the property is not set.
+// readCAFile reads the PEM certificates in the file that a property names. It returns nil if the property is not set.
 func (b *Builder) readCAFile(v config.View, property string) (*x509.CertPool, error) {
 	if v.String(property) == "" {
 		return nil, nil

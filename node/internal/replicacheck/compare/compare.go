@@ -8,23 +8,38 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// In a partition that was never compacted, every offset at which the replicas disagree is a difference.
+// In a partition that was never compacted, every offset at which the replicas disagree is a difference (compareAll).
+// The replicas first return a checksum for each range, and return fingerprints of single records only where the
+// checksums differ.
 //
-// Replicas of a compacted partition may disagree about any record but the latest one of each key. They are compared in three steps, while
-// producers and cleaners keep running:
+// That rule fails for a compacted partition. Each replica runs its own cleaner, so they may disagree about any record
+// except the latest one of each key. The replicas cannot be frozen either: producers and cleaners keep running, and
+// each replica is read at a different time. compareLatest therefore works in three steps:
 //
-//  1. collect merges the replicas in offset order. A record on which they disagree becomes the suspect of its key, until any replica shows
-//     a later record with that key. If there are MaxSuspects, the remaining offsets are left to another round.
-//  2. A cleaner may have removed a suspect because of a record that was written during step 1. So the suspects are also matched against
-//     the records up to the new last stable offset.
-//  3. confirm reads the remaining suspects again. Step 1 may have missed a later record because it was compacted away meanwhile, but a
-//     cleaner removes the records of a key from oldest to newest, so the suspect is then gone too. A replica may lack a tombstone, which
-//     expires, unless it still has an older value of the key.
+//  1. collect merges the replicas in offset order. A record on which they disagree becomes the suspect of its key,
+//     until any replica shows a later record with that key. When there are MaxSuspects, the remaining offsets are left
+//     to another pass.
+//  2. A cleaner may have removed a suspect because of a record that was written during step 1. So the suspects are also
+//     matched against the records up to the new last stable offset.
+//  3. confirm reads the remaining suspects again. Step 1 may have missed a later record because it was compacted away
+//     meanwhile, but a cleaner removes the records of a key from oldest to newest, so the suspect is then gone too. A
+//     replica may lack a tombstone, which expires, unless it still has an older value of the key.
+//
+// For example, with "-" for a gap and "c=" for a tombstone:
+//
+//	offset     0    1    2    3    4
+//	broker 1   a=1  b=1  c=1  a=2  c=
+//	broker 2   -    -    -    a=2  -
+//	broker 3   -    b=1  c=1  a=2  -
+//
+// Offset 0 is a suspect until offset 3 supersedes it. Offset 1 is the latest record of b, so broker 2 has lost it.
+// Offset 4 replaces offset 2 as the suspect of c. Broker 2 has no record of c, so its tombstone may have expired.
+// Broker 3 lacks the tombstone but still has c=1, so it would resurrect a deleted key, which is a difference.
 
 // Replicas gives access to the replicas of one partition. Their committed records must change only by retention and compaction: after a
 // leader change, for example, the methods must fail.
 type Replicas interface {
-	// Query may store the page's fingerprints in the memory of buffer.
+	// Query returns one page of a broker's replica. It may store the page's fingerprints in the memory of buffer.
 	Query(broker int32, q Query, buffer []byte) (Page, error)
 	// End returns an offset that is committed on all replicas, and not below any high watermark at the time of the call. With stable, the
 	// same holds for last stable offsets instead.
@@ -45,6 +60,7 @@ type Outcome struct {
 	Differences []consistency.Difference // by first offset
 }
 
+// comparison is the state of one run. logical is set for a compacted partition, and all has a bit for every replica.
 type comparison struct {
 	o        Options
 	replicas Replicas
@@ -64,7 +80,8 @@ type suspect struct {
 	expirable bool
 }
 
-// Compare compares the committed records that all replicas store locally.
+// Compare compares the committed records that all replicas store locally. It starts over with the rules for compacted
+// partitions as soon as any replica shows evidence of compaction.
 func Compare(replicas Replicas, o Options) (Outcome, error) {
 	outcome, err := compareAs(false, replicas, o)
 	if errors.Is(err, errCompacted) {
@@ -132,11 +149,11 @@ func (c *comparison) compareLatest(end kafkaproto.Offset) error {
 	return nil
 }
 
-// collect finds suspects. It returns end, or the offset at which it had no room for more.
+// collect finds suspects. It returns end, or the offset at which it reached MaxSuspects.
 func (c *comparison) collect(from, end kafkaproto.Offset) (kafkaproto.Offset, error) {
 	for from < end {
 		next, equal, err := end, false, error(nil)
-		if len(c.suspects) == 0 { // otherwise the keys of equal batches are needed too
+		if len(c.suspects) == 0 { // otherwise equal batches must be read too, because they may supersede a suspect
 			next, equal, err = c.checksums(from, end)
 		}
 		full := false
@@ -168,7 +185,7 @@ func (c *comparison) updateSuspects(r *row) {
 	}
 }
 
-// dropSuperseded returns whether any suspects remain.
+// dropSuperseded removes the suspects of the keys in a later row, and reports whether any suspects remain.
 func (c *comparison) dropSuperseded(r *row) bool {
 	for _, v := range r.versions {
 		delete(c.suspects, v.key)
@@ -176,6 +193,11 @@ func (c *comparison) dropSuperseded(r *row) bool {
 	return len(c.suspects) > 0
 }
 
+// confirm reads the suspects again, and records those that are real differences.
+//
+// An ordinary suspect is a difference if the same replicas still hold it. If one of them has dropped it, a cleaner has
+// seen a later record. For a tombstone, confirm reads from the log start, and looks at the older records of its key on
+// the replicas that lack it. Such a replica differs if the last of those records is a value.
 func (c *comparison) confirm() error {
 	from, to := kafkaproto.Offset(math.MaxInt64), c.start
 	for _, s := range c.suspects {
@@ -185,7 +207,7 @@ func (c *comparison) confirm() error {
 			from = 0
 		}
 	}
-	undeleted := map[uint64]replicaSet{} // by the key of a tombstone, the replicas that lack it and have an older value
+	undeleted := map[uint64]replicaSet{} // for the key of each tombstone, the replicas that lack it but have an older value
 	err := c.merge(from, to, func(r *row) bool {
 		differs := false
 		for _, v := range r.versions {

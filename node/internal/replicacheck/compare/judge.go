@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// pattern has, for each replica, the number of the version that it holds at an offset, or 0.
+// pattern has, for each replica, the number of the version that it holds at an offset, or 0 if it has no record there.
 type pattern [MaxReplicas]uint8
 
 // differences has one entry for each pattern, so its size does not depend on the number of records.
@@ -39,7 +39,8 @@ func (ds *differences) add(r *row) {
 	d.Records++
 }
 
-// list names the brokers. The most common version comes first.
+// list returns the differences by first offset, with broker IDs in place of replica indexes. In each, the most common
+// version comes first.
 func (ds differences) list(brokers []int32) (out []consistency.Difference) {
 	for p, d := range ds {
 		for i, broker := range brokers {
@@ -63,14 +64,24 @@ type Assignment struct {
 	Reassigning bool
 }
 
-// Repair says which replica must fetch its records again, from which offset on.
+// Repair specifies which replica must truncate its log and fetch its records again, and from which offset.
 type Repair struct {
 	Broker int32
 	From   kafkaproto.Offset
 }
 
-// Judge returns the next repair for an outcome with differences, or why there is no safe one. A majority of the assigned replicas must
-// agree on every record. discardExtra is as in consistency.Request.
+// Judge returns the next repair for an outcome with differences, or the reason why no repair is safe. A repair discards
+// a replica's records and copies the leader's, so all of these must hold:
+//
+//   - The partition is not being reassigned. New replicas are copies of the leader, and would add votes for its
+//     version.
+//   - At each difference, a majority of the assigned replicas agrees. Replicas that were not compared count against the
+//     majority.
+//   - The majority has a record there, unless discardExtra is set (see consistency.Request). Otherwise the minority may
+//     hold the only copy of an acknowledged record.
+//   - A majority is correct at all differences. If broker 1 is wrong at offset 5 and broker 2 at offset 9, each offset
+//     has a majority of two, but only broker 3 is intact.
+//   - If the leader is wrong, it is the only wrong replica. Otherwise one wrong replica could copy from another.
 func Judge(o Outcome, a Assignment, discardExtra bool) (Repair, error) {
 	if a.Reassigning {
 		return Repair{}, errors.New("the partition is being reassigned, and its new replicas only repeat the leader")
@@ -100,7 +111,8 @@ func Judge(o Outcome, a Assignment, discardExtra bool) (Repair, error) {
 	case len(wrong) > 1 && slices.Contains(wrong, a.Leader):
 		return Repair{}, fmt.Errorf("%s are wrong and could copy from each other: move the leadership to another replica first", consistency.Brokers(wrong))
 	case o.Compacted:
-		// Older records cannot stay, because the tombstones and markers that belong to them may have expired on the leader.
+		// The whole log is fetched again. Older records cannot stay, because their tombstones and markers may have
+		// expired on the leader.
 		return Repair{Broker: wrong[0]}, nil
 	}
 	return Repair{Broker: wrong[0], From: kafkaproto.Offset(o.Differences[0].FirstOffset)}, nil

@@ -11,10 +11,10 @@ import (
 // replicaSet has a bit for each index into Options.Brokers.
 type replicaSet uint32
 
-// MaxReplicas is the most replicas that can be compared.
+// MaxReplicas is the maximum number of replicas that can be compared.
 const MaxReplicas = 32
 
-// row is what the replicas have at one offset.
+// row holds the distinct versions of the record at one offset. present is the set of replicas that have any.
 type row struct {
 	offset   kafkaproto.Offset
 	present  replicaSet
@@ -113,7 +113,8 @@ func (c *comparison) query(replica int, q Query, buffer []byte) (Page, error) {
 	return page, nil
 }
 
-// checksums compares the next batches from an offset on. It returns where they end.
+// checksums compares the checksums of the next batches, starting at from. The first replica's page determines where
+// they end.
 func (c *comparison) checksums(from, to kafkaproto.Offset) (next kafkaproto.Offset, equal bool, err error) {
 	first, err := c.query(0, Query{From: from, To: to}, nil)
 	if err != nil {

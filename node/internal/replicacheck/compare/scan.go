@@ -15,7 +15,7 @@ const (
 	maxPageRecords = 32 << 10
 )
 
-// Query asks a replica about the offsets from From up to, but not including, To.
+// Query requests a summary of a replica's offsets from From up to, but not including, To.
 type Query struct {
 	From kafkaproto.Offset `json:"from"`
 	To   kafkaproto.Offset `json:"to"`
@@ -29,7 +29,7 @@ type Query struct {
 
 // Page is a replica's response to a Query.
 type Page struct {
-	// Start is the local log start offset after the read. The page says nothing about lower offsets.
+	// Start is the local log start offset after the read. The page does not cover lower offsets.
 	Start kafkaproto.Offset `json:"start"`
 	// Next is where the page ends: Query.To, or lower if the page is full.
 	Next     kafkaproto.Offset `json:"next"`
@@ -106,7 +106,8 @@ func (s *Scanner) Add(b kafkaproto.Batch, aborted bool) (more bool, err error) {
 	return b.NextOffset() < s.page.Next, nil
 }
 
-// addRecords hashes what a consumer can see of each record, and its producer. Compaction changes the rest of the encoding.
+// addRecords hashes the fields of each record that a consumer can see, and its producer. Compaction changes the rest of
+// the encoding.
 func (s *Scanner) addRecords(b kafkaproto.Batch) error {
 	q := &s.query
 	producer := mix(uint64(b.ProducerID()), uint64(b.ProducerEpoch())<<2|bit(b.IsControl())<<1|bit(b.IsTransactional()))

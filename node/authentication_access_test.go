@@ -35,8 +35,9 @@ const (
 	accessDenied          accessOutcome = "denied"
 )
 
-// wayIn tries to read protected data. If it leaves a connection, stream or consumer open, ended reports whether the node has ended that.
-type wayIn func(*testing.T, testCredential) (outcome accessOutcome, ended func() bool)
+// accessPath tries to read protected data. If it leaves a connection, stream or consumer open, ended reports whether
+// the node has closed that.
+type accessPath func(*testing.T, testCredential) (outcome accessOutcome, ended func() bool)
 
 func (f *authFixture) tlsConfig(t *testing.T, c testCredential) *tls.Config {
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
@@ -90,7 +91,7 @@ func authenticateOn(t *testing.T, nc net.Conn, c testCredential) {
 }
 
 // byKafka uses one raw connection, since a client library would hide its end by reconnecting.
-func (f *authFixture) byKafka(listener string) wayIn {
+func (f *authFixture) byKafka(listener string) accessPath {
 	return func(t *testing.T, c testCredential) (accessOutcome, func() bool) {
 		raw, err := bubble.Dial(t, f.address(listener))
 		failOn(t, err)
@@ -176,7 +177,7 @@ func (f *authFixture) byAPI(t *testing.T, c testCredential) (accessOutcome, func
 	return followHTTP(t, f.https(t, c, false), f.adminURL()+"/v1/topics/payroll/records?follow=true")
 }
 
-func (f *authFixture) byPath(path string) wayIn {
+func (f *authFixture) byPath(path string) accessPath {
 	return func(t *testing.T, c testCredential) (accessOutcome, func() bool) {
 		outcome, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, f.adminURL()+path, "")
 		return outcome, nil

@@ -20,18 +20,18 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// clusterSecret is what this node shares with the others of its cluster.
+// clusterSecret holds the shared secret with which the nodes of a cluster authenticate each other.
 type clusterSecret struct {
-	secret   *nodes.Secret         // nil: nothing
-	channel  *nodes.Channel        // nil: there is no secret
-	password *clusterauth.Password // nil unless the secret is derived from one
+	secret   *nodes.Secret         // nil if the cluster has no secret
+	channel  *nodes.Channel        // nil if the cluster has no secret
+	password *clusterauth.Password // nil unless the secret is derived from a SASL password
 	policy   *clusterauth.Policy
 	node     int32
-	optional bool // nodes without it are let in, too
+	optional bool // nodes without the secret are accepted too
 }
 
-// firstUsers are those who can log in to a cluster that this node creates.
-func firstUsers(o *Options) (users []controller.ScramSet, err error) {
+// bootstrapUsers returns the SCRAM users of a cluster that this node bootstraps.
+func bootstrapUsers(o *Options) (users []controller.ScramSet, err error) {
 	salt := func() []byte {
 		b := make([]byte, 20)
 		o.Env.Rand.Read(b)
@@ -71,16 +71,16 @@ func formattedUsers(o *Options) ([]security.ScramUser, error) {
 	return users, nil
 }
 
-// readSecret finds what the nodes of the cluster share, and opens the policy of the cluster listener.
+// readSecret loads the cluster secret, and opens the authentication policy of the cluster listener.
 func (n *Node) readSecret() (err error) {
 	c := clusterSecret{node: n.settings.nodeID, optional: n.o.Config.Bool("cluster.secret.optional")}
-	ofBrokers, err := c.find(n)
+	brokersOnly, err := c.load(n)
 	if err != nil {
 		return err
 	}
 	scope := clusterauth.NoSecret
 	if c.secret != nil {
-		if scope = clusterauth.ClusterSecret; ofBrokers {
+		if scope = clusterauth.ClusterSecret; brokersOnly {
 			scope = clusterauth.BrokerSecret
 		}
 		if c.channel, err = nodes.NewChannel(c.secret, c.node, c.optional); err != nil {
@@ -91,7 +91,7 @@ func (n *Node) readSecret() (err error) {
 		return err
 	}
 	n.secret = c
-	if n.settings.hasOthers() {
+	if n.settings.hasOtherNodes() {
 		return c.policy.CheckCluster(true)
 	}
 	return nil
@@ -104,7 +104,7 @@ func (n *Node) openClusterPolicy(scope clusterauth.SecretScope) (*clusterauth.Po
 		BrokerTLS: func() *certs.TLS {
 			select {
 			case <-n.ready:
-				return n.securityByListener.tls[n.settings.interBroker]
+				return n.listenerSecurity.tls[n.settings.interBroker]
 			default:
 				return nil
 			}
@@ -117,15 +117,16 @@ func (n *Node) openClusterPolicy(scope clusterauth.SecretScope) (*clusterauth.Po
 	})
 }
 
-// checkJoinedNodes stops a node that would lock out the nodes that have joined it, although its configuration names none.
+// checkJoinedNodes fails the startup if this node would lock out nodes that have joined it. readSecret cannot detect
+// that when the configuration names no other nodes.
 func (n *Node) checkJoinedNodes() error {
-	if members, voters := n.quorum.CountMembers(); members > 1 && !n.settings.hasOthers() {
+	if members, voters := n.quorum.CountMembers(); members > 1 && !n.settings.hasOtherNodes() {
 		return n.secret.policy.CheckCluster(voters > 1)
 	}
 	return nil
 }
 
-// interBrokerListener returns the zero Listener on a dedicated controller.
+// interBrokerListener returns the inter-broker listener, or the zero Listener on a dedicated controller.
 func (s *settings) interBrokerListener() config.Listener {
 	if i := slices.IndexFunc(s.listeners, func(l config.Listener) bool { return l.Name == s.interBroker }); i >= 0 {
 		return s.listeners[i]
@@ -133,16 +134,16 @@ func (s *settings) interBrokerListener() config.Listener {
 	return config.Listener{}
 }
 
-// find reads the secret from cluster.secret.file or, without that file, derives it from the nodes' SASL password. ofBrokers reports that
-// only brokers know it.
-func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
+// load reads the secret from cluster.secret.file or, without that file, derives it from the nodes' SASL password.
+// brokersOnly reports that dedicated controllers do not know it.
+func (c *clusterSecret) load(n *Node) (brokersOnly bool, err error) {
 	const property = "cluster.secret.file"
 	file := n.o.Config.String(property)
 	if file == "" {
-		if c.password, ofBrokers, err = n.findNodePassword(); c.password != nil {
+		if c.password, brokersOnly, err = n.findNodePassword(); c.password != nil {
 			c.secret = c.password.Secret
 		}
-		return ofBrokers, err
+		return brokersOnly, err
 	}
 	text, err := n.o.Env.FS.ReadFile(file)
 	if err != nil {
@@ -152,7 +153,7 @@ func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 		return false, fmt.Errorf("%s: %s: %w", property, file, err)
 	}
 	if c.optional {
-		if password, _, _ := n.findNodePassword(); password != nil { // nodes without the file use it
+		if password, _, _ := n.findNodePassword(); password != nil { // nodes that do not have the file yet use it
 			c.secret = c.secret.With(password.Secret)
 		}
 	}
@@ -161,23 +162,23 @@ func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 
 // findNodePassword returns the password with which Kafka's nodes would authenticate to the controllers or, failing that, to other brokers.
 // It returns nil if there is none.
-func (n *Node) findNodePassword() (password *clusterauth.Password, ofBrokers bool, err error) {
+func (n *Node) findNodePassword() (password *clusterauth.Password, brokersOnly bool, err error) {
 	controllers, err := config.ControllerListener(n.o.Config)
 	if err != nil {
 		return nil, false, err
 	}
-	logins, err := n.newLogins()
+	builder, err := n.newSASLBuilder()
 	if err != nil {
 		return nil, false, err
 	}
-	password, err = n.listenerPassword(logins, controllers, "sasl.mechanism.controller.protocol")
+	password, err = n.listenerPassword(builder, controllers, "sasl.mechanism.controller.protocol")
 	if err != nil || password != nil {
 		return password, false, err
 	}
 	brokers := n.settings.interBrokerListener()
-	password, err = n.listenerPassword(logins, brokers, "sasl.mechanism.inter.broker.protocol")
+	password, err = n.listenerPassword(builder, brokers, "sasl.mechanism.inter.broker.protocol")
 	switch {
-	case err != nil || password != nil || !n.settings.hasOthers():
+	case err != nil || password != nil || !n.settings.hasOtherNodes():
 		return password, true, err
 	case brokers.SASL():
 		return nil, false, fmt.Errorf("brokers can't authenticate to each other's listener %s: set cluster.secret.file on all nodes, or username and "+
@@ -187,7 +188,7 @@ func (n *Node) findNodePassword() (password *clusterauth.Password, ofBrokers boo
 }
 
 // listenerPassword returns the nodes' password for a listener, or nil.
-func (n *Node) listenerPassword(logins *sasl.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
+func (n *Node) listenerPassword(builder *sasl.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
 	if !l.SASL() {
 		return nil, nil
 	}
@@ -195,25 +196,25 @@ func (n *Node) listenerPassword(logins *sasl.Builder, l config.Listener, mechani
 	return clusterauth.FindPassword(clusterauth.PasswordOptions{
 		Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Mechanism: mechanism,
 		Modules: func(c *config.Config) ([]security.LoginModule, error) {
-			return logins.LoginModules(c, l.Name, mechanism)
+			return builder.LoginModules(c, l.Name, mechanism)
 		},
 		Alone: func() bool {
 			members, _ := n.quorum.CountMembers()
-			return members <= 1 && !n.settings.hasOthers()
+			return members <= 1 && !n.settings.hasOtherNodes()
 		},
 	})
 }
 
-// login is how other brokers log in to this one; nil: they don't.
-func (c *clusterSecret) login() *broker.LoginMechanism {
+// saslMechanism returns the mechanism by which other brokers authenticate to this one, or nil without a secret.
+func (c *clusterSecret) saslMechanism() *broker.LoginMechanism {
 	if c.secret == nil {
 		return nil
 	}
 	return &broker.LoginMechanism{Name: nodes.MechanismName, Begin: func() security.Mechanism { return nodes.NewMechanism(c.secret, c.node) }}
 }
 
-// peerLogin is how this broker logs in to others.
-func (c *clusterSecret) peerLogin() *peer.Login {
+// peerAuthentication returns the exchange by which this broker authenticates to others, or nil without a secret.
+func (c *clusterSecret) peerAuthentication() *peer.Login {
 	if c.secret == nil {
 		return nil
 	}

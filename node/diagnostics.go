@@ -9,7 +9,8 @@ import (
 	"github.com/streambus/streambus/telemetry/recent"
 )
 
-// diagnose is rpc.Options.Diagnose: files about this process, by name. A processor is not profiled if somebody else does so already.
+// diagnose returns the implementation of rpc.Options.Diagnose, which collects the recent log and the profiles of this
+// process by file name. The CPU profile is omitted if another one is already running.
 func (n *Node) diagnose() func(ctx context.Context, profile time.Duration) map[string][]byte {
 	return func(ctx context.Context, profile time.Duration) map[string][]byte {
 		files := map[string][]byte{}

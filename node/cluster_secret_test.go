@@ -40,29 +40,29 @@ func TestOnlyNodesWithTheSecretJoin(t *testing.T) {
 		first := startNode(t, diskWith(t, oldSecret), "node.id=1", file)
 		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
 		startNode(t, diskWith(t, newSecret, oldSecret), "node.id=2", file, join)
-		for _, stranger := range []struct {
+		for _, outsider := range []struct {
 			settings []string
 			disk     *env.MemFS
-			says     string
+			wantText string
 		}{
 			{[]string{"node.id=3", join}, env.NewMem(), "cluster.secret.file"},
 			{[]string{"node.id=3", join, file}, diskWith(t, newSecret), "cluster.secret.file"},
 			{[]string{"node.id=3", join, file}, env.NewMem(), "cluster.secret.file"},
 			{[]string{"node.id=3", join, file}, diskWith(t, "short"), "characters"},
 		} {
-			n, err := tryNode(t, stranger.disk, stranger.settings...)
+			n, err := tryNode(t, outsider.disk, outsider.settings...)
 			if err == nil {
 				stopNode(t, n)
 			}
-			if err == nil || !strings.Contains(err.Error(), stranger.says) {
-				t.Errorf("%v: %v", stranger.settings, err)
+			if err == nil || !strings.Contains(err.Error(), outsider.wantText) {
+				t.Errorf("%v: %v", outsider.settings, err)
 			}
 		}
 	})
 }
 
-// A cluster without a secret gets one node by node: first all may use it, then all must.
-func TestASecretIsIntroducedNodeByNode(t *testing.T) {
+// A secret is introduced in two rolling restarts: it is first optional, and then required.
+func TestClusterSecretIsIntroducedByRollingRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := diskWith(t, oldSecret)
 		first := startNode(t, env.NewMem(), "node.id=1")
@@ -72,7 +72,7 @@ func TestASecretIsIntroducedNodeByNode(t *testing.T) {
 	})
 }
 
-// Brokers replicate and write markers to each other, and whoever only claims to be one is refused.
+// Brokers replicate and write markers to each other, and a client that only claims to be a broker is rejected.
 func TestOnlyNodesWithTheSecretActAsBrokers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const file = "cluster.secret.file=secret"
@@ -127,7 +127,7 @@ func brokersJAAS(password string) string {
 }
 
 // Configured as for Apache Kafka, brokers log in to each other with a user and a password.
-func TestTheLoginOfKafkasBrokersIsASecretToo(t *testing.T) {
+func TestInterBrokerPasswordServesAsSecret(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		first := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1")...)
 		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
@@ -146,8 +146,8 @@ func TestTheLoginOfKafkasBrokersIsASecretToo(t *testing.T) {
 	})
 }
 
-// Controllers that nobody logs in to don't know how brokers log in to each other.
-func TestBrokersThatLogInToEachOtherFindOpenControllers(t *testing.T) {
+// Controllers without authentication do not know the brokers' inter-broker password.
+func TestAuthenticatingBrokersJoinOpenControllers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
 		join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
@@ -155,8 +155,8 @@ func TestBrokersThatLogInToEachOtherFindOpenControllers(t *testing.T) {
 	})
 }
 
-// Where the controllers have a listener with SASL, what nodes log in to it with is the secret.
-func TestTheLoginToKafkasControllersIsASecretToo(t *testing.T) {
+// If the controller listener uses SASL, its password is the cluster secret.
+func TestControllerPasswordServesAsSecret(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		settings := func(role, password string) []string {
 			return []string{
@@ -174,7 +174,7 @@ func TestTheLoginToKafkasControllersIsASecretToo(t *testing.T) {
 	})
 }
 
-func TestNodesWithoutACommonSecretAreToldToMakeOne(t *testing.T) {
+func TestMissingClusterSecretErrorNamesRemedy(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, err := tryNode(t, env.NewMem(), "node.id=2", "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT", "controller.quorum.bootstrap.servers=127.0.0.1:1")
 		if err == nil || !strings.Contains(err.Error(), "set cluster.secret.file") {

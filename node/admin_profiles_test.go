@@ -8,9 +8,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-func TestProfilesNeedTheRightToAlterTheCluster(t *testing.T) {
+func TestProfilesRequireAlterOnCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		ask := func(n *Node, path, user, password string) int {
+		get := func(n *Node, path, user, password string) int {
 			t.Helper()
 			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.AdminAddr()+path, nil)
 			if user != "" {
@@ -35,11 +35,11 @@ func TestProfilesNeedTheRightToAlterTheCluster(t *testing.T) {
 			{"/healthz", "", "", 200}, {"/metrics", "", "", 200}, {profile, "", "", 401}, {profile, "admin", "wrong", 401}, {profile, "nobody", "x", 401},
 			{profile, "alice", "alice-secret", 403}, {profile, "admin", "admin-secret", 200},
 		} {
-			if got := ask(n, c.path, c.user, c.password); got != c.want {
+			if got := get(n, c.path, c.user, c.password); got != c.want {
 				t.Errorf("%s of %q: %d, want %d", c.path, c.user, got, c.want)
 			}
 		}
-		if open := startNode(t, env.NewMem(), "admin.listener=127.0.0.1:0"); ask(open, profile, "", "") != 200 {
+		if open := startNode(t, env.NewMem(), "admin.listener=127.0.0.1:0"); get(open, profile, "", "") != 200 {
 			t.Error("a login is asked for although Kafka's listeners ask for none")
 		}
 	})

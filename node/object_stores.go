@@ -20,49 +20,51 @@ import (
 )
 
 const (
-	// probeTime is how long a start waits for the object store. One that can't be reached does not keep the node from serving what is on its disks.
-	probeTime = 5 * time.Second
-	// storeProbePause is how long the node waits before it looks at such a store again.
-	storeProbePause = 30 * time.Second
-	// maxColdBytes bounds what is kept of the store on this disk, unless remote.log.storage.cache.bytes says else.
-	maxColdBytes = 10 << 30
-	// evenRate is how many bytes a second two processors read for uploads at most. That takes a third of one.
-	evenRate = 400 << 20
+	// storeProbeTimeout is how long startup waits for an object store. An unreachable store does not keep the node from
+	// serving local data.
+	storeProbeTimeout = 5 * time.Second
+	// storeProbeInterval is the time between two probes of an unreachable store.
+	storeProbeInterval = 30 * time.Second
+	// maxRemoteCacheBytes limits the disk cache of remote data, unless remote.log.storage.cache.bytes is set.
+	maxRemoteCacheBytes = 10 << 30
+	// uploadReadRate is the maximum number of bytes per second that uploads read for every two CPUs. That rate uses a
+	// third of one CPU.
+	uploadReadRate = 400 << 20
 )
 
-// objects are what a node has of its object stores.
-type objects struct {
-	store     *objstore.Store  // nil: there is none
-	guard     *ownership.Guard // of all writes to the store; nil without one
-	unguarded *objstore.Store  // only for the cluster's marker, which belongs to no timeline
-	carrier   *carrier.Carrier // nil without tiers
-	key       *backup.Key      // of backups; nil: they are not sealed
+// objectStores holds a node's object stores and the components that use them.
+type objectStores struct {
+	store      *objstore.Store  // for tiered storage and backups, guarded; nil if there is none
+	guard      *ownership.Guard // permits the writes to store; nil without one
+	unguarded  *objstore.Store  // only for the cluster's marker, which belongs to no timeline
+	remoteLogs *carrier.Carrier // nil without tiered storage
+	backupKey  *backup.Key      // encrypts the secrets in backups; may be nil
 
-	guards    ownership.Guards // of the store and the Iceberg warehouse
+	guards    ownership.Guards // the guards of store and of the Iceberg warehouse
 	warehouse warehouse
 	iceberg   *iceberg.Service // on every broker
 
-	describeFork func(takeOver bool) error // writes the descriptor of the timeline to which the cluster has just moved
+	writeForkDescriptor func(takeOver bool) error // writes the descriptor of the timeline to which the cluster has just moved
 }
 
-// openStore opens the object store, if tiers or backups need one.
+// openStore opens the object store, if tiered storage or backups need one.
 func (n *Node) openStore(ctx context.Context) error {
 	c := n.o.Config
 	url, tiers := c.String("remote.log.storage.url"), c.Bool("remote.log.storage.system.enable")
-	switch backsUp := c.Bool("backup.enable"); {
-	case !tiers && !backsUp:
+	switch backups := c.Bool("backup.enable"); {
+	case !tiers && !backups:
 		return nil
-	case url == "" && backsUp:
+	case url == "" && backups:
 		return errors.New("backup.enable requires remote.log.storage.url")
 	case url == "":
 		n.log.Warn("remote.log.storage.system.enable is set but remote.log.storage.url is not: tiered topics stay on local disk")
 		return nil
 	}
 	var err error
-	if n.objects.key, err = n.checkBackup(); err != nil {
+	if n.stores.backupKey, err = n.readBackupKey(); err != nil {
 		return err
 	}
-	probe, cancel := context.WithTimeout(ctx, probeTime)
+	probe, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
 	store, err := n.openProbed(probe, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
 	if err != nil {
@@ -87,17 +89,18 @@ func (n *Node) openProbed(ctx context.Context, property string, o objstore.Optio
 		return nil, fmt.Errorf("%s: %w", property, err)
 	} else if err != nil {
 		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
-		n.running.Go(func() { n.probeAgain(property, store) })
+		n.running.Go(func() { n.retryProbe(property, store) })
 	}
 	return store, nil
 }
 
-// openCarrier connects tiered topics with the object store, if there is one.
-func (n *Node) openCarrier(ctx context.Context) error {
+// openTieredStorage opens the object store and, if tiered storage is enabled, creates the remote log manager
+// (carrier.Carrier).
+func (n *Node) openTieredStorage(ctx context.Context) error {
 	if err := n.openStore(ctx); err != nil {
 		return err
 	}
-	c, store := n.o.Config, n.objects.store
+	c, store := n.o.Config, n.stores.store
 	if store == nil || !c.Bool("remote.log.storage.system.enable") {
 		return nil
 	}
@@ -105,7 +108,7 @@ func (n *Node) openCarrier(ctx context.Context) error {
 	cache := c.Int64("remote.log.storage.cache.bytes")
 	if cache < 0 {
 		_, total, err := n.o.Env.FS.Usage(n.dirs[0].path)
-		if cache = maxColdBytes; err == nil {
+		if cache = maxRemoteCacheBytes; err == nil {
 			cache = min(cache, int64(total/20))
 		}
 	}
@@ -113,11 +116,11 @@ func (n *Node) openCarrier(ctx context.Context) error {
 	n.bindEventually(ctx, binding)
 	own := n.quorum.Image().Timeline()
 	var err error
-	n.objects.carrier, err = carrier.New(carrier.Options{
+	n.stores.remoteLogs, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
 		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.dirs[0].path, BackedUp: c.Bool("backup.enable"),
-		Stale: n.objects.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
-		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
+		Stale: n.stores.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
+		Limits: storeLimits(c), EvenRate: int64(uploadReadRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(c), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check,
@@ -127,26 +130,26 @@ func (n *Node) openCarrier(ctx context.Context) error {
 
 // newStoreBinding returns the binding of the store for tiered storage.
 func (n *Node) newStoreBinding() *ownership.Binding {
-	o := ownership.BindingOptions{Clock: n.o.Env.Clock, Logger: n.log, Store: n.objects.unguarded, Image: n.quorum.Image, Submit: n.quorum.Submit}
+	o := ownership.BindingOptions{Clock: n.o.Env.Clock, Logger: n.log, Store: n.stores.unguarded, Image: n.quorum.Image, Submit: n.quorum.Submit}
 	return ownership.NewStoreBinding(o, func(image *controller.Image) bool {
 		return slices.ContainsFunc(slices.Collect(image.Topics()), func(t *controller.Topic) bool { return isTiered(n.o.Config, image, t) })
 	})
 }
 
-// bindEventually binds the cluster to a store, in the background unless that succeeds at once.
+// bindEventually binds the cluster to a store. If the first attempt fails, it retries in the background.
 func (n *Node) bindEventually(ctx context.Context, b *ownership.Binding) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if b.Bind(ctx) != nil {
-		n.running.Go(func() { b.RetryBind(n.ending) })
+		n.running.Go(func() { b.RetryBind(n.ctx) })
 	}
 }
 
-// probeAgain probes the store until it responds. If it lacks conditional writes, the node stops: nothing else would keep two
-// leaders from overwriting each other's work.
-func (n *Node) probeAgain(property string, store *objstore.Store) {
-	for env.Sleep(n.ending, n.o.Env.Clock, storeProbePause) {
-		err := store.Probe(n.ending)
+// retryProbe probes the store until it responds. If the store lacks conditional writes, the node shuts down, because
+// nothing else would keep two leaders from overwriting each other's objects.
+func (n *Node) retryProbe(property string, store *objstore.Store) {
+	for env.Sleep(n.ctx, n.o.Env.Clock, storeProbeInterval) {
+		err := store.Probe(n.ctx)
 		if errors.Is(err, objstore.ErrUnsupported) {
 			n.fail(fmt.Errorf("%s: %w", property, err))
 			return
@@ -158,7 +161,7 @@ func (n *Node) probeAgain(property string, store *objstore.Store) {
 	}
 }
 
-// storeLimits are those that are configured now.
+// storeLimits returns the currently configured concurrency and rate limits of tiered storage.
 func storeLimits(c *config.Config) carrier.Limits {
 	return carrier.Limits{
 		Copiers: c.Int("remote.log.manager.copier.thread.pool.size"), Readers: c.Int("remote.log.reader.threads"),

@@ -22,10 +22,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// network is what nodes reach one another over; clients have a way of their own.
+// network connects the nodes to each other. Clients bypass it.
 type network struct {
 	mu    sync.Mutex
-	alone int // the node that nobody reaches and that reaches nobody; 0: none
+	alone int // the isolated node, or 0
 	owner map[string]int
 	calls map[*call]bool
 }
@@ -45,14 +45,14 @@ func (c *call) Close() error {
 	return c.Conn.Close()
 }
 
-// spot is the network as one node has it.
-type spot struct {
+// nodeNetwork is one node's view of the network.
+type nodeNetwork struct {
 	env.Net
 	of *network
 	id int
 }
 
-func (p spot) Listen(kind, address string) (net.Listener, error) {
+func (p nodeNetwork) Listen(kind, address string) (net.Listener, error) {
 	l, err := p.Net.Listen(kind, address)
 	if err == nil {
 		p.of.mu.Lock()
@@ -66,11 +66,11 @@ func (n *network) cut(by int, to string) bool {
 	return n.alone != 0 && (by == n.alone) != (n.owner[to] == n.alone)
 }
 
-func (p spot) Dial(kind, address string, timeout time.Duration) (net.Conn, error) {
+func (p nodeNetwork) Dial(kind, address string, timeout time.Duration) (net.Conn, error) {
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
 	if p.of.cut(p.id, address) {
-		return nil, &net.OpError{Op: "dial", Net: kind, Err: os.ErrDeadlineExceeded} // nothing comes back
+		return nil, &net.OpError{Op: "dial", Net: kind, Err: os.ErrDeadlineExceeded} // packets are dropped
 	}
 	c, err := p.Net.Dial(kind, address, timeout)
 	if err != nil {
@@ -81,7 +81,7 @@ func (p spot) Dial(kind, address string, timeout time.Duration) (net.Conn, error
 	return made, nil
 }
 
-// isolate cuts a node off; 0 heals.
+// isolate disconnects a node from all others. 0 restores the network.
 func (n *network) isolate(id int) {
 	n.mu.Lock()
 	n.alone = id
@@ -111,8 +111,8 @@ func rawBatch(value string) []byte {
 	return b.AppendTo(nil)
 }
 
-// refusesWrites fails the test unless a node answers a write with an error that tells clients to try again.
-func refusesWrites(t *testing.T, n *Node, topic string, acks int16) {
+// expectWriteRejected fails the test unless a node responds to a write with a retriable error.
+func expectWriteRejected(t *testing.T, n *Node, topic string, acks int16) {
 	t.Helper()
 	c := client(t, n)
 	if err := c.Ping(t.Context()); err != nil { // so that the client knows it by its id
@@ -123,18 +123,19 @@ func refusesWrites(t *testing.T, n *Node, topic string, acks int16) {
 	rp.Records = rawBatch("lost")
 	rt.Topic, rt.TopicID, rt.Partitions = topic, tp.ID, append(rt.Partitions, rp)
 	req.Acks, req.TimeoutMillis, req.Topics = acks, 300, append(req.Topics, rt)
-	answer, err := c.Broker(int(n.settings.nodeID)).Request(t.Context(), req)
+	response, err := c.Broker(int(n.settings.nodeID)).Request(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	code := answer.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
+	code := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 	if err := kerr.TypedErrorForCode(code); err == nil || !err.Retriable {
 		t.Errorf("acks=%d: %v", acks, err)
 	}
 }
 
-// A minority can't know what the others decide: it takes no writes and changes no metadata, and what was committed can be read.
-func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
+// A minority cannot know the majority's decisions. It accepts no writes and changes no metadata, but serves committed
+// records.
+func TestIsolatedNodeRejectsWritesAndServesReads(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const session = 4 * time.Second // must not expire on the nodes that stay connected
 		lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
@@ -142,7 +143,7 @@ func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
 		join := "num.partitions=1"
 		for id := 1; id <= 3; id++ {
 			e := bubble.Env(t)
-			e.FS, e.Net = env.NewMem(), spot{e.Net, lan, id}
+			e.FS, e.Net = env.NewMem(), nodeNetwork{e.Net, lan, id}
 			n, err := tryNodeIn(t, e, fmt.Sprintf("node.id=%d", id), join, fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()))
 			if err != nil {
 				t.Fatal(err)
@@ -164,7 +165,7 @@ func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
 
 		lan.isolate(int(lone.settings.nodeID))
 		began := time.Now()
-		refusesWrites(t, lone, "orders", -1)
+		expectWriteRejected(t, lone, "orders", -1)
 		await(t, "another leader", others, func(img *controller.Image) bool {
 			p := partitionOf(img, "orders")
 			return p.Leader >= 0 && p.Leader != lone.settings.nodeID
@@ -172,8 +173,8 @@ func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
 		if !lone.quorum.Lease().Before(time.Now()) {
 			t.Errorf("another leads after %v, and the lease of the one that is cut off goes on for %v", time.Since(began), time.Until(lone.quorum.Lease()))
 		}
-		refusesWrites(t, lone, "orders", -1)
-		refusesWrites(t, lone, "orders", 1)
+		expectWriteRejected(t, lone, "orders", -1)
+		expectWriteRejected(t, lone, "orders", 1)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		_, err := lone.quorum.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "lost", NumPartitions: 1, ReplicationFactor: 1}}})
 		cancel()
