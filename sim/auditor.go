@@ -33,7 +33,7 @@ func (a *auditor) poll(id kafkaproto.TopicPartition) {
 			a.list(id, to, epoch)
 		}
 		from := a.positions[id.Partition]
-		a.ask(a.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consumeCommitted(id, epoch, from, reply) }, func(v any, err error) {
+		a.call(a.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consumeCommitted(id, epoch, from, reply) }, func(v any, err error) {
 			f, ok := v.(fetchedCommitted)
 			if err == nil && ok {
 				err = f.err
@@ -61,17 +61,17 @@ func (a *auditor) took(id kafkaproto.TopicPartition, from kafkaproto.Offset, f f
 	a.positions[id.Partition] = next
 }
 
-// list asks for the last stable offset, which must never fall.
+// list requests the last stable offset, which must never decrease.
 func (a *auditor) list(id kafkaproto.TopicPartition, to int32, epoch kafkaproto.LeaderEpoch) {
 	known := a.s.check.txns.stable[id]
-	a.ask(to, "/list", requestTimeout, func(l *process, reply func(any)) { l.latest(id, epoch, true, reply) }, func(v any, err error) {
-		if told, ok := v.(listed); ok && err == nil && told.err == nil {
-			a.s.check.txns.toldStable(id, told, known, a.name)
+	a.call(to, "/list", requestTimeout, func(l *process, reply func(any)) { l.latest(id, epoch, true, reply) }, func(v any, err error) {
+		if result, ok := v.(listed); ok && err == nil && result.err == nil {
+			a.s.check.txns.checkLastStable(id, result, known, a.name)
 		}
 	})
 }
 
-// fetchedCommitted is the answer to a read_committed fetch.
+// fetchedCommitted is the response to a read_committed fetch.
 type fetchedCommitted struct {
 	fetched
 	aborted []log.AbortedTxn // sorted by their first offset

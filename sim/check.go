@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// checks has what can be seen from outside of the nodes: what clients were told, what the metadata said, what disks held. Everything that
-// StreamBus promises is compared with it.
+// checks records everything that is observable from outside the nodes: the responses to clients, the metadata, and the
+// contents of the disks. All of StreamBus's guarantees are checked against it.
 type checks struct {
 	s        *Sim
 	findings []string
@@ -26,7 +26,7 @@ type checks struct {
 	// How often a check found a record below the log start, or replaced by compaction.
 	deleted, compacted int
 	parts              map[kafkaproto.TopicPartition]*partHistory
-	lastTold           map[groupPart]*commitHistory
+	lastReported       map[groupPart]*commitHistory
 	shares             map[groupGeneration]map[kafkaproto.TopicPartition]string
 	leaders            map[leadership]leaderOf
 	txns               transactionChecks
@@ -44,7 +44,7 @@ type partHistory struct {
 	acked     map[kafkaproto.Offset]ackedRecord
 	sent      map[string]bool
 	shown     map[kafkaproto.Offset]record   // to consumers
-	high      kafkaproto.Offset              // the highest that a client was told
+	high      kafkaproto.Offset              // the highest that was reported to a client
 	latest    listed                         // of the latest leader epoch
 	committed []record                       // what is committed, by offset from fixedFrom on
 	compared  map[*process]kafkaproto.Offset // up to where a replica was compared
@@ -69,7 +69,7 @@ type leaderOf struct {
 func (c *checks) init(s *Sim) {
 	c.s = s
 	c.parts = map[kafkaproto.TopicPartition]*partHistory{}
-	c.lastTold = map[groupPart]*commitHistory{}
+	c.lastReported = map[groupPart]*commitHistory{}
 	c.shares = map[groupGeneration]map[kafkaproto.TopicPartition]string{}
 	c.leaders = map[leadership]leaderOf{}
 	c.txns.init(s)
@@ -121,10 +121,11 @@ func (c *checks) waive(h *partHistory, why string) {
 	}
 }
 
-// crashed is called for every process that is killed. It waives the promises of partitions whose records need not survive that. Under
-// `interval` and `never` a record may be only in the page caches of the ISR. With min.insync.replicas=2 it survives one power failure, but
-// only if no other process is killed: after a start nobody can tell what kill -9 has left from what a power cut has. So neither of the two
-// brokers is trusted, and the last leader leads (KIP-966).
+// crashed is called for every process that is killed. It waives the guarantees of partitions whose records need not
+// survive that. Under `interval` and `never`, a record may be only in the page caches of the ISR. With
+// min.insync.replicas=2 it survives one power failure, but only if no other process is killed, because a restarted
+// broker cannot distinguish kill -9 from a power failure. So neither of the two brokers is trusted, and the last known
+// leader is elected (KIP-966).
 func (c *checks) crashed(power bool) {
 	c.crashes++
 	if power {
@@ -241,8 +242,9 @@ func short(v string) string {
 	return v
 }
 
-// producerRefused is called when an idempotent producer's batch is refused for its sequence, though all batches before it were acknowledged.
-func (c *checks) producerRefused(id kafkaproto.TopicPartition, p *producer, b *outBatch, err error) {
+// producerRejected is called when an idempotent producer's batch is rejected for its sequence number, although all
+// earlier batches were acknowledged.
+func (c *checks) producerRejected(id kafkaproto.TopicPartition, p *producer, b *outBatch, err error) {
 	if h := c.part(id); h.waived == "" {
 		c.fail("%s: %s, whose earlier batches are all acknowledged, is told %v for %s", c.s.name(id), p.name, err, short(b.values[0]))
 	}
@@ -279,11 +281,11 @@ func (c *checks) outOfRange(id kafkaproto.TopicPartition, from kafkaproto.Offset
 	}
 }
 
-// latestKnown is the best answer to ListOffsets that any client has got.
+// latestKnown returns the most advanced ListOffsets response that any client has received.
 func (c *checks) latestKnown(id kafkaproto.TopicPartition) listed { return c.part(id).latest }
 
-// latest checks an answer to ListOffsets. known is latestKnown from when the request was sent. A former leader that has not heard of its
-// successor may answer with less.
+// latest checks a ListOffsets response. known is the value of latestKnown when the request was sent. A former leader
+// that does not know of its successor may return a lower offset.
 func (c *checks) latest(id kafkaproto.TopicPartition, a, known listed, who string) {
 	h := c.part(id)
 	if a.epoch >= known.epoch && a.offset < known.offset && h.waived == "" {

@@ -26,15 +26,15 @@ type groupGeneration struct {
 
 func (c *checks) commitsOf(g *group, id kafkaproto.TopicPartition) *commitHistory {
 	k := groupPart{g.name, id}
-	h := c.lastTold[k]
+	h := c.lastReported[k]
 	if h == nil {
 		h = &commitHistory{acked: -1, sent: -1}
-		c.lastTold[k] = h
+		c.lastReported[k] = h
 	}
 	return h
 }
 
-// offsetsWaived tells whether the coordinator's own log may have lost records.
+// offsetsWaived reports whether the coordinator's own log may have lost records.
 func (c *checks) offsetsWaived(g *group) bool {
 	return c.part(kafkaproto.TopicPartition{Topic: c.s.offsets, Partition: kafkaproto.PartitionID(g.shard)}).waived != ""
 }
@@ -66,7 +66,7 @@ func (c *checks) commitAcked(g *group, id kafkaproto.TopicPartition, at kafkapro
 	h.acked = max(h.acked, at)
 }
 
-// committedAt checks an answer to OffsetFetch. known is what was acknowledged when the request was sent.
+// committedAt checks an OffsetFetch response. known is the state that was acknowledged when the request was sent.
 func (c *checks) committedAt(g *group, id kafkaproto.TopicPartition, at, known kafkaproto.Offset, who string) {
 	if c.offsetsWaived(g) || c.part(id).waived != "" {
 		return
@@ -80,8 +80,8 @@ func (c *checks) committedAt(g *group, id kafkaproto.TopicPartition, at, known k
 	}
 }
 
-// given is called when a member of a group whose coordinator assigns has heard what it has now. Nobody else may have some of that, but those
-// that the coordinator has not heard of for a session: they don't know yet that they have lost it.
+// given is called when a member of a group with server-side assignment receives its assignment. No other member may own
+// any of those partitions, unless its session has expired and it does not know that yet.
 func (c *checks) given(m *member) {
 	if c.offsetsWaived(m.g) {
 		return

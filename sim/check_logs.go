@@ -64,7 +64,8 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 	h.compared[l] = at
 }
 
-// compareEpoch checks that a replica's table of leader epochs says of a record what its batch says. Followers, consumers and the tiers cut by that table.
+// compareEpoch checks that a replica's leader epoch cache agrees with the epoch in a record's batch. Followers,
+// consumers and tiered storage truncate by that cache.
 func (c *checks) compareEpoch(id kafkaproto.TopicPartition, r record, l *process) {
 	log, ok := l.engine.Log(id)
 	if !ok || c.failed() {

@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// queueChecks has what members of the share group were given, and what they said of it: what was accepted does not come again, the rest does, and no
-// delivery is forgotten that was stored.
+// queueChecks tracks the records that were delivered to members of the share group, and their acknowledgements. It
+// checks that accepted records are not redelivered, that all others are, and that no stored delivery count is lost.
 type queueChecks struct {
 	s     *Sim
 	fates map[kafkaproto.TopicPartition]map[kafkaproto.Offset]*fate
@@ -20,11 +20,12 @@ type queueChecks struct {
 type fate struct {
 	deliveries int
 	given      kafkaproto.LeaderEpoch // the latest in which a member got the record
-	// stored is with how many deliveries a member was told that its answer counts.
+	// stored is the highest delivery count for which an acknowledgement was confirmed to a member.
 	stored   int16
-	accepted time.Duration // when a member was told that its acceptance counts; 0: never
+	accepted time.Duration // when an acceptance was confirmed to a member; 0: never
 	by       string
-	// ended says that the record may be done with: a member has accepted or rejected it, and was not told that this does not count.
+	// ended is set if the record may be finished: a member has accepted or rejected it, and that acknowledgement has
+	// not definitely failed.
 	ended bool
 }
 
@@ -43,14 +44,14 @@ func (q *queueChecks) of(id kafkaproto.TopicPartition, at kafkaproto.Offset) *fa
 	return f
 }
 
-// waived tells whether records may be lost: the partition's, those of the share coordinator, or those of the group's coordinator.
+// waived reports whether records may be lost, of the partition, the share coordinator or the group coordinator.
 func (q *queueChecks) waived(id kafkaproto.TopicPartition) bool {
 	c := &q.s.check
 	return c.part(id).waived != "" || c.part(q.s.shareState(id)).waived != "" || c.part(q.s.groupPartition(shareGroup)).waived != ""
 }
 
-// given is called when the leader of an epoch has given records to a member. A former leader that has not heard of its successor may give what others have
-// accepted, but what it is told of that must not count.
+// given is called when the leader of an epoch has delivered records to a member. A former leader that does not know of
+// its successor may deliver records that others have accepted, but it must not confirm their acknowledgements.
 func (q *queueChecks) given(epoch kafkaproto.LeaderEpoch, id kafkaproto.TopicPartition, member string, taken []delivery.Taken, at time.Duration) {
 	known := q.s.known(id)
 	bound := (known == nil || known.LeaderEpoch == epoch) && !q.waived(id)
@@ -72,7 +73,7 @@ func (q *queueChecks) given(epoch kafkaproto.LeaderEpoch, id kafkaproto.TopicPar
 	}
 }
 
-// shown checks that a member gets the records that it is to answer for.
+// shown checks that a member receives all records that it has acquired.
 func (q *queueChecks) shown(id kafkaproto.TopicPartition, got delivered, who string) {
 	has := map[kafkaproto.Offset]bool{}
 	bad := eachBatch(got.records, func(b kafkaproto.Batch) error {
@@ -93,23 +94,23 @@ func (q *queueChecks) shown(id kafkaproto.TopicPartition, got delivered, who str
 	}
 }
 
-// said is what a member has said of records, and what it was told of that.
-type said struct {
+// ackResult is a member's acknowledgement of records, and the leader's response.
+type ackResult struct {
 	who   string
 	taken []delivery.Taken
 	acks  []delivery.Ack         // one for each of taken
-	epoch kafkaproto.LeaderEpoch // of the leader that has answered
+	epoch kafkaproto.LeaderEpoch // of the leader that responded
 	err   error
 }
 
-// answered is called when a member hears whether its answers count, or will never hear of it.
-func (q *queueChecks) answered(id kafkaproto.TopicPartition, in *said) {
-	refused := errors.Is(in.err, kafkaproto.ErrInvalidRecordState) || errors.Is(in.err, kafkaproto.ErrInvalidRequest) || errors.Is(in.err, kafkaproto.ErrShareSessionNotFound)
+// acknowledged is called when a member learns the result of its acknowledgements, or never will.
+func (q *queueChecks) acknowledged(id kafkaproto.TopicPartition, in *ackResult) {
+	rejected := errors.Is(in.err, kafkaproto.ErrInvalidRecordState) || errors.Is(in.err, kafkaproto.ErrInvalidRequest) || errors.Is(in.err, kafkaproto.ErrShareSessionNotFound)
 	for i, a := range in.acks {
 		for n, what := range a.Types {
 			at := a.First + kafkaproto.Offset(n)
 			f := q.of(id, at)
-			f.ended = f.ended || what != delivery.Release && !refused
+			f.ended = f.ended || what != delivery.Release && !rejected
 			if in.err != nil {
 				continue
 			}
@@ -121,9 +122,9 @@ func (q *queueChecks) answered(id kafkaproto.TopicPartition, in *said) {
 	}
 }
 
-// accepted is called when a member was told that it has done a record. No later leader may have given it to anybody. The same leader may have: a member
-// that answers too late is told so, too, if another one has done the record.
-func (q *queueChecks) accepted(id kafkaproto.TopicPartition, at kafkaproto.Offset, f *fate, in *said) {
+// accepted is called when a member's acceptance of a record is confirmed. No later leader may have delivered that
+// record. The same leader may have: it also confirms a late acceptance if another member has finished the record.
+func (q *queueChecks) accepted(id kafkaproto.TopicPartition, at kafkaproto.Offset, f *fate, in *ackResult) {
 	if f.accepted == 0 {
 		f.accepted, f.by = q.s.now(), in.who
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// transactionChecks check what movers do: all of a transaction counts or nothing of it, and nobody is shown what does not count.
+// transactionChecks check the transactions of movers: each commits entirely or not at all, and read_committed consumers
+// see only committed records.
 type transactionChecks struct {
 	s         *Sim
 	all       []*transaction
-	positions map[*mover]int // up to where commits were answered
+	positions map[*mover]int // up to which commits were acknowledged
 	shown     map[kafkaproto.TopicPartition]map[kafkaproto.Offset]string
-	stable    map[kafkaproto.TopicPartition]listed // the highest last stable offset that was told
+	stable    map[kafkaproto.TopicPartition]listed // the highest last stable offset that was reported
 }
 
 // transaction is one try of a mover to process a message.
@@ -27,9 +28,9 @@ type transaction struct {
 	message int
 	parts   []transactionPart
 	aborts  bool // the mover aborts it though nothing has failed
-	// asked is what the mover wanted in the end. It is undecided if the mover ended before.
-	asked    ending
-	answered bool
+	// requested is the outcome that the mover requested. It is undecided if the mover ended before that.
+	requested    ending
+	acknowledged bool
 }
 
 type ending uint8
@@ -87,7 +88,7 @@ func (c *transactionChecks) positionRead(m *mover, position int) {
 	}
 }
 
-// committed notes an answered commit.
+// committed records an acknowledged commit.
 func (c *transactionChecks) committed(m *mover, position int) {
 	c.positions[m] = max(c.positions[m], position)
 }
@@ -103,8 +104,9 @@ func (c *transactionChecks) wasShown(id kafkaproto.TopicPartition, r record, who
 	c.shown[id][r.offset] = r.value
 }
 
-// toldStable checks an answer to ListOffsets. known is what had been told when the request was sent.
-func (c *transactionChecks) toldStable(id kafkaproto.TopicPartition, a, known listed, who string) {
+// checkLastStable checks a ListOffsets response. known is the highest result that was reported before the request was
+// sent.
+func (c *transactionChecks) checkLastStable(id kafkaproto.TopicPartition, a, known listed, who string) {
 	if a.epoch >= known.epoch && a.offset < known.offset && !c.waived() {
 		c.s.check.fail("%s: the last stable offset goes back from %d in epoch %d to %d in epoch %d, told to %s", c.s.name(id), known.offset, known.epoch,
 			a.offset, a.epoch, who)
@@ -114,7 +116,7 @@ func (c *transactionChecks) toldStable(id kafkaproto.TopicPartition, a, known li
 	}
 }
 
-// waived tells whether a log that transactions need may have lost records.
+// waived reports whether a log that transactions depend on may have lost records.
 func (c *transactionChecks) waived() bool {
 	for _, h := range c.s.check.parts {
 		if h.waived != "" && slices.Contains([]kafkaproto.TopicID{c.s.moved, c.s.offsets, c.s.transactions}, h.id.Topic) {
@@ -124,7 +126,8 @@ func (c *transactionChecks) waived() bool {
 	return false
 }
 
-// mayHang tells whether a mover's transactions may stay open for ever: their coordinator may have lost what it knew of them.
+// mayHang reports whether a mover's transactions may stay open forever, because their coordinator may have lost their
+// state.
 func (c *transactionChecks) mayHang(m *mover) bool {
 	return c.s.check.part(m.coordinator()).waived != ""
 }
@@ -149,7 +152,8 @@ func (c *transactionChecks) stillOpen() string {
 	return ""
 }
 
-// whyUnstable says why a partition is not stable up to its high watermark; empty if only transactions are in the way that may hang.
+// whyUnstable returns the reason why a partition is not stable up to its high watermark. It returns "" if the only open
+// transactions are allowed to hang.
 func (c *transactionChecks) whyUnstable(p *partition.Partition) string {
 	producers, err := p.Producers()
 	if err != nil {
@@ -174,7 +178,7 @@ func (c *transactionChecks) whyUnstable(p *partition.Partition) string {
 	return ""
 }
 
-// checkEnd compares the logs at the end with what movers and read_committed consumers were told.
+// checkEnd compares the final logs with the responses that movers and read_committed consumers have received.
 func (c *transactionChecks) checkEnd() {
 	if c.waived() {
 		return
@@ -251,7 +255,8 @@ func (c *transactionChecks) partOf(id kafkaproto.TopicPartition, value string) *
 	return &transactionPart{}
 }
 
-// checkParts checks that all parts of a transaction have the same outcome, and the one that the mover was told.
+// checkParts checks that all parts of a transaction have the same outcome, and that it is the one reported to the
+// mover.
 func (c *transactionChecks) checkParts(t *transaction) ending {
 	outcome := undecided
 	for _, p := range t.parts {
@@ -262,8 +267,8 @@ func (c *transactionChecks) checkParts(t *transaction) ending {
 			outcome = p.marker
 		}
 	}
-	if t.answered && outcome != t.asked && (t.asked == commits || outcome == commits) {
-		c.s.check.fail("transaction %d of %s: the answer was that it is %s, but it is %s", t.no, t.m.id, t.asked, outcome)
+	if t.acknowledged && outcome != t.requested && (t.requested == commits || outcome == commits) {
+		c.s.check.fail("transaction %d of %s: the answer was that it is %s, but it is %s", t.no, t.m.id, t.requested, outcome)
 	}
 	if outcome != commits {
 		return outcome

@@ -98,7 +98,7 @@ func (w *cleanupWriter) send(handle func(*partition.Partition, kafkaproto.Leader
 		retry()
 		return
 	}
-	w.ask(to, produceLane, requestTimeout, func(l *process, reply func(any)) {
+	w.call(to, produceLane, requestTimeout, func(l *process, reply func(any)) {
 		p, err := l.manager.Partition(w.id)
 		if err != nil {
 			reply(partition.AppendResult{Err: err})
@@ -171,7 +171,8 @@ func (w *cleanupWriter) deleteRecords(to kafkaproto.Offset) {
 	}, func(kafkaproto.Offset) { w.s.note(w.name, "deleted records below offset %d", to) })
 }
 
-// isCleanupTopic tells whether a partition has a cleanupWriter, whose checks replace those that expect every record to stay.
+// isCleanupTopic reports whether a partition has a cleanupWriter, whose checks replace those that expect every record
+// to be retained.
 func isCleanupTopic(s *Sim, id kafkaproto.TopicPartition) bool {
 	return slices.ContainsFunc(s.cleanups, func(w *cleanupWriter) bool { return w.id == id })
 }

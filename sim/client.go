@@ -18,11 +18,11 @@ type client struct {
 	image *controller.Image // nil: none yet
 	// epochs are the latest leader epochs that the client knows. Metadata with an earlier one is ignored, as by all clients since KIP-320: it
 	// comes from a broker that is cut off.
-	epochs map[kafkaproto.TopicPartition]kafkaproto.LeaderEpoch
-	asks   bool // a request for metadata is on its way
+	epochs     map[kafkaproto.TopicPartition]kafkaproto.LeaderEpoch
+	refreshing bool // a request for metadata is on its way
 }
 
-// requestTimeout is how long a client waits for an answer before it closes the connection.
+// requestTimeout is how long a client waits for a response before it closes the connection.
 const requestTimeout = 4 * time.Second
 
 func (c *client) dice() dice { return dice{c.s, streamClient, hashName(c.name)} }
@@ -35,10 +35,10 @@ func hashName(name string) int32 {
 	return int32(h & 0x7fffffff)
 }
 
-// ask sends a request. After the timeout it closes the connection, so that a message that was not delivered until then never is.
-func (c *client) ask(to int32, lane string, timeout time.Duration, handle func(l *process, reply func(any)), done func(any, error)) {
+// call sends a request. After the timeout it closes the connection, so that an undelivered message is never delivered.
+func (c *client) call(to int32, lane string, timeout time.Duration, handle func(l *process, reply func(any)), done func(any, error)) {
 	var timer *event
-	r := c.s.ask(clientHost, to, c.name+lane, handle, func(v any, err error) {
+	r := c.s.call(clientHost, to, c.name+lane, handle, func(v any, err error) {
 		if timer != nil {
 			c.s.cancel(timer)
 		}
@@ -47,16 +47,16 @@ func (c *client) ask(to int32, lane string, timeout time.Duration, handle func(l
 	timer = c.s.later(timeout, "client timeout", func() { r.finish(nil, errNet) })
 }
 
-// refresh asks some broker for metadata. done is called when the answer has come, or the request has failed.
+// refresh requests metadata from any broker. done is called when the response has arrived, or the request has failed.
 func (c *client) refresh(done func()) {
-	if c.asks {
+	if c.refreshing {
 		done()
 		return
 	}
-	c.asks = true
+	c.refreshing = true
 	to := int32(1 + c.dice().below(len(c.s.nodes)-1))
-	c.ask(to, "/meta", time.Second, func(l *process, reply func(any)) { reply(l.image) }, func(v any, err error) {
-		c.asks = false
+	c.call(to, "/meta", time.Second, func(l *process, reply func(any)) { reply(l.image) }, func(v any, err error) {
+		c.refreshing = false
 		if img, ok := v.(*controller.Image); ok && err == nil && (c.image == nil || img.NumTopics() > 0) {
 			c.image = img
 		}
@@ -125,7 +125,7 @@ func (s *Sim) acknowledged(l *process, id kafkaproto.TopicPartition, base kafkap
 	}
 }
 
-// fetched is the answer to a consumer's fetch.
+// fetched is the response to a consumer's fetch.
 type fetched struct {
 	err     error
 	records []byte
@@ -163,11 +163,11 @@ func (l *process) consume(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderE
 	reply(out)
 }
 
-// listed is the answer to ListOffsets for the latest offset.
+// listed is the response to ListOffsets for the latest offset.
 type listed struct {
 	err    error
 	offset kafkaproto.Offset
-	epoch  kafkaproto.LeaderEpoch // of the leader that answers
+	epoch  kafkaproto.LeaderEpoch // of the leader that responds
 }
 
 func (l *process) latest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch, committed bool, reply func(any)) {
@@ -188,7 +188,7 @@ func (l *process) latest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEp
 
 // coordinate gives a group's request to the coordinator on this node.
 func (l *process) coordinate(shard int32, input any, reply func(any)) {
-	go l.host.Submit(shard, input, func(v any, err error) { reply(answered{v, err}) })
+	go l.host.Submit(shard, input, func(v any, err error) { reply(callResult{v, err}) })
 }
 
 // record is one record as it lies in a log.

@@ -47,18 +47,18 @@ func makeTime(wall, monotonic int64) time.Time {
 // local is the simulator's time as this clock measures it.
 func (c *nodeClock) local() int64 { return int64(float64(c.s.now())*c.drift) + 1 }
 
-// Now is as env.Clock says.
+// Now implements env.Clock.
 func (c *nodeClock) Now() time.Time {
 	at := c.local()
 	return makeTime(startOfTime*1e9+at+c.jump.Load(), at)
 }
 
-// AfterFunc is as env.Clock says.
+// AfterFunc implements env.Clock.
 func (c *nodeClock) AfterFunc(d time.Duration, f func()) env.Timer {
 	return c.start(&nodeTimer{c: c, f: f}, d)
 }
 
-// NewTimer is as env.Clock says.
+// NewTimer implements env.Clock.
 func (c *nodeClock) NewTimer(d time.Duration) env.Timer {
 	return c.start(&nodeTimer{c: c, ch: make(chan time.Time, 1)}, d)
 }
@@ -99,17 +99,17 @@ func (t *nodeTimer) fire() {
 	}
 }
 
-// C is as env.Timer says.
+// C implements env.Timer.
 func (t *nodeTimer) C() <-chan time.Time { return t.ch }
 
-// Stop is as env.Timer says. As with time.Timer, nothing is received after it.
+// Stop implements env.Timer. As with time.Timer, nothing is received after it.
 func (t *nodeTimer) Stop() bool {
 	was := t.c.s.cancel(t.e)
 	t.drain()
 	return was
 }
 
-// Reset is as env.Timer says.
+// Reset implements env.Timer.
 func (t *nodeTimer) Reset(d time.Duration) bool {
 	was := t.c.s.cancel(t.e)
 	t.drain()

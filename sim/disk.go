@@ -71,10 +71,10 @@ func newDisk(s *Sim, n *node) *disk {
 	}
 }
 
-// inIndex says whether a path is Pebble's.
+// inIndex reports whether a path belongs to Pebble.
 func inIndex(name string) bool { return strings.Contains(name, "/index") }
 
-// inWAL says whether operations on a path take time.
+// inWAL reports whether operations on a path take simulated time.
 func inWAL(name string) bool { return strings.Contains(name, "/wal") }
 
 // diskOp is an operation that is under way.
@@ -289,7 +289,7 @@ func notThere(op, name string) error { return &os.PathError{Op: op, Path: name, 
 
 var errFull = &os.PathError{Op: "write", Path: "disk", Err: syscall.ENOSPC}
 
-// Create is as env.FS says.
+// Create implements env.FS.
 func (d *disk) Create(name string) (env.File, error) {
 	if inIndex(name) {
 		return d.MemFS.Create(name)
@@ -307,7 +307,7 @@ func (d *disk) Create(name string) (env.File, error) {
 	return &diskFile{d: d, f: f, name: name}, nil
 }
 
-// OpenReadWrite is as env.FS says.
+// OpenReadWrite implements env.FS.
 func (d *disk) OpenReadWrite(name string) (env.File, error) {
 	if inIndex(name) {
 		return d.MemFS.OpenReadWrite(name)
@@ -330,13 +330,13 @@ func (d *disk) OpenDirect(name string) (env.File, error) {
 	return f, err
 }
 
-// Open is as env.FS says.
+// Open implements env.FS.
 func (d *disk) Open(name string) (env.File, error) { return d.OpenReadWrite(name) }
 
-// OpenDisk is as env.FS says.
+// OpenDisk implements env.FS.
 func (d *disk) OpenDisk(name string) (env.File, error) { return d.Open(name) }
 
-// ReadFile is as env.FS says.
+// ReadFile implements env.FS.
 func (d *disk) ReadFile(name string) ([]byte, error) {
 	if inIndex(name) {
 		return d.MemFS.ReadFile(name)
@@ -350,7 +350,7 @@ func (d *disk) ReadFile(name string) ([]byte, error) {
 	return slices.Clone(f.data), nil
 }
 
-// WriteFileAtomic is as env.FS says. It takes no time.
+// WriteFileAtomic implements env.FS. It takes no simulated time.
 func (d *disk) WriteFileAtomic(name string, data []byte) error {
 	if inIndex(name) {
 		return d.MemFS.WriteFileAtomic(name, data)
@@ -362,10 +362,10 @@ func (d *disk) WriteFileAtomic(name string, data []byte) error {
 	return nil
 }
 
-// MkdirAll is as env.FS says; directories are durable at once.
+// MkdirAll implements env.FS. Directories are durable immediately.
 func (d *disk) MkdirAll(dir string) error { return d.MemFS.MkdirAll(dir) }
 
-// List is as env.FS says.
+// List implements env.FS.
 func (d *disk) List(dir string) ([]string, error) {
 	if inIndex(dir) {
 		return d.MemFS.List(dir)
@@ -382,7 +382,7 @@ func (d *disk) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-// Size is as env.FS says.
+// Size implements env.FS.
 func (d *disk) Size(name string) (int64, error) {
 	if inIndex(name) {
 		return d.MemFS.Size(name)
@@ -414,7 +414,7 @@ func (d *disk) Truncate(name string, size int64) error {
 	return nil
 }
 
-// Remove is as env.FS says.
+// Remove implements env.FS.
 func (d *disk) Remove(name string) error {
 	if inIndex(name) {
 		return d.MemFS.Remove(name)
@@ -428,7 +428,7 @@ func (d *disk) Remove(name string) error {
 	return nil
 }
 
-// RemoveAll is as env.FS says; only the index is ever removed as a whole.
+// RemoveAll implements env.FS. Only the index is ever removed as a whole.
 func (d *disk) RemoveAll(name string) error {
 	if inIndex(name) {
 		return d.MemFS.RemoveAll(name)
@@ -443,7 +443,7 @@ func (d *disk) RemoveAll(name string) error {
 	return nil
 }
 
-// Rename is as env.FS says.
+// Rename implements env.FS.
 func (d *disk) Rename(oldName, newName string) error {
 	if inIndex(oldName) != inIndex(newName) {
 		return errors.ErrUnsupported
@@ -462,7 +462,7 @@ func (d *disk) Rename(oldName, newName string) error {
 	return nil
 }
 
-// SyncDir is as env.FS says.
+// SyncDir implements env.FS.
 func (d *disk) SyncDir(dir string) error {
 	apply := func() {
 		for name := range d.files {
@@ -486,7 +486,7 @@ func (d *disk) SyncDir(dir string) error {
 	return d.MemFS.SyncDir(dir)
 }
 
-// Lock is as env.FS says.
+// Lock implements env.FS.
 func (d *disk) Lock(name string) (io.Closer, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -509,7 +509,7 @@ func (l diskLock) Close() error {
 	return nil
 }
 
-// Usage is as env.FS says.
+// Usage implements env.FS.
 func (d *disk) Usage(string) (free, total uint64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

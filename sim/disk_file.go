@@ -23,8 +23,7 @@ type diskFile struct {
 
 func (f *diskFile) Name() string { return f.name }
 
-// WriteVAt is as env.File says. A process that dies meanwhile has written a part from the front; so has one that finds the
-// disk full.
+// WriteVAt implements env.File. If the process dies meanwhile, or the disk is full, only a prefix is written.
 func (f *diskFile) WriteVAt(bufs [][]byte, off int64) (n int, err error) {
 	d := f.d
 	total := 0
@@ -91,7 +90,8 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// SyncData is as env.File says: what was written before it began is durable when it ends, what is written meanwhile may be.
+// SyncData implements env.File. Data that was written before it began is durable when it returns. Data that is written
+// meanwhile may be.
 func (f *diskFile) SyncData() error {
 	d := f.d
 	d.mu.Lock()
@@ -108,7 +108,7 @@ func (f *diskFile) SyncData() error {
 	return nil
 }
 
-// Preallocate is as env.File says.
+// Preallocate implements env.File.
 func (f *diskFile) Preallocate(int64, int64) error {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()

@@ -28,7 +28,7 @@ const (
 	faultMoverDies
 	faultMarkers
 	faultStable
-	faultQuestions
+	faultSlowVerification
 	faultKinds
 )
 
@@ -38,7 +38,7 @@ var faultNames = [faultKinds]string{
 	"slow questions",
 }
 
-// faultMix says how often each kind comes, and how many come in all.
+// faultMix specifies the frequency of each kind of fault, and their total number.
 type faultMix struct {
 	weight [faultKinds]int
 	count  int
@@ -93,7 +93,7 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 		s.later(d.between(from, until)-s.now(), "fault", func() { s.causeFault(s.plan.faults.pick(d)) })
 	}
 	for range s.plan.successions {
-		s.later(d.between(from, until)-s.now(), "replace a leader", s.replaceAtAnswers)
+		s.later(d.between(from, until)-s.now(), "replace a leader", s.replaceAtAcks)
 	}
 	for range s.plan.moves {
 		s.later((dice{s, streamMoves, 0}).between(from, until)-s.now(), "move a partition", s.movePartition)
@@ -135,7 +135,7 @@ func (s *Sim) causeFault(f fault) {
 		}
 	case faultIsolate, faultCutOneWay, faultCutPair:
 		s.cutFor(f, n, d, last)
-	case faultSlowLink, faultDrop, faultSlowDisk, faultFullDisk, faultQuestions:
+	case faultSlowLink, faultDrop, faultSlowDisk, faultFullDisk, faultSlowVerification:
 		s.degrade(f, n, d, last)
 	case faultClockJump:
 		n.jump = d.between(-50*time.Minute, 50*time.Minute)
@@ -165,9 +165,9 @@ func (s *Sim) causeFault(f fault) {
 	}
 }
 
-// dieAtMarkers kills a node when the first of a transaction's markers have left it, so that others never do, or the node that gets them. The
-// mover dies too, so that nobody repeats what it asked for: a decision that is lost is never made again, and the next run of the mover aborts
-// the transaction.
+// dieAtMarkers kills a node when it has sent the first of a transaction's markers, so that it never sends the others,
+// or kills the node that receives them. The mover dies too, so its request is not retried: a lost decision is never
+// made again, and the mover's next run aborts the transaction.
 func (s *Sim) dieAtMarkers(from, to *node, m *mover, d dice) {
 	power := s.plan.policy == always && d.percent(30)
 	if d.percent(60) {
@@ -194,7 +194,8 @@ func (s *Sim) crash(n *node, power bool, d dice) {
 	}
 }
 
-// tooManyDown tells whether a fault that stops another node is to be skipped, because it would leave no majority. Some of them are not skipped.
+// tooManyDown reports whether to skip a fault that stops another node, because it would leave no majority. Some such
+// faults are not skipped.
 func (s *Sim) tooManyDown() bool {
 	down := 0
 	for _, n := range s.quorum.voters {
@@ -293,10 +294,10 @@ func (s *Sim) degrade(f fault, n *node, d dice, last time.Duration) {
 		s.note("fault", "the disk of node %d is slow by up to %v for %v", n.id, amount, last)
 		n.disk.setSlow(amount)
 		undo = func() { n.disk.setSlow(0) }
-	case faultQuestions: // the transaction may end before its partition hears that it is open
+	case faultSlowVerification: // the transaction may end before its partition hears that it is open
 		s.note("fault", "coordinators take up to %v to say whether a transaction is open, for %v", amount, last)
-		s.armed.slowQuestions = amount
-		undo = func() { s.armed.slowQuestions = 0 }
+		s.armed.maxVerificationDelay = amount
+		undo = func() { s.armed.maxVerificationDelay = 0 }
 	default:
 		s.note("fault", "the disk of node %d is full for %v", n.id, last)
 		n.disk.setFull(true)

@@ -2,14 +2,15 @@ package sim
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// replaceAtAnswers waits until a member's answers reach the leader of a shared partition. That node is paused until another one leads the partition and has
-// given the same records to another member. Then it goes on with the answers, before it hears that it was replaced: what it does with them must not count.
-func (s *Sim) replaceAtAnswers() {
-	s.armed.atAnswers = func(l *process, m *sharer, id kafkaproto.TopicPartition) {
+// replaceAtAcks waits until a member's acknowledgements reach the leader of a share partition. That node is paused
+// until another one leads the partition and has delivered the same records to another member. It then processes the
+// acknowledgements before it learns that it was replaced, which must have no effect.
+func (s *Sim) replaceAtAcks() {
+	s.armed.atAcks = func(l *process, m *sharer, id kafkaproto.TopicPartition) {
 		if m.timeout < 2*sessionTime || s.membersOf(id) < 2 || s.known(s.shareState(id)).Leader == l.n.id {
-			return // nobody would see the harm
+			return // the checks could not detect a violation
 		}
-		s.armed.atAnswers = nil
+		s.armed.atAcks = nil
 		s.pauseFor(l.n, 2*sessionTime)
 		s.armed.atShared = func(next *process, of kafkaproto.TopicPartition) {
 			if of != id || next == l {

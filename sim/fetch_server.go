@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// fetchServer answers followers' fetches. It has fetch sessions like those of package broker, but no connections. All of it but the waiters'
-// functions runs on the goroutine of Run.
+// fetchServer serves followers' fetches. It has fetch sessions like those of package broker, but no connections.
+// Everything except the waiters' functions runs on the goroutine of Run.
 type fetchServer struct {
 	l        *process
 	last     int32
@@ -30,12 +30,12 @@ type session struct {
 }
 
 type sessionPart struct {
-	asked  kmsg.FetchRequestTopicPartition
-	report kafkaproto.FollowerReport // as asked says
-	high   int64
-	start  int64
-	cursor log.Cursor
-	tiered kafkaproto.Offset
+	requested kmsg.FetchRequestTopicPartition
+	report    kafkaproto.FollowerReport // decoded from requested
+	high      int64
+	start     int64
+	cursor    log.Cursor
+	tiered    kafkaproto.Offset
 }
 
 // pendingFetch is a fetch that waits for records.
@@ -57,7 +57,7 @@ func newFetchServer(l *process) *fetchServer {
 	return &fetchServer{l: l, sessions: map[int32]*session{}}
 }
 
-// serve answers a fetch, perhaps later.
+// serve responds to a fetch, possibly after a delay.
 func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 	p := &pendingFetch{f: f, req: req, reply: reply}
 	if code := p.open(); code != 0 {
@@ -121,7 +121,7 @@ func (s *session) update(req *kmsg.FetchRequest, m *partition.Manager) {
 				s.order = append(s.order, id)
 				s.parts[id] = &sessionPart{high: -1}
 			}
-			s.parts[id].asked, s.parts[id].high = p, -1 // as the broker's sessions do for followers
+			s.parts[id].requested, s.parts[id].high = p, -1 // as the broker's sessions do for followers
 			s.parts[id].report = kafkaproto.ReadFollowerReport(&p, kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed))
 		}
 	}
@@ -145,7 +145,7 @@ func (p *pendingFetch) news() {
 	p.look(false)
 }
 
-// look reads all partitions. It answers if there are enough bytes, or if the fetch has waited long enough.
+// look reads all partitions. It responds if there are enough bytes, or if the fetch has waited long enough.
 func (p *pendingFetch) look(last bool) bool {
 	if p.over {
 		return true
@@ -162,9 +162,9 @@ func (p *pendingFetch) look(last bool) bool {
 	var cur *kmsg.FetchResponseTopic
 	for _, id := range p.session.order {
 		part := p.session.parts[id]
-		out, told := p.read(id, part)
-		enough = enough || told
-		if !told && (out.HighWatermark == part.high && out.LogStartOffset == part.start && tieredEnd(&out) == part.tiered) {
+		out, urgent := p.read(id, part)
+		enough = enough || urgent
+		if !urgent && (out.HighWatermark == part.high && out.LogStartOffset == part.start && tieredEnd(&out) == part.tiered) {
 			continue
 		}
 		if cur == nil || cur.TopicID != id.Topic {
@@ -176,11 +176,11 @@ func (p *pendingFetch) look(last bool) bool {
 	if !enough && !last {
 		return false
 	}
-	p.answer(resp)
+	p.respond(resp)
 	return true
 }
 
-func (p *pendingFetch) answer(resp *kmsg.FetchResponse) {
+func (p *pendingFetch) respond(resp *kmsg.FetchResponse) {
 	p.over = true
 	if p.timer != nil {
 		p.f.l.s.cancel(p.timer)
@@ -207,8 +207,8 @@ func (p *pendingFetch) answer(resp *kmsg.FetchResponse) {
 	p.reply(resp)
 }
 
-// read reads one partition, and tells whether the fetch must be answered at once.
-func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (out kmsg.FetchResponseTopicPartition, told bool) {
+// read reads one partition, and reports whether the fetch must complete immediately.
+func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (out kmsg.FetchResponseTopicPartition, urgent bool) {
 	out = kmsg.NewFetchResponseTopicPartition()
 	out.Partition, out.HighWatermark, out.LogStartOffset = int32(id.Partition), -1, -1
 	on, err := p.f.l.manager.Partition(id)
@@ -217,9 +217,9 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		return out, true
 	}
 	r := partition.ReadRequest{
-		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
-		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
-		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, Report: part.report, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
+		Offset: kafkaproto.Offset(part.requested.FetchOffset), MaxBytes: int(part.requested.PartitionMaxBytes), MinOneBatch: true,
+		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.requested.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.requested.LastFetchedEpoch),
+		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, Report: part.report, FollowerStart: kafkaproto.Offset(part.requested.LogStartOffset),
 		Cursor: &part.cursor, Session: &p.session.contact,
 	}
 	if p.reportOnly {
@@ -246,7 +246,7 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		out.ErrorCode = kafkaproto.ErrKafkaStorageError.Num
 		return out, true
 	}
-	return out, len(out.RecordBatches) > 0 || out.HighWatermark > max(part.asked.HighWatermark, part.high) || res.SyncIsDue(part.report)
+	return out, len(out.RecordBatches) > 0 || out.HighWatermark > max(part.requested.HighWatermark, part.high) || res.SyncIsDue(part.report)
 }
 
 func tieredEnd(p *kmsg.FetchResponseTopicPartition) kafkaproto.Offset {

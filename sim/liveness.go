@@ -28,8 +28,8 @@ import (
 const (
 	// adaptTime covers the longest chain: a one-way partition breaks its connections, and a follower falls behind. A session
 	// timeout comes on top.
-	adaptTime = breakMost + slowLag
-	// slowDiskTime is the additional time to tell a slow disk from a hiccup.
+	adaptTime = breakMax + slowLag
+	// slowDiskTime is the additional time to distinguish a slow disk from a short delay.
 	slowDiskTime = 10 * time.Second
 	// steadyTime is longer than a lease, and than the interval between two ISR checks.
 	steadyTime = 8 * time.Second
@@ -271,8 +271,8 @@ func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partitio
 			if member {
 				following++
 			}
-		case !member && settled && (len(p.ISR) > 1 || v.refuses(n, leader)):
-		case v.refuses(n, leader) && !service.replicated():
+		case !member && settled && (len(p.ISR) > 1 || v.portClosed(n, leader)):
+		case v.portClosed(n, leader) && !service.replicated():
 			stopped++
 		default:
 			return false
@@ -281,14 +281,14 @@ func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partitio
 	return stopped == 0 || following > 1
 }
 
-// refuses reports whether a node's host runs without a process, and refuses the connections of another node.
-func (v *liveness) refuses(n, from *node) bool {
+// portClosed reports whether a node's host runs without a process, so that another node gets "connection refused".
+func (v *liveness) portClosed(n, from *node) bool {
 	return n.process == nil && n.powered && v.s.net.connects(from.id, n.id)
 }
 
-// needsSlowDisk reports whether a service may wait for a slow disk. A replica on one stays in the ISR unless min.insync.replicas fast ones
-// remain, and at least two: speed is not worth being left with a single copy. It also keeps leading if an operator has
-// told all others to lead nothing.
+// needsSlowDisk reports whether a service may wait for a slow disk. A replica on one stays in the ISR unless
+// min.insync.replicas fast ones remain, and at least two: speed is not worth being left with a single copy. It also
+// keeps leading if an operator has drained the leaderships of all others.
 func (v *liveness) needsSlowDisk(id kafkaproto.TopicPartition, p *controller.Partition, service service) bool {
 	drained := strings.Split(v.s.quorum.image.Config(controller.BrokerConfig, "")[drainLeadersKey], ",")
 	if v.count(p, func(n *node) bool { return !n.slow() && !slices.Contains(drained, fmt.Sprint(n.id)) }) == 0 && p.Leader >= 0 && v.s.node(p.Leader).slow() {
@@ -381,7 +381,7 @@ func (v *liveness) isolated(n *node, id kafkaproto.TopicPartition) bool {
 		return false
 	}
 	fetching := v.count(p, func(other *node) bool { return other != n && up(other) && v.s.net.delivers(other.id, n.id) })
-	silent := v.count(p, func(other *node) bool { return other != n && !v.refuses(other, n) })
+	silent := v.count(p, func(other *node) bool { return other != n && !v.portClosed(other, n) })
 	return fetching == 0 && (silent > 0 || len(p.ISR) > 1)
 }
 
@@ -416,7 +416,7 @@ func (v *liveness) stuckMover(first int) *mover {
 		}
 	}
 	for _, m := range s.movers {
-		if !slices.ContainsFunc(s.check.txns.all[first:], func(t *transaction) bool { return t.m == m && t.answered && t.asked == commits }) {
+		if !slices.ContainsFunc(s.check.txns.all[first:], func(t *transaction) bool { return t.m == m && t.acknowledged && t.requested == commits }) {
 			return m
 		}
 	}

@@ -19,14 +19,15 @@ type group struct {
 	parts []kafkaproto.TopicPartition
 }
 
-// member is a consumer in a group: it joins, reads what it is assigned, commits, and joins again when it is told to.
+// member is a consumer in a group: it joins, reads its assigned partitions, commits, and rejoins when the coordinator
+// requires it.
 type member struct {
 	client
 	g          *group
 	id         string        // as the coordinator knows it
 	generation int32         // of a consumer group: the member's epoch
-	joins      int           // counts memberships; answers that belong to an earlier one are ignored
-	heard      time.Duration // when it sent the last heartbeat that a consumer group has answered
+	joins      int           // counts memberships; responses to an earlier one are ignored
+	heard      time.Duration // when it sent the last heartbeat that a consumer group has acknowledged
 	dead       bool
 	owned      []kafkaproto.TopicPartition
 	positions  map[kafkaproto.TopicPartition]kafkaproto.Offset
@@ -67,11 +68,11 @@ func (m *member) coordinator(input any, timeout time.Duration, done func(any, er
 		return
 	}
 	joins, shard := m.joins, m.g.shard
-	m.ask(to, "/group", timeout, func(l *process, reply func(any)) { l.coordinate(shard, input, reply) }, func(v any, err error) {
+	m.call(to, "/group", timeout, func(l *process, reply func(any)) { l.coordinate(shard, input, reply) }, func(v any, err error) {
 		if m.joins != joins || m.dead {
 			return
 		}
-		a, ok := v.(answered)
+		a, ok := v.(callResult)
 		if err == nil && ok {
 			v, err = a.value, a.err
 		}
@@ -111,7 +112,7 @@ func (m *member) forget() {
 	m.busy = false
 }
 
-// join asks to become a member, or to stay one in the next generation.
+// join sends JoinGroup, to become a member or to stay one in the next generation.
 func (m *member) join() {
 	if m.dead {
 		return
@@ -201,7 +202,7 @@ func (m *member) joinAfter(err error) {
 	m.joinLater()
 }
 
-// fetchOffsets asks for the committed offsets of assigned partitions, which are the member's positions then.
+// fetchOffsets requests the committed offsets of the assigned partitions, which become the member's positions.
 func (m *member) fetchOffsets(of []kafkaproto.TopicPartition, done func(error)) {
 	if len(of) == 0 {
 		done(nil)
@@ -295,7 +296,7 @@ func (m *member) commit(done func()) {
 	for _, id := range m.owned {
 		position, ok := m.positions[id]
 		if !ok {
-			continue // it is asked for
+			continue // the request is pending
 		}
 		of, at[id] = append(of, id), position
 		in.Offsets = append(in.Offsets, groups.CommitOffset{Topic: m.s.topicName(id), Partition: id.Partition, Offset: at[id], LeaderEpoch: m.lastEpoch(id)})
@@ -331,7 +332,7 @@ func (m *member) poll(joins int, id kafkaproto.TopicPartition) {
 			m.list(id, to, epoch)
 		}
 		from := m.positions[id]
-		m.ask(m.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consume(id, epoch, from, reply) }, func(v any, err error) {
+		m.call(m.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consume(id, epoch, from, reply) }, func(v any, err error) {
 			if m.joins != joins || m.dead {
 				return
 			}
@@ -345,7 +346,7 @@ func (m *member) poll(joins int, id kafkaproto.TopicPartition) {
 	})
 }
 
-// took handles the answer to a fetch.
+// took handles the response to a fetch.
 func (m *member) took(id kafkaproto.TopicPartition, from kafkaproto.Offset, f fetched, err error) {
 	if err != nil {
 		if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) {
@@ -373,10 +374,10 @@ func (m *member) took(id kafkaproto.TopicPartition, from kafkaproto.Offset, f fe
 	m.positions[id] = next
 }
 
-// list asks for the latest offset, which must never fall.
+// list requests the latest offset, which must never decrease.
 func (m *member) list(id kafkaproto.TopicPartition, to int32, epoch kafkaproto.LeaderEpoch) {
 	known := m.s.check.latestKnown(id)
-	m.ask(to, "/list", requestTimeout, func(l *process, reply func(any)) { l.latest(id, epoch, false, reply) }, func(v any, err error) {
+	m.call(to, "/list", requestTimeout, func(l *process, reply func(any)) { l.latest(id, epoch, false, reply) }, func(v any, err error) {
 		if a, ok := v.(listed); ok && err == nil && a.err == nil {
 			m.s.check.latest(id, a, known, m.name)
 		}

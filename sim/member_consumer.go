@@ -28,8 +28,8 @@ func (p *plan) consumerOptions() consumer.Options {
 	}
 }
 
-// tellTopics shows the coordinators the topics.
-func (l *process) tellTopics(c committed) {
+// publishTopics shows the coordinators the topics.
+func (l *process) publishTopics(c committed) {
 	if now := l.topics.After(c.image, c.changes); now != l.topics {
 		l.topics = now
 		l.host.Publish(groups.Metadata{Options: l.s.plan.groupOptions(), Topics: now})
@@ -45,10 +45,10 @@ func (m *member) enter() {
 	m.attend(true)
 }
 
-// attend sends a heartbeat. tells: with all that the coordinator may not know.
-func (m *member) attend(tells bool) {
+// attend sends a heartbeat. If full is set, it includes all fields that the coordinator may not know.
+func (m *member) attend(full bool) {
 	in := consumer.Heartbeat{Group: m.g.name, MemberID: m.id, Epoch: m.generation, ClientID: m.name, ClientHost: "/1.1.1.1", RebalanceTimeout: -time.Millisecond}
-	if tells {
+	if full {
 		in.RebalanceTimeout, in.TellsOwned = consumerRebalance, true
 		for _, t := range m.s.topics {
 			in.Topics = append(in.Topics, t.name)
@@ -82,8 +82,8 @@ func (m *member) attend(tells bool) {
 	})
 }
 
-func (m *member) attendLater(tells bool) {
-	m.again(m.joins, "member beats", memberBeat/2, memberBeat, func() { m.attend(tells) })
+func (m *member) attendLater(full bool) {
+	m.again(m.joins, "member beats", memberBeat/2, memberBeat, func() { m.attend(full) })
 }
 
 // reconcile gives up what the member is not to have any more, and begins with what is new.
@@ -130,15 +130,15 @@ func (m *member) have(next []kafkaproto.TopicPartition) {
 		}
 	}
 	if len(unknown) > 0 {
-		m.askPositions(m.joins, unknown)
+		m.fetchPositions(m.joins, unknown)
 	}
 }
 
-// askPositions begins to read partitions where the group has committed.
-func (m *member) askPositions(joins int, of []kafkaproto.TopicPartition) {
+// fetchPositions begins to read partitions where the group has committed.
+func (m *member) fetchPositions(joins int, of []kafkaproto.TopicPartition) {
 	m.fetchOffsets(of, func(err error) {
 		if err != nil {
-			m.again(joins, "member asks for offsets", 50*time.Millisecond, 400*time.Millisecond, func() { m.askPositions(joins, of) })
+			m.again(joins, "member asks for offsets", 50*time.Millisecond, 400*time.Millisecond, func() { m.fetchPositions(joins, of) })
 			return
 		}
 		for _, id := range of {

@@ -13,8 +13,8 @@ import (
 
 // A process's part of the quorum: the leader that it knows, the images that it has seen, the commands that it has sent, and its lease.
 
-// learnLeader is called when the process hears of a leader. Commands that were sent to an earlier one may never be answered, and end with an
-// error.
+// learnLeader is called when the process learns of a leader. Commands that were sent to an earlier one may never get a
+// reply, and fail.
 func (l *process) learnLeader(leader int32, term uint64) {
 	if term <= l.term {
 		return
@@ -85,17 +85,17 @@ func (l *process) follow() {
 			}
 			l.queueMu.Unlock()
 			l.manager.Apply(next.image, next.changes)
-			l.tellTopics(next)
+			l.publishTopics(next)
 			l.host.Apply(next.image, next.changes)
 			l.applyToShares(next)
 			l.txns.Apply(next.image, next.changes)
-			l.tellDeleted(next.image)
+			l.notifyDeleted(next.image)
 			l.s.after(0, &event{owner: l.n, process: l, what: "image seen", do: func() { l.sawImage(next) }})
 		}
 	}
 }
 
-// sawImage is called when the process has applied an image. Answers that wait for it can leave.
+// sawImage is called when the process has applied an image. It releases the replies that wait for that image.
 func (l *process) sawImage(c committed) {
 	l.image, l.seen = c.image, c.index
 	l.release(&l.waitSeen, l.seen)
@@ -180,20 +180,21 @@ func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, do
 		lane = laneAlive
 	}
 	l.submits = append(slices.DeleteFunc(l.submits, func(c *submitted) bool { return c.over }), c)
-	l.s.ask(l.n.id, l.leader, lane, func(at *process, reply func(any)) { l.s.quorum.receive(at, cmd, reply) }, func(answer any, err error) {
+	l.s.call(l.n.id, l.leader, lane, func(at *process, reply func(any)) { l.s.quorum.receive(at, cmd, reply) }, func(result any, err error) {
 		if err != nil {
 			c.finish(outcome{err: errUnknown})
 			return
 		}
-		c.finish(answer.(outcome))
+		c.finish(result.(outcome))
 	})
 }
 
-// receive handles a command at the node that the sender takes for the leader. A leader that was deposed and has not heard of it never answers.
+// receive handles a command at the node that the sender regards as the leader. A deposed leader that does not know it
+// yet never replies.
 func (q *quorum) receive(at *process, cmd controller.Command, reply func(any)) {
 	switch {
 	case q.leader == at && q.ready:
-		q.push(&command{cmd: cmd, answer: func(o outcome) { reply(o) }})
+		q.push(&command{cmd: cmd, reply: func(o outcome) { reply(o) }})
 	case q.leader == at, q.reaches(at.n):
 		reply(outcome{err: errRetry})
 	}
@@ -218,14 +219,14 @@ func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
 	}
 }
 
-// Submit is as partition.Quorum says.
+// Submit implements partition.Quorum.
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {
-	answer := make(chan outcome, 1)
+	result := make(chan outcome, 1)
 	l.s.after(0, &event{owner: l.n, process: l, what: "submit", do: func() {
-		l.try(cmd, 0, func() bool { return ctx.Err() != nil }, func(v any, err error) { answer <- outcome{value: v, err: err} })
+		l.try(cmd, 0, func() bool { return ctx.Err() != nil }, func(v any, err error) { result <- outcome{value: v, err: err} })
 	}})
 	select {
-	case o := <-answer:
+	case o := <-result:
 		return o.value, o.err
 	case <-ctx.Done():
 		return nil, ctx.Err()

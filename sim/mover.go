@@ -89,7 +89,7 @@ func (m *mover) die(zombie bool, d dice) {
 	m.startIn(d.between(0, 2*time.Second))
 }
 
-// init asks for a producer id and epoch, which fences all runs before. Then it reads the position.
+// init requests a producer ID and epoch, which fences all earlier runs. It then reads the position.
 func (r *moverRun) init() {
 	r.s.producerIDs++
 	in := txns.InitProducerID{TransactionalID: r.m.id, Timeout: r.s.plan.transactionTimeout, Producer: machine.NoProducer, NewID: r.s.producerIDs}
@@ -111,7 +111,7 @@ func (r *moverRun) readPosition() {
 			if a, ok := v.(groups.OffsetFetchAnswer); ok && err == nil {
 				v, err = a.Topics[0].Partitions[0], a.Topics[0].Partitions[0].Err
 			}
-			reply(answered{v, err})
+			reply(callResult{v, err})
 		})
 	}, func(v any, err error) {
 		if err != nil {
@@ -162,7 +162,7 @@ func (r *moverRun) begin() {
 	})
 }
 
-// knowsDoomed tells whether the topic that is deleted during the run is there, as far as the mover knows.
+// knowsDoomed reports whether the topic that is deleted during the run exists, as far as the mover knows.
 func (r *moverRun) knowsDoomed() bool {
 	_, ok := r.image.TopicByID(r.s.doomed)
 	return ok
@@ -244,10 +244,10 @@ func (r *moverRun) commitPosition(done func(error)) {
 		func(_ any, err error) { done(err) })
 }
 
-// end asks for the end of a transaction until there is an answer.
+// end sends EndTxn until it gets a response.
 func (r *moverRun) end(t *transaction, commit bool) {
-	if t.asked = aborts; commit {
-		t.asked = commits
+	if t.requested = aborts; commit {
+		t.requested = commits
 	}
 	r.s.producerIDs++
 	in := txns.EndTxn{TransactionalID: r.m.id, Producer: r.producer, Commit: commit, Version: r.m.version, NewID: r.s.producerIDs}
@@ -259,7 +259,7 @@ func (r *moverRun) end(t *transaction, commit bool) {
 			r.fenced("EndTxn", err)
 			return
 		}
-		t.answered = true
+		t.acknowledged = true
 		r.s.note(r.name, "message %d: transaction %d has ended, commit=%v", r.next, t.no, commit)
 		if next := v.(machine.Producer); r.m.version >= 2 {
 			if next.Epoch == r.producer.Epoch {
@@ -270,7 +270,7 @@ func (r *moverRun) end(t *transaction, commit bool) {
 		if commit {
 			r.next++
 			r.s.check.txns.committed(r.m, r.next)
-		} else if r.m.version < 2 && r.failed { // nobody knows which batches were written, so their sequence numbers can't go on
+		} else if r.m.version < 2 && r.failed { // it is unknown which batches were written, so their sequence numbers cannot continue
 			r.restartAfter("a transaction", errNet)
 			return
 		}
@@ -301,7 +301,7 @@ func isFenced(err error) bool {
 func (r *moverRun) coordinate(in any, until timeout, then func(any, error)) {
 	at := r.m.coordinator()
 	r.repeat(fmt.Sprintf("%T", in), at, until, func(l *process, reply func(any)) {
-		go l.txns.Submit(int32(at.Partition), in, func(v any, err error) { reply(answered{v, err}) })
+		go l.txns.Submit(int32(at.Partition), in, func(v any, err error) { reply(callResult{v, err}) })
 	}, then)
 }
 
@@ -311,7 +311,7 @@ func (m *mover) coordinator() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: m.s.transactions, Partition: kafkaproto.PartitionID(shard)}
 }
 
-// timeout is how long a mover waits for each answer, and how often it asks; 0: without end.
+// timeout returns how long a mover waits for each response, and how many attempts it makes; 0 means no limit.
 type timeout struct {
 	wait  time.Duration
 	tries int
@@ -319,12 +319,13 @@ type timeout struct {
 
 var endless = timeout{wait: requestTimeout}
 
-// repeat asks the leader of a partition until there is an answer that is not for the moment only, or its patience ends.
+// repeat sends a request to the leader of a partition until the response is not a retriable error, or the attempts are
+// exhausted.
 func (r *moverRun) repeat(what string, at kafkaproto.TopicPartition, until timeout, handle func(l *process, reply func(any)), then func(any, error)) {
 	tries := 0
 	var try func()
-	answer := func(v any, err error) {
-		if a, ok := v.(answered); ok && err == nil {
+	onResponse := func(v any, err error) {
+		if a, ok := v.(callResult); ok && err == nil {
 			v, err = a.value, a.err
 		}
 		tries++
@@ -342,10 +343,10 @@ func (r *moverRun) repeat(what string, at kafkaproto.TopicPartition, until timeo
 		}
 		to, _ := r.leader(at)
 		if to == 0 {
-			answer(nil, errNet)
+			onResponse(nil, errNet)
 			return
 		}
-		r.ask(to, "/"+what, until.wait, handle, answer)
+		r.call(to, "/"+what, until.wait, handle, onResponse)
 	}
 	if r.slow > 0 {
 		r.s.later(r.dice().between(0, r.slow), "zombie goes on", try)
@@ -354,7 +355,7 @@ func (r *moverRun) repeat(what string, at kafkaproto.TopicPartition, until timeo
 	try()
 }
 
-// isTransient tells whether a client repeats a request after an error.
+// isTransient reports whether a client retries a request after an error.
 func isTransient(err error) bool {
 	if errors.Is(err, errNet) {
 		return true

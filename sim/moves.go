@@ -33,8 +33,8 @@ func (s *Sim) movePartition() {
 	}
 	s.note("fault", "%s moves to %v", s.name(id), move.Replicas)
 	n.process.submit(controller.AlterReassignments{Partitions: []controller.Reassignment{move}}, func(v any, err error) {
-		if answers, ok := v.([]controller.ReassignmentAnswer); ok && err == nil {
-			err = answers[0].Err
+		if results, ok := v.([]controller.ReassignmentAnswer); ok && err == nil {
+			err = results[0].Err
 		}
 		s.note("fault", "the move of %s to %v: %v", s.name(id), move.Replicas, err)
 	})

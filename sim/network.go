@@ -11,12 +11,12 @@ import (
 // network carries messages between hosts: the nodes by their ids, and host 0 with all clients. Messages of one connection arrive in order;
 // between connections there is no order. While a link is cut its messages wait, as in TCP, until it heals or the connection breaks.
 type network struct {
-	s     *Sim
-	cut   map[[2]int32]int           // from, to: how many faults cut it
-	slow  map[[2]int32]time.Duration // added at most
-	drop  int                        // of ten thousand messages, how many break their connection
-	conns map[conn]*pipe
-	asked uint64 // counts requests
+	s        *Sim
+	cut      map[[2]int32]int           // from, to: how many faults cut it
+	slow     map[[2]int32]time.Duration // added at most
+	drop     int                        // of ten thousand messages, how many break their connection
+	conns    map[conn]*pipe
+	requests uint64 // counts requests
 
 	// The faults of an outage (outage.go), which outlast the timers that end other faults.
 	severed map[[2]int32]bool // like cut
@@ -39,9 +39,9 @@ type pipe struct {
 	last   time.Duration
 	held   []*message
 	broken time.Duration
-	// attempt counts the connections that the sender has begun, and refused those that he could not have. What was sent over one of these never arrives,
-	// also if the port is open by then.
-	attempt, refused int
+	// attempt counts the connections that the sender has opened, and failed counts those that got "connection refused".
+	// A message that was sent over one of the latter never arrives, even if the port is open by then.
+	attempt, failed int
 }
 
 type message struct {
@@ -53,15 +53,15 @@ type message struct {
 }
 
 var (
-	errNet     = errors.New("the connection broke")
-	errRefused = fmt.Errorf("%w: refused", errNet)
+	errNet        = errors.New("the connection broke")
+	errPortClosed = fmt.Errorf("%w: refused", errNet)
 )
 
 const (
-	usualHop  = 1200 * time.Microsecond
-	firstHop  = 60 * time.Microsecond
-	breakMin  = 1 * time.Second // until a connection over a cut link breaks
-	breakMost = 9 * time.Second
+	usualHop = 1200 * time.Microsecond
+	firstHop = 60 * time.Microsecond
+	breakMin = 1 * time.Second // until a connection over a cut link breaks
+	breakMax = 9 * time.Second
 )
 
 func (n *network) init(s *Sim) {
@@ -79,7 +79,7 @@ func (n *network) pipe(c conn) *pipe {
 	return p
 }
 
-// isCut tells whether messages from one host to another wait. A host always reaches itself.
+// isCut reports whether messages from one host to another are held back. A host always reaches itself.
 func (n *network) isCut(from, to int32) bool {
 	link := [2]int32{from, to}
 	return from != to && (n.cut[link] > 0 || n.severed[link])
@@ -93,7 +93,7 @@ func (n *network) delivers(from, to int32) bool {
 // connects reports whether a host gets responses to its requests.
 func (n *network) connects(from, to int32) bool { return n.delivers(from, to) && !n.isCut(to, from) }
 
-// joined tells whether messages get through in both directions.
+// joined reports whether messages get through in both directions.
 func (n *network) joined(a, b int32) bool { return n.delivers(a, b) && n.delivers(b, a) }
 
 // send calls deliver when the message arrives, or lost when it is certain that it will not. deliver must check whether a process runs there.
@@ -110,7 +110,7 @@ func (n *network) send(c conn, deliver, lost func()) {
 	}
 	if n.isCut(c.from, c.to) || len(p.held) > 0 {
 		p.held = append(p.held, m)
-		m.event = n.s.later(r.between(breakMin, breakMost), "connection broke", func() { n.giveUp(m) })
+		m.event = n.s.later(r.between(breakMin, breakMax), "connection broke", func() { n.giveUp(m) })
 		return
 	}
 	n.carry(m, p, r)
@@ -124,8 +124,8 @@ func (n *network) carry(m *message, p *pipe, r dice) {
 	} else if m.c.from != clientHost && m.c.to != clientHost {
 		d += n.latency
 	}
-	if most := n.slow[[2]int32{m.c.from, m.c.to}]; most > 0 {
-		d += r.between(0, most)
+	if maxDelay := n.slow[[2]int32{m.c.from, m.c.to}]; maxDelay > 0 {
+		d += r.between(0, maxDelay)
 	}
 	p.last = max(p.last+time.Microsecond, n.s.now()+d)
 	n.s.later(p.last-n.s.now(), "message", func() {
@@ -206,42 +206,41 @@ func (n *network) resetHost(host int32) {
 	}
 }
 
-// rpc is a request to a node that is answered. done is called once, on Run's goroutine.
+// rpc is a request to a node that expects a response. done is called once, on Run's goroutine.
 type rpc struct {
 	s      *Sim
 	id     uint64
 	c      conn
 	target *process // the one that got the request
-	done   func(answer any, err error)
+	done   func(response any, err error)
 	over   bool
 }
 
-// ask sends a request to a node. handle runs there, on Run's goroutine, and must answer through reply, which may be called
-// from any goroutine, once.
-func (s *Sim) ask(from, to int32, lane string, handle func(l *process, reply func(any)), done func(any, error)) *rpc {
-	s.net.asked++
-	r := &rpc{s: s, id: s.net.asked, c: conn{from, to, lane}, done: done}
+// call sends a request to a node. handle runs there, on Run's goroutine, and must call reply once, from any goroutine.
+func (s *Sim) call(from, to int32, lane string, handle func(l *process, reply func(any)), done func(any, error)) *rpc {
+	s.net.requests++
+	r := &rpc{s: s, id: s.net.requests, c: conn{from, to, lane}, done: done}
 	lost := func() { r.finish(nil, errNet) }
 	if s.net.blocked[[2]int32{from, to}] {
-		s.later(dice{s, streamNet, from}.between(breakMin, breakMost), "no connection", lost)
+		s.later(dice{s, streamNet, from}.between(breakMin, breakMax), "no connection", lost)
 		return r
 	}
 	n := s.node(to)
 	target, p := n.process, s.net.pipe(r.c)
 	attempt := p.attempt
 	s.net.send(r.c, func() {
-		refused := attempt < p.refused || n.process == nil || n.process != target || !n.process.listens(lane)
-		if n.powered && refused { // the port is closed, or the connection belonged to an earlier process
-			p.refused = max(p.refused, attempt+1)
-			told := func(err error) {
+		closed := attempt < p.failed || n.process == nil || n.process != target || !n.process.listens(lane)
+		if n.powered && closed { // the port is closed, or the connection belonged to an earlier process
+			p.failed = max(p.failed, attempt+1)
+			fail := func(err error) {
 				p.attempt = max(p.attempt, attempt+1)
 				r.finish(nil, err)
 			}
-			s.net.send(conn{to, from, lane}, func() { told(errRefused) }, func() { told(errNet) })
+			s.net.send(conn{to, from, lane}, func() { fail(errPortClosed) }, func() { fail(errNet) })
 			return
 		}
 		if n.process == nil || r.over {
-			s.later(dice{s, streamNet, to}.between(breakMin, breakMost), "no answer", lost)
+			s.later(dice{s, streamNet, to}.between(breakMin, breakMax), "no answer", lost)
 			return
 		}
 		s.deliver(n.process, r, handle)
@@ -249,8 +248,8 @@ func (s *Sim) ask(from, to int32, lane string, handle func(l *process, reply fun
 	return r
 }
 
-// listens tells whether a process accepts requests. Its part of the quorum does as soon as the directory is open, the rest when the broker is
-// registered.
+// listens reports whether a process accepts requests. Its quorum member does as soon as the directory is open, and the
+// rest when the broker is registered.
 func (l *process) listens(lane string) bool {
 	return l.serving || l.opened && (lane == laneQuorum || lane == laneAlive)
 }
@@ -264,46 +263,46 @@ const (
 // deliver gives a request to a process, as soon as that is not paused.
 func (s *Sim) deliver(l *process, r *rpc, handle func(l *process, reply func(any))) {
 	r.target = l
-	l.asked[r] = true
+	l.pending[r] = true
 	s.after(0, &event{owner: l.n, process: l, what: "request", do: func() {
-		handle(l, func(answer any) {
+		handle(l, func(response any) {
 			// A paused process sends it later, a dead one never.
 			s.after(0, &event{owner: l.n, process: l, what: "answer", do: func() {
-				delete(l.asked, r)
+				delete(l.pending, r)
 				lost := func() { r.finish(nil, errNet) }
-				s.net.send(conn{r.c.to, r.c.from, r.c.lane}, func() { r.finish(answer, nil) }, lost)
+				s.net.send(conn{r.c.to, r.c.from, r.c.lane}, func() { r.finish(response, nil) }, lost)
 			}})
 		})
 	}})
 }
 
-// hangUp fails the requests that a process had not answered when it died. The callers hear of it at once if the machine still runs, else only
-// after a timeout.
+// hangUp fails the requests that were pending when a process died. The callers learn of it immediately if the machine
+// still runs, and otherwise after a timeout.
 func (l *process) hangUp(reset bool) {
-	asked := make([]*rpc, 0, len(l.asked))
-	for r := range l.asked {
-		asked = append(asked, r)
+	pending := make([]*rpc, 0, len(l.pending))
+	for r := range l.pending {
+		pending = append(pending, r)
 	}
-	slices.SortFunc(asked, func(a, b *rpc) int { return cmp.Compare(a.id, b.id) })
-	clear(l.asked)
+	slices.SortFunc(pending, func(a, b *rpc) int { return cmp.Compare(a.id, b.id) })
+	clear(l.pending)
 	d := dice{l.s, streamNet, l.n.id}
-	for _, r := range asked {
+	for _, r := range pending {
 		wait := d.between(0, 3*time.Millisecond)
 		if !reset {
-			wait = d.between(breakMin, breakMost)
+			wait = d.between(breakMin, breakMax)
 		}
 		l.s.later(wait, "hang up", func() { r.finish(nil, errNet) })
 	}
 }
 
 // finish ends a request.
-func (r *rpc) finish(answer any, err error) {
+func (r *rpc) finish(response any, err error) {
 	if r.over {
 		return
 	}
 	r.over = true
 	if r.target != nil {
-		delete(r.target.asked, r)
+		delete(r.target.pending, r)
 	}
-	r.done(answer, err)
+	r.done(response, err)
 }

@@ -73,7 +73,7 @@ type process struct {
 	serving bool          // registered and unfenced once
 	ended   chan struct{} // closed when the process is to end
 	closed  bool          // ended is closed
-	asked   map[*rpc]bool // requests that are not answered
+	pending map[*rpc]bool // pending requests
 	quorumMember
 }
 
@@ -135,7 +135,7 @@ func (n *node) start() {
 	}
 	n.starts++
 	n.powered = true
-	l := &process{s: n.s, n: n, no: n.starts, alive: true, older: n.older, ended: make(chan struct{}), asked: map[*rpc]bool{}}
+	l := &process{s: n.s, n: n, no: n.starts, alive: true, older: n.older, ended: make(chan struct{}), pending: map[*rpc]bool{}}
 	l.imagesCame, l.first = make(chan struct{}, 1), true
 	l.clock = &nodeClock{s: n.s, n: n, process: l, drift: n.drift}
 	l.clock.jump.Store(int64(n.jump))
@@ -232,14 +232,14 @@ func (l *process) open(e env.Env) (err error) {
 	if err != nil {
 		return err
 	}
-	return l.openCarrier(e)
+	return l.openTieredStorage(e)
 }
 
 // openBroker creates the partition manager and the coordinators.
 func (l *process) openBroker(e env.Env, unproven bool) {
 	s := l.s
 	l.fetches = newFetchServer(l)
-	l.courier = l.newCourier()
+	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: (&stoppedBrokers{l: l}).stopped,
 		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
@@ -351,22 +351,22 @@ func (l *process) stopped() {
 // peers sends a process's requests to other nodes (partition.Peers).
 type peers struct{ l *process }
 
-type answered struct {
+type callResult struct {
 	value any
 	err   error
 }
 
-func (p peers) ask(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any))) (any, error) {
-	return p.askAnd(ctx, to, lane, handle, func() {})
+func (p peers) call(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any))) (any, error) {
+	return p.callAndNotify(ctx, to, lane, handle, func() {})
 }
 
-// askAnd calls sent as soon as the request is on its way.
-func (p peers) askAnd(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any)), sent func()) (any, error) {
+// callAndNotify calls sent as soon as the request is on its way.
+func (p peers) callAndNotify(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any)), sent func()) (any, error) {
 	l := p.l
-	ch := make(chan answered, 1)
+	ch := make(chan callResult, 1)
 	l.s.after(0, &event{owner: l.n, process: l, what: "ask " + lane, do: func() {
-		l.s.ask(l.n.id, to, lane, handle, func(v any, err error) {
-			l.s.after(0, &event{owner: l.n, process: l, what: "answered " + lane, do: func() { ch <- answered{v, err} }})
+		l.s.call(l.n.id, to, lane, handle, func(v any, err error) {
+			l.s.after(0, &event{owner: l.n, process: l, what: "answered " + lane, do: func() { ch <- callResult{v, err} }})
 		})
 		sent()
 	}})
@@ -380,7 +380,7 @@ func (p peers) askAnd(ctx context.Context, to int32, lane string, handle func(l 
 	}
 }
 
-// Fetch is as partition.Peers says.
+// Fetch implements partition.Peers.
 func (p peers) Fetch(ctx context.Context, to int32, lane int, req *kmsg.FetchRequest, then func(partition.Fetched)) {
 	go func() { then(p.fetch(ctx, to, lane, req)) }()
 }
@@ -389,7 +389,7 @@ func (p peers) fetch(ctx context.Context, to int32, lane int, req *kmsg.FetchReq
 	if p.l.s.node(to) == nil {
 		return partition.Fetched{Err: errNet}
 	}
-	v, err := p.ask(ctx, to, lanes[lane-partition.FetchLane], func(at *process, reply func(any)) { at.fetches.serve(req, reply) })
+	v, err := p.call(ctx, to, lanes[lane-partition.FetchLane], func(at *process, reply func(any)) { at.fetches.serve(req, reply) })
 	if err != nil {
 		return partition.Fetched{Err: err}
 	}
@@ -398,7 +398,7 @@ func (p peers) fetch(ctx context.Context, to int32, lane int, req *kmsg.FetchReq
 
 var lanes = [...]string{"fetch0", "fetch1", "fetch2", "fetch3"}
 
-// Do sends what partitions and the courier ask other nodes.
+// Do sends the requests of partitions and of the marker sender to other nodes.
 func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.Response, error) {
 	if p.l.s.node(to) == nil {
 		return nil, errNet
@@ -407,15 +407,15 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 	var err error
 	switch req := req.(type) {
 	case *kmsg.WriteTxnMarkersRequest:
-		v, err = p.askAnd(ctx, to, "markers", func(at *process, reply func(any)) { at.writeMarkers(req, reply) }, func() { p.l.markersLeft(to, req) })
+		v, err = p.callAndNotify(ctx, to, "markers", func(at *process, reply func(any)) { at.writeMarkers(req, reply) }, func() { p.l.markersLeft(to, req) })
 	case *kmsg.AddPartitionsToTxnRequest:
-		v, err = p.ask(ctx, to, "questions", func(at *process, reply func(any)) {
-			at.addPartitions(req, at.slowly((dice{at.s, streamNet, at.n.id}).between(0, at.s.armed.slowQuestions), reply))
+		v, err = p.call(ctx, to, "questions", func(at *process, reply func(any)) {
+			at.addPartitions(req, at.slowly((dice{at.s, streamNet, at.n.id}).between(0, at.s.armed.maxVerificationDelay), reply))
 		})
 	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest:
-		v, err = p.ask(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
+		v, err = p.call(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
 	case *kmsg.DescribeClusterRequest:
-		v, err = p.ask(ctx, to, "sync latency", func(at *process, reply func(any)) {
+		v, err = p.call(ctx, to, "sync latency", func(at *process, reply func(any)) {
 			resp := req.ResponseKind()
 			if result, err := at.manager.SyncLatency(); err == nil && !at.older {
 				extension.SyncLatency.SetResult(resp, result)
@@ -423,7 +423,7 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 			reply(resp)
 		})
 	default: // of one partition
-		v, err = p.ask(ctx, to, "offsets", func(at *process, reply func(any)) { reply(at.listForReplica(req.(*kmsg.ListOffsetsRequest))) })
+		v, err = p.call(ctx, to, "offsets", func(at *process, reply func(any)) { reply(at.listForReplica(req.(*kmsg.ListOffsetsRequest))) })
 	}
 	if err != nil {
 		return nil, err
@@ -431,7 +431,7 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 	return v.(kmsg.Response), nil
 }
 
-// listForReplica answers a follower that is out of range.
+// listForReplica serves ListOffsets for a follower that is out of range.
 func (l *process) listForReplica(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
 	topic, row := req.Topics[0], req.Topics[0].Partitions[0]
 	out := kmsg.NewListOffsetsResponseTopicPartition()

@@ -15,7 +15,7 @@ import (
 type operator struct {
 	s     *Sim
 	tasks []task
-	waits bool // for the controller's answer
+	waits bool // for the controller's reply
 }
 
 // task is tried again and again, until it returns true.
@@ -57,10 +57,10 @@ func (o *operator) work() {
 	}
 }
 
-// ask gives a command to the active controller. Tasks see in the metadata what came of it.
-func (o *operator) ask(c controller.Command) {
+// submit sends a command to the active controller. Tasks read its outcome from the metadata.
+func (o *operator) submit(c controller.Command) {
 	o.waits = true
-	o.s.quorum.push(&command{cmd: c, answer: func(out outcome) {
+	o.s.quorum.push(&command{cmd: c, reply: func(out outcome) {
 		o.waits = false
 		o.s.note("operator", "%T: %v", c, out.err)
 	}})
@@ -75,12 +75,12 @@ func (o *operator) join(n *node) {
 	o.add(func() bool { o.move(balance.Even); return true }, "begin to balance")
 }
 
-// mark returns true once the metadata says of a node that it is drained, or that it is not.
+// mark returns true once the metadata shows a node as drained, or as not drained.
 func (o *operator) mark(n *node, drained bool) bool {
 	if o.s.quorum.image.DrainedBrokers()[n.id] == drained {
 		return true
 	}
-	o.ask(listBroker("broker.drain", n, drained))
+	o.submit(listBroker("broker.drain", n, drained))
 	return false
 }
 
@@ -105,7 +105,7 @@ func (o *operator) move(last balance.Goal) bool {
 		all.Partitions = append(all.Partitions, controller.Reassignment{Topic: m.Topic, Partition: kafkaproto.PartitionID(m.Partition), Replicas: m.To})
 	}
 	if len(moves) > 0 {
-		o.ask(all)
+		o.submit(all)
 	}
 	return len(moves) == 0
 }
@@ -126,7 +126,7 @@ func (o *operator) remove(n *node) bool {
 		return true
 	case !n.absent: // a fault has stopped it, and its registration may still be on its way
 	case registered:
-		o.ask(controller.UnregisterBroker{ID: n.id})
+		o.submit(controller.UnregisterBroker{ID: n.id})
 	default:
 		n.disk = newDisk(o.s, n)
 		return true
@@ -138,7 +138,7 @@ func (o *operator) remove(n *node) bool {
 func (o *operator) upgrade() {
 	raise := controller.UpdateFeatures{Updates: []controller.FeatureUpdate{{Name: controller.StreambusVersion, Level: newestLevel(), Type: controller.Upgrade}}}
 	for _, n := range o.s.nodes[1:] {
-		o.add(func() bool { o.ask(raise); return true }, "try to raise the level before node %d is upgraded", n.id)
+		o.add(func() bool { o.submit(raise); return true }, "try to raise the level before node %d is upgraded", n.id)
 		o.add(func() bool {
 			n.older = false
 			if n.start(); n.process.older {
@@ -148,7 +148,7 @@ func (o *operator) upgrade() {
 		}, "upgrade node %d", n.id)
 	}
 	o.add(func() bool {
-		o.ask(raise)
+		o.submit(raise)
 		return o.s.quorum.image.Features()[controller.StreambusVersion] == newestLevel()
 	}, "raise the level")
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/config"
 )
 
-// An outage is the set of faults that stays in place during the liveness phase. It says nothing about what must keep working: the checks
-// derive that from the state of the network and the nodes (liveness.go).
+// An outage is the set of faults that stays in place during the liveness phase. It does not specify what must keep
+// working: the checks derive that from the state of the network and the nodes (liveness.go).
 
 // hostFault is a fault of one node that does not end by itself.
 type hostFault uint8
@@ -279,7 +279,7 @@ func (n *network) disconnect(h faultyHost, other *node) {
 func (n *network) severOneWay(link, reverse [2]int32) {
 	severed := n.severed // outage.end replaces the map
 	severed[link] = true
-	n.s.later(dice{n.s, streamOutage, link[0]}.between(breakMin, breakMost), "connections broke", func() { severed[reverse] = true })
+	n.s.later(dice{n.s, streamOutage, link[0]}.between(breakMin, breakMax), "connections broke", func() { severed[reverse] = true })
 }
 
 // cutPower returns when the nodes that survive have been started.

@@ -66,7 +66,7 @@ type plan struct {
 	transactionVersion                         int16
 	transactionTimeout                         time.Duration
 	sharers, shareShards                       int     // members of the share group, and partitions of __share_group_state; 0: there is none
-	successions                                int     // leaders that are replaced while they have answers of the share group's members
+	successions                                int     // leaders that are replaced while they hold acknowledgements of the share group's members
 	timeout                                    timeout // of a mover that writes, before it aborts the transaction
 	moves                                      int     // of partitions to other nodes
 	elastic                                    bool    // an operator changes the cluster, and consumers also read from followers
@@ -155,7 +155,7 @@ func makePlan(o Options) plan {
 	return p
 }
 
-// operated tells whether there is an operator, and one node more for it to add, which does not vote.
+// operated reports whether there is an operator, and an additional non-voting node for it to add.
 func (p *plan) operated() bool { return p.elastic && p.script == nil }
 
 func makeTopic(d *planDice, p *plan, i int) topicPlan {

@@ -16,7 +16,7 @@ const maxSeedsPerBug = 2000
 // livenessBugs show only while a fault lasts, so their seeds all have a liveness phase.
 var livenessBugs = []planted.Bug{planted.LeaseForAllWrites, planted.UncleanElectionByOrder, planted.SurvivorsIgnored, planted.JoinsWithoutFetch}
 
-// Whoever says that no bug was found has to show that bugs are found.
+// A run that finds no bug means something only if the simulator finds planted bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
 	others := slices.DeleteFunc(planted.All(), func(b planted.Bug) bool { return slices.Contains(livenessBugs, b) })
 	for _, b := range slices.Concat(livenessBugs, others) {

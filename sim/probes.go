@@ -140,10 +140,10 @@ func keyOf(shard int32, shards int) string {
 
 // request runs handle on a goroutine of the probe's process.
 func (r *prober) request(p *probe, handle func(l *process, reply func(any, error)), done func(any, error)) {
-	r.ask(p.to.n.id, "", probeTimeout, func(l *process, reply func(any)) {
-		go handle(l, func(v any, err error) { reply(answered{v, err}) })
+	r.call(p.to.n.id, "", probeTimeout, func(l *process, reply func(any)) {
+		go handle(l, func(v any, err error) { reply(callResult{v, err}) })
 	}, func(v any, err error) {
-		a, _ := v.(answered)
+		a, _ := v.(callResult)
 		done(a.value, cmp.Or(err, a.err))
 	})
 }
@@ -151,7 +151,7 @@ func (r *prober) request(p *probe, handle func(l *process, reply func(any, error
 func (r *prober) produce(p *probe, as *producer, done func(any, error)) {
 	r.records++
 	values := []string{fmt.Sprintf("p%d/%d/%d/", as.id, p.id.Partition, r.records)}
-	records, err := (&sendLane{p: as}).build(&outBatch{values: values})
+	records, err := (&partitionQueue{p: as}).build(&outBatch{values: values})
 	if err != nil {
 		r.s.check.fail("%s: %v", r.name, err)
 		return

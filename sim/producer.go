@@ -11,21 +11,21 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// producer writes to all partitions of a topic, and reports the answers to the checkers. An idempotent producer has up to five batches of a
-// partition on their way, and repeats failed ones in order until they are acknowledged. Any other has one batch on its way; with acks=all it
-// repeats a failed one a few times, with acks=1 never.
+// producer writes to all partitions of a topic, and reports the responses to the checkers. An idempotent producer has
+// up to five batches in flight per partition, and retries failed ones in order until they are acknowledged. Any other
+// has one batch in flight; with acks=all it retries a failed one a few times, and with acks=1 never.
 type producer struct {
 	client
 	id         int
 	topic      *topic
 	acks       int16
 	idempotent bool
-	lanes      []*sendLane
+	queues     []*partitionQueue
 	pace       time.Duration // between two batches, on average
 }
 
-// sendLane is a producer's queue for one partition.
-type sendLane struct {
+// partitionQueue is a producer's queue for one partition.
+type partitionQueue struct {
 	p        *producer
 	id       kafkaproto.TopicPartition
 	waiting  []*outBatch // in order; the first inFlight of them are on their way
@@ -64,7 +64,7 @@ func (s *Sim) addProducers() {
 		}
 		p.pace = d.between(200*time.Millisecond, 900*time.Millisecond)
 		for n := range p.topic.partitions {
-			p.lanes = append(p.lanes, &sendLane{p: p, id: p.topic.partition(n)})
+			p.queues = append(p.queues, &partitionQueue{p: p, id: p.topic.partition(n)})
 		}
 		s.producers = append(s.producers, p)
 		s.later(d.between(0, p.pace), "produce", p.produce)
@@ -78,7 +78,7 @@ func (p *producer) produce() {
 	}
 	d := p.dice()
 	p.s.later(d.between(p.pace/4, p.pace*7/4), "produce", p.produce)
-	l := p.lanes[d.below(len(p.lanes))]
+	l := p.queues[d.below(len(p.queues))]
 	if l.ended || len(l.waiting) >= 4*maxUnacked {
 		return
 	}
@@ -96,22 +96,23 @@ func (p *producer) produce() {
 var padding = strings.Repeat("x", 160)
 
 // send sends as many batches as are allowed to be on their way.
-func (l *sendLane) send() {
-	most := 1
+func (l *partitionQueue) send() {
+	maxInFlight := 1
 	if l.p.idempotent {
-		most = maxUnacked
+		maxInFlight = maxUnacked
 	}
 	// A broker remembers the last five batches of a producer. So no batch is sent that is more than five after the first unacknowledged one.
-	for i := 0; i < min(len(l.waiting), most) && !l.draining && !l.paused; i++ {
+	for i := 0; i < min(len(l.waiting), maxInFlight) && !l.draining && !l.paused; i++ {
 		if b := l.waiting[i]; !b.flying && !b.acked {
 			to, _ := l.p.leader(l.id)
 			if to == 0 {
 				l.pause()
 				return
 			}
-			// A new leader that does not know the producer accepts any first sequence, as in Kafka. So, like franz-go, the producer sends
-			// nothing to it while a batch is on its way to the old leader. A leader that was started again is a new one, too: the connection to its
-			// last process is broken, and what is on its way there fails. So does all that was sent on a connection that has been refused.
+			// A new leader that does not know the producer accepts any first sequence, as in Kafka. So, like franz-go,
+			// the producer sends nothing to it while a batch is in flight to the old leader. A restarted leader counts
+			// as a new one: the connection to its previous process is broken, and the batches in flight there fail. So
+			// do all that were sent on a connection that could not be established.
 			starts, attempt := l.p.s.node(to).starts, l.p.s.net.pipe(conn{clientHost, to, l.p.name + produceLane}).attempt
 			if l.inFlight > 0 && (to != l.at || starts != l.starts || attempt != l.attempt) {
 				return
@@ -122,8 +123,8 @@ func (l *sendLane) send() {
 	}
 }
 
-// pause waits a little and asks for metadata before anything is sent.
-func (l *sendLane) pause() {
+// pause backs off and refreshes the metadata before anything else is sent.
+func (l *partitionQueue) pause() {
 	if l.paused {
 		return
 	}
@@ -136,7 +137,7 @@ func (l *sendLane) pause() {
 	})
 }
 
-func (l *sendLane) sendOne(b *outBatch, to int32) {
+func (l *partitionQueue) sendOne(b *outBatch, to int32) {
 	b.flying = true
 	b.tries++
 	l.inFlight++
@@ -146,18 +147,18 @@ func (l *sendLane) sendOne(b *outBatch, to int32) {
 		return
 	}
 	id, acks := l.id, l.p.acks
-	l.p.ask(to, produceLane, requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, acks, reply) }, func(v any, err error) {
+	l.p.call(to, produceLane, requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, acks, reply) }, func(v any, err error) {
 		b.flying = false
 		l.inFlight--
 		r, ok := v.(partition.AppendResult)
 		if err == nil && ok {
 			err = r.Err
 		}
-		l.answered(b, to, r.BaseOffset, err)
+		l.handleResponse(b, to, r.BaseOffset, err)
 	})
 }
 
-func (l *sendLane) build(b *outBatch) ([]byte, error) {
+func (l *partitionQueue) build(b *outBatch) ([]byte, error) {
 	bb := kafkaproto.NewBuilder()
 	if l.p.idempotent {
 		bb.ProducerID, bb.ProducerEpoch, bb.BaseSequence = kafkaproto.ProducerID(l.p.id), 0, b.sequence
@@ -169,8 +170,8 @@ func (l *sendLane) build(b *outBatch) ([]byte, error) {
 	return bb.Batch()
 }
 
-// answered handles the answer to a batch, or its failure.
-func (l *sendLane) answered(b *outBatch, to int32, base kafkaproto.Offset, err error) {
+// handleResponse handles the response to a batch, or its failure.
+func (l *partitionQueue) handleResponse(b *outBatch, to int32, base kafkaproto.Offset, err error) {
 	c := &l.p.s.check
 	if l.ended {
 		return
@@ -194,7 +195,7 @@ func (l *sendLane) answered(b *outBatch, to int32, base kafkaproto.Offset, err e
 }
 
 // failed decides whether a batch is sent again.
-func (l *sendLane) failed(b *outBatch, err error) {
+func (l *partitionQueue) failed(b *outBatch, err error) {
 	l.draining = true
 	if !l.p.idempotent {
 		if l.p.acks == replication.AcksLeader || b.tries > 3 && !l.p.s.stopping {
@@ -208,16 +209,16 @@ func (l *sendLane) failed(b *outBatch, err error) {
 	}
 	for _, bad := range []error{kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrUnknownProducerID, kafkaproto.ErrInvalidProducerEpoch, kafkaproto.ErrDuplicateSequenceNumber} {
 		if errors.Is(err, bad) {
-			l.p.s.check.producerRefused(l.id, l.p, b, err)
+			l.p.s.check.producerRejected(l.id, l.p, b, err)
 			l.waiting, l.ended = nil, true // a client would begin a new epoch; here nothing more is sent
 			return
 		}
 	}
 }
 
-// drained tells whether all batches are acknowledged or given up.
+// drained reports whether all batches are acknowledged or abandoned.
 func (p *producer) drained() bool {
-	for _, l := range p.lanes {
+	for _, l := range p.queues {
 		if len(l.waiting) > 0 {
 			return false
 		}

@@ -21,12 +21,12 @@ type quorum struct {
 	index  uint64            // of the last entry of the log
 	log    []committed
 	term   uint64
-	leader *process      // nil: nobody
+	leader *process      // nil if there is none
 	since  time.Duration // when it was elected
 	ready  bool          // the leader's machine takes commands
 
 	machine *controller.Machine
-	flight  *round
+	flight  *proposal
 	waiting []*command
 	timers  map[string]*event
 	running bool // an election is on its way
@@ -45,20 +45,20 @@ type committed struct {
 
 // command is one that the leader has got; timer stands for one of its own timers.
 type command struct {
-	cmd    controller.Command
-	timer  string
-	answer func(outcome) // nil for timers
+	cmd   controller.Command
+	timer string
+	reply func(outcome) // nil for timers
 }
 
-// outcome is the answer to a command.
+// outcome is the reply to a command.
 type outcome struct {
 	value any
 	err   error
 	index uint64 // of the batch that it rests on
 }
 
-// round is a batch of decisions on its way into the log.
-type round struct {
+// proposal is a batch of decisions on its way into the log.
+type proposal struct {
 	term    uint64
 	calls   []*command
 	replies []machine.Reply
@@ -94,10 +94,10 @@ func (q *quorum) init(s *Sim) {
 
 func (q *quorum) dice() dice { return dice{q.s, streamQuorum, 0} }
 
-// up says whether a node takes part in raft now.
+// up reports whether a node currently takes part in Raft.
 func up(n *node) bool { return n.process != nil && !n.paused }
 
-// majority says whether a node reaches more than half of the voters.
+// majority reports whether a node reaches more than half of the voters.
 func (q *quorum) majority(n *node) bool {
 	if !up(n) || !slices.Contains(q.voters, n) {
 		return false
@@ -127,18 +127,18 @@ func (q *quorum) tick() {
 		return
 	}
 	for _, n := range q.s.nodes[1:] {
-		q.tell(n)
+		q.notify(n)
 	}
 	q.lookForDead()
 }
 
-// reaches says whether the leader's messages get to a node.
+// reaches reports whether the leader's messages get to a node.
 func (q *quorum) reaches(n *node) bool {
 	return q.leader != nil && q.leader.alive && up(q.leader.n) && up(n) && q.s.net.joined(q.leader.n.id, n.id)
 }
 
-// tell lets a node know who leads, and what is committed.
-func (q *quorum) tell(n *node) {
+// notify informs a node of the leader and the commit index.
+func (q *quorum) notify(n *node) {
 	if !q.reaches(n) {
 		return
 	}
@@ -146,10 +146,10 @@ func (q *quorum) tell(n *node) {
 	n.process.receiveBatches()
 }
 
-// tellAll is tell for all, each in its time.
-func (q *quorum) tellAll() {
+// notifyAll calls notify for every node, each after its own delay.
+func (q *quorum) notifyAll() {
 	for _, n := range q.s.nodes[1:] {
-		q.s.later(q.dice().latency(100*time.Microsecond, 30*time.Millisecond), "tell", func() { q.tell(n) })
+		q.s.later(q.dice().latency(100*time.Microsecond, 30*time.Millisecond), "tell", func() { q.notify(n) })
 	}
 }
 
@@ -175,7 +175,7 @@ func (q *quorum) elect() {
 	q.leader = n.process
 	q.since = q.s.now()
 	q.s.note("quorum", "node %d leads in term %d", n.id, q.term)
-	q.tellAll()
+	q.notifyAll()
 	term := q.term
 	q.s.later(q.dice().latency(time.Millisecond, 40*time.Millisecond), "barrier", func() {
 		if q.term == term {
@@ -214,8 +214,8 @@ func (q *quorum) depose() {
 
 func fail(calls []*command, err error) {
 	for _, c := range calls {
-		if c.answer != nil {
-			c.answer(outcome{err: err})
+		if c.reply != nil {
+			c.reply(outcome{err: err})
 		}
 	}
 }
@@ -235,7 +235,7 @@ func (q *quorum) apply(data []byte, term uint64) error {
 	q.s.check.metadata(q.image, next, batch.Events, changes)
 	q.image = next
 	q.log = append(q.log, committed{q.index, next, changes})
-	q.tellAll()
+	q.notifyAll()
 	return nil
 }
 
@@ -245,7 +245,7 @@ func (q *quorum) takeOver() {
 	q.step(controller.Input{Command: controller.TakeOver{}})
 	q.ready = true
 	if q.image.ClusterID() == "" {
-		q.waiting = append([]*command{{cmd: q.s.plan.founding()}}, q.waiting...)
+		q.waiting = append([]*command{{cmd: q.s.plan.bootstrapCommand()}}, q.waiting...)
 	}
 	q.decide()
 }
@@ -285,7 +285,7 @@ func (q *quorum) decide() {
 	if q.flight != nil || !q.ready || len(q.waiting) == 0 {
 		return
 	}
-	r := &round{term: q.term, calls: q.waiting}
+	r := &proposal{term: q.term, calls: q.waiting}
 	q.waiting = nil
 	base := q.machine.Image()
 	var events []controller.Event
@@ -316,25 +316,25 @@ func (q *quorum) decide() {
 	}
 }
 
-// verified answers commands that changed nothing. It needs a majority that confirms the leader.
-func (q *quorum) verified(r *round, index uint64) {
+// verified replies to commands that changed nothing. It needs a majority that confirms the leader.
+func (q *quorum) verified(r *proposal, index uint64) {
 	if !q.active() || q.term != r.term {
 		fail(r.calls, errRetry)
 		return
 	}
-	r.answer(index)
+	r.sendReplies(index)
 }
 
-func (r *round) answer(index uint64) {
+func (r *proposal) sendReplies(index uint64) {
 	for i, c := range r.calls {
-		if c.answer != nil {
-			c.answer(outcome{r.replies[i].Value, r.replies[i].Err, index})
+		if c.reply != nil {
+			c.reply(outcome{r.replies[i].Value, r.replies[i].Err, index})
 		}
 	}
 }
 
-// commit ends a round, when a majority has its batch.
-func (q *quorum) commit(r *round) {
+// commit completes a proposal once a majority has its batch.
+func (q *quorum) commit(r *proposal) {
 	if q.flight != r {
 		return
 	}
@@ -349,11 +349,11 @@ func (q *quorum) commit(r *round) {
 		return
 	}
 	q.machine.Committed(q.image)
-	r.answer(q.index)
+	r.sendReplies(q.index)
 	q.decide()
 }
 
-// lookForDead fences brokers whose process is dead: its connections broke, and the machine refuses new ones.
+// lookForDead fences brokers whose process is dead: its connections broke, and new ones get "connection refused".
 func (q *quorum) lookForDead() {
 	if !q.ready {
 		return
@@ -364,7 +364,7 @@ func (q *quorum) lookForDead() {
 			continue
 		}
 		q.deadFor[b.ID] = b.Epoch
-		q.push(&command{cmd: controller.FenceBroker{ID: b.ID, Epoch: b.Epoch}, answer: func(o outcome) {
+		q.push(&command{cmd: controller.FenceBroker{ID: b.ID, Epoch: b.Epoch}, reply: func(o outcome) {
 			if o.err != nil {
 				delete(q.deadFor, b.ID)
 			}

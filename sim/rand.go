@@ -2,8 +2,8 @@ package sim
 
 import "time"
 
-// There is a stream of random numbers for each node and purpose. So two goroutines of the product get the same numbers in whatever order they
-// ask, and a change of the simulator in one place changes little in the rest of a seed's run.
+// There is a stream of random numbers for each node and purpose. So two goroutines of the product get the same numbers
+// in whatever order they draw them, and a local change to the simulator changes little in the rest of a seed's run.
 
 type stream uint8
 

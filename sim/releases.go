@@ -26,8 +26,9 @@ func (l *process) features() []controller.FeatureRange {
 	return all
 }
 
-// founding returns the command that creates the cluster: as the release before would, if an operator is going to upgrade it.
-func (p *plan) founding() controller.CreateCluster {
+// bootstrapCommand returns the command that creates the cluster. If an operator is going to upgrade the cluster, it is
+// the previous release's command.
+func (p *plan) bootstrapCommand() controller.CreateCluster {
 	c := controller.CreateCluster{ID: [16]byte{1}}
 	if !p.operated() {
 		return c

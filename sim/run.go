@@ -28,8 +28,8 @@ type Result struct {
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
 	Length             time.Duration
-	// Disturbed says that a step took so long, in real time, that Go may have taken the processor away from a goroutine in the
-	// middle of it and let others go first. Another run of the seed may then differ.
+	// Disturbed is set if a step took so long, in real time, that Go may have preempted a goroutine in the middle of
+	// it. Another run of the seed may then differ.
 	Disturbed bool
 }
 
@@ -56,8 +56,8 @@ func runPlan(o Options, p plan) Result {
 	procs := runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(procs)
 	s := &Sim{plan: p, counts: map[streamKey]uint64{}, moverOf: map[kafkaproto.ProducerID]*mover{}}
-	s.trace = trace{hash: fnvOffset, most: 600, full: o.Trace}
-	s.watchQuiet()
+	s.trace = trace{hash: fnvOffset, maxLines: 600, full: o.Trace}
+	s.countOutside()
 	s.check.init(s)
 	s.net.init(s)
 	if p.topics[0].tiered {
@@ -214,8 +214,8 @@ func (s *Sim) createTopics() bool {
 	}
 	done := false
 	s.nodes[1].process.submit(c, func(v any, err error) {
-		answers, _ := v.([]controller.CreateTopicAnswer)
-		for _, a := range answers {
+		results, _ := v.([]controller.CreateTopicAnswer)
+		for _, a := range results {
 			err = errors.Join(err, a.Err)
 		}
 		if err != nil {
@@ -252,7 +252,8 @@ func (s *Sim) compareNowAndThen() {
 	}
 }
 
-// hasRecovered tells whether all brokers serve, all replicas are in sync, and all records that were sent are acknowledged.
+// hasRecovered reports whether all brokers serve, all replicas are in sync, and all records that were sent are
+// acknowledged.
 func (s *Sim) hasRecovered() bool { return s.allServe() && s.notRecovered() == "" }
 
 // notRecovered names something that has not recovered; empty if there is nothing.
@@ -294,7 +295,7 @@ func (s *Sim) notRecovered() string {
 	return ""
 }
 
-// missingIn says what a replica lacks; empty if nothing.
+// missingIn describes the records that a replica lacks, or returns "".
 func (s *Sim) missingIn(n *node, id kafkaproto.TopicPartition) string {
 	on, err := n.process.manager.Partition(id)
 	if err != nil {

@@ -82,12 +82,13 @@ func (l *process) applyToShares(c committed) {
 	l.deliveries.Apply()
 }
 
-// serveShareState answers another node's request to a share coordinator.
+// serveShareState serves another node's request to a share coordinator.
 func (l *process) serveShareState(req kmsg.Request, reply func(any)) {
 	go l.state.Serve(req, func(resp kmsg.Response) { reply(resp) })
 }
 
-// session tells whether a request comes over a member's latest connection. The first one over a new connection begins a session.
+// session reports whether a request arrived over a member's latest connection. The first request over a new connection
+// begins a session.
 func (l *process) session(group, member string, conn int) bool {
 	old, ok := l.sessions[member]
 	if !ok {
@@ -105,7 +106,7 @@ func (l *process) hungUp(group, member string, conn int) {
 	}
 }
 
-// delivered is the answer to a member that wants records.
+// delivered is the response to a member's share fetch.
 type delivered struct {
 	err     error
 	taken   []delivery.Taken
@@ -152,17 +153,17 @@ func readShared(got leader.Got) (out []byte, err error) {
 	return out, nil
 }
 
-// acknowledgeShared takes a member's answers. Its own has the leader epoch in which they count.
+// acknowledgeShared serves a member's acknowledgements. Its response has the leader epoch in which they took effect.
 func (l *process) acknowledgeShared(k shares.Key, member string, acks []delivery.Ack, reply func(any)) {
 	p, err := l.manager.Partition(kafkaproto.TopicPartition{Topic: k.Topic, Partition: kafkaproto.PartitionID(k.Partition)})
 	if err != nil {
-		reply(answered{err: err})
+		reply(callResult{err: err})
 		return
 	}
 	l.s.after(0, &event{owner: l.n, process: l, what: "acknowledge", do: func() { // later, if the process was just paused
 		go l.deliveries.Acknowledge(k, member, acks, func(err error) {
 			epoch, _ := p.Epoch()
-			reply(answered{epoch, err})
+			reply(callResult{epoch, err})
 		})
 	}})
 }

@@ -11,19 +11,21 @@ import (
 	"github.com/streambus/streambus/shares/delivery"
 )
 
-// sharer is a member of the share group: it takes records of the first topic, and says what became of each. There is one such group at most.
+// sharer is a member of the share group: it acquires records of the first topic, and acknowledges each. There is at
+// most one such group.
 type sharer struct {
 	client
 	id    string
 	epoch int32
-	lives int // counts memberships; answers that belong to an earlier one are ignored
+	lives int // counts memberships; responses to an earlier one are ignored
 	dead  bool
 	has   []kafkaproto.TopicPartition
-	// unsure: the last heartbeat was not answered. Like Java's client, the member then says everything, and so is told again what it has.
+	// unsure is set if the last heartbeat got no response. Like the Java client, the member then sends all fields, and
+	// so receives its assignment again.
 	unsure bool
 	conns  map[int32]int // by node: the number of the connection
-	// timeout is how long the member waits for an answer before it closes the connection. Some wait until a leader that was paused goes on, while
-	// others ask the next one.
+	// timeout is how long the member waits for a response before it closes the connection. Some members wait until a
+	// paused leader resumes, while others turn to its successor.
 	timeout time.Duration
 }
 
@@ -81,11 +83,11 @@ func (m *sharer) beat() {
 		in.Topics = []string{m.s.topics[0].name}
 	}
 	lives := m.lives
-	m.ask(to, "/group", requestTimeout, func(l *process, reply func(any)) { l.coordinate(int32(shard.Partition), in, reply) }, func(v any, err error) {
+	m.call(to, "/group", requestTimeout, func(l *process, reply func(any)) { l.coordinate(int32(shard.Partition), in, reply) }, func(v any, err error) {
 		if m.lives != lives || m.dead {
 			return
 		}
-		if a, ok := v.(answered); err == nil && ok {
+		if a, ok := v.(callResult); err == nil && ok {
 			v, err = a.value, a.err
 		}
 		a, ok := v.(*share.HeartbeatAnswer)
@@ -106,7 +108,8 @@ func (m *sharer) beat() {
 	})
 }
 
-// assigned begins with partitions that are new. What the member has of others it still answers for.
+// assigned starts to consume newly assigned partitions. The member still acknowledges the records that it has acquired
+// from others.
 func (m *sharer) assigned(a *share.HeartbeatAnswer) {
 	had := m.has
 	m.has = nil
@@ -131,12 +134,12 @@ func (m *sharer) poll(id kafkaproto.TopicPartition) {
 	})
 }
 
-// request asks a partition's leader over the connection to it, which is closed when there is no answer.
+// request sends a request to a partition's leader, and closes the connection if there is no response.
 func (m *sharer) request(to int32, handle func(l *process, reply func(any)), done func(any, error)) {
 	lives, conn, member := m.lives, m.conns[to], m.id
-	m.ask(to, "/share", m.timeout, func(l *process, reply func(any)) {
+	m.call(to, "/share", m.timeout, func(l *process, reply func(any)) {
 		if !l.session(shareGroup, member, conn) {
-			reply(answered{err: kafkaproto.ErrShareSessionNotFound})
+			reply(callResult{err: kafkaproto.ErrShareSessionNotFound})
 			return
 		}
 		handle(l, reply)
@@ -166,7 +169,7 @@ func (m *sharer) key(id kafkaproto.TopicPartition) shares.Key {
 	return shares.Key{Group: shareGroup, Topic: id.Topic, Partition: int32(id.Partition)}
 }
 
-// take asks for records, works on them for a while, and answers for them.
+// take acquires records, processes them for a while, and acknowledges them.
 func (m *sharer) take(id kafkaproto.TopicPartition) {
 	to, _ := m.leader(id)
 	if to == 0 {
@@ -186,17 +189,17 @@ func (m *sharer) take(id kafkaproto.TopicPartition) {
 			m.poll(id)
 		default:
 			m.s.check.queue.shown(id, got, m.name)
-			most := 200 * time.Millisecond
+			maxDelay := 200 * time.Millisecond
 			if m.dice().percent(5) && !m.s.stopping {
-				most = 2 * shareLock // too long
+				maxDelay = 2 * shareLock // too long
 			}
-			m.again("sharer answers", 0, most, func() { m.answer(to, id, got.taken) })
+			m.again("sharer answers", 0, maxDelay, func() { m.acknowledge(to, id, got.taken) })
 		}
 	})
 }
 
-// answer accepts most of the records. While there are faults, some are released and few rejected.
-func (m *sharer) answer(to int32, id kafkaproto.TopicPartition, taken []delivery.Taken) {
+// acknowledge accepts most of the records. While there are faults, it releases some and rejects a few.
+func (m *sharer) acknowledge(to int32, id kafkaproto.TopicPartition, taken []delivery.Taken) {
 	var acks []delivery.Ack
 	for _, t := range taken {
 		a := delivery.Ack{First: t.First, Last: t.Last}
@@ -213,17 +216,17 @@ func (m *sharer) answer(to int32, id kafkaproto.TopicPartition, taken []delivery
 	}
 	member := m.id
 	m.request(to, func(l *process, reply func(any)) {
-		if fault := m.s.armed.atAnswers; fault != nil {
+		if fault := m.s.armed.atAcks; fault != nil {
 			fault(l, m, id)
 		}
 		l.acknowledgeShared(m.key(id), member, acks, reply)
 	}, func(v any, err error) {
-		out := said{who: m.name, taken: taken, acks: acks, err: err}
-		if a, ok := v.(answered); err == nil && ok {
+		out := ackResult{who: m.name, taken: taken, acks: acks, err: err}
+		if a, ok := v.(callResult); err == nil && ok {
 			out.err = a.err
 			out.epoch, _ = a.value.(kafkaproto.LeaderEpoch)
 		}
-		m.s.check.queue.answered(id, &out)
+		m.s.check.queue.acknowledged(id, &out)
 	})
 	m.poll(id)
 }

@@ -15,9 +15,9 @@ import (
 
 // Sim is one run. The goroutine that calls Run owns all its fields but those behind mu.
 type Sim struct {
-	plan  plan
-	clock atomic.Int64 // nanoseconds of simulated time since the start; Run's goroutine alone moves it
-	quiet []metrics.Sample
+	plan             plan
+	clock            atomic.Int64 // nanoseconds of simulated time since the start; Run's goroutine alone moves it
+	schedulerMetrics []metrics.Sample
 	// outside is how many goroutines are always in a call outside of Go, as one is that waits for signals.
 	outside uint64
 
@@ -61,11 +61,11 @@ type internalTopics struct {
 type armed struct {
 	atAck     func(*node)                    // the next acknowledgement
 	atMarkers func(from, to *node, m *mover) // markers that one node sends to another
-	atStable  func(*node)                    // a node tells a last stable offset while its log goes on behind the high watermark
-	// slowQuestions is how long a coordinator takes at most to tell another node whether a transaction is open.
-	slowQuestions time.Duration
-	atAnswers     func(*process, *sharer, kafkaproto.TopicPartition) // what a member says of its records reaches the leader of their partition
-	atShared      func(*process, kafkaproto.TopicPartition)          // a leader has given records to a member of the share group
+	atStable  func(*node)                    // a node reports a last stable offset while its log extends beyond the high watermark
+	// maxVerificationDelay is the longest time that a coordinator takes to verify a transaction for another node.
+	maxVerificationDelay time.Duration
+	atAcks               func(*process, *sharer, kafkaproto.TopicPartition) // a member's acknowledgements reach the leader of their partition
+	atShared             func(*process, kafkaproto.TopicPartition)          // a leader has given records to a member of the share group
 }
 
 // event is something that happens at a time. An event of a node waits while the node is paused. An event of a process does not happen any more
@@ -73,7 +73,7 @@ type armed struct {
 type event struct {
 	at      time.Duration
 	seq     uint64
-	owner   *node    // nil: nobody's
+	owner   *node    // nil if the event belongs to none
 	process *process // nil: the event happens whatever process runs
 	what    string
 	do      func()
@@ -124,7 +124,7 @@ func (s *Sim) add(at time.Duration, e *event) *event {
 	return e
 }
 
-// cancel removes an event, and tells whether it was still to happen.
+// cancel removes an event, and reports whether it was still pending.
 func (s *Sim) cancel(e *event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,10 +202,10 @@ func (s *Sim) fire(e *event) {
 func (s *Sim) settle() {
 	for {
 		runtime.Gosched()
-		metrics.Read(s.quiet)
+		metrics.Read(s.schedulerMetrics)
 		switch {
-		case s.quiet[0].Value.Uint64() > 0:
-		case s.quiet[1].Value.Uint64() > s.outside:
+		case s.schedulerMetrics[0].Value.Uint64() > 0:
+		case s.schedulerMetrics[1].Value.Uint64() > s.outside:
 			time.Sleep(10 * time.Microsecond)
 		default:
 			return
@@ -213,11 +213,11 @@ func (s *Sim) settle() {
 	}
 }
 
-// watchQuiet counts the goroutines that are always in a call outside of Go.
-func (s *Sim) watchQuiet() {
-	s.quiet = []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/not-in-go:goroutines"}}
-	metrics.Read(s.quiet)
-	s.outside = s.quiet[1].Value.Uint64()
+// countOutside counts the goroutines that are always in a call outside of Go.
+func (s *Sim) countOutside() {
+	s.schedulerMetrics = []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/not-in-go:goroutines"}}
+	metrics.Read(s.schedulerMetrics)
+	s.outside = s.schedulerMetrics[1].Value.Uint64()
 }
 
 // node finds a node by its id; nil where the metadata names none.

@@ -108,8 +108,8 @@ func TestClusterServesDuringOutages(t *testing.T) {
 	}
 }
 
-// Whoever reads about a failure can have it again. Where the machine held a run up, Go's own scheduler may have changed it: then
-// others are compared with it too, until two are the same.
+// A failure must be reproducible from its seed. If the machine has delayed a run, Go's scheduler may have changed it,
+// so further runs are compared until two are the same.
 func TestASeedIsOneRun(t *testing.T) {
 	if invariants.Instrumented {
 		t.Skip("builds with invariants or the race detector are not deterministic")

@@ -16,13 +16,13 @@ type stoppedBrokers struct {
 }
 
 type stopProbe struct {
-	running, refused bool
-	finished         time.Duration
+	running, portClosed bool
+	finished            time.Duration
 }
 
 const (
 	stopProbeInterval = 250 * time.Millisecond
-	refusalLifetime   = 5 * time.Second
+	probeLifetime     = 5 * time.Second
 )
 
 // stopped is partition.Options.Stopped.
@@ -37,16 +37,16 @@ func (b *stoppedBrokers) stopped(id int32) bool {
 		b.probes[id] = last
 		l.s.after(0, &event{owner: l.n, process: l, what: "probe a broker", do: func() { b.probe(id) }})
 	}
-	return last.refused && age < refusalLifetime
+	return last.portClosed && age < probeLifetime
 }
 
 func (b *stoppedBrokers) probe(id int32) {
 	l := b.l
-	l.s.ask(l.n.id, id, laneAlive, func(_ *process, reply func(any)) { reply(nil) }, func(_ any, err error) {
+	l.s.call(l.n.id, id, laneAlive, func(_ *process, reply func(any)) { reply(nil) }, func(_ any, err error) {
 		l.s.after(0, &event{owner: l.n, process: l, what: "broker probed", do: func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			b.probes[id] = stopProbe{refused: errors.Is(err, errRefused), finished: l.s.now()}
+			b.probes[id] = stopProbe{portClosed: errors.Is(err, errPortClosed), finished: l.s.now()}
 		}})
 	})
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/streambus/streambus/tier/carrier"
 )
 
-// store is the object store of the cluster. Its answers take time, get lost, come late or not at all.
+// store is the cluster's object store. Its responses take time, and may be late or lost.
 type store struct {
 	s      *Sim
 	bucket *objstore.Mem
-	down   [2]time.Duration // from when to when it answers nobody
+	down   [2]time.Duration // the start and end of an outage
 	calm   atomic.Bool      // all faults are over
 
 	mu    sync.Mutex
@@ -39,7 +39,8 @@ func newStore(s *Sim) *store {
 	return st
 }
 
-// fault chooses by what is asked for, and how often it was: the order in which goroutines ask must not matter.
+// fault chooses a fault from the request and how often it was made, so that the order of the goroutines' requests does
+// not matter.
 func (st *store) fault(call, name string) objstore.Fault {
 	st.mu.Lock()
 	st.calls[call+name]++
@@ -66,8 +67,8 @@ func (st *store) fault(call, name string) objstore.Fault {
 	return f
 }
 
-// openCarrier connects a process with the store.
-func (l *process) openCarrier(e env.Env) (err error) {
+// openTieredStorage connects a process with the store.
+func (l *process) openTieredStorage(e env.Env) (err error) {
 	if l.s.store == nil {
 		return nil
 	}

@@ -9,11 +9,11 @@ import (
 // trace is the event log: a hash over all that happened, so that two runs can be compared, and the lines that a reader of
 // a failure wants to see.
 type trace struct {
-	hash  uint64
-	lines []string
-	most  int // lines that are kept; older ones go
-	gone  int
-	full  func(string) // takes every line at once, if somebody wants to compare two runs
+	hash     uint64
+	lines    []string
+	maxLines int // lines that are kept; older ones go
+	gone     int
+	full     func(string) // receives every line immediately, for comparing two runs
 }
 
 const fnvOffset, fnvPrime = 14695981039346656037, 1099511628211
@@ -53,8 +53,8 @@ func (t *trace) line(now time.Duration, who, what string) {
 	if t.full != nil {
 		t.full(text)
 	}
-	if t.lines = append(t.lines, text); len(t.lines) >= 2*t.most {
-		cut := len(t.lines) - t.most
+	if t.lines = append(t.lines, text); len(t.lines) >= 2*t.maxLines {
+		cut := len(t.lines) - t.maxLines
 		t.gone += cut
 		t.lines = append(t.lines[:0], t.lines[cut:]...)
 	}
@@ -64,7 +64,7 @@ func (t *trace) line(now time.Duration, who, what string) {
 func (t *trace) text() string {
 	lines := t.lines
 	gone := t.gone
-	if n := len(lines) - t.most; n > 0 {
+	if n := len(lines) - t.maxLines; n > 0 {
 		lines, gone = lines[n:], gone+n
 	}
 	var b strings.Builder

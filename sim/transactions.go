@@ -34,7 +34,7 @@ func (s *Sim) groupPartition(group string) kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: s.offsets, Partition: kafkaproto.PartitionID(s.groupShard(group))}
 }
 
-func (l *process) newCourier() *courier.Courier {
+func (l *process) newMarkerSender() *courier.Courier {
 	return &courier.Courier{
 		Clock: l.clock, NodeID: l.n.id, Image: l.newest, Peers: peers{l},
 		Settings: func() courier.Settings {
@@ -56,8 +56,8 @@ func (l *process) openTransactions(e env.Env) {
 	l.courier.Partitions, l.courier.Transactions, l.courier.Groups = l.manager, l.txns, l.host
 }
 
-// tellDeleted tells the coordinators of transactions that a topic is gone.
-func (l *process) tellDeleted(next *controller.Image) {
+// notifyDeleted notifies the transaction coordinators that a topic was deleted.
+func (l *process) notifyDeleted(next *controller.Image) {
 	if _, ok := next.TopicByID(l.s.doomed); !ok && l.s.doomed != (kafkaproto.TopicID{}) {
 		l.txns.Tell(txns.TopicsDeleted{Names: []string{doomedTopic}})
 	}
@@ -81,7 +81,7 @@ func (s *Sim) topicOf(id kafkaproto.TopicPartition) string {
 	return movedTopic
 }
 
-// writeMarkers answers WriteTxnMarkers.
+// writeMarkers serves WriteTxnMarkers.
 func (l *process) writeMarkers(req *kmsg.WriteTxnMarkersRequest, reply func(any)) {
 	go l.courier.WriteMarkers(req, func(resp *kmsg.WriteTxnMarkersResponse) { reply(resp) })
 }
@@ -94,7 +94,7 @@ func (l *process) markersLeft(to int32, req *kmsg.WriteTxnMarkersRequest) {
 	}
 }
 
-// addPartitions answers AddPartitionsToTxn of another node, which has one partition.
+// addPartitions serves another node's AddPartitionsToTxn request, which has one partition.
 func (l *process) addPartitions(req *kmsg.AddPartitionsToTxnRequest, reply func(any)) {
 	t := &req.Transactions[0]
 	go l.courier.AddPartitions(t, 5, func(each []error, err error) {
@@ -112,7 +112,7 @@ func (l *process) addPartitions(req *kmsg.AddPartitionsToTxnRequest, reply func(
 	})
 }
 
-// slowly gives an answer after a while.
+// slowly sends a response after a delay.
 func (l *process) slowly(wait time.Duration, reply func(any)) func(any) {
 	if wait == 0 {
 		return reply
@@ -126,13 +126,13 @@ func (l *process) slowly(wait time.Duration, reply func(any)) func(any) {
 func (l *process) produceInTransaction(id kafkaproto.TopicPartition, records []byte, transactionalID string, version int16, reply func(any)) {
 	p, err := l.manager.Partition(id)
 	if err != nil {
-		reply(answered{err: err})
+		reply(callResult{err: err})
 		return
 	}
 	go p.Append(partition.AppendRequest{
 		Records: records, Acks: replication.AcksAll, Timeout: 3 * time.Second, Client: true, Version: version, TransactionalID: transactionalID, CurrentLeaderEpoch: -1,
 		Done: func(r partition.AppendResult) {
-			reply(answered{err: r.Err})
+			reply(callResult{err: r.Err})
 			if r.Err == nil {
 				l.s.after(0, &event{owner: l.n, process: l, what: "acknowledged", do: func() { l.s.acknowledged(l, id, r.BaseOffset) }})
 			}
@@ -149,6 +149,6 @@ func (l *process) commitInTransaction(m *mover, in groups.TxnOffsetCommit, reply
 		if rows, ok := v.([]groups.OffsetCommitAnswer); ok && err == nil {
 			err = rows[0].Err
 		}
-		reply(answered{err: err})
+		reply(callResult{err: err})
 	})
 }

@@ -13,7 +13,7 @@ import (
 // alone is a Sim in which nothing happens but what a test does.
 func alone() (*Sim, *node) {
 	s := &Sim{counts: map[streamKey]uint64{}}
-	s.watchQuiet()
+	s.countOutside()
 	s.check.init(s)
 	n := &node{s: s, id: 1, drift: 1.0001}
 	n.disk = newDisk(s, n)
@@ -208,17 +208,17 @@ func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
 		},
 		"a record that comes again after it was accepted": func(s *Sim, c *checks) {
 			id := s.topics[0].partition(0)
-			c.queue.answered(id, sayOne(delivery.Accept, 1))
+			c.queue.acknowledged(id, ackOne(delivery.Accept, 1))
 			c.queue.given(1, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 2}}, s.now()+1)
 		},
 		"a record that is accepted after the next leader has given it": func(s *Sim, c *checks) {
 			id := s.topics[0].partition(0)
 			c.queue.given(2, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 1}}, s.now())
-			c.queue.answered(id, sayOne(delivery.Accept, 1))
+			c.queue.acknowledged(id, ackOne(delivery.Accept, 1))
 		},
 		"a delivery that is forgotten": func(s *Sim, c *checks) {
 			id := s.topics[0].partition(0)
-			c.queue.answered(id, sayOne(delivery.Release, 2))
+			c.queue.acknowledged(id, ackOne(delivery.Release, 2))
 			c.queue.given(1, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 2}}, s.now())
 		},
 		"two leaders": func(s *Sim, c *checks) {
@@ -235,7 +235,7 @@ func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
 		s.topics = []*topic{{name: "t0", partitions: 1}}
 		s.plan.groupShards, s.plan.shareShards, s.quorum.image = 1, 1, controller.NewImage()
 		s.clock.Store(1)
-		s.trace.most = 10
+		s.trace.maxLines = 10
 		bad(s, &s.check)
 		if !s.check.failed() {
 			t.Errorf("%s: not noticed", name)
@@ -243,9 +243,9 @@ func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
 	}
 }
 
-// sayOne is what a member has said of offset 3, and the leader of epoch 1 has stored.
-func sayOne(what delivery.AckType, deliveries int16) *said {
-	return &said{
+// ackOne returns a member's acknowledgement of offset 3, which the leader of epoch 1 has stored.
+func ackOne(what delivery.AckType, deliveries int16) *ackResult {
+	return &ackResult{
 		who: "a", epoch: 1, taken: []delivery.Taken{{First: 3, Last: 3, Count: deliveries}}, acks: []delivery.Ack{{First: 3, Last: 3, Types: []delivery.AckType{what}}},
 	}
 }

@@ -80,8 +80,9 @@ func (r *run) powerOff(nodes ...int32) {
 	wg.Wait()
 }
 
-// crashLoop makes the starts of a node lose power: the first at step First, and each further one Stride steps later, until a start
-// completes. A step ends before a sync or the creation of a file, where the disk is furthest behind what the node has told its peers.
+// crashLoop makes the starts of a node lose power: the first at step First, and each further one Stride steps later,
+// until a start completes. A step ends before a sync or the creation of a file, where the disk is furthest behind the
+// state that the node has reported to its peers.
 type crashLoop struct {
 	First  int `json:",omitempty"` // 0: no crash
 	Stride int `json:",omitempty"`

@@ -325,10 +325,10 @@ func (ph *phase) checkTransaction(serving leaders, targets []target, commit offs
 	ph.awaitTransactionComplete(tp)
 }
 
-// checkWritesAreAnswered sends a write to the former leader of each partition, unless it has no power. The request's own timeout is beyond
+// checkWritesComplete sends a write to the former leader of each partition, unless it has no power. The request's own timeout is beyond
 // the bound, so the leader has to complete or fail it. The exception is a leader that keeps its session and falls below the minimum ISR:
 // as in Kafka, a write that it has already appended waits for its timeout.
-func (ph *phase) checkWritesAreAnswered() {
+func (ph *phase) checkWritesComplete() {
 	partitions := filter(ph.partitions(), func(p *partition) bool { return ph.node(ph.before[p.topicPartition].Leader).Running() })
 	errs := make([]error, len(partitions))
 	var wg sync.WaitGroup

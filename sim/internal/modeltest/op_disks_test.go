@@ -54,7 +54,7 @@ func (op *hangDisk) apply(r *run) {
 	})
 	r.down = node
 
-	// Only a write reveals the stall. The leader may never answer this one.
+	// Only a write reveals the stall. The leader may never respond to this one.
 	conn, err := net.Dial("tcp", r.addrs[state.Leader-1])
 	r.must("leader accepts connections", err)
 	defer conn.Close()

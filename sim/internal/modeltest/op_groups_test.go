@@ -14,7 +14,7 @@ const (
 	memberID      = "bW9kZWx0ZXN0LW1lbWJlcg"
 )
 
-// rejoinErrors tell a member to join its group again.
+// rejoinErrors require a member to join its group again.
 var rejoinErrors = []error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.StaleMemberEpoch, kerr.FencedMemberEpoch}
 
 type offsetCommit struct {

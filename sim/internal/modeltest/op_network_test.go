@@ -53,7 +53,7 @@ func (op *cutLinks) apply(r *run) {
 	if op.Listeners != "broker" {
 		r.outside = []int32{node}
 	}
-	ph.checkWritesAreAnswered()
+	ph.checkWritesComplete()
 	ph.checkWithQuorum(r.allPartitions())
 	ph.checkClientsMoveOn()
 	ph.checkUnreachableStayOut()
@@ -92,7 +92,7 @@ func (op *loseQuorum) apply(r *run) {
 		r.outside = []int32{op.Broker}
 	}
 	ph.noQuorum = true
-	ph.checkWritesAreAnswered()
+	ph.checkWritesComplete()
 	ph.checkWithoutQuorum()
 	ph.checkClientsMoveOn()
 	ph.end()

@@ -33,7 +33,7 @@ func (op *powerOffNode) apply(r *run) {
 func (ph *phase) continueWithout(node int32) {
 	ph.powerOff(node)
 	ph.outside = []int32{node}
-	ph.checkWritesAreAnswered()
+	ph.checkWritesComplete()
 	ph.checkWithQuorum(ph.allPartitions())
 }
 

@@ -200,10 +200,10 @@ func (g *generator) producer() int    { return pick(g, g.producers...) }
 func (g *generator) node() int32      { return pick(g, nodeIDs...) }
 
 // nodes returns at least `least` different nodes in random order.
-func (g *generator) nodes(least int) []int32 {
+func (g *generator) nodes(minNodes int) []int32 {
 	ids := slices.Clone(nodeIDs)
 	g.Shuffle(len(ids), reflect.Swapper(ids))
-	return ids[:least+g.IntN(len(ids)-least+1)]
+	return ids[:minNodes+g.IntN(len(ids)-minNodes+1)]
 }
 
 // target names a partition. Partition is taken modulo the topic's current partition count.

@@ -97,7 +97,7 @@ func (s *objectStore) mount(b *bucket) {
 	s.mounted = b
 }
 
-// awaitStoreMarker waits until a running cluster has reached the store. Before that it cannot tell which store is its own.
+// awaitStoreMarker waits until a running cluster has reached the store. Before that it cannot recognize its own store.
 func (r *run) awaitStoreMarker(s *site) {
 	operator := newClient(s.addrs)
 	operator.id = "streambus" // a standby sends other clients to the source
