@@ -114,8 +114,8 @@ func (h *Host) AppendMarker(partition int32, m partition.Marker, done func(error
 }
 
 // Tell broadcasts a notification, an input without a reply, to every shard on this node. A shard that is loading
-// receives it after the load, and a shard whose queue is full drops it. Tell never runs a machine inline, so a metadata
-// watcher may call it.
+// receives it after the load, and requests cannot displace it. Tell never runs a machine inline, so a metadata watcher
+// may call it.
 func (h *Host) Tell(input any) {
 	for _, s := range h.view.Load().shards {
 		if s != nil {

@@ -188,10 +188,11 @@ func (s *shard) unavailableError() error {
 }
 
 // queueNotification queues an input that expects no reply. Unlike a request, it is accepted during a load, and the
-// loaded machine receives it.
+// loaded machine receives it. Notifications are not resent, so they may use twice the queue length that requests can
+// fill: a busy coordinator must still learn that a topic was deleted.
 func (s *shard) queueNotification(input any) {
 	s.mu.Lock()
-	if s.state == unloaded || len(s.queue) >= s.host.o.QueueLimit {
+	if s.state == unloaded || len(s.queue) >= 2*s.host.o.QueueLimit {
 		s.mu.Unlock()
 		return
 	}

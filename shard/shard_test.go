@@ -354,6 +354,28 @@ func TestTheQueueHasALimit(t *testing.T) {
 	})
 }
 
+func TestQueuedRequestsDoNotDisplaceANotification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, func(n *node) { n.options.QueueLimit = 3 })
+		n.topic(1)
+		n.submit(0, set{"a", "1"}).ok(int64(0))
+		synctest.Wait()
+		s := n.host.view.Load().shards[0]
+		s.mu.Lock()
+		s.claimLoop() // as if a step were running, so that inputs stay queued
+		s.mu.Unlock()
+		for range 3 {
+			n.submit(0, get("a"))
+		}
+		n.host.Tell(forget("a"))
+		s.run(handedOver)
+		synctest.Wait()
+		if got := n.request(0, get("a")); got != "" {
+			t.Errorf("a is %v, so the notification was dropped", got)
+		}
+	})
+}
+
 func TestMachinePanicReloadsMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, nil)
