@@ -18,15 +18,6 @@ import (
 //	following  none       mirrors are deleted
 //
 // The result is nil. Errors: INVALID_UPDATE_VERSION if the link has changed since it was read; INVALID_REQUEST.
-//
-//	from       to         the topics
-//	following  leading    mirrors become topics: the copy is complete
-//	following  promoting  the same for a copy that may lack records: open transactions are to be aborted
-//	promoting  leading    stay as they are
-//	leading    holding    become mirrors within their leader epochs, so that what was appended is still acknowledged
-//	holding    leading    become topics again
-//	any other  following  become mirrors, with leader epochs above those of the other cluster
-//	following  none       mirrors are deleted
 type AlterLink struct {
 	// Link is the new state, but with the link's current Version, which is 0 for a new link. An empty State deletes the
 	// link.
