@@ -266,6 +266,7 @@ type IndexKey struct {
 var indexKinds = map[byte]string{
 	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
 	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
+	keyChecked: "checked files",
 }
 
 // DumpIndex reads at most limit keys (0: all) from the index of a data directory that no broker is using. It modifies
@@ -299,7 +300,7 @@ func dumpKey(k, val []byte) IndexKey {
 	var last offset
 	switch k[0] {
 	case keyFile, keyEngine, keyStats, keyContents, keyGarbage:
-	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention:
+	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
 	default:
@@ -346,6 +347,8 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyGarbage:
 		n, _ := binary.Uvarint(val)
 		return fmt.Sprintf("%d bytes", n), nil
+	case keyChecked:
+		return fmt.Sprintf("%d files with checked abort markers", len(val)/4), nil
 	case keyRetention:
 		s, _, err := decodeRetention(val)
 		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.time, s.bytes, s.loweredAt), err
