@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -479,7 +480,8 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		return err
 	}
 	l.touch(h.at.file())
-	switch claim := h.first - offset(h.gap); {
+	claim := h.first - offset(h.gap)
+	switch {
 	case claim < l.start: // the log start offset was inside the first batch, or belonged to an earlier incarnation
 		if err := l.rewindEmpty(claim); err != nil {
 			return err
@@ -490,18 +492,18 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 			return err
 		}
 	}
-	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
-	// Offsets count as missing if the frame starts above the log end offset. A frame that declares a gap, as on a
-	// follower of a compacted log, is exempt. So is a log whose end offset is still 0, unless frames have been skipped
+	r.noteClaim(extent{l.id, claim, h.first - 1})
+	// Offsets count as missing if the claim starts above the log end offset. A frame whose gap exceeded the header field
+	// is exempt, because its claim is unknown. So is a log whose end offset is still 0, unless frames have been skipped
 	// as corrupt.
-	gap := h.first > l.written && h.gap == 0 && (l.written > 0 || r.loss.recorded)
+	missing := claim > l.written && h.gap != math.MaxUint32 && (l.written > 0 || r.loss.recorded)
 	var err error
 	switch {
-	case gap && (r.hasRebuildMarker || r.rebuild && !r.loss.recorded):
+	case missing && (r.hasRebuildMarker || r.rebuild && !r.loss.recorded):
 		// In a rebuild this proves no loss: the frames may have been in files that were unlinked because they had no
 		// live records. markLostOffsets decides at the end.
-	case gap:
-		err = r.noteHole(l, h, l.written, h.first-1, errGap)
+	case missing:
+		err = r.noteHole(l, h, l.written, claim-1, errGap)
 	case firstAfterLoss && r.loss.mayBeReplaced(l, payload):
 		err = r.noteHole(l, h, l.written, h.last, errMayBeReplaced)
 	}

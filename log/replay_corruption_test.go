@@ -176,6 +176,34 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 	}
 }
 
+// A follower of a compacted topic appends batches with offset gaps. The gap after a lost frame must not hide the loss.
+func TestAcceptedLossBeforeAnOffsetGapIsAHole(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(largeWALFiles)
+		l := mustLog(t, e, topic(1, 0))
+		appendDurably(t, l, 100)
+		lost := appendDurably(t, l, 100)
+		afterGap := spec{size: 100}.batch(t)
+		afterGap.SetBaseOffset(7)
+		_, err := l.Append(Append{Data: afterGap, Follower: true, Origin: OriginReplication})
+		must(t, err)
+		flush(t, e)
+		appendDurably(t, l, 100)
+		w = w.crashed(false)
+		overwriteWAL(t, w, lost.file, int64(lost.pos), make([]byte, lost.length))
+		for _, options := range []func(*Options){acceptingCorruption, largeWALFiles} {
+			e = w.open(options)
+			l, _ := e.Log(l.id)
+			if hole, found := l.FirstHole(); !found || hole != 1 || len(readAll(t, l, 2, 1<<20)) != 2 {
+				t.Fatalf("hole at %d (%v), ends %+v; want only offset 1 to be lost", hole, found, l.Ends())
+			}
+			closeEngine(t, e)
+		}
+	})
+}
+
 // unsealedFiles returns the disk after a crash that left three unsealed files, with one record of topic 1 each.
 func unsealedFiles(t *testing.T) (*world, [3]entry) {
 	w := newWorld(t)
