@@ -73,7 +73,7 @@ const maxSettings = 1 << 20
 // connect connects to the cluster that a request describes, and reads its cluster ID. old is the existing link, or nil.
 func (s *Service) connect(ctx context.Context, r *request, old *controller.Link) (*source, error) {
 	if r.Source == nil {
-		return nil, errors.New("the request names no source")
+		return nil, errors.New("the request specifies no source")
 	}
 	l := controller.Link{Name: r.Name}
 	if old != nil {

@@ -71,7 +71,7 @@ func (r remote) saveLostFrom(ctx context.Context, from kafkaproto.Offset) (recor
 			err = r.copier.sendLost(ctx, m, batches)
 		}
 		if err != nil {
-			return 0, fmt.Errorf("keeping offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
+			return 0, fmt.Errorf("saving offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
 		}
 	}
 	m.saved = savedTail{from, ends.Next, t.records}

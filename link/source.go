@@ -44,7 +44,7 @@ func (s *source) open() (err error) {
 	}
 	var access wire.LinkAccess
 	if json.Unmarshal([]byte(s.opened.Secret.Reveal()), &access) != nil {
-		return errors.New("the link has no credentials, as after a restore from a backup without a key: give them with `link create --replace`")
+		return errors.New("the link has no credentials, as after a restore from a backup without a key: set them with `link create --replace`")
 	}
 	opts, err := access.Options()
 	if err != nil {

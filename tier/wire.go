@@ -10,7 +10,7 @@ import (
 // Errors for data that was read from a store. Test for them with errors.Is.
 var (
 	// ErrDamaged reports corruption: the bytes differ from those that were written.
-	ErrDamaged = errors.New("damaged")
+	ErrDamaged = errors.New("corrupt")
 	// ErrNewer reports a format version of a later release. Such data is never overwritten.
 	ErrNewer = errors.New("written by a newer version")
 )

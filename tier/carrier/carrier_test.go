@@ -265,10 +265,10 @@ func TestVerifyReportsMissingAndCorruptObjects(t *testing.T) {
 	flipped[1<<20] ^= 4
 	w.bucket.Poke(names[1], flipped)
 	verify(false)
-	verify(true, "damaged: the CRC of the object's chunk 1 does not match")
+	verify(true, "corrupt: the CRC of the object's chunk 1 does not match")
 	w.bucket.Poke(names[1], whole[:len(whole)-1])
 	w.bucket.Poke(names[3], nil)
-	verify(false, "damaged: size is", "are lost: there is no such object")
+	verify(false, "corrupt: size is", "are lost: there is no such object")
 }
 
 func TestUploadsRespectRateLimit(t *testing.T) {

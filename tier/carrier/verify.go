@@ -154,7 +154,7 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 	if errors.Is(err, objstore.ErrNotFound) {
 		v.problem("%s are lost: there is no such object", records)
 	} else if err != nil {
-		v.problem("%s are damaged: %v", records, err)
+		v.problem("%s are corrupt: %v", records, err)
 	}
 	v.read(int64(o.Size))
 	v.mu.Lock()
