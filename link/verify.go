@@ -173,6 +173,7 @@ var (
 //   - at < max(ends.Local, m.TieredEnd()): some abandoned records were uploaded to tiered storage or deleted locally,
 //     and a truncation of the local log cannot undo that.
 //   - at == ends.Local && ends.Start < at: the truncation would remove all local records, and leave only tiered ones.
+//     Mirror.Cut does not check in that case whether it reopens a transaction whose records are tiered.
 //   - An internal topic with sourceStart < ends.Start: this cluster's coordinator deleted records that were obsolete in
 //     the abandoned history, but the source still has them.
 //
