@@ -48,7 +48,7 @@ func (d *Detector) MayReturn(image *controller.Image) bool {
 	d.mu.Lock()
 	p := d.probation
 	d.mu.Unlock()
-	return !d.Stalled() && (!p.active || p.healthy > 0 && (mostBrokersInactive(image) || d.roles.Defaults.NeedsBroker(image, d.roles.NodeID)))
+	return !d.Stalled() && (!p.active || p.healthy > 0 && (majorityOfBrokersInactive(image) || d.roles.Defaults.NeedsBroker(image, d.roles.NodeID)))
 }
 
 // ProbationLeft returns how much longer the disk must stay free of slow writes, or 0 if there is no probation.
@@ -61,7 +61,9 @@ func (d *Detector) ProbationLeft() time.Duration {
 	return d.probation.period - d.probation.healthy
 }
 
-func mostBrokersInactive(image *controller.Image) bool {
+// majorityOfBrokersInactive reports whether more than half of the registered brokers, including this one, are fenced or
+// shutting down.
+func majorityOfBrokersInactive(image *controller.Image) bool {
 	balance := 0
 	for b := range image.Brokers() {
 		if b.Active() {
