@@ -74,6 +74,9 @@ func (p *producerIDs) take(s *Server) (kafkaproto.ProducerID, *blockRequest) {
 // reserve requests a block in advance when few ids are left. It does nothing on a single-node cluster, which cannot
 // lose its controller. It does not block.
 func (p *producerIDs) reserve(s *Server) {
+	// Package node gives every broker a Liveness, so a server without one is a ControllerServer or runs without peers, as
+	// in tests. A ControllerServer gets here from its sweeper, but serves no producers and may have no broker
+	// registration with which to request ids.
 	if s.liveness == nil {
 		return
 	}

@@ -89,7 +89,8 @@ type Options struct {
 	ReplicaCheck replicaCheck
 	// IcebergStatus serves `streambus iceberg status`. It may be nil.
 	IcebergStatus icebergStatus
-	// Liveness is consulted before each Metadata response. It is nil if there are no other brokers.
+	// Liveness is consulted before each Metadata response. It is nil if there are no other brokers. A server without
+	// it also reserves no producer ids in advance.
 	Liveness Liveness
 	// CatchUp waits, for a bounded time, until this node has applied all metadata that was committed before the call.
 	// The broker calls it before it reports to a producer that it does not lead a partition, and before Metadata
