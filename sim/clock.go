@@ -22,7 +22,7 @@ type nodeClock struct {
 const startOfTime = 1_790_000_000 // seconds since 1970
 
 // stdTime is time.Time as the standard library lays it out. There is no other way to make one whose wall clock and monotonic
-// clock part; TestTheClockKeepsTwoTimes notices if the layout changes.
+// clock part; TestClockHasWallAndMonotonicTime notices if the layout changes.
 type stdTime struct {
 	wall uint64
 	ext  int64

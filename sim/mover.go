@@ -311,7 +311,7 @@ func (m *mover) coordinator() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: m.s.transactions, Partition: kafkaproto.PartitionID(shard)}
 }
 
-// timeout returns how long a mover waits for each response, and how many attempts it makes; 0 means no limit.
+// timeout is how long a mover waits for each response, and how many attempts it makes; 0 means no limit.
 type timeout struct {
 	wait  time.Duration
 	tries int

@@ -18,7 +18,7 @@ func scripted(seed uint64, broker policy, t topicPlan, script func(*Sim)) Result
 
 // A topic that is flushed now and then, on brokers that flush always. The power of a follower fails while the leader is cut off:
 // it must not be elected for what it had, because it may have it no more.
-func TestABrokerThatLostWhatATopicDidNotFlushIsNotElected(t *testing.T) {
+func TestBrokerThatLostUnflushedRecordsIsNotElected(t *testing.T) {
 	for seed := range uint64(few(16)) {
 		topic := topicPlan{own: true, rules: topicRules{policy: interval, minISR: 2}}
 		r := scripted(3000+seed, always, topic, func(s *Sim) {

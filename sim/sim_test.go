@@ -70,7 +70,7 @@ func few(n int) int {
 }
 
 // The seeds of every test run.
-func TestPromisesAreKept(t *testing.T) {
+func TestGuaranteesHold(t *testing.T) {
 	var acked, faults, stored, progress, deleted, compacted int
 	for seed := range uint64(few(48)) {
 		r := run(t, Options{Seed: 1 + seed})
@@ -110,7 +110,7 @@ func TestClusterServesDuringOutages(t *testing.T) {
 
 // A failure must be reproducible from its seed. If the machine has delayed a run, Go's scheduler may have changed it,
 // so further runs are compared until two are the same.
-func TestASeedIsOneRun(t *testing.T) {
+func TestSeedIsDeterministic(t *testing.T) {
 	if invariants.Instrumented {
 		t.Skip("builds with invariants or the race detector are not deterministic")
 	}

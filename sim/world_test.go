@@ -21,7 +21,7 @@ func alone() (*Sim, *node) {
 	return s, n
 }
 
-func TestTheClockKeepsTwoTimes(t *testing.T) {
+func TestClockHasWallAndMonotonicTime(t *testing.T) {
 	s, n := alone()
 	c := &nodeClock{s: s, n: n, drift: 1}
 	before := c.Now()
@@ -42,7 +42,7 @@ func TestTheClockKeepsTwoTimes(t *testing.T) {
 	}
 }
 
-func TestATimerIsNeverEarlyOnItsOwnClock(t *testing.T) {
+func TestTimerIsNeverEarlyOnItsOwnClock(t *testing.T) {
 	s, n := alone()
 	for _, drift := range []float64{0.9998, 1, 1.0002} {
 		c := &nodeClock{s: s, n: n, drift: drift}
@@ -65,7 +65,7 @@ func write(t *testing.T, f env.File, data string, off int64) {
 	}
 }
 
-func TestAKillKeepsWhatWasWrittenAndAPowerCutWhatWasSynced(t *testing.T) {
+func TestKillKeepsWrittenDataAndPowerLossKeepsSyncedData(t *testing.T) {
 	s, n := alone()
 	d := n.disk
 	if err := d.MkdirAll("data"); err != nil {
@@ -104,7 +104,7 @@ func TestAKillKeepsWhatWasWrittenAndAPowerCutWhatWasSynced(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrittenDuringASyncIsNotDurable(t *testing.T) {
+func TestWriteDuringSyncIsNotDurable(t *testing.T) {
 	_, n := alone()
 	f := &inode{}
 	f.write([][]byte{[]byte("before")}, 0)
@@ -127,7 +127,7 @@ func TestWhatIsWrittenDuringASyncIsNotDurable(t *testing.T) {
 	}
 }
 
-func TestMessagesOfAConnectionArriveInOrderAndACutHoldsThemBack(t *testing.T) {
+func TestConnectionKeepsOrderAcrossNetworkPartition(t *testing.T) {
 	s, _ := alone()
 	s.net.init(s)
 	var got []int
@@ -157,7 +157,7 @@ func TestMessagesOfAConnectionArriveInOrderAndACutHoldsThemBack(t *testing.T) {
 	}
 }
 
-func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
+func TestCheckersDetectViolations(t *testing.T) {
 	for name, bad := range map[string]func(s *Sim, c *checks){
 		"two records at an acknowledged offset": func(s *Sim, c *checks) {
 			p := &producer{acks: -1}
