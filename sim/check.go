@@ -246,7 +246,7 @@ func short(v string) string {
 // earlier batches were acknowledged.
 func (c *checks) producerRejected(id kafkaproto.TopicPartition, p *producer, b *outBatch, err error) {
 	if h := c.part(id); h.waived == "" {
-		c.fail("%s: %s, whose earlier batches are all acknowledged, is told %v for %s", c.s.name(id), p.name, err, short(b.values[0]))
+		c.fail("%s: %s, whose earlier batches are all acknowledged, got %v for %s", c.s.name(id), p.name, err, short(b.values[0]))
 	}
 }
 
@@ -255,7 +255,7 @@ func (c *checks) seen(id kafkaproto.TopicPartition, r record, who string) {
 	h := c.part(id)
 	c.read++
 	if !h.sent[r.value] {
-		c.fail("%s: %s was shown %s at offset %d, which nobody has sent", c.s.name(id), who, short(r.value), r.offset)
+		c.fail("%s: %s was shown %s at offset %d, which was never sent", c.s.name(id), who, short(r.value), r.offset)
 		return
 	}
 	was, ok := h.shown[r.offset]
@@ -277,7 +277,7 @@ func (c *checks) shownHigh(id kafkaproto.TopicPartition, high kafkaproto.Offset)
 // outOfRange is called when a consumer gets OFFSET_OUT_OF_RANGE for the offset up to which it has read.
 func (c *checks) outOfRange(id kafkaproto.TopicPartition, from kafkaproto.Offset, who string) {
 	if h := c.part(id); h.waived == "" {
-		c.fail("%s: %s is told that offset %d is out of range", c.s.name(id), who, from)
+		c.fail("%s: %s got an out-of-range error for offset %d", c.s.name(id), who, from)
 	}
 }
 
@@ -289,7 +289,7 @@ func (c *checks) latestKnown(id kafkaproto.TopicPartition) listed { return c.par
 func (c *checks) latest(id kafkaproto.TopicPartition, a, known listed, who string) {
 	h := c.part(id)
 	if a.epoch >= known.epoch && a.offset < known.offset && h.waived == "" {
-		c.fail("%s: the latest offset goes back from %d in epoch %d to %d in epoch %d, told to %s", c.s.name(id), known.offset, known.epoch, a.offset, a.epoch, who)
+		c.fail("%s: the latest offset goes back from %d in epoch %d to %d in epoch %d, reported to %s", c.s.name(id), known.offset, known.epoch, a.offset, a.epoch, who)
 	}
 	if a.epoch > h.latest.epoch || a.epoch == h.latest.epoch && a.offset > h.latest.offset {
 		h.latest = a

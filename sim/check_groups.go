@@ -74,9 +74,9 @@ func (c *checks) committedAt(g *group, id kafkaproto.TopicPartition, at, known k
 	h := c.commitsOf(g, id)
 	switch {
 	case at < known:
-		c.fail("group %s: %s is told that offset %d of %s was committed, but %d was acknowledged", g.name, who, at, c.s.name(id), known)
+		c.fail("group %s: %s fetched committed offset %d of %s, but %d was acknowledged", g.name, who, at, c.s.name(id), known)
 	case at > h.sent:
-		c.fail("group %s: %s is told that offset %d of %s was committed, which nobody did", g.name, who, at, c.s.name(id))
+		c.fail("group %s: %s fetched committed offset %d of %s, which was never committed", g.name, who, at, c.s.name(id))
 	}
 }
 

@@ -270,7 +270,7 @@ func (c *checks) checkOrder(h *partHistory, all []record) {
 	next := map[int]int{}
 	for _, r := range all {
 		if !h.sent[r.value] {
-			c.fail("%s: %s at offset %d was sent by nobody", c.s.name(h.id), describe(r), r.offset)
+			c.fail("%s: %s at offset %d was never sent", c.s.name(h.id), describe(r), r.offset)
 			return
 		}
 		id, n := numbers(r.value)

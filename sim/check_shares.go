@@ -129,7 +129,7 @@ func (q *queueChecks) accepted(id kafkaproto.TopicPartition, at kafkaproto.Offse
 		f.accepted, f.by = q.s.now(), in.who
 	}
 	if f.given > in.epoch && !q.waived(id) {
-		q.s.check.fail("%s: in leader epoch %d %s is told that it has done offset %d, which was given in epoch %d", q.s.name(id), in.epoch, in.who, at, f.given)
+		q.s.check.fail("%s: in leader epoch %d %s successfully accepted offset %d, which was delivered in epoch %d", q.s.name(id), in.epoch, in.who, at, f.given)
 	}
 }
 

@@ -108,7 +108,7 @@ func (c *transactionChecks) wasShown(id kafkaproto.TopicPartition, r record, who
 // sent.
 func (c *transactionChecks) checkLastStable(id kafkaproto.TopicPartition, a, known listed, who string) {
 	if a.epoch >= known.epoch && a.offset < known.offset && !c.waived() {
-		c.s.check.fail("%s: the last stable offset goes back from %d in epoch %d to %d in epoch %d, told to %s", c.s.name(id), known.offset, known.epoch,
+		c.s.check.fail("%s: the last stable offset goes back from %d in epoch %d to %d in epoch %d, reported to %s", c.s.name(id), known.offset, known.epoch,
 			a.offset, a.epoch, who)
 	}
 	if was := c.stable[id]; a.epoch > was.epoch || a.epoch == was.epoch && a.offset > was.offset {
@@ -251,7 +251,7 @@ func (c *transactionChecks) partOf(id kafkaproto.TopicPartition, value string) *
 			}
 		}
 	}
-	c.s.check.fail("%s has %q, which nobody sent there", c.s.name(id), value)
+	c.s.check.fail("%s has %q, which was never sent there", c.s.name(id), value)
 	return &transactionPart{}
 }
 
@@ -268,7 +268,7 @@ func (c *transactionChecks) checkParts(t *transaction) ending {
 		}
 	}
 	if t.acknowledged && outcome != t.requested && (t.requested == commits || outcome == commits) {
-		c.s.check.fail("transaction %d of %s: the answer was that it is %s, but it is %s", t.no, t.m.id, t.requested, outcome)
+		c.s.check.fail("transaction %d of %s: it was reported as %s, but it is %s", t.no, t.m.id, t.requested, outcome)
 	}
 	if outcome != commits {
 		return outcome

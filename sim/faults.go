@@ -35,7 +35,7 @@ const (
 var faultNames = [faultKinds]string{
 	"kill", "power", "pause", "stop", "isolate", "cut one way", "cut pair", "slow link", "drop", "slow disk", "full disk",
 	"clock jump", "election", "kill all", "member dies", "mover dies", "die at markers", "die at a stable offset",
-	"slow questions",
+	"slow verification",
 }
 
 // faultMix specifies the frequency of each kind of fault, and their total number.
@@ -295,7 +295,7 @@ func (s *Sim) degrade(f fault, n *node, d dice, last time.Duration) {
 		n.disk.setSlow(amount)
 		undo = func() { n.disk.setSlow(0) }
 	case faultSlowVerification: // the transaction may end before its partition hears that it is open
-		s.note("fault", "coordinators take up to %v to say whether a transaction is open, for %v", amount, last)
+		s.note("fault", "coordinators take up to %v to verify a transaction, for %v", amount, last)
 		s.armed.maxVerificationDelay = amount
 		undo = func() { s.armed.maxVerificationDelay = 0 }
 	default:

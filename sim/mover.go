@@ -180,7 +180,7 @@ func (r *moverRun) write(t *transaction) {
 			r.s.note(r.name, "%s: %v", what, err)
 			r.failed = true
 			if errors.Is(err, kafkaproto.ErrOutOfOrderSequenceNumber) && !r.s.check.txns.waived() {
-				r.s.check.fail("%s sends batches one after the other, and is told %v", r.name, err)
+				r.s.check.fail("%s sends batches in sequence, but got %v", r.name, err)
 			}
 		}
 		if missing--; missing == 0 {

@@ -236,7 +236,7 @@ func (p *plan) text() string {
 			t.name, t.partitions, t.replicas, t.rules.policy, t.rules.minISR, t.rules.unclean, t.tiered)
 	}
 	fmt.Fprintf(&b, "%d movers, version %d of transactions with a timeout of %v, %d partitions with %d coordinators\n", p.movers, p.transactionVersion, p.transactionTimeout, p.movedPartitions, p.transactionShards)
-	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their answers is replaced\n", p.sharers, p.shareShards, p.successions)
+	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their acknowledgements is replaced\n", p.sharers, p.shareShards, p.successions)
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
 	fmt.Fprintf(&b, "faults: %s\n", p.faults)
