@@ -197,7 +197,7 @@ func (m *member) joinAfter(err error) {
 	case lostCoordinator(err), errors.Is(err, kafkaproto.ErrRebalanceInProgress), errors.Is(err, kafkaproto.ErrIllegalGeneration),
 		errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress):
 	default:
-		m.s.note(m.name, "trouble: %v", err)
+		m.s.note(m.name, "retriable error: %v", err)
 	}
 	m.joinLater()
 }

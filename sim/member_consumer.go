@@ -138,7 +138,7 @@ func (m *member) have(next []kafkaproto.TopicPartition) {
 func (m *member) fetchPositions(joins int, of []kafkaproto.TopicPartition) {
 	m.fetchOffsets(of, func(err error) {
 		if err != nil {
-			m.again(joins, "member asks for offsets", 50*time.Millisecond, 400*time.Millisecond, func() { m.fetchPositions(joins, of) })
+			m.again(joins, "member fetches offsets", 50*time.Millisecond, 400*time.Millisecond, func() { m.fetchPositions(joins, of) })
 			return
 		}
 		for _, id := range of {

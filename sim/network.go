@@ -240,7 +240,7 @@ func (s *Sim) call(from, to int32, lane string, handle func(l *process, reply fu
 			return
 		}
 		if n.process == nil || r.over {
-			s.later(dice{s, streamNet, to}.between(breakMin, breakMax), "no answer", lost)
+			s.later(dice{s, streamNet, to}.between(breakMin, breakMax), "no response", lost)
 			return
 		}
 		s.deliver(n.process, r, handle)
@@ -267,7 +267,7 @@ func (s *Sim) deliver(l *process, r *rpc, handle func(l *process, reply func(any
 	s.after(0, &event{owner: l.n, process: l, what: "request", do: func() {
 		handle(l, func(response any) {
 			// A paused process sends it later, a dead one never.
-			s.after(0, &event{owner: l.n, process: l, what: "answer", do: func() {
+			s.after(0, &event{owner: l.n, process: l, what: "response", do: func() {
 				delete(l.pending, r)
 				lost := func() { r.finish(nil, errNet) }
 				s.net.send(conn{r.c.to, r.c.from, r.c.lane}, func() { r.finish(response, nil) }, lost)

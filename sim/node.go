@@ -221,7 +221,7 @@ func (l *process) open(e env.Env) (err error) {
 			Recovered:  func(r log.Recovery) { l.clean = r.Clean },
 			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },
 			Trouble: func(what string, err error) {
-				s.note(l.n.name(), "trouble: %s: %v", what, err)
+				s.note(l.n.name(), "retriable error: %s: %v", what, err)
 				if errors.Is(err, log.ErrCorrupt) {
 					s.fromInside("%s: %s: %v", l.n.name(), what, err)
 				}
@@ -325,7 +325,7 @@ func (n *node) shutDown() {
 	if l == nil || !l.serving {
 		return
 	}
-	n.s.note(n.name(), "is asked to stop")
+	n.s.note(n.name(), "begins a controlled shutdown")
 	handed := false
 	stop := func() {
 		if !handed && l.alive {
@@ -364,9 +364,9 @@ func (p peers) call(ctx context.Context, to int32, lane string, handle func(l *p
 func (p peers) callAndNotify(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any)), sent func()) (any, error) {
 	l := p.l
 	ch := make(chan callResult, 1)
-	l.s.after(0, &event{owner: l.n, process: l, what: "ask " + lane, do: func() {
+	l.s.after(0, &event{owner: l.n, process: l, what: "call " + lane, do: func() {
 		l.s.call(l.n.id, to, lane, handle, func(v any, err error) {
-			l.s.after(0, &event{owner: l.n, process: l, what: "answered " + lane, do: func() { ch <- callResult{v, err} }})
+			l.s.after(0, &event{owner: l.n, process: l, what: "completed " + lane, do: func() { ch <- callResult{v, err} }})
 		})
 		sent()
 	}})

@@ -149,7 +149,7 @@ func (q *quorum) notify(n *node) {
 // notifyAll calls notify for every node, each after its own delay.
 func (q *quorum) notifyAll() {
 	for _, n := range q.s.nodes[1:] {
-		q.s.later(q.dice().latency(100*time.Microsecond, 30*time.Millisecond), "tell", func() { q.notify(n) })
+		q.s.later(q.dice().latency(100*time.Microsecond, 30*time.Millisecond), "notify", func() { q.notify(n) })
 	}
 }
 

@@ -193,7 +193,7 @@ func (m *sharer) take(id kafkaproto.TopicPartition) {
 			if m.dice().percent(5) && !m.s.stopping {
 				maxDelay = 2 * shareLock // too long
 			}
-			m.again("sharer answers", 0, maxDelay, func() { m.acknowledge(to, id, got.taken) })
+			m.again("sharer acknowledges", 0, maxDelay, func() { m.acknowledge(to, id, got.taken) })
 		}
 	})
 }

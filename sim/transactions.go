@@ -118,7 +118,7 @@ func (l *process) slowly(wait time.Duration, reply func(any)) func(any) {
 		return reply
 	}
 	return func(v any) {
-		l.s.after(wait, &event{owner: l.n, process: l, what: "slow answer", do: func() { reply(v) }})
+		l.s.after(wait, &event{owner: l.n, process: l, what: "slow response", do: func() { reply(v) }})
 	}
 }
 
