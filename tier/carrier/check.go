@@ -24,7 +24,7 @@ import (
 // done receives the offset below which local records may be deleted. That is to, or the start of the first object that
 // has not passed. There is one exception: if the store is unreachable before any object has passed, done receives to.
 // During an outage no segment is uploaded and the disk fills up, so it must be able to free the records that are
-// already tiered. A missing or corrupt object is never treated as an outage.
+// already tiered. An object that is missing, corrupt or of an unknown version is never treated as an outage.
 func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.CheckAs(lg, lg.ID(), from, to, leads, done)
 }
@@ -41,7 +41,8 @@ func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to ka
 			if f := c.o.Events.Failed; f != nil {
 				f(lg.ID(), "verify objects before local deletion", err)
 			}
-			if passed == from && !errors.Is(err, tier.ErrDamaged) && !errors.Is(err, objstore.ErrNotFound) {
+			unusable := errors.Is(err, tier.ErrDamaged) || errors.Is(err, tier.ErrNewer) || errors.Is(err, objstore.ErrNotFound)
+			if passed == from && !unusable {
 				passed = to
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
 )
 
 // checker plays the partition's role in a check.
@@ -124,5 +125,28 @@ func TestOneFailedRequestLeavesNoLaterObjectUnchecked(t *testing.T) {
 	})
 	if failed := w.hasNoted("verify objects before local deletion"); !failed || w.bucket.Peek(objects[4]) == nil {
 		t.Errorf("a request has failed: %v; the lost object is not back", failed)
+	}
+}
+
+// A version that this release cannot read may be a later release's, or a flipped bit. Neither is an outage.
+func TestUnreadableVersionKeepsLocalRecords(t *testing.T) {
+	w, _ := uploadedWorld(t)
+	for _, name := range w.bucket.Names("") {
+		if strings.HasSuffix(name, tier.ManifestName) {
+			w.bucket.SetFaults(func(call, _ string) (f objstore.Fault) {
+				if call == "put" { // so that the leader does not replace the manifest
+					f.Status = 403
+				}
+				return f
+			})
+			manifest := bytes.Clone(w.bucket.Peek(name))
+			manifest[9] = 2
+			w.bucket.Poke(name, manifest)
+		}
+	}
+	result := make(chan kafkaproto.Offset, 1)
+	w.c.Check(w.log, 0, w.tieredEnd(), false, func(passed kafkaproto.Offset) { result <- passed })
+	if passed := <-result; passed != 0 || !w.hasNoted(tier.ErrNewer.Error()) {
+		t.Errorf("the records below %d may be deleted; the version was reported: %t", passed, w.hasNoted(tier.ErrNewer.Error()))
 	}
 }
