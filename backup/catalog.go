@@ -227,7 +227,7 @@ type table struct {
 
 // unreadable tells errors about an object itself from failures of the store, which a retry may cure.
 func unreadable(err error) bool {
-	return slices.ContainsFunc([]error{ErrDamaged, ErrKey, ErrNewer, tier.ErrDamaged, objstore.ErrNotFound, objstore.ErrRange},
+	return slices.ContainsFunc([]error{ErrDamaged, ErrKey, ErrNewer, tier.ErrCorrupt, objstore.ErrNotFound, objstore.ErrRange},
 		func(target error) bool { return errors.Is(err, target) })
 }
 

@@ -180,7 +180,7 @@ func (b *testBroker) newEpoch(topic string) int32 {
 		ID: 1, Incarnation: [16]byte{99}, Directories: self.Directories, Listeners: self.Listeners, Clean: true,
 	})
 	must(b.t, err)
-	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
+	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerResult).Epoch})
 	must(b.t, err)
 	t, _ := b.quorum.Image().Topic(topic)
 	return int32(t.Partitions[0].LeaderEpoch)

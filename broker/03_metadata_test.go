@@ -55,7 +55,7 @@ func (b *testBroker) addBroker(id int32, fenced bool, listeners ...controller.Li
 	})
 	must(b.t, err)
 	if !fenced {
-		_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: id, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
+		_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: id, Epoch: result.(controller.RegisterBrokerResult).Epoch})
 		must(b.t, err)
 	}
 }
@@ -255,7 +255,7 @@ func TestMetadataReportsOfflineReplicas(t *testing.T) {
 		Assignments: []controller.Assignment{{Partition: 0, Brokers: []int32{2, 3}}, {Partition: 1, Brokers: []int32{3, 1}}}}}}
 	result, err := b.quorum.Submit(context.Background(), command)
 	must(t, err)
-	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
+	must(t, result.([]controller.CreateTopicResult)[0].Err)
 	c := b.dial()
 	p := roundTrip[*kmsg.MetadataResponse](c, metadataFor(12, "spread")).Topics[0].Partitions
 	if p[0].Leader != 2 || !slices.Equal(p[0].OfflineReplicas, []int32{3}) || p[0].ErrorCode != 0 {

@@ -37,7 +37,7 @@ func handleOffsetCommit(s *Server, r *request) {
 		return
 	}
 	s.submitToGroup(req.Group, c.input(), func(value any, err error) {
-		results, err := typedReply[[]groups.OffsetCommitAnswer](value, err)
+		results, err := typedReply[[]groups.OffsetCommitResult](value, err)
 		if err == nil && len(results) != len(c.entries) {
 			err = kafkaproto.ErrUnknownServerError
 		}

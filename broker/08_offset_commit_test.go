@@ -64,7 +64,7 @@ func TestOffsetsAndTheirMetadataComeBackInEveryVersion(t *testing.T) {
 func TestOffsetCommitMemberFieldsByVersion(t *testing.T) {
 	instance := "here"
 	for v := range int16(11) {
-		b, lastInput := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
+		b, lastInput := captureGroups(t, []groups.OffsetCommitResult{{Topic: "t"}})
 		req := b.commitRequest(v, "g", "t", 0, 5)
 		req.Generation, req.MemberID, req.InstanceID, req.RetentionTimeMillis = 7, "m", &instance, 90_000
 		req.Topics[0].Partitions[0].LeaderEpoch, req.Topics[0].Partitions[0].Timestamp = 3, 1_700_000_000_123
@@ -100,7 +100,7 @@ func TestRetentionOfACommitMayBeAnyNumber(t *testing.T) {
 	for millis, want := range map[int64]time.Duration{
 		-1: -1, -77: -1, 0: 0, 1: time.Millisecond, 1<<63 - 1: time.Duration(maxRetentionMillis) * time.Millisecond,
 	} {
-		b, lastInput := captureGroups(t, []groups.OffsetCommitAnswer{{Topic: "t"}})
+		b, lastInput := captureGroups(t, []groups.OffsetCommitResult{{Topic: "t"}})
 		req := b.commitRequest(3, "g", "t", 0, 5)
 		req.RetentionTimeMillis = millis
 		roundTrip[*kmsg.OffsetCommitResponse](b.dial(), req)

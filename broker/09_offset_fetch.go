@@ -69,7 +69,7 @@ func (s *Server) fetchOffsets(r *request, image *controller.Image, req *kmsg.Off
 		}
 	}
 	s.submitToGroup(from.Group, input, func(value any, err error) {
-		result, err := typedReply[groups.OffsetFetchAnswer](value, err)
+		result, err := typedReply[groups.OffsetFetchResponse](value, err)
 		to.ErrorCode = kafkaproto.Code(err)
 		if err == nil {
 			to.Topics = append(fetchedTopics(r, image, req.Version, result.Topics), failed...)

@@ -73,7 +73,7 @@ func TestUnknownTopicIDsFailByThemselves(t *testing.T) {
 }
 
 func TestTopicsWithoutAnIDAreLeftOutWhereTheyCannotBeNamed(t *testing.T) {
-	b, lastInput := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
+	b, lastInput := captureGroups(t, groups.OffsetFetchResponse{Topics: []groups.FetchedTopic{
 		{Topic: "gone", Partitions: []groups.FetchedOffset{{Offset: 1}}},
 		{Topic: "t", Partitions: []groups.FetchedOffset{{Offset: 2}}},
 	}})
@@ -114,7 +114,7 @@ func TestOffsetFetchReturnsGroupsInRequestOrder(t *testing.T) {
 }
 
 func TestOffsetFetchRequireStableFromVersion7(t *testing.T) {
-	b, lastInput := captureGroups(t, groups.OffsetFetchAnswer{Topics: []groups.FetchedTopic{
+	b, lastInput := captureGroups(t, groups.OffsetFetchResponse{Topics: []groups.FetchedTopic{
 		{Topic: "t", Partitions: []groups.FetchedOffset{{Offset: -1, LeaderEpoch: -1, Err: kafkaproto.ErrUnstableOffsetCommit}}},
 	}})
 	c := b.dial()

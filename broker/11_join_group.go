@@ -40,7 +40,7 @@ func handleJoinGroup(s *Server, r *request) {
 	}
 	r.releaseFrame()
 	s.joinAfterSwitch(req.Group, input, switchTries, func(value any, err error) {
-		result, err := typedReply[classic.JoinGroupAnswer](value, err)
+		result, err := typedReply[classic.JoinGroupResponse](value, err)
 		if err != nil {
 			p.reply(joinErrorResponse("", err))
 			return
@@ -82,7 +82,7 @@ func joinErrorResponse(memberID string, err error) *kmsg.JoinGroupResponse {
 	return resp
 }
 
-func joinResponse(version int16, a *classic.JoinGroupAnswer) *kmsg.JoinGroupResponse {
+func joinResponse(version int16, a *classic.JoinGroupResponse) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.ErrorCode, resp.Generation, resp.ProtocolType = kafkaproto.Code(a.Err), a.Generation, a.ProtocolType
 	resp.Protocol, resp.LeaderID, resp.MemberID = a.Protocol, a.Leader, a.MemberID

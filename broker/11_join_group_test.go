@@ -17,7 +17,7 @@ import (
 func TestJoinGroupFieldsByVersion(t *testing.T) {
 	instance, protocol := "here", "range"
 	for v := range int16(10) {
-		b, lastInput := captureGroups(t, classic.JoinGroupAnswer{
+		b, lastInput := captureGroups(t, classic.JoinGroupResponse{
 			Generation: 3, ProtocolType: kmsg.StringPtr("consumer"), Protocol: &protocol, Leader: "m", MemberID: "m", SkipAssignment: true,
 			Members: []classic.JoinedMember{{MemberID: "m", InstanceID: &instance, Metadata: []byte("data")}},
 		})
@@ -52,12 +52,12 @@ func TestJoinGroupFieldsByVersion(t *testing.T) {
 }
 
 func TestJoinGroupErrorsHaveNoProtocolFromVersion7On(t *testing.T) {
-	b, _ := captureGroups(t, classic.JoinGroupAnswer{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1, MemberID: "m"})
+	b, _ := captureGroups(t, classic.JoinGroupResponse{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1, MemberID: "m"})
 	c := b.dial()
 	for v := range int16(10) {
 		for _, group := range []string{"g", ""} {
 			b.server.groups.(*fakeGroups).submit = func(_ int32, _ any, done func(any, error)) {
-				done(classic.JoinGroupAnswer{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1, MemberID: "m"}, nil)
+				done(classic.JoinGroupResponse{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1, MemberID: "m"}, nil)
 			}
 			resp := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(v, group, "m", "range"))
 			want := kafkaproto.ErrInconsistentGroupProtocol

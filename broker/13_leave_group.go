@@ -31,7 +31,7 @@ func handleLeaveGroup(s *Server, r *request) {
 	r.audit.administrative = removesOthers(req)
 	input := leaveInput(req)
 	s.submitToGroup(req.Group, input, func(value any, err error) {
-		results, err := typedReply[[]classic.LeaveAnswer](value, err)
+		results, err := typedReply[[]classic.LeaveResult](value, err)
 		if errors.Is(err, kafkaproto.ErrUnknownMemberID) {
 			results, err = allUnknown(input.Members), nil
 		}
@@ -53,15 +53,15 @@ func leaveInput(req *kmsg.LeaveGroupRequest) classic.LeaveGroup {
 	return input
 }
 
-func allUnknown(members []classic.LeavingMember) []classic.LeaveAnswer {
-	results := make([]classic.LeaveAnswer, len(members))
+func allUnknown(members []classic.LeavingMember) []classic.LeaveResult {
+	results := make([]classic.LeaveResult, len(members))
 	for i, m := range members {
-		results[i] = classic.LeaveAnswer{MemberID: m.MemberID, InstanceID: m.InstanceID, Err: kafkaproto.ErrUnknownMemberID}
+		results[i] = classic.LeaveResult{MemberID: m.MemberID, InstanceID: m.InstanceID, Err: kafkaproto.ErrUnknownMemberID}
 	}
 	return results
 }
 
-func leaveResponse(version int16, results []classic.LeaveAnswer, err error) *kmsg.LeaveGroupResponse {
+func leaveResponse(version int16, results []classic.LeaveResult, err error) *kmsg.LeaveGroupResponse {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	if version < 3 && err == nil && len(results) > 0 {
 		err = results[0].Err

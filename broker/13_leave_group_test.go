@@ -45,7 +45,7 @@ func TestLeavingPutsTheErrorWhereItsVersionHasIt(t *testing.T) {
 
 func TestSeveralMembersLeaveAtOnceEachWithItsError(t *testing.T) {
 	instance := "here"
-	b, lastInput := captureGroups(t, []classic.LeaveAnswer{
+	b, lastInput := captureGroups(t, []classic.LeaveResult{
 		{MemberID: "a"}, {MemberID: "b", InstanceID: &instance, Err: kafkaproto.ErrFencedInstanceID}, {MemberID: "c", Err: kafkaproto.ErrUnknownMemberID},
 	})
 	for v := int16(3); v <= 5; v++ {

@@ -38,7 +38,7 @@ func handleSyncGroup(s *Server, r *request) {
 	}
 	r.releaseFrame()
 	s.submitToGroup(req.Group, input, func(value any, err error) {
-		result, err := typedReply[classic.SyncGroupAnswer](value, err)
+		result, err := typedReply[classic.SyncGroupResponse](value, err)
 		if err != nil {
 			p.reply(syncErrorResponse(err))
 			return

@@ -14,7 +14,7 @@ import (
 func TestSyncGroupFieldsByVersion(t *testing.T) {
 	instance, kind, protocol := "here", "consumer", "range"
 	for v := range int16(6) {
-		b, lastInput := captureGroups(t, classic.SyncGroupAnswer{ProtocolType: &kind, Protocol: &protocol, Assignment: []byte("mine")})
+		b, lastInput := captureGroups(t, classic.SyncGroupResponse{ProtocolType: &kind, Protocol: &protocol, Assignment: []byte("mine")})
 		req := syncRequest(v, "g", "m", 3, "m", "mine", "other", "theirs")
 		req.InstanceID = &instance
 		resp := roundTrip[*kmsg.SyncGroupResponse](b.dial(), req)

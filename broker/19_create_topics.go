@@ -55,10 +55,10 @@ func handleCreateTopics(s *Server, r *request) {
 		}
 		command.Topics = append(command.Topics, t)
 	}
-	var results []controller.CreateTopicAnswer
+	var results []controller.CreateTopicResult
 	if len(command.Topics) > 0 {
 		var err error
-		if results, err = submit[[]controller.CreateTopicAnswer](s, command, req.TimeoutMillis); err != nil {
+		if results, err = submit[[]controller.CreateTopicResult](s, command, req.TimeoutMillis); err != nil {
 			r.fail(err)
 			return
 		}
@@ -121,8 +121,8 @@ func (s *Server) checkConfigCombination(configs map[string]*string) error {
 
 // createTopicsResponse merges the controller's results and the local rejections in request order, with one entry per
 // name.
-func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest, results []controller.CreateTopicAnswer, rejected map[string]error) *kmsg.CreateTopicsResponse {
-	byName := make(map[string]*controller.CreateTopicAnswer, len(results))
+func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest, results []controller.CreateTopicResult, rejected map[string]error) *kmsg.CreateTopicsResponse {
+	byName := make(map[string]*controller.CreateTopicResult, len(results))
 	for i := range results {
 		byName[results[i].Name] = &results[i]
 	}

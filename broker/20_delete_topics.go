@@ -28,7 +28,7 @@ func handleDeleteTopics(s *Server, r *request) {
 			continue
 		}
 		seen[t] = true
-		a := controller.DeleteTopicAnswer{Name: t.Name, ID: t.ID, Err: err}
+		a := controller.DeleteTopicResult{Name: t.Name, ID: t.ID, Err: err}
 		if err == nil {
 			a = results[i]
 		}
@@ -65,7 +65,7 @@ func givenByName(req *kmsg.DeleteTopicsRequest, index int) bool {
 	return req.Version < 6 || req.Topics[index].Topic != nil && req.Topics[index].TopicID == [16]byte{}
 }
 
-func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics []controller.DeleteTopic) ([]controller.DeleteTopicAnswer, error) {
+func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics []controller.DeleteTopic) ([]controller.DeleteTopicResult, error) {
 	if !s.config.Bool("delete.topic.enable") {
 		if req.Version < 3 {
 			return nil, kafkaproto.ErrInvalidRequest.With("topic deletion is disabled")
@@ -75,7 +75,7 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	results := make([]controller.DeleteTopicAnswer, len(topics))
+	results := make([]controller.DeleteTopicResult, len(topics))
 	var allowed []controller.DeleteTopic
 	var indexes []int // index in results of each allowed topic
 	image := s.quorum.Image()
@@ -85,7 +85,7 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 			continue
 		}
 		if err := r.recordMutations(partitionsToDelete(image, t), 5); err != nil {
-			results[i] = controller.DeleteTopicAnswer{Name: t.Name, ID: t.ID, Err: err}
+			results[i] = controller.DeleteTopicResult{Name: t.Name, ID: t.ID, Err: err}
 			continue
 		}
 		allowed, indexes = append(allowed, t), append(indexes, i)
@@ -93,7 +93,7 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 	if len(allowed) == 0 {
 		return results, nil
 	}
-	decided, err := submit[[]controller.DeleteTopicAnswer](s, controller.DeleteTopics{Topics: allowed}, req.TimeoutMillis)
+	decided, err := submit[[]controller.DeleteTopicResult](s, controller.DeleteTopics{Topics: allowed}, req.TimeoutMillis)
 	if err == nil && len(decided) != len(allowed) {
 		err = kafkaproto.ErrUnknownServerError
 	}
@@ -120,7 +120,7 @@ func partitionsToDelete(image *controller.Image, t controller.DeleteTopic) int {
 
 // checkDeletionACL authorizes the deletion of a topic, and returns the error result if it is rejected. Only a client
 // with DESCRIBE on the topic may learn whether a name exists, or which name belongs to an id.
-func checkDeletionACL(r *request, image *controller.Image, t controller.DeleteTopic) (result controller.DeleteTopicAnswer, rejected bool) {
+func checkDeletionACL(r *request, image *controller.Image, t controller.DeleteTopic) (result controller.DeleteTopicResult, rejected bool) {
 	name := t.Name
 	_, exists := image.Topic(name)
 	if name == "" {
@@ -141,5 +141,5 @@ func checkDeletionACL(r *request, image *controller.Image, t controller.DeleteTo
 	case t.Name == "" && !describable:
 		name = ""
 	}
-	return controller.DeleteTopicAnswer{Name: name, ID: t.ID, Err: err}, true
+	return controller.DeleteTopicResult{Name: name, ID: t.ID, Err: err}, true
 }

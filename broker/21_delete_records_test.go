@@ -89,7 +89,7 @@ func TestDeleteRecordsWaitsForTheFollowersThatAreAlive(t *testing.T) {
 		Name: "t", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{1, 2}}},
 	}}})
 	must(t, err)
-	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
+	must(t, result.([]controller.CreateTopicResult)[0].Err)
 	topic, _ := b.quorum.Image().Topic("t")
 	c, follower := b.dial(), b.dial()
 	produce := produceRequest("t", 0, batchOf("a"))

@@ -56,7 +56,7 @@ func handleTxnOffsetCommit(s *Server, r *request) {
 	}, groups.TxnOffsetCommit{
 		Group: req.Group, Producer: machine.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, MemberID: req.MemberID, InstanceID: req.InstanceID,
 		Generation: req.Generation, Offsets: c.offsets, KnowsEpochs: req.Version >= 6,
-	}, func(value any, err error) { c.respond(typedReply[[]groups.OffsetCommitAnswer](value, err)) })
+	}, func(value any, err error) { c.respond(typedReply[[]groups.OffsetCommitResult](value, err)) })
 }
 
 // txnOffsetCommit is one TxnOffsetCommit request in progress. offsets are the valid offsets, which go to the
@@ -111,7 +111,7 @@ func (c *txnOffsetCommit) prepareResponse(image *controller.Image) {
 }
 
 // respond completes the request with the coordinator's results, or with err for all offsets.
-func (c *txnOffsetCommit) respond(results []groups.OffsetCommitAnswer, err error) {
+func (c *txnOffsetCommit) respond(results []groups.OffsetCommitResult, err error) {
 	if err == nil && len(results) != len(c.entries) {
 		err = kafkaproto.ErrUnknownServerError
 	}

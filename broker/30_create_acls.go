@@ -27,7 +27,7 @@ var errNoAuthorizer = kafkaproto.ErrSecurityDisabled.With("No Authorizer is conf
 func handleCreateACLs(s *Server, r *request) {
 	results, err := r.createACLs(s)
 	if err != nil {
-		results = slices.Repeat([]controller.CreateACLAnswer{{Err: err}}, len(r.req.(*kmsg.CreateACLsRequest).Creations))
+		results = slices.Repeat([]controller.CreateACLResult{{Err: err}}, len(r.req.(*kmsg.CreateACLsRequest).Creations))
 	}
 	resp := kmsg.NewPtrCreateACLsResponse()
 	for _, a := range results {
@@ -47,7 +47,7 @@ func (r *request) mayChangeACLs() error {
 	return err
 }
 
-func (r *request) createACLs(s *Server) ([]controller.CreateACLAnswer, error) {
+func (r *request) createACLs(s *Server) ([]controller.CreateACLResult, error) {
 	if err := r.mayChangeACLs(); err != nil {
 		return nil, err
 	}
@@ -63,5 +63,5 @@ func (r *request) createACLs(s *Server) ([]controller.CreateACLAnswer, error) {
 			return nil, err
 		}
 	}
-	return submit[[]controller.CreateACLAnswer](s, command, 0)
+	return submit[[]controller.CreateACLResult](s, command, 0)
 }

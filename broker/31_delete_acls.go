@@ -22,7 +22,7 @@ import (
 func handleDeleteACLs(s *Server, r *request) {
 	results, err := r.deleteACLs(s)
 	if err != nil {
-		results = slices.Repeat([]controller.DeleteACLsAnswer{{Err: err}}, len(r.req.(*kmsg.DeleteACLsRequest).Filters))
+		results = slices.Repeat([]controller.DeleteACLsResult{{Err: err}}, len(r.req.(*kmsg.DeleteACLsRequest).Filters))
 	}
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	for _, a := range results {
@@ -40,7 +40,7 @@ func handleDeleteACLs(s *Server, r *request) {
 	r.reply(resp)
 }
 
-func (r *request) deleteACLs(s *Server) ([]controller.DeleteACLsAnswer, error) {
+func (r *request) deleteACLs(s *Server) ([]controller.DeleteACLsResult, error) {
 	if err := r.mayChangeACLs(); err != nil {
 		return nil, err
 	}
@@ -51,5 +51,5 @@ func (r *request) deleteACLs(s *Server) ([]controller.DeleteACLsAnswer, error) {
 			Principal: f.Principal, Host: f.Host, Operation: f.Operation, Permission: f.PermissionType,
 		})
 	}
-	return submit[[]controller.DeleteACLsAnswer](s, command, 0)
+	return submit[[]controller.DeleteACLsResult](s, command, 0)
 }

@@ -41,7 +41,7 @@ func handleCreatePartitions(s *Server, r *request) {
 		r.reply(resp)
 		return
 	}
-	results, err := submit[[]controller.CreatePartitionsAnswer](s, command, req.TimeoutMillis)
+	results, err := submit[[]controller.CreatePartitionsResult](s, command, req.TimeoutMillis)
 	if err != nil {
 		r.fail(err)
 		return

@@ -32,7 +32,7 @@ func handleAlterPartitionReassignments(s *Server, r *request) {
 			})
 		}
 	}
-	results, err := submit[[]controller.ReassignmentAnswer](s, command, req.TimeoutMillis)
+	results, err := submit[[]controller.ReassignmentResult](s, command, req.TimeoutMillis)
 	if err == nil && len(results) != len(command.Partitions) {
 		err = kafkaproto.ErrUnknownServerError
 	}

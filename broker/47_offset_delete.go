@@ -31,7 +31,7 @@ func handleOffsetDelete(s *Server, r *request) {
 	}
 	input, entries := prepareOffsetDelete(r, s.quorum.Image(), req, resp)
 	s.submitToGroup(req.Group, input, func(value any, err error) {
-		results, err := typedReply[[]groups.OffsetCommitAnswer](value, err)
+		results, err := typedReply[[]groups.OffsetCommitResult](value, err)
 		if err == nil && len(results) != len(entries) {
 			err = kafkaproto.ErrUnknownServerError
 		}

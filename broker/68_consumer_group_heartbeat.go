@@ -45,7 +45,7 @@ func handleConsumerGroupHeartbeat(s *Server, r *request) {
 		return
 	}
 	s.submitToGroup(req.Group, consumerHeartbeat(s, r, req), func(value any, err error) {
-		result, err := typedReply[*consumer.HeartbeatAnswer](value, err)
+		result, err := typedReply[*consumer.HeartbeatResponse](value, err)
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)

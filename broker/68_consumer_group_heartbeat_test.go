@@ -81,7 +81,7 @@ func TestConsumersJoinInEveryVersion(t *testing.T) {
 
 func TestHeartbeatsOfConsumersReachTheCoordinatorWhole(t *testing.T) {
 	for version := range int16(2) {
-		b, lastInput := captureGroups(t, &consumer.HeartbeatAnswer{MemberID: "m", Epoch: 3, Interval: time.Second})
+		b, lastInput := captureGroups(t, &consumer.HeartbeatResponse{MemberID: "m", Epoch: 3, Interval: time.Second})
 		topic, _ := b.quorum.Image().Topic("t")
 		req := beatRequest(version, "g", "m", 3)
 		req.InstanceID, req.RackID, req.ServerAssignor, req.SubscribedTopicRegex = ptr("here"), ptr("rack"), ptr("range"), ptr("t.*")

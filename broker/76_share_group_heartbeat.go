@@ -44,7 +44,7 @@ func handleShareGroupHeartbeat(server *Server, r *request) {
 		ClientID: textOf(r.header.ClientID), ClientHost: memberHost(r.conn.ip), Topics: req.SubscribedTopicNames,
 	}
 	s.submitToGroup(req.GroupID, in, func(value any, err error) {
-		result, err := typedReply[*share.HeartbeatAnswer](value, err)
+		result, err := typedReply[*share.HeartbeatResponse](value, err)
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)

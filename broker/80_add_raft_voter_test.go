@@ -84,7 +84,7 @@ func TestOnlyADeadBrokerIsUnregistered(t *testing.T) {
 	mustBeCode(t, "unknown", unregister(9), kafkaproto.ErrBrokerIDNotRegistered)
 	result, err := b.quorum.Submit(t.Context(), controller.RegisterBroker{ID: 9, Incarnation: [16]byte{9}})
 	must(t, err)
-	epoch := result.(controller.RegisterBrokerAnswer).Epoch
+	epoch := result.(controller.RegisterBrokerResult).Epoch
 	for _, change := range []controller.Command{controller.UnfenceBroker{ID: 9, Epoch: epoch}, controller.FenceBroker{ID: 9, Epoch: epoch}} {
 		_, err := b.quorum.Submit(t.Context(), change)
 		must(t, err)

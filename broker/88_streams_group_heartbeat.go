@@ -43,7 +43,7 @@ func handleStreamsGroupHeartbeat(s *Server, r *request) {
 		return
 	}
 	s.submitToGroup(req.Group, in, func(value any, err error) {
-		result, err := typedReply[*streams.HeartbeatAnswer](value, err)
+		result, err := typedReply[*streams.HeartbeatResponse](value, err)
 		r.replyToStreams(result, err)
 	})
 }
@@ -158,7 +158,7 @@ func offsetsOf(from []kmsg.TaskOffset) []assign.TaskOffset {
 }
 
 // replyToStreams responds with the coordinator's result, and starts creating any missing internal topics.
-func (r *request) replyToStreams(result *streams.HeartbeatAnswer, err error) {
+func (r *request) replyToStreams(result *streams.HeartbeatResponse, err error) {
 	if err != nil {
 		r.fail(err)
 		return

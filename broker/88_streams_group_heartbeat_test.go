@@ -77,7 +77,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 }
 
 func TestHeartbeatsOfStreamsReachTheCoordinatorWhole(t *testing.T) {
-	b, lastInput := captureGroups(t, &streams.HeartbeatAnswer{
+	b, lastInput := captureGroups(t, &streams.HeartbeatResponse{
 		MemberID: "m", Epoch: 3, Interval: time.Second, OffsetInterval: time.Minute, RecoveryLag: 7, IsAssigned: true, Standby: assign.Tasks{{Subtopology: "1", Partition: 2}},
 		TellsEndpoints: true, EndpointEpoch: 4, Statuses: []streams.Status{{Code: streams.StaleTopology, Text: "old"}},
 		Endpoints: []streams.EndpointPartitions{{Endpoint: streams.Endpoint{Host: "here", Port: 65535}, Active: []streams.TopicPartitions{{Topic: "t", Partitions: []int32{1}}}}},

@@ -94,7 +94,7 @@ func noteChanges(r *request, api string, list *changes.List) {
 }
 
 // noteAutoCreated records the topics that were created as a side effect of the request with the event e.
-func (s *Server) noteAutoCreated(e audit.Event, results []controller.CreateTopicAnswer) {
+func (s *Server) noteAutoCreated(e audit.Event, results []controller.CreateTopicResult) {
 	var events []audit.Event
 	for _, a := range results {
 		if a.Err == nil {

@@ -18,11 +18,11 @@ const autoCreateMillis = 5000
 // createOnDemand creates topics on behalf of a request, which blocks its connection meanwhile. Without a controller it
 // fails immediately. The client will retry, and its writes to other topics would otherwise be held up behind each
 // attempt.
-func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.CreateTopicAnswer, error) {
+func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.CreateTopicResult, error) {
 	if s.partitions.LeaseExpired() {
 		return nil, kafkaproto.ErrNotController.With("this broker reaches no active controller")
 	}
-	return submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
+	return submit[[]controller.CreateTopicResult](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
 }
 
 // createMissing auto-creates the unknown topics of a Metadata request, if the configuration and the client's ACLs allow

@@ -101,7 +101,7 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 	if len(submitted) == 0 {
 		return nil
 	}
-	results, err := submit[[]controller.ChangeConfigsAnswer](s, command, 0)
+	results, err := submit[[]controller.ChangeConfigsResult](s, command, 0)
 	if err != nil {
 		return err
 	}

@@ -60,10 +60,10 @@ func (e elector) preview(body []byte) ([]byte, error) {
 
 // elect submits the command, and resubmits it for the partitions whose election is pending. If a retry fails, those
 // partitions keep their pending error, so that the results of the others are not lost.
-func (e elector) elect(command controller.ElectLeaders) (results []controller.ElectLeadersAnswer, err error) {
+func (e elector) elect(command controller.ElectLeaders) (results []controller.ElectLeadersResult, err error) {
 	var pending []*controller.ElectedLeader // point into results, in the order of command
 	e.repeatWhilePending(func(remainingMillis int32) bool {
-		latest, failure := submit[[]controller.ElectLeadersAnswer](e.server, command, remainingMillis)
+		latest, failure := submit[[]controller.ElectLeadersResult](e.server, command, remainingMillis)
 		if pending == nil {
 			results, err = latest, failure
 		}
@@ -84,7 +84,7 @@ func (e elector) elect(command controller.ElectLeaders) (results []controller.El
 	return results, err
 }
 
-func pendingElections(results []controller.ElectLeadersAnswer) (topics []controller.ElectLeadersTopic, pending []*controller.ElectedLeader) {
+func pendingElections(results []controller.ElectLeadersResult) (topics []controller.ElectLeadersTopic, pending []*controller.ElectedLeader) {
 	for _, a := range results {
 		topic := controller.ElectLeadersTopic{Name: a.Name}
 		for i, p := range a.Partitions {

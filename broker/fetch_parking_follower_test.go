@@ -27,7 +27,7 @@ func openParkedFollower(t *testing.T) *parkedFollower {
 	}
 	result, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
 	must(t, err)
-	must(t, result.([]controller.CreateTopicAnswer)[0].Err)
+	must(t, result.([]controller.CreateTopicResult)[0].Err)
 	f := &parkedFollower{parkedSession: parkedSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
 	f.topic, _ = b.quorum.Image().Topic("t")
 	req := f.fetch(0)

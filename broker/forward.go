@@ -58,7 +58,7 @@ func forward(r *request) {
 		r.releaseFrame()
 	}
 	reserved := reserveForwardedFetch(r)
-	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Answer) {
+	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Response) {
 		r.responsePool().release(reserved)
 		switch {
 		case a.Body != nil:

@@ -380,8 +380,8 @@ func TestDrainCompletesWaitingJoin(t *testing.T) {
 	}
 	mustBeCode(t, "sync", syncs.receive(synced, sync).(*kmsg.SyncGroupResponse).ErrorCode, kafkaproto.ErrNotCoordinator)
 	must(t, <-drained)
-	first(classic.JoinGroupAnswer{}, nil) // ignored, because the drain has already completed the request
-	second(classic.SyncGroupAnswer{}, nil)
+	first(classic.JoinGroupResponse{}, nil) // ignored, because the drain has already completed the request
+	second(classic.SyncGroupResponse{}, nil)
 }
 
 func TestWaitingJoinOutlivesItsConnection(t *testing.T) {
@@ -391,7 +391,7 @@ func TestWaitingJoinOutlivesItsConnection(t *testing.T) {
 	c.send(joinRequest(5, "g", "m", "range"))
 	done := <-later
 	c.nc.Close()
-	done(classic.JoinGroupAnswer{MemberID: "m"}, nil)
+	done(classic.JoinGroupResponse{MemberID: "m"}, nil)
 	testwait.Until(t, "the connection is forgotten", func() bool { return b.server.Stats().Connections == 0 })
 	if held := b.server.Stats().HeldBytes; held != 0 {
 		t.Errorf("%d bytes of requests are held", held)

@@ -242,7 +242,7 @@ func (b *testBroker) followGroups(cfg *config.Config) func(*controller.Image, co
 			}
 		}
 		if len(gone.Topics) > 0 {
-			b.groups.Tell(gone)
+			b.groups.Broadcast(gone)
 		}
 		last = next
 	}
@@ -273,7 +273,7 @@ func (b *testBroker) createTopic(name string, partitions int32, configs ...strin
 	}
 	result, err := b.quorum.Submit(context.Background(), controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
 	must(b.t, err)
-	must(b.t, result.([]controller.CreateTopicAnswer)[0].Err)
+	must(b.t, result.([]controller.CreateTopicResult)[0].Err)
 	got, _ := b.quorum.Image().Topic(name)
 	return got
 }
@@ -290,7 +290,7 @@ func (b *testBroker) reregister() {
 	b.quorum.registration.Incarnation[0]++
 	result, err := b.quorum.Submit(context.Background(), b.quorum.registration)
 	must(b.t, err)
-	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
+	_, err = b.quorum.Submit(context.Background(), controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerResult).Epoch})
 	must(b.t, err)
 }
 
@@ -332,7 +332,7 @@ func newTestQuorum(t testing.TB, clock env.Clock, directory [16]byte, port int) 
 		Listeners: []controller.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(port)}},
 	}
 	result := submit(q.registration)
-	submit(controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
+	submit(controller.UnfenceBroker{ID: 1, Epoch: result.(controller.RegisterBrokerResult).Epoch})
 	return q
 }
 

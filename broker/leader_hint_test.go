@@ -22,11 +22,11 @@ func (b *testBroker) createElsewhere(name string) *controller.Topic {
 		ID: 2, Incarnation: [16]byte{2}, Directories: [][16]byte{{2}}, Clean: true, Rack: kmsg.StringPtr("r2"),
 		Listeners: []controller.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "kafka2", Port: 9999}},
 	})
-	submit(controller.UnfenceBroker{ID: 2, Epoch: result.(controller.RegisterBrokerAnswer).Epoch})
+	submit(controller.UnfenceBroker{ID: 2, Epoch: result.(controller.RegisterBrokerResult).Epoch})
 	created := submit(controller.CreateTopics{Topics: []controller.CreateTopic{{
 		Name: name, NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2}}},
 	}}})
-	must(b.t, created.([]controller.CreateTopicAnswer)[0].Err)
+	must(b.t, created.([]controller.CreateTopicResult)[0].Err)
 	topic, _ := b.quorum.Image().Topic(name)
 	return topic
 }

@@ -126,10 +126,10 @@ func (p *producerIDs) requestBlock(s *Server) *blockRequest {
 	return request
 }
 
-func (p *producerIDs) allocate(s *Server) (controller.AllocateProducerIDsAnswer, error) {
+func (p *producerIDs) allocate(s *Server) (controller.AllocateProducerIDsResult, error) {
 	broker, ok := s.quorum.Image().Broker(s.nodeID)
 	if !ok {
-		return controller.AllocateProducerIDsAnswer{}, kafkaproto.ErrBrokerIDNotRegistered
+		return controller.AllocateProducerIDsResult{}, kafkaproto.ErrBrokerIDNotRegistered
 	}
-	return submit[controller.AllocateProducerIDsAnswer](s, controller.AllocateProducerIDs{BrokerID: s.nodeID, BrokerEpoch: broker.Epoch}, producerIDMillis)
+	return submit[controller.AllocateProducerIDsResult](s, controller.AllocateProducerIDs{BrokerID: s.nodeID, BrokerEpoch: broker.Epoch}, producerIDMillis)
 }

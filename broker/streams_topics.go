@@ -109,7 +109,7 @@ func (s *Server) createInternalTopics(topics []controller.CreateTopic, backoff t
 		}
 	}
 	if len(command.Topics) > 0 {
-		results, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
+		results, err := submit[[]controller.CreateTopicResult](s, command, 0)
 		s.noteAutoCreated(cause, results)
 		for _, t := range command.Topics {
 			failures[t.Name] = err

@@ -8,10 +8,10 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// LinkAnswer is the response to every command about links.
-type LinkAnswer wire.LinkAnswer
+// LinkResponse is the response to every command about links.
+type LinkAnswer wire.LinkResponse
 
-// The parts of a LinkAnswer.
+// The parts of a LinkResponse.
 type (
 	LinkStatus    = wire.LinkStatus
 	LinkLag       = wire.LinkLag

@@ -18,16 +18,16 @@ type CreateACLs struct {
 	IDs  [][16]byte // one for each ACL
 }
 
-// CreateACLAnswer is the result for one ACL.
-type CreateACLAnswer struct{ Err error }
+// CreateACLResult is the result for one ACL.
+type CreateACLResult struct{ Err error }
 
 // DeleteACLs deletes the ACLs that match the filters. The result is []DeleteACLsResult, in the order of Filters. An ACL
 // that matches several filters is in the result of each. The whole command fails with INVALID_REQUEST if it would
 // delete more than 10,000 ACLs.
 type DeleteACLs struct{ Filters []security.Filter }
 
-// DeleteACLsAnswer is the result for one filter.
-type DeleteACLsAnswer struct {
+// DeleteACLsResult is the result for one filter.
+type DeleteACLsResult struct {
 	Deleted []security.ACL
 	Err     error
 }
@@ -72,11 +72,11 @@ func (c CreateACLs) Randomize(read func([]byte)) Command {
 	return c
 }
 
-func (d *decision) createACLs(c CreateACLs) ([]CreateACLAnswer, error) {
+func (d *decision) createACLs(c CreateACLs) ([]CreateACLResult, error) {
 	if len(c.IDs) < len(c.ACLs) {
 		return nil, fmt.Errorf("controller: %d ids for %d ACLs", len(c.IDs), len(c.ACLs))
 	}
-	results := make([]CreateACLAnswer, len(c.ACLs))
+	results := make([]CreateACLResult, len(c.ACLs))
 	rules := d.img.rules
 	for i := range c.ACLs {
 		a := &c.ACLs[i]
@@ -114,8 +114,8 @@ func CheckGroupACL(a *security.ACL, level int16) error {
 	return nil
 }
 
-func (d *decision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
-	results, removed := make([]DeleteACLsAnswer, len(c.Filters)), map[[16]byte]bool{}
+func (d *decision) deleteACLs(c DeleteACLs) ([]DeleteACLsResult, error) {
+	results, removed := make([]DeleteACLsResult, len(c.Filters)), map[[16]byte]bool{}
 	for i := range c.Filters {
 		f := &c.Filters[i]
 		if results[i].Err = f.Validate(); results[i].Err != nil {

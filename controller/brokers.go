@@ -14,25 +14,25 @@ const maxBrokerAddresses = 256
 // registerBroker corresponds to Kafka's ClusterControlManager.registerBroker. A retry by the same incarnation gets the
 // same broker epoch. A new incarnation starts fenced and implies that the previous one has stopped, so the broker
 // leaves its ISRs in the same batch.
-func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error) {
+func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error) {
 	if c.ID < 0 || c.Incarnation == [16]byte{} || max(len(c.Listeners), len(c.Directories), len(c.Features), len(c.Site.LogDirs), len(c.Site.Cordoned)) > maxBrokerAddresses {
-		return RegisterBrokerAnswer{}, kafkaproto.ErrInvalidRequest.With("A registration needs a broker id and an incarnation, and at most %d listeners and directories.", maxBrokerAddresses)
+		return RegisterBrokerResult{}, kafkaproto.ErrInvalidRequest.With("A registration needs a broker id and an incarnation, and at most %d listeners and directories.", maxBrokerAddresses)
 	}
 	old, known := d.img.Broker(c.ID)
 	if known && old.Incarnation == c.Incarnation {
 		d.renewSession(c.ID, old.Epoch)
-		return RegisterBrokerAnswer{Epoch: old.Epoch}, nil
+		return RegisterBrokerResult{Epoch: old.Epoch}, nil
 	}
 	if known && d.alive(old) && !shareDirectory(old.Directories, c.Directories) {
-		return RegisterBrokerAnswer{}, kafkaproto.ErrDuplicateBrokerRegistration.With(
+		return RegisterBrokerResult{}, kafkaproto.ErrDuplicateBrokerRegistration.With(
 			"Another broker is registered with the broker id %d, and it is alive.", c.ID)
 	}
 	if err := d.supportsFinalized(c); err != nil {
-		return RegisterBrokerAnswer{}, err
+		return RegisterBrokerResult{}, err
 	}
 	d.emit(d.election().flushWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
-		return RegisterBrokerAnswer{}, err
+		return RegisterBrokerResult{}, err
 	}
 	if known && c.Previous != nil {
 		d.sessions.suspectCommonFailure(old, d.now, d.sessionTimeout())
@@ -53,7 +53,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	e.registering = c.ID
 	d.electForDirectories(e, old, c)
 	d.renewSession(c.ID, b.Epoch)
-	return RegisterBrokerAnswer{Epoch: b.Epoch}, nil
+	return RegisterBrokerResult{Epoch: b.Epoch}, nil
 }
 
 // supportsFinalized returns UNSUPPORTED_VERSION if the broker does not support a finalized feature level.
@@ -138,10 +138,10 @@ func (d *decision) fence(b *Broker) {
 // brokerHeartbeat renews the session and applies the state that the broker requests, like Kafka's
 // processBrokerHeartbeat. A shutdown is allowed in the first response, because that is sent only after the leader
 // changes are committed.
-func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, error) {
+func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatResult, error) {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
-		return BrokerHeartbeatAnswer{}, err
+		return BrokerHeartbeatResult{}, err
 	}
 	d.renewSession(c.ID, c.Epoch)
 	switch {
@@ -152,13 +152,13 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, er
 		d.fence(b)
 	case !b.ShuttingDown:
 		if err := d.unfence(b); err != nil {
-			return BrokerHeartbeatAnswer{}, err
+			return BrokerHeartbeatResult{}, err
 		}
 	}
 	if err := d.applyEmitted(); err != nil {
-		return BrokerHeartbeatAnswer{}, err
+		return BrokerHeartbeatResult{}, err
 	}
-	return BrokerHeartbeatAnswer{Fenced: !d.img.brokerServes(c.ID), ShutdownAllowed: c.WantShutdown}, nil
+	return BrokerHeartbeatResult{Fenced: !d.img.brokerServes(c.ID), ShutdownAllowed: c.WantShutdown}, nil
 }
 
 // shutDown starts a controlled shutdown, like Kafka's handleBrokerInControlledShutdown. The broker leaves its ISRs and

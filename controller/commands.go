@@ -61,8 +61,8 @@ type RegisterBroker struct {
 	Previous *PreviousRun
 }
 
-// RegisterBrokerAnswer is the result of RegisterBroker.
-type RegisterBrokerAnswer struct {
+// RegisterBrokerResult is the result of RegisterBroker.
+type RegisterBrokerResult struct {
 	Epoch int64
 }
 
@@ -83,12 +83,12 @@ type FenceBroker struct {
 	Epoch int64
 }
 
-// ReplicasDamaged reports that a broker's replicas of these partitions have lost records to corruption. The broker
+// ReplicasCorrupted reports that a broker's replicas of these partitions have lost records to corruption. The broker
 // leaves the ISR and ELR, and gives up the leadership, of each partition that another replica can lead. The other
 // partitions do not change. The result is nil.
 //
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
-type ReplicasDamaged struct {
+type ReplicasCorrupted struct {
 	BrokerID    int32
 	BrokerEpoch int64
 	Partitions  []kafkaproto.TopicPartition
@@ -104,8 +104,8 @@ type BrokerHeartbeat struct {
 	WantShutdown bool // the broker requests a controlled shutdown, which moves its leaderships
 }
 
-// BrokerHeartbeatAnswer is the result of BrokerHeartbeat.
-type BrokerHeartbeatAnswer struct {
+// BrokerHeartbeatResult is the result of BrokerHeartbeat.
+type BrokerHeartbeatResult struct {
 	Fenced bool
 	// ShutdownAllowed is set when no more leaderships can be moved, so the broker may stop.
 	ShutdownAllowed bool
@@ -142,9 +142,9 @@ type Assignment struct {
 	Brokers   []int32
 }
 
-// CreateTopicAnswer is the result for one topic of CreateTopics. Configs contains only the configs that the request
+// CreateTopicResult is the result for one topic of CreateTopics. Configs contains only the configs that the request
 // set.
-type CreateTopicAnswer struct {
+type CreateTopicResult struct {
 	Name              string
 	ID                kafkaproto.TopicID
 	NumPartitions     int32
@@ -164,9 +164,9 @@ type DeleteTopic struct {
 	ID   kafkaproto.TopicID
 }
 
-// DeleteTopicAnswer is the result for one topic of DeleteTopics. It has both the name and the ID if the topic was
+// DeleteTopicResult is the result for one topic of DeleteTopics. It has both the name and the ID if the topic was
 // deleted.
-type DeleteTopicAnswer struct {
+type DeleteTopicResult struct {
 	Name string
 	ID   kafkaproto.TopicID
 	Err  error
@@ -188,8 +188,8 @@ type CreatePartitionsTopic struct {
 	Assignments [][]int32
 }
 
-// CreatePartitionsAnswer is the result for one topic of CreatePartitions.
-type CreatePartitionsAnswer struct {
+// CreatePartitionsResult is the result for one topic of CreatePartitions.
+type CreatePartitionsResult struct {
 	Name string
 	Err  error
 }
@@ -202,8 +202,8 @@ type AllocateProducerIDs struct {
 	BrokerEpoch int64
 }
 
-// AllocateProducerIDsAnswer is the result of AllocateProducerIDs.
-type AllocateProducerIDsAnswer struct {
+// AllocateProducerIDsResult is the result of AllocateProducerIDs.
+type AllocateProducerIDsResult struct {
 	First kafkaproto.ProducerID
 	Count int32
 }
@@ -228,8 +228,8 @@ type ChangeConfig struct {
 	Full     bool
 }
 
-// ChangeConfigsAnswer is the result for one resource of ChangeConfigs.
-type ChangeConfigsAnswer struct {
+// ChangeConfigsResult is the result for one resource of ChangeConfigs.
+type ChangeConfigsResult struct {
 	Resource ConfigResource
 	Err      error
 }
@@ -259,13 +259,13 @@ type ISRMember struct {
 	Epoch int64
 }
 
-// AlterPartitionAnswer is the result for one partition: its current state, or an error.
+// AlterPartitionResult is the result for one partition: its current state, or an error.
 //
 // These errors mean that the partition did not change: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION,
 // FENCED_LEADER_EPOCH, NOT_CONTROLLER (the leader has newer metadata than this controller), INVALID_REQUEST,
 // INVALID_UPDATE_VERSION, INELIGIBLE_REPLICA. NEW_LEADER_ELECTED means that the change was applied, completed a
 // reassignment, and started a new leader epoch.
-type AlterPartitionAnswer struct {
+type AlterPartitionResult struct {
 	ID        kafkaproto.TopicPartition
 	Partition *Partition
 	Err       error
@@ -276,7 +276,7 @@ func (TakeOver) command()            {}
 func (RegisterBroker) command()      {}
 func (UnfenceBroker) command()       {}
 func (FenceBroker) command()         {}
-func (ReplicasDamaged) command()     {}
+func (ReplicasCorrupted) command()   {}
 func (BrokerHeartbeat) command()     {}
 func (UnregisterBroker) command()    {}
 func (CreateTopics) command()        {}

@@ -19,12 +19,12 @@ const (
 
 var errTooManyChanges = kafkaproto.ErrPolicyViolation.With("Unable to perform excessively large batch operation.")
 
-func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsAnswer, error) {
+func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsResult, error) {
 	occurrences := map[ConfigResource]int{}
 	for _, r := range c.Resources {
 		occurrences[ConfigResource{r.Kind, r.Name}]++
 	}
-	results := make([]ChangeConfigsAnswer, len(c.Resources))
+	results := make([]ChangeConfigsResult, len(c.Resources))
 	for i, r := range c.Resources {
 		id := ConfigResource{r.Kind, r.Name}
 		results[i].Resource = id

@@ -24,8 +24,8 @@ type ElectLeadersTopic struct {
 	Partitions []kafkaproto.PartitionID
 }
 
-// ElectLeadersAnswer is the result for one topic.
-type ElectLeadersAnswer struct {
+// ElectLeadersResult is the result for one topic.
+type ElectLeadersResult struct {
 	Name       string
 	Partitions []ElectedLeader
 }
@@ -48,7 +48,7 @@ var (
 	errNotEligible  = kafkaproto.ErrEligibleLeadersNotAvailable.With("Eligible topic partition leaders are not available.")
 )
 
-func (d *decision) electLeaders(c ElectLeaders) ([]ElectLeadersAnswer, error) {
+func (d *decision) electLeaders(c ElectLeaders) ([]ElectLeadersResult, error) {
 	results := d.electAll(d.election(), c)
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges
@@ -56,11 +56,11 @@ func (d *decision) electLeaders(c ElectLeaders) ([]ElectLeadersAnswer, error) {
 	return results, nil
 }
 
-func (d *decision) electAll(e election, c ElectLeaders) []ElectLeadersAnswer {
-	var results []ElectLeadersAnswer
+func (d *decision) electAll(e election, c ElectLeaders) []ElectLeadersResult {
+	var results []ElectLeadersResult
 	if c.Topics == nil {
 		for t := range d.img.Topics() {
-			a := ElectLeadersAnswer{Name: t.Name}
+			a := ElectLeadersResult{Name: t.Name}
 			for _, p := range t.Partitions {
 				if err := d.electLeader(e, t, p, c.Unclean); err != errNotNeeded {
 					a.Partitions = append(a.Partitions, ElectedLeader{p.ID, err})
@@ -72,7 +72,7 @@ func (d *decision) electAll(e election, c ElectLeaders) []ElectLeadersAnswer {
 	}
 	elected := map[kafkaproto.TopicPartition]bool{}
 	for _, requested := range c.Topics {
-		a := ElectLeadersAnswer{Name: requested.Name}
+		a := ElectLeadersResult{Name: requested.Name}
 		for _, n := range requested.Partitions {
 			a.Partitions = append(a.Partitions, ElectedLeader{n, d.electNamed(e, requested.Name, n, c.Unclean, elected)})
 		}

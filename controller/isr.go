@@ -9,12 +9,12 @@ import (
 // alterPartition applies the ISR changes that a leader proposes, like Kafka's ReplicationControlManager.alterPartition.
 // Leaders shrink and expand the ISR as followers lag and catch up. The controller itself removes members only when a
 // broker changes state (elect.go), reports corruption, or is reassigned away.
-func (d *decision) alterPartition(c AlterPartition) ([]AlterPartitionAnswer, error) {
+func (d *decision) alterPartition(c AlterPartition) ([]AlterPartitionResult, error) {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return nil, err
 	}
 	seen := map[kafkaproto.TopicPartition]bool{}
-	results := make([]AlterPartitionAnswer, len(c.Partitions))
+	results := make([]AlterPartitionResult, len(c.Partitions))
 	for i, row := range c.Partitions {
 		results[i].ID = row.ID
 		t, p, err := d.validateAlterPartition(c.BrokerID, row)
@@ -116,7 +116,7 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 //
 // Each of these partitions gets a new leader epoch, even if its leader stays. The leader's record of that follower's
 // position is no longer true, and a fetch request that was sent before the loss and is still in flight must not count.
-func (d *decision) replicasCorrupted(c ReplicasDamaged) error {
+func (d *decision) replicasCorrupted(c ReplicasCorrupted) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
 	}

@@ -34,8 +34,8 @@ type MirrorTopic struct {
 	Configs  map[string]*string // used only for a new topic
 }
 
-// MirrorTopicAnswer is the result for one topic.
-type MirrorTopicAnswer struct{ Err error }
+// MirrorTopicResult is the result for one topic.
+type MirrorTopicResult struct{ Err error }
 
 func (MirrorTopics) command() {}
 
@@ -61,16 +61,16 @@ func codeMirrorTopics(c *coder, v *MirrorTopics) {
 	c.uvarint(&v.Seed)
 }
 
-func codeMirrorTopicsResult(c *coder, v *[]MirrorTopicAnswer) {
-	sliceOf(c, v, func(c *coder, a *MirrorTopicAnswer) { codeError(c, &a.Err) })
+func codeMirrorTopicsResult(c *coder, v *[]MirrorTopicResult) {
+	sliceOf(c, v, func(c *coder, a *MirrorTopicResult) { codeError(c, &a.Err) })
 }
 
-func (d *decision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) {
+func (d *decision) mirrorTopics(c MirrorTopics) ([]MirrorTopicResult, error) {
 	l := d.img.Link(c.Link)
 	if l == nil || l.State != LinkFollowing {
 		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s is not following its source", c.Link)
 	}
-	ring, results := newRing(d.img, c.Seed), make([]MirrorTopicAnswer, len(c.Topics))
+	ring, results := newRing(d.img, c.Seed), make([]MirrorTopicResult, len(c.Topics))
 	for i := range c.Topics {
 		before, img := len(d.events), d.img
 		if results[i].Err = d.mirrorTopic(l, &c.Topics[i], ring, c.Seed); results[i].Err == nil {

@@ -149,7 +149,7 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, d.unfenceBroker(c)
 	case FenceBroker:
 		return nil, d.fenceBroker(c)
-	case ReplicasDamaged:
+	case ReplicasCorrupted:
 		return nil, d.replicasCorrupted(c)
 	case ReportLogs:
 		return nil, c.decide(d)

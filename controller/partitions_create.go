@@ -15,7 +15,7 @@ func (c CreatePartitions) Randomize(read func([]byte)) Command {
 	return c
 }
 
-func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswer, error) {
+func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsResult, error) {
 	occurrences := map[string]int{}
 	for _, t := range c.Topics {
 		occurrences[t.Name]++
@@ -24,7 +24,7 @@ func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswe
 		return nil, kafkaproto.ErrPolicyViolation.With("Excessively large number of additional partitions per request.")
 	}
 	ring := newRing(d.img, c.Seed)
-	var results []CreatePartitionsAnswer
+	var results []CreatePartitionsResult
 	for _, t := range c.Topics {
 		times := occurrences[t.Name]
 		if times == 0 {
@@ -39,7 +39,7 @@ func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswe
 		} else if times == 1 {
 			err = d.addPartitions(t, ring)
 		}
-		results = append(results, CreatePartitionsAnswer{Name: t.Name, Err: err})
+		results = append(results, CreatePartitionsResult{Name: t.Name, Err: err})
 	}
 	if c.ValidateOnly {
 		d.events = nil

@@ -329,7 +329,7 @@ func (s *site) electUnclean() error {
 	s.t.Helper()
 	preview := s.do(PreviewUncleanElections{[]kafkaproto.TopicPartition{outagePartition}}).([]ElectionPreview)[0]
 	s.wantLeader(NoLeader)
-	err := s.do(ElectLeaders{Unclean: true}).([]ElectLeadersAnswer)[0].Partitions[0].Err
+	err := s.do(ElectLeaders{Unclean: true}).([]ElectLeadersResult)[0].Partitions[0].Err
 	if want := (ElectionPreview{s.state().Leader, err == ErrElectionPending}); preview != want {
 		s.t.Errorf("the preview is %+v, want %+v", preview, want)
 	}
@@ -386,7 +386,7 @@ func TestUnflushedTopicBlocksOnlyItsOwnRecovery(t *testing.T) {
 func TestTrustInCrashedReplicasCannotBeSetForOneBroker(t *testing.T) {
 	s := newSite(t, Defaults{}, true, 1, 2)
 	results := s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: BrokerConfig, Name: "1", Set: map[string]*string{TrustCrashedReplicas: new("true")}}}})
-	if err := results.([]ChangeConfigsAnswer)[0].Err; !errors.Is(err, kafkaproto.ErrInvalidConfig) {
+	if err := results.([]ChangeConfigsResult)[0].Err; !errors.Is(err, kafkaproto.ErrInvalidConfig) {
 		t.Errorf("no election would read it, but the result is %v", err)
 	}
 }

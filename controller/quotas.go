@@ -31,8 +31,8 @@ type QuotaValue struct {
 	Remove bool
 }
 
-// AlterQuotasAnswer is the result for one entity.
-type AlterQuotasAnswer struct {
+// AlterQuotasResult is the result for one entity.
+type AlterQuotasResult struct {
 	Entity security.QuotaEntity
 	Err    error
 }
@@ -77,8 +77,8 @@ func (c *coder) float64(v *float64) {
 // Quotas returns the quotas of the cluster. They are immutable.
 func (img *Image) Quotas() *security.Quotas { return img.quotas }
 
-func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
-	var results []AlterQuotasAnswer
+func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasResult, error) {
+	var results []AlterQuotasResult
 	index := map[security.QuotaEntity]int{}
 	for _, a := range c.Entities {
 		if i, ok := index[a.Entity]; ok { // the first entry is still applied, as in Kafka
@@ -86,7 +86,7 @@ func (d *decision) alterQuotas(c AlterQuotas) ([]AlterQuotasAnswer, error) {
 			continue
 		}
 		index[a.Entity] = len(results)
-		results = append(results, AlterQuotasAnswer{a.Entity, d.alterQuota(a)})
+		results = append(results, AlterQuotasResult{a.Entity, d.alterQuota(a)})
 	}
 	if len(d.events) > maxEventsPerRequest {
 		return nil, errTooManyChanges

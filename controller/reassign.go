@@ -29,13 +29,13 @@ type Reassignment struct {
 	Replicas  []int32
 }
 
-// ReassignmentAnswer is the result for one partition.
-type ReassignmentAnswer struct{ Err error }
+// ReassignmentResult is the result for one partition.
+type ReassignmentResult struct{ Err error }
 
 func (AlterReassignments) command() {}
 
-func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentAnswer, error) {
-	results := make([]ReassignmentAnswer, len(c.Partitions))
+func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResult, error) {
+	results := make([]ReassignmentResult, len(c.Partitions))
 	seen := map[kafkaproto.TopicPartition]bool{}
 	for i, r := range c.Partitions {
 		t, ok := d.img.Topic(r.Topic)

@@ -22,8 +22,8 @@ type AlterScramCredentials struct {
 	Set    []ScramSet
 }
 
-// AlterScramAnswer is the result for one user.
-type AlterScramAnswer struct {
+// AlterScramResult is the result for one user.
+type AlterScramResult struct {
 	Name string
 	Err  error
 }
@@ -97,8 +97,8 @@ func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredent
 func scramKey(u ScramUser) string { return u.Name + string([]byte{0, byte(u.Mechanism)}) }
 
 // alterScram makes all valid changes. As in Kafka, no credential changes for a user who is named twice.
-func (d *decision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
-	var results []AlterScramAnswer
+func (d *decision) alterScram(c AlterScramCredentials) []AlterScramResult {
+	var results []AlterScramResult
 	events, index := []Event{}, map[string]int{}
 	add := func(name string, e Event, err error) {
 		if i, ok := index[name]; ok {
@@ -108,7 +108,7 @@ func (d *decision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
 			return
 		}
 		index[name] = len(results)
-		results, events = append(results, AlterScramAnswer{name, err}), append(events, e)
+		results, events = append(results, AlterScramResult{name, err}), append(events, e)
 	}
 	for _, u := range c.Remove {
 		err := checkScramUser(u)

@@ -151,24 +151,24 @@ func scriptQuotas(t *testing.T, d *datadriven.TestData) Command {
 func securityResult(v any) string {
 	var out strings.Builder
 	switch v := v.(type) {
-	case []CreateACLAnswer:
+	case []CreateACLResult:
 		for i, a := range v {
 			if i < 10 {
 				fmt.Fprintln(&out, "=>", orElse(a.Err, "ok"))
 			}
 		}
-	case []DeleteACLsAnswer:
+	case []DeleteACLsResult:
 		for _, a := range v {
 			fmt.Fprintln(&out, "=>", orElse(a.Err, fmt.Sprint(len(a.Deleted), " deleted")))
 			for _, acl := range a.Deleted {
 				fmt.Fprintln(&out, "  ", &acl)
 			}
 		}
-	case []AlterScramAnswer:
+	case []AlterScramResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %q: %s\n", a.Name, orElse(a.Err, "ok"))
 		}
-	case []AlterQuotasAnswer:
+	case []AlterQuotasResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %v: %s\n", a.Entity, orElse(a.Err, "ok"))
 		}

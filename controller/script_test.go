@@ -176,7 +176,7 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) Command {
 	case "fence":
 		return FenceBroker{ID: id, Epoch: epoch}
 	case "replicas-corrupted", "slow-replicas":
-		c := ReplicasDamaged{BrokerID: id, BrokerEpoch: epoch}
+		c := ReplicasCorrupted{BrokerID: id, BrokerEpoch: epoch}
 		for _, line := range lines(d.Input) {
 			w := words(line)
 			topic, _ := s.image.Topic(w.name)
@@ -406,19 +406,19 @@ func result(r machine.Reply) string {
 	switch v := r.Value.(type) {
 	case nil:
 		return "=> ok\n"
-	case []CreateTopicAnswer:
+	case []CreateTopicResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %s: %s\n", a.Name, orElse(a.Err, fmt.Sprintf("partitions=%d factor=%d %v", a.NumPartitions, a.ReplicationFactor, a.Configs)))
 		}
-	case []CreatePartitionsAnswer:
+	case []CreatePartitionsResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %s: %s\n", a.Name, orElse(a.Err, "ok"))
 		}
-	case []DeleteTopicAnswer:
+	case []DeleteTopicResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %q %d: %s\n", a.Name, a.ID[0], orElse(a.Err, "ok"))
 		}
-	case []ElectLeadersAnswer:
+	case []ElectLeadersResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %s:", a.Name)
 			for _, p := range a.Partitions {
@@ -426,15 +426,15 @@ func result(r machine.Reply) string {
 			}
 			out.WriteString("\n")
 		}
-	case []ChangeConfigsAnswer:
+	case []ChangeConfigsResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %d %q: %s\n", a.Resource.Kind, a.Resource.Name, orElse(a.Err, "ok"))
 		}
-	case []ReassignmentAnswer:
+	case []ReassignmentResult:
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %s\n", orElse(a.Err, "ok"))
 		}
-	case []AlterPartitionAnswer:
+	case []AlterPartitionResult:
 		for _, a := range v {
 			text := ""
 			if a.Partition != nil {
@@ -442,7 +442,7 @@ func result(r machine.Reply) string {
 			}
 			fmt.Fprintf(&out, "=> %d-%d: %s\n", a.ID.Topic[0], a.ID.Partition, orElse(a.Err, text))
 		}
-	case []CreateACLAnswer, []DeleteACLsAnswer, []AlterScramAnswer, []AlterQuotasAnswer:
+	case []CreateACLResult, []DeleteACLsResult, []AlterScramResult, []AlterQuotasResult:
 		return securityResult(v)
 	default:
 		fmt.Fprintf(&out, "=> %+v\n", v)

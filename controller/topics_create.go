@@ -35,7 +35,7 @@ func toUUID(id [16]byte) [16]byte {
 	return id
 }
 
-func (d *decision) createTopics(c CreateTopics) ([]CreateTopicAnswer, error) {
+func (d *decision) createTopics(c CreateTopics) ([]CreateTopicResult, error) {
 	if totalPartitions(c.Topics, d.defaults) > maxPartitionsPerRequest {
 		return nil, kafkaproto.ErrPolicyViolation.With("Excessively large number of partitions per request.")
 	}
@@ -46,7 +46,7 @@ func (d *decision) createTopics(c CreateTopics) ([]CreateTopicAnswer, error) {
 	for _, t := range c.Topics {
 		batch.occurrences[t.Name]++
 	}
-	var results []CreateTopicAnswer
+	var results []CreateTopicResult
 	for i, t := range c.Topics {
 		if batch.occurrences[t.Name] == 0 {
 			continue // a duplicate, which already has a result
@@ -81,9 +81,9 @@ type newTopics struct {
 	occurrences map[string]int // how often the request names each topic; 0 once it has a result
 }
 
-func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnswer {
-	fail := func(err error) CreateTopicAnswer {
-		return CreateTopicAnswer{Name: t.Name, NumPartitions: -1, ReplicationFactor: -1, Err: err}
+func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResult {
+	fail := func(err error) CreateTopicResult {
+		return CreateTopicResult{Name: t.Name, NumPartitions: -1, ReplicationFactor: -1, Err: err}
 	}
 	times := b.occurrences[t.Name]
 	b.occurrences[t.Name] = 0
@@ -112,7 +112,7 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnsw
 	return b.emitTopic(t, id, replicas)
 }
 
-func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][]int32) CreateTopicAnswer {
+func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][]int32) CreateTopicResult {
 	b.emit(&TopicCreated{ID: id, Name: t.Name})
 	for i, r := range replicas {
 		b.emit(&PartitionChanged{Topic: id, Partition: newPartition(b.img, kafkaproto.PartitionID(i), r)})
@@ -122,7 +122,7 @@ func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][
 		b.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, t.Name}, Key: key, Value: t.Configs[key]})
 		configs[key] = *t.Configs[key]
 	}
-	return CreateTopicAnswer{
+	return CreateTopicResult{
 		Name: t.Name, ID: id, NumPartitions: int32(len(replicas)), ReplicationFactor: int16(len(replicas[0])), Configs: configs,
 	}
 }

@@ -2,16 +2,16 @@ package controller
 
 import "github.com/streambus/streambus/kafkaproto"
 
-func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
+func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicResult {
 	names, ids := map[string]int{}, map[kafkaproto.TopicID]int{}
 	for _, t := range c.Topics {
 		names[t.Name]++
 		ids[t.ID]++
 	}
 	deleted := map[kafkaproto.TopicID]bool{}
-	results := make([]DeleteTopicAnswer, len(c.Topics))
+	results := make([]DeleteTopicResult, len(c.Topics))
 	for i, row := range c.Topics {
-		results[i] = DeleteTopicAnswer{Name: row.Name, ID: row.ID}
+		results[i] = DeleteTopicResult{Name: row.Name, ID: row.ID}
 		t, err := d.findForDelete(row, names, ids)
 		if err == nil {
 			err = d.checkMirrorDeletion(t, row)

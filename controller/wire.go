@@ -66,7 +66,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 4),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 4),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),
@@ -79,7 +79,7 @@ var commandCodecs = []commandCodec{
 	codecOf[UpdateFeatures, none](codeUpdateFeatures, nil).versions(1, 1),
 	codecOf(codeElectLeaders, codeElectLeadersResult),
 	codecOf[FenceBroker, none](codeFenceBroker, nil),
-	codecOf[ReplicasDamaged, none](codeReplicasCorrupted, nil),
+	codecOf[ReplicasCorrupted, none](codeReplicasCorrupted, nil),
 	codecOf(codeCreateACLs, codeCreateACLsResult),
 	codecOf(codeDeleteACLs, codeDeleteACLsResult),
 	codecOf(codeAlterScram, codeAlterScramResult),
@@ -140,7 +140,7 @@ func commandKind(c Command) uint64 {
 		return 14
 	case FenceBroker:
 		return 15
-	case ReplicasDamaged:
+	case ReplicasCorrupted:
 		return 16
 	case CreateACLs:
 		return 17
@@ -190,7 +190,7 @@ func commandKind(c Command) uint64 {
 // Only such a command may be retried when it is unknown whether the first attempt was committed.
 func Repeatable(c Command) bool {
 	switch c.(type) {
-	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
+	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
 		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas:
 		return true
 	}
@@ -234,15 +234,15 @@ func DecodeCommand(data []byte) (Command, error) {
 	return v, nil
 }
 
-// EncodeAnswer appends the encoded result of a command to dst.
-func EncodeAnswer(dst []byte, to Command, value any) []byte {
+// EncodeResult appends the encoded result of a command to dst.
+func EncodeResult(dst []byte, to Command, value any) []byte {
 	c := &coder{buf: dst}
 	commandCodecs[commandKind(to)].result(c, value)
 	return c.buf
 }
 
-// DecodeAnswer decodes the result of a command that EncodeCommand has accepted. Errors wrap ErrUnreadable.
-func DecodeAnswer(to Command, data []byte) (any, error) {
+// DecodeResult decodes the result of a command that EncodeCommand has accepted. Errors wrap ErrUnreadable.
+func DecodeResult(to Command, data []byte) (any, error) {
 	c := &coder{buf: data, reading: true}
 	v := commandCodecs[commandKind(to)].result(c, nil)
 	return v, c.end()

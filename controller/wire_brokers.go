@@ -52,7 +52,7 @@ func codeFenceBroker(c *coder, v *FenceBroker) {
 	c.int64(&v.Epoch)
 }
 
-func codeReplicasCorrupted(c *coder, v *ReplicasDamaged) {
+func codeReplicasCorrupted(c *coder, v *ReplicasCorrupted) {
 	c.int32(&v.BrokerID)
 	c.int64(&v.BrokerEpoch)
 	sliceOf(c, &v.Partitions, codeTopicPartition)
@@ -65,7 +65,7 @@ func codeBrokerHeartbeat(c *coder, v *BrokerHeartbeat) {
 	c.bool(&v.WantShutdown)
 }
 
-func codeBrokerHeartbeatResult(c *coder, a *BrokerHeartbeatAnswer) {
+func codeBrokerHeartbeatResult(c *coder, a *BrokerHeartbeatResult) {
 	c.bool(&a.Fenced)
 	c.bool(&a.ShutdownAllowed)
 }
@@ -75,7 +75,7 @@ func codeAllocateProducerIDs(c *coder, v *AllocateProducerIDs) {
 	c.int64(&v.BrokerEpoch)
 }
 
-func codeAllocateProducerIDsResult(c *coder, a *AllocateProducerIDsAnswer) {
+func codeAllocateProducerIDsResult(c *coder, a *AllocateProducerIDsResult) {
 	c.int64((*int64)(&a.First))
 	c.int32(&a.Count)
 }

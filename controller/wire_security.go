@@ -34,8 +34,8 @@ func codeCreateACLs(c *coder, v *CreateACLs) {
 	sliceOf(c, &v.IDs, (*coder).uuid)
 }
 
-func codeCreateACLsResult(c *coder, v *[]CreateACLAnswer) {
-	sliceOf(c, v, func(c *coder, a *CreateACLAnswer) { codeError(c, &a.Err) })
+func codeCreateACLsResult(c *coder, v *[]CreateACLResult) {
+	sliceOf(c, v, func(c *coder, a *CreateACLResult) { codeError(c, &a.Err) })
 }
 
 func codeDeleteACLs(c *coder, v *DeleteACLs) {
@@ -50,8 +50,8 @@ func codeDeleteACLs(c *coder, v *DeleteACLs) {
 	})
 }
 
-func codeDeleteACLsResult(c *coder, v *[]DeleteACLsAnswer) {
-	sliceOf(c, v, func(c *coder, a *DeleteACLsAnswer) {
+func codeDeleteACLsResult(c *coder, v *[]DeleteACLsResult) {
+	sliceOf(c, v, func(c *coder, a *DeleteACLsResult) {
 		sliceOf(c, &a.Deleted, codeACL)
 		codeError(c, &a.Err)
 	})
@@ -62,8 +62,8 @@ func codeAlterScram(c *coder, v *AlterScramCredentials) {
 	sliceOf(c, &v.Set, codeScramSet)
 }
 
-func codeAlterScramResult(c *coder, v *[]AlterScramAnswer) {
-	sliceOf(c, v, func(c *coder, a *AlterScramAnswer) {
+func codeAlterScramResult(c *coder, v *[]AlterScramResult) {
+	sliceOf(c, v, func(c *coder, a *AlterScramResult) {
 		c.str(&a.Name)
 		codeError(c, &a.Err)
 	})
@@ -102,8 +102,8 @@ func codeAlterQuotas(c *coder, v *AlterQuotas) {
 	c.bool(&v.ValidateOnly)
 }
 
-func codeAlterQuotasResult(c *coder, v *[]AlterQuotasAnswer) {
-	sliceOf(c, v, func(c *coder, a *AlterQuotasAnswer) {
+func codeAlterQuotasResult(c *coder, v *[]AlterQuotasResult) {
+	sliceOf(c, v, func(c *coder, a *AlterQuotasResult) {
 		codeQuotaEntity(c, &a.Entity)
 		codeError(c, &a.Err)
 	})

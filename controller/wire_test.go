@@ -24,54 +24,54 @@ var exchanges = []struct {
 	{CreateCluster{ID: [16]byte{1}}, "AQIDAAAAAAAAAAAAAAAAAA"},
 	{TakeOver{}, nil},
 	{RegisterBroker{ID: 3, Incarnation: [16]byte{4}, Rack: ptr("r"), Listeners: []Listener{{"A", "SSL", "h", 1}}, Directories: [][16]byte{{5}}, Clean: true},
-		RegisterBrokerAnswer{Epoch: 1 << 40}},
-	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerAnswer{Epoch: 1}},
-	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerAnswer{Epoch: 8}},
-	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerAnswer{Epoch: 8}},
+		RegisterBrokerResult{Epoch: 1 << 40}},
+	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerResult{Epoch: 1}},
+	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerResult{Epoch: 8}},
+	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerResult{Epoch: 8}},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
-	{ReplicasDamaged{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
+	{ReplicasCorrupted{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{ReportSlowReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
-	{BrokerHeartbeat{ID: 3, Epoch: 4, WantFenced: true, WantShutdown: true}, BrokerHeartbeatAnswer{Fenced: true, ShutdownAllowed: true}},
+	{BrokerHeartbeat{ID: 3, Epoch: 4, WantFenced: true, WantShutdown: true}, BrokerHeartbeatResult{Fenced: true, ShutdownAllowed: true}},
 	{UnregisterBroker{ID: 300}, nil},
 	{CreateTopics{Topics: []CreateTopic{
 		{Name: "a", NumPartitions: -1, ReplicationFactor: 3, Configs: map[string]*string{"k": ptr("v"), "n": nil}},
 		{Name: "b", Assignments: []Assignment{{0, []int32{1, 2}}, {1, []int32{2, 1}}}},
-	}, ValidateOnly: true, IDs: []kafkaproto.TopicID{{1}, {2}}, Seed: 1 << 63}, []CreateTopicAnswer{
+	}, ValidateOnly: true, IDs: []kafkaproto.TopicID{{1}, {2}}, Seed: 1 << 63}, []CreateTopicResult{
 		{Name: "a", ID: kafkaproto.TopicID{1}, NumPartitions: 2, ReplicationFactor: 3, Configs: map[string]string{"k": "v"}},
 		{Name: "b", Err: kafkaproto.ErrTopicAlreadyExists.With("Topic 'b' already exists.")},
 	}},
-	{DeleteTopics{Topics: []DeleteTopic{{Name: "a"}, {ID: kafkaproto.TopicID{7}}}}, []DeleteTopicAnswer{
+	{DeleteTopics{Topics: []DeleteTopic{{Name: "a"}, {ID: kafkaproto.TopicID{7}}}}, []DeleteTopicResult{
 		{Name: "a", ID: kafkaproto.TopicID{1}}, {Err: kafkaproto.ErrUnknownTopicID}}},
 	{CreatePartitions{Topics: []CreatePartitionsTopic{{Name: "a", Count: 4, Assignments: [][]int32{{1}, {2}}}, {Name: "b", Assignments: [][]int32{}}, {Name: "c"}},
-		ValidateOnly: true, Seed: 9}, []CreatePartitionsAnswer{{Name: "a"}, {Name: "b", Err: kafkaproto.ErrInvalidPartitions}}},
-	{AllocateProducerIDs{BrokerID: 1, BrokerEpoch: 2}, AllocateProducerIDsAnswer{First: 1 << 50, Count: 1000}},
+		ValidateOnly: true, Seed: 9}, []CreatePartitionsResult{{Name: "a"}, {Name: "b", Err: kafkaproto.ErrInvalidPartitions}}},
+	{AllocateProducerIDs{BrokerID: 1, BrokerEpoch: 2}, AllocateProducerIDsResult{First: 1 << 50, Count: 1000}},
 	{ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{"a": nil, "b": ptr("")}, Append: map[string]string{"c": "d"}, Subtract: map[string]string{"e": "f"}, Full: true}}, ValidateOnly: true},
-		[]ChangeConfigsAnswer{{ConfigResource{TopicConfig, "t"}, kafkaproto.ErrInvalidConfig.With("no")}}},
+		[]ChangeConfigsResult{{ConfigResource{TopicConfig, "t"}, kafkaproto.ErrInvalidConfig.With("no")}}},
 	{AlterPartition{BrokerID: 1, BrokerEpoch: 2, Partitions: []AlterPartitionRow{{ID: kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: 3}, LeaderEpoch: 4, PartitionEpoch: 5, ISR: []ISRMember{{1, -1}, {2, 7}}}}},
-		[]AlterPartitionAnswer{
+		[]AlterPartitionResult{
 			{ID: kafkaproto.TopicPartition{Partition: 1}, Partition: &Partition{ID: 1, Replicas: []int32{1, 2}, ISR: []int32{1}, ELR: []int32{2}, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 6}},
 			{Err: kafkaproto.ErrFencedLeaderEpoch}}},
 	{UpdateFeatures{Updates: []FeatureUpdate{{"f", 1, UnsafeDowngrade}}, ValidateOnly: true}, nil},
 	{ElectLeaders{Unclean: true, Topics: []ElectLeadersTopic{{"t", []kafkaproto.PartitionID{0, 5}}}},
-		[]ElectLeadersAnswer{{"t", []ElectedLeader{{0, nil}, {5, errNotNeeded}}}}},
-	{ElectLeaders{Topics: []ElectLeadersTopic{}}, []ElectLeadersAnswer(nil)},
-	{ElectLeaders{}, []ElectLeadersAnswer(nil)},
+		[]ElectLeadersResult{{"t", []ElectedLeader{{0, nil}, {5, errNotNeeded}}}}},
+	{ElectLeaders{Topics: []ElectLeadersTopic{}}, []ElectLeadersResult(nil)},
+	{ElectLeaders{}, []ElectLeadersResult(nil)},
 	{AlterReassignments{Partitions: []Reassignment{{"t", 3, []int32{2, 1}}, {"t", 4, []int32{}}, {"t", 5, nil}}, KeepFactor: true},
-		[]ReassignmentAnswer{{}, {kafkaproto.ErrNoReassignmentInProgress.With("no")}}},
-	{CreateACLs{ACLs: []security.ACL{anACL}, IDs: [][16]byte{{7}}}, []CreateACLAnswer{{}, {kafkaproto.ErrInvalidRequest.With("no")}}},
+		[]ReassignmentResult{{}, {kafkaproto.ErrNoReassignmentInProgress.With("no")}}},
+	{CreateACLs{ACLs: []security.ACL{anACL}, IDs: [][16]byte{{7}}}, []CreateACLResult{{}, {kafkaproto.ErrInvalidRequest.With("no")}}},
 	{DeleteACLs{Filters: []security.Filter{{Resource: 1, Name: ptr("x"), Pattern: 2, Principal: ptr(""), Host: ptr("*"), Operation: 1, Permission: 3}, {}}},
-		[]DeleteACLsAnswer{{[]security.ACL{anACL}, nil}, {nil, kafkaproto.ErrInvalidRequest}}},
+		[]DeleteACLsResult{{[]security.ACL{anACL}, nil}, {nil, kafkaproto.ErrInvalidRequest}}},
 	{AlterScramCredentials{Remove: []ScramUser{aliceScram}, Set: []ScramSet{{aliceScram, security.ScramCredential{Salt: []byte("s"), StoredKey: config.NewSecret("a"), ServerKey: config.NewSecret("b"), Iterations: 5}}}},
-		[]AlterScramAnswer{{"alice", kafkaproto.ErrDuplicateResource.With("no")}, {"bob", nil}}},
+		[]AlterScramResult{{"alice", kafkaproto.ErrDuplicateResource.With("no")}, {"bob", nil}}},
 	{CreateToken{ID: [16]byte{1}, Owner: security.User("a"), Requester: security.User("b"), Renewers: []security.Principal{security.User("c")}, Lifetime: 1 << 40, Renewal: 5},
 		DelegationToken{ID: "id", Owner: security.User("a"), Requester: security.User("b"), Renewers: []security.Principal{security.User("c")}, Issued: 1, Max: 3, Expiry: 2}},
 	{RenewToken{ID: "id", By: security.User("a"), Renewal: 9}, int64(1 << 50)},
 	{ExpireToken{ID: "id", By: security.User("a"), After: -1}, int64(1 << 50)},
 	{AlterQuotas{Entities: []AlterQuota{{security.QuotaEntity{User: security.Named("a"), ClientID: security.AllOthers}, []QuotaValue{{"x", 0.1, false}, {"y", 0, true}}}}, ValidateOnly: true},
-		[]AlterQuotasAnswer{{security.QuotaEntity{IP: security.Named("::1")}, kafkaproto.ErrInvalidRequest.With("no")}}},
+		[]AlterQuotasResult{{security.QuotaEntity{IP: security.Named("::1")}, kafkaproto.ErrInvalidRequest.With("no")}}},
 	{AlterQuorum{Change: RemoveVoter, ID: 3, Directory: [16]byte{4}}, nil},
 	{BindStore{}, nil},
 	{SwapWriterToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
@@ -81,7 +81,7 @@ var exchanges = []struct {
 	{SetPendingRole{ID: 3, Role: VoterRole}, nil},
 	{AlterLink{Link: aLink, PeerEpoch: 5, Copied: -1, ValidateOnly: true, Seed: 6}, nil},
 	{MirrorTopics{Link: "l", Seed: 1, Topics: []MirrorTopic{{"t", kafkaproto.TopicID{1}, Origin{Link: "l"}, []int32{2}, []int32{0}, 3, map[string]*string{"k": ptr("v")}}}},
-		[]MirrorTopicAnswer{{}, {kafkaproto.ErrTopicAlreadyExists.With("no")}}},
+		[]MirrorTopicResult{{}, {kafkaproto.ErrTopicAlreadyExists.With("no")}}},
 }
 
 var anACL = security.ACL{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:alice", Host: "*", Operation: 4, Permission: 3}
@@ -101,7 +101,7 @@ func TestCommandsAndResultsRoundTrip(t *testing.T) {
 				t.Fatalf("%T cut to %d of %d bytes: %v", x.command, cut, len(data), err)
 			}
 		}
-		result, err := DecodeAnswer(x.command, EncodeAnswer(nil, x.command, x.result))
+		result, err := DecodeResult(x.command, EncodeResult(nil, x.command, x.result))
 		if err != nil || !sameText(result, x.result) {
 			t.Errorf("%#v came back as %#v, %v", x.result, result, err)
 		}
@@ -238,12 +238,12 @@ func FuzzDecodeCommand(f *testing.F) {
 // FuzzDecodeResult checks the same for results, whose kind the first byte selects, and for quorum states.
 func FuzzDecodeResult(f *testing.F) {
 	for i, x := range exchanges {
-		f.Add(uint(i), EncodeAnswer(nil, x.command, x.result))
+		f.Add(uint(i), EncodeResult(nil, x.command, x.result))
 	}
 	f.Fuzz(func(t *testing.T, pick uint, data []byte) {
 		to := exchanges[pick%uint(len(exchanges))].command
-		if a, err := DecodeAnswer(to, data); err == nil {
-			if back, err := DecodeAnswer(to, EncodeAnswer(nil, to, a)); err != nil || !sameText(back, a) {
+		if a, err := DecodeResult(to, data); err == nil {
+			if back, err := DecodeResult(to, EncodeResult(nil, to, a)); err != nil || !sameText(back, a) {
 				t.Fatalf("%#v came back as %#v, %v", a, back, err)
 			}
 		}

@@ -25,8 +25,8 @@ func codeCreateTopics(c *coder, v *CreateTopics) {
 
 func codeTopicID(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) }
 
-func codeCreateTopicsResult(c *coder, v *[]CreateTopicAnswer) {
-	sliceOf(c, v, func(c *coder, a *CreateTopicAnswer) {
+func codeCreateTopicsResult(c *coder, v *[]CreateTopicResult) {
+	sliceOf(c, v, func(c *coder, a *CreateTopicResult) {
 		c.str(&a.Name)
 		codeTopicID(c, &a.ID)
 		c.int32(&a.NumPartitions)
@@ -43,8 +43,8 @@ func codeDeleteTopics(c *coder, v *DeleteTopics) {
 	})
 }
 
-func codeDeleteTopicsResult(c *coder, v *[]DeleteTopicAnswer) {
-	sliceOf(c, v, func(c *coder, a *DeleteTopicAnswer) {
+func codeDeleteTopicsResult(c *coder, v *[]DeleteTopicResult) {
+	sliceOf(c, v, func(c *coder, a *DeleteTopicResult) {
 		c.str(&a.Name)
 		codeTopicID(c, &a.ID)
 		codeError(c, &a.Err)
@@ -61,8 +61,8 @@ func codeCreatePartitions(c *coder, v *CreatePartitions) {
 	c.uvarint(&v.Seed)
 }
 
-func codeCreatePartitionsResult(c *coder, v *[]CreatePartitionsAnswer) {
-	sliceOf(c, v, func(c *coder, a *CreatePartitionsAnswer) {
+func codeCreatePartitionsResult(c *coder, v *[]CreatePartitionsResult) {
+	sliceOf(c, v, func(c *coder, a *CreatePartitionsResult) {
 		c.str(&a.Name)
 		codeError(c, &a.Err)
 	})
@@ -88,8 +88,8 @@ func codeChangeConfigs(c *coder, v *ChangeConfigs) {
 	c.bool(&v.ValidateOnly)
 }
 
-func codeChangeConfigsResult(c *coder, v *[]ChangeConfigsAnswer) {
-	sliceOf(c, v, func(c *coder, a *ChangeConfigsAnswer) {
+func codeChangeConfigsResult(c *coder, v *[]ChangeConfigsResult) {
+	sliceOf(c, v, func(c *coder, a *ChangeConfigsResult) {
 		codeResource(c, &a.Resource.Kind, &a.Resource.Name)
 		codeError(c, &a.Err)
 	})
@@ -114,8 +114,8 @@ func codeAlterPartition(c *coder, v *AlterPartition) {
 	})
 }
 
-func codeAlterPartitionResult(c *coder, v *[]AlterPartitionAnswer) {
-	sliceOf(c, v, func(c *coder, a *AlterPartitionAnswer) {
+func codeAlterPartitionResult(c *coder, v *[]AlterPartitionResult) {
+	sliceOf(c, v, func(c *coder, a *AlterPartitionResult) {
 		codeTopicPartition(c, &a.ID)
 		present := a.Partition != nil
 		c.bool(&present)
@@ -138,8 +138,8 @@ func codeAlterReassignments(c *coder, v *AlterReassignments) {
 	c.bool(&v.KeepFactor)
 }
 
-func codeReassignmentResults(c *coder, v *[]ReassignmentAnswer) {
-	sliceOf(c, v, func(c *coder, a *ReassignmentAnswer) { codeError(c, &a.Err) })
+func codeReassignmentResults(c *coder, v *[]ReassignmentResult) {
+	sliceOf(c, v, func(c *coder, a *ReassignmentResult) { codeError(c, &a.Err) })
 }
 
 func codeElectLeaders(c *coder, v *ElectLeaders) {
@@ -150,8 +150,8 @@ func codeElectLeaders(c *coder, v *ElectLeaders) {
 	})
 }
 
-func codeElectLeadersResult(c *coder, v *[]ElectLeadersAnswer) {
-	sliceOf(c, v, func(c *coder, a *ElectLeadersAnswer) {
+func codeElectLeadersResult(c *coder, v *[]ElectLeadersResult) {
+	sliceOf(c, v, func(c *coder, a *ElectLeadersResult) {
 		c.str(&a.Name)
 		sliceOf(c, &a.Partitions, func(c *coder, p *ElectedLeader) {
 			c.int32((*int32)(&p.Partition))

@@ -68,7 +68,7 @@ func (c *Cluster) createTopics(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("creating topics: %w", err)
 		}
-		for _, result := range results.([]controller.CreateTopicAnswer) {
+		for _, result := range results.([]controller.CreateTopicResult) {
 			if result.Err != nil {
 				return fmt.Errorf("creating topic %q: %w", result.Name, result.Err)
 			}

@@ -273,7 +273,7 @@ func (w *consumers) hear(name string, a machine.Reply) {
 		return
 	}
 	w.note("%s receives %s", name, showReply(a))
-	resp, ok := a.Value.(*consumer.HeartbeatAnswer)
+	resp, ok := a.Value.(*consumer.HeartbeatResponse)
 	switch {
 	case ok:
 		c.epoch, c.lastResponse, c.changed, c.reported = resp.Epoch, w.now, false, true

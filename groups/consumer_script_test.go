@@ -160,7 +160,7 @@ func showPartitions(ps assign.Partitions) string {
 	return "(" + strings.Join(out, " ") + ")"
 }
 
-func showBeat(a *consumer.HeartbeatAnswer) string {
+func showBeat(a *consumer.HeartbeatResponse) string {
 	out := fmt.Sprintf("member=%s epoch=%d", a.MemberID, a.Epoch)
 	if a.IsAssigned {
 		out += " assigned=" + showPartitions(a.Assigned)

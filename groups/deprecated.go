@@ -12,24 +12,24 @@ type (
 	JoinGroup = classic.JoinGroup
 	// Deprecated: Use [classic.Protocol].
 	Protocol = classic.Protocol
-	// Deprecated: Use [classic.JoinGroupAnswer].
-	JoinGroupAnswer = classic.JoinGroupAnswer
+	// Deprecated: Use [classic.JoinGroupResponse].
+	JoinGroupAnswer = classic.JoinGroupResponse
 	// Deprecated: Use [classic.JoinedMember].
 	JoinedMember = classic.JoinedMember
 	// Deprecated: Use [classic.SyncGroup].
 	SyncGroup = classic.SyncGroup
 	// Deprecated: Use [classic.Assignment].
 	Assignment = classic.Assignment
-	// Deprecated: Use [classic.SyncGroupAnswer].
-	SyncGroupAnswer = classic.SyncGroupAnswer
+	// Deprecated: Use [classic.SyncGroupResponse].
+	SyncGroupAnswer = classic.SyncGroupResponse
 	// Deprecated: Use [classic.Heartbeat].
 	Heartbeat = classic.Heartbeat
 	// Deprecated: Use [classic.LeaveGroup].
 	LeaveGroup = classic.LeaveGroup
 	// Deprecated: Use [classic.LeavingMember].
 	LeavingMember = classic.LeavingMember
-	// Deprecated: Use [classic.LeaveAnswer].
-	LeaveAnswer = classic.LeaveAnswer
+	// Deprecated: Use [classic.LeaveResult].
+	LeaveAnswer = classic.LeaveResult
 	// Deprecated: Use [classic.DescribeGroup].
 	DescribeGroup = classic.DescribeGroup
 	// Deprecated: Use [classic.DescribedGroup].
@@ -52,3 +52,10 @@ func (o *Options) applyDeprecated() {
 	o.Classic.MaxSessionTimeout = cmp.Or(o.Classic.MaxSessionTimeout, o.MaxSessionTimeout)
 	o.Classic.MaxSize = cmp.Or(o.Classic.MaxSize, o.MaxSize)
 }
+
+type (
+	// Deprecated: Use [OffsetCommitResult].
+	OffsetCommitAnswer = OffsetCommitResult
+	// Deprecated: Use [OffsetFetchResponse].
+	OffsetFetchAnswer = OffsetFetchResponse
+)

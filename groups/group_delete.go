@@ -13,13 +13,13 @@ import (
 func (m *Machine) deleteGroup(t machine.Ticket, in DeleteGroup) {
 	g := m.groups[in.Group]
 	if err := validateDelete(g); err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	shareGroup, ok := g.kind.(*share.Group)
 	if !ok {
 		m.writeDeletion(g)
-		m.step.Answer(t, nil, nil)
+		m.step.Reply(t, nil, nil)
 		return
 	}
 	shareGroup.DeleteStates(&m.step, func(s *machine.Step, err error) {
@@ -29,7 +29,7 @@ func (m *Machine) deleteGroup(t machine.Ticket, in DeleteGroup) {
 		if err == nil {
 			m.writeDeletion(g)
 		}
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 	})
 }
 

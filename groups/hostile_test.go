@@ -85,7 +85,7 @@ func TestLargeTargetAssignmentMaySpanBatches(t *testing.T) {
 	for i := range members {
 		in := consumer.Heartbeat{Group: "g", MemberID: fmt.Sprint("member-", i), Topics: []string{"t"}, TellsOwned: true, RebalanceTimeout: time.Minute}
 		r := d.step(in)
-		if _, ok := r.Replies[0].Value.(*consumer.HeartbeatAnswer); !ok || r.Loose != (len(r.Records) > 250) {
+		if _, ok := r.Replies[0].Value.(*consumer.HeartbeatResponse); !ok || r.Loose != (len(r.Records) > 250) {
 			t.Fatalf("member %d: %d records, which may be parted: %v, %v", i, len(r.Records), r.Loose, r.Replies[0].Err)
 		}
 	}
@@ -104,7 +104,7 @@ func TestRepeatedOffsetIsDeletedOnce(t *testing.T) {
 	r := d.step(DeleteOffsets{Group: "g", Topics: []OffsetFetchTopic{
 		{Topic: "topic", Partitions: []kafkaproto.PartitionID{0, 0, 1, 0}}, {Topic: "topic", Partitions: []kafkaproto.PartitionID{1}},
 	}})
-	if len(r.Records) != 2 || len(r.Replies[0].Value.([]OffsetCommitAnswer)) != 5 {
+	if len(r.Records) != 2 || len(r.Replies[0].Value.([]OffsetCommitResult)) != 5 {
 		t.Errorf("%d tombstones, %v", len(r.Records), r.Replies)
 	}
 }
@@ -120,7 +120,7 @@ func TestOversizedStaticMemberIsRejected(t *testing.T) {
 	d.step(classic.SyncGroup{Group: "g", MemberID: "m1", InstanceID: &instance, Generation: 1, Assignments: []classic.Assignment{{MemberID: "m1", Data: []byte("all")}}})
 	in.NewMemberID, in.Protocols = "m2", []classic.Protocol{{Name: "range", Metadata: make([]byte, 20_000)}}
 	r := d.step(in)
-	if a := r.Replies[0].Value.(classic.JoinGroupAnswer); len(r.Records) > 0 || kafkaproto.Code(a.Err) != kafkaproto.ErrUnknownServerError.Num {
+	if a := r.Replies[0].Value.(classic.JoinGroupResponse); len(r.Records) > 0 || kafkaproto.Code(a.Err) != kafkaproto.ErrUnknownServerError.Num {
 		t.Fatalf("%d records, %v", len(r.Records), a.Err)
 	}
 	if r = d.step(classic.Heartbeat{Group: "g", MemberID: "m1", InstanceID: &instance, Generation: 1}); r.Replies[0].Err != nil {
@@ -128,7 +128,7 @@ func TestOversizedStaticMemberIsRejected(t *testing.T) {
 	}
 	in.NewMemberID, in.Protocols = "m3", []classic.Protocol{{Name: "range"}}
 	r = d.step(in)
-	if a := r.Replies[0].Value.(classic.JoinGroupAnswer); len(r.Records) != 1 || a.Err != nil || a.Generation != 1 {
+	if a := r.Replies[0].Value.(classic.JoinGroupResponse); len(r.Records) != 1 || a.Err != nil || a.Generation != 1 {
 		t.Errorf("one that fits: %d records, %+v", len(r.Records), a)
 	}
 }

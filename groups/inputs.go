@@ -13,7 +13,7 @@ import (
 )
 
 // This file defines the inputs of Machine.Step, and the responses returned in Reply.Value. The caller supplies times
-// and new IDs. Types named ...Answer are responses. A response has its own Err field if Kafka's response carries other
+// and new IDs. Types named ...Response or ...Result are responses. A response has its own Err field if Kafka's response carries other
 // fields along with an error; otherwise the error is in Reply.Err.
 
 // Writes reports whether the input is one that always writes records when it succeeds.
@@ -25,7 +25,7 @@ func Writes(input any) bool {
 	return false
 }
 
-// OffsetCommit commits offsets (API key 8). The response is a []OffsetCommitAnswer in the order of Offsets, or a
+// OffsetCommit commits offsets (API key 8). The response is a []OffsetCommitResult in the order of Offsets, or a
 // Reply.Err that applies to all partitions. The caller has already checked that the topics and partitions exist.
 type OffsetCommit struct {
 	Group      string
@@ -52,8 +52,8 @@ type CommitOffset struct {
 	Timestamp   *kafkaproto.Timestamp // set by version 1; nil means the current time
 }
 
-// OffsetCommitAnswer is the result for one partition of an OffsetCommit.
-type OffsetCommitAnswer struct {
+// OffsetCommitResult is the result for one partition of an OffsetCommit.
+type OffsetCommitResult struct {
 	Topic     string
 	Partition kafkaproto.PartitionID
 	Err       error
@@ -73,7 +73,7 @@ type TxnOffsetCommit struct {
 	KnowsEpochs bool
 }
 
-// OffsetFetch requests the committed offsets of one group (API key 9). The response is an OffsetFetchAnswer, or
+// OffsetFetch requests the committed offsets of one group (API key 9). The response is an OffsetFetchResponse, or
 // Reply.Err.
 type OffsetFetch struct {
 	Group         string
@@ -91,9 +91,9 @@ type OffsetFetchTopic struct {
 	Partitions []kafkaproto.PartitionID
 }
 
-// OffsetFetchAnswer is the response to OffsetFetch. Topics are in the order of the request; with All, their order is
+// OffsetFetchResponse is the response to OffsetFetch. Topics are in the order of the request; with All, their order is
 // unspecified.
-type OffsetFetchAnswer struct {
+type OffsetFetchResponse struct {
 	Topics []FetchedTopic
 }
 
@@ -113,7 +113,7 @@ type FetchedOffset struct {
 	Err         error
 }
 
-// DeleteOffsets deletes committed offsets (OffsetDelete, API key 47). The response is a []OffsetCommitAnswer with one
+// DeleteOffsets deletes committed offsets (OffsetDelete, API key 47). The response is a []OffsetCommitResult with one
 // entry per partition, or Reply.Err. Partitions of a topic to which a member is subscribed fail with
 // GROUP_SUBSCRIBED_TO_TOPIC.
 type DeleteOffsets struct {

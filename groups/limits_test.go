@@ -136,7 +136,7 @@ func TestOversizedStringsAreRejected(t *testing.T) {
 		in := ok
 		c.change(&in)
 		r := d.step(in)
-		if a := r.Replies[0].Value.(classic.JoinGroupAnswer); a.Err != error(c.err) || len(r.Records) > 0 {
+		if a := r.Replies[0].Value.(classic.JoinGroupResponse); a.Err != error(c.err) || len(r.Records) > 0 {
 			t.Errorf("%s: %v, %d records", name, a.Err, len(r.Records))
 		}
 	}
@@ -153,12 +153,12 @@ func TestPendingMembersAreLimited(t *testing.T) {
 	in := classic.JoinGroup{Group: "g", ProtocolType: "consumer", Protocols: []classic.Protocol{{Name: "range"}}, RequireKnownID: true, SessionTimeout: time.Minute}
 	for i := range 10_000 {
 		in.NewMemberID = fmt.Sprint("m", i)
-		if a := d.step(in).Replies[0].Value.(classic.JoinGroupAnswer); a.Err != error(kafkaproto.ErrMemberIDRequired) {
+		if a := d.step(in).Replies[0].Value.(classic.JoinGroupResponse); a.Err != error(kafkaproto.ErrMemberIDRequired) {
 			t.Fatalf("%d: %v", i, a.Err)
 		}
 	}
 	in.NewMemberID = "one too many"
-	if a := d.step(in).Replies[0].Value.(classic.JoinGroupAnswer); a.Err != error(kafkaproto.ErrGroupMaxSizeReached) {
+	if a := d.step(in).Replies[0].Value.(classic.JoinGroupResponse); a.Err != error(kafkaproto.ErrGroupMaxSizeReached) {
 		t.Fatalf("one more: %v", a.Err)
 	}
 }
@@ -188,7 +188,7 @@ func TestRequestMemoryIsNotRetained(t *testing.T) {
 	clear(metadata)
 	clear(data)
 	clear(r.Records[0].Value)
-	for _, got := range [][]byte{r.Replies[0].Value.(classic.SyncGroupAnswer).Assignment, described.Assignment, d.m.classicGroup("g").Describe().Members[0].Assignment} {
+	for _, got := range [][]byte{r.Replies[0].Value.(classic.SyncGroupResponse).Assignment, described.Assignment, d.m.classicGroup("g").Describe().Members[0].Assignment} {
 		if string(got) != "assigned" {
 			t.Errorf("the assignment is now %q", got)
 		}

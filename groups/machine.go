@@ -58,7 +58,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 	m.step.Begin(now)
 	switch in := input.(type) {
 	case classic.Heartbeat:
-		m.step.Answer(t, nil, m.classicHeartbeat(&in))
+		m.step.Reply(t, nil, m.classicHeartbeat(&in))
 	case OffsetCommit:
 		m.commitOffsets(t, &in)
 	case OffsetFetch:
@@ -98,17 +98,17 @@ func (m *Machine) stepAdmin(t machine.Ticket, input any) {
 	case classic.DescribeGroup:
 		out := m.classicGroup(in.Group).Describe()
 		out.IsOtherKind = out.State == classic.Dead && m.groups[in.Group] != nil && !m.groups[in.Group].deleted
-		m.step.Answer(t, out, nil)
+		m.step.Reply(t, out, nil)
 	case consumer.DescribeGroup:
 		describe[*consumer.Group](m, t, in.Group, "consumer")
 	case streams.DescribeGroup:
 		describe[*streams.Group](m, t, in.Group, "streams")
 	case ListGroups:
-		m.step.Answer(t, m.listGroups(in), nil)
+		m.step.Reply(t, m.listGroups(in), nil)
 	case Overview:
-		m.step.Answer(t, m.overview(), nil)
+		m.step.Reply(t, m.overview(), nil)
 	case Usage:
-		m.step.Answer(t, in.measure(m), nil)
+		m.step.Reply(t, in.measure(m), nil)
 	case LimitOffsets:
 		in.apply(m, t)
 	case DeleteGroup:
@@ -116,14 +116,14 @@ func (m *Machine) stepAdmin(t machine.Ticket, input any) {
 	case DeleteOffsets:
 		rows, err := m.deleteOffsets(in)
 		if err != nil {
-			m.step.Answer(t, nil, err)
+			m.step.Reply(t, nil, err)
 			return
 		}
-		m.step.Answer(t, rows, nil)
+		m.step.Reply(t, rows, nil)
 	case share.DescribeGroup, share.ListPartitions, share.AlterOffsets, share.DeleteOffsets:
 		m.stepShareAdmin(t, input)
 	default:
-		m.step.Answer(t, nil, fmt.Errorf("groups: unknown input %T", input))
+		m.step.Reply(t, nil, fmt.Errorf("groups: unknown input %T", input))
 	}
 }
 

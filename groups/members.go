@@ -13,7 +13,7 @@ import (
 type classicMembers interface {
 	Join(*machine.Step, machine.Ticket, *classic.JoinGroup)
 	Sync(*machine.Step, machine.Ticket, *classic.SyncGroup)
-	Leave(*machine.Step, *classic.LeaveGroup) []classic.LeaveAnswer
+	Leave(*machine.Step, *classic.LeaveGroup) []classic.LeaveResult
 }
 
 // membersOf returns the handler for a group's classic requests. If there is none, it returns a nil *classic.Group,
@@ -53,12 +53,12 @@ func (m *Machine) classicGroup(id string) *classic.Group {
 func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 	g := m.groups[in.Group]
 	if isShare(g) || g != nil && g.kind.Type() == streamsType && !g.kind.Unused() {
-		m.step.Answer(t, classic.JoinGroupAnswer{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1}, nil)
+		m.step.Reply(t, classic.JoinGroupResponse{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1}, nil)
 		return
 	}
 	if g != nil && !g.deleted && (g.kind.Type() == classicType || !g.kind.Unused()) {
 		if err := m.o.Classic.Check(in); err != nil {
-			m.step.Answer(t, classic.JoinGroupAnswer{Err: err, Generation: -1, MemberID: in.MemberID}, nil)
+			m.step.Reply(t, classic.JoinGroupResponse{Err: err, Generation: -1, MemberID: in.MemberID}, nil)
 			return
 		}
 		m.membersOf(in.Group).Join(&m.step, t, in)
@@ -75,14 +75,14 @@ func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 
 // leaveGroup routes a LeaveGroup to its group.
 func (m *Machine) leaveGroup(t machine.Ticket, in *classic.LeaveGroup) {
-	m.step.Answer(t, m.membersOf(in.Group).Leave(&m.step, in), nil)
+	m.step.Reply(t, m.membersOf(in.Group).Leave(&m.step, in), nil)
 	m.downgrade(m.groups[in.Group])
 }
 
 // consumerHeartbeat routes a ConsumerGroupHeartbeat to its group, and creates the group for its first member.
 func (m *Machine) consumerHeartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 	if err := in.Check(m.consumer.Assignors); err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	g := m.groups[in.Group]
@@ -97,7 +97,7 @@ func (m *Machine) consumerHeartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 	}
 	c, err := m.createConsumerGroup(g, in)
 	if err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	c.ConsumerHeartbeat(&m.step, t, in)
@@ -145,13 +145,13 @@ func (m *Machine) replaceKind(g *group, id string, k kind) {
 func describe[K interface{ Describe() D }, D any](m *Machine, t machine.Ticket, id, name string) {
 	g := m.groups[id]
 	if g == nil || g.deleted {
-		m.step.Answer(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", id))
+		m.step.Reply(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", id))
 		return
 	}
 	k, ok := g.kind.(K)
 	if !ok {
-		m.step.Answer(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a %s group.", id, name))
+		m.step.Reply(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a %s group.", id, name))
 		return
 	}
-	m.step.Answer(t, k.Describe(), nil)
+	m.step.Reply(t, k.Describe(), nil)
 }

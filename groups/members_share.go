@@ -34,7 +34,7 @@ func (m *Machine) addShareGroup(id string, k *share.Group) {
 // shareHeartbeat routes a ShareGroupHeartbeat to its group, and creates the group for its first member.
 func (m *Machine) shareHeartbeat(t machine.Ticket, in *share.Heartbeat) {
 	if err := in.Check(); err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	g, err := m.shareGroup(in.Group)
@@ -45,7 +45,7 @@ func (m *Machine) shareHeartbeat(t machine.Ticket, in *share.Heartbeat) {
 		}
 	}
 	if err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	g.ShareHeartbeat(&m.step, t, in)
@@ -57,23 +57,23 @@ func (m *Machine) stepShareAdmin(t machine.Ticket, input any) {
 	case share.DescribeGroup:
 		g, err := m.shareGroup(in.Group)
 		if err != nil {
-			m.step.Answer(t, nil, err)
+			m.step.Reply(t, nil, err)
 			return
 		}
-		m.step.Answer(t, g.Describe(), nil)
+		m.step.Reply(t, g.Describe(), nil)
 	case share.ListPartitions:
 		if g, err := m.shareGroup(in.Group); err == nil {
-			m.step.Answer(t, g.Partitions(), nil)
+			m.step.Reply(t, g.Partitions(), nil)
 			return
 		}
-		m.step.Answer(t, []share.NamedPartitions{}, nil)
+		m.step.Reply(t, []share.NamedPartitions{}, nil)
 	case share.AlterOffsets:
 		g, err := m.shareGroup(in.Group)
 		if existing := m.groups[in.Group]; existing == nil || existing.deleted {
 			g, err = share.New(in.Group, &m.share), nil
 		}
 		if err != nil {
-			m.step.Answer(t, nil, err)
+			m.step.Reply(t, nil, err)
 			return
 		}
 		if g.AlterOffsets(&m.step, t, &in); g.Begins() {
@@ -82,7 +82,7 @@ func (m *Machine) stepShareAdmin(t machine.Ticket, input any) {
 	case share.DeleteOffsets:
 		g, err := m.shareGroup(in.Group)
 		if err != nil {
-			m.step.Answer(t, nil, err)
+			m.step.Reply(t, nil, err)
 			return
 		}
 		g.DeleteOffsets(&m.step, t, &in)

@@ -23,7 +23,7 @@ func (m *Machine) streamsGroup(id string) (*streams.Group, error) {
 // streamsHeartbeat routes a StreamsGroupHeartbeat to its group, and creates the group for its first member.
 func (m *Machine) streamsHeartbeat(t machine.Ticket, in *streams.Heartbeat) {
 	if err := in.Check(); err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	k, err := m.streamsGroup(in.Group)
@@ -37,7 +37,7 @@ func (m *Machine) streamsHeartbeat(t machine.Ticket, in *streams.Heartbeat) {
 		err = kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", in.Group)
 	}
 	if err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	k.StreamsHeartbeat(&m.step, t, in)

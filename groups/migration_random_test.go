@@ -113,12 +113,12 @@ func (w *consumers) hearClassic(c *classicClient, a machine.Reply) {
 	c.waits = false
 	err := a.Err
 	switch v := a.Value.(type) {
-	case classic.JoinGroupAnswer:
+	case classic.JoinGroupResponse:
 		err = v.Err
 		if !c.lose && err == nil {
 			c.id, c.generation, c.joined, c.members = v.MemberID, v.Generation, true, v.Members
 		}
-	case classic.SyncGroupAnswer:
+	case classic.SyncGroupResponse:
 		if err = v.Err; !c.lose && err == nil {
 			c.joined = false
 			m := kmsg.NewConsumerMemberAssignment()

@@ -12,7 +12,7 @@ import (
 func (m *Machine) commitOffsets(t machine.Ticket, in *OffsetCommit) {
 	validator, err := m.checkCommit(in)
 	if err != nil {
-		m.step.Answer(t, nil, err)
+		m.step.Reply(t, nil, err)
 		return
 	}
 	expire := kafkaproto.NoTimestamp
@@ -42,18 +42,18 @@ func (m *Machine) checkCommit(in *OffsetCommit) (commitValidator, error) {
 // writeOffsets writes a record for each valid partition, and responds with a result for each. As in Kafka, the whole
 // request fails if validator rejects any partition. All records share one allocation.
 func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffset, expire kafkaproto.Timestamp, validator commitValidator) {
-	out := make([]OffsetCommitAnswer, len(rows))
+	out := make([]OffsetCommitResult, len(rows))
 	records, size := 0, 0
 	for i := range rows {
 		r := &rows[i]
-		out[i] = OffsetCommitAnswer{Topic: r.Topic, Partition: r.Partition}
+		out[i] = OffsetCommitResult{Topic: r.Topic, Partition: r.Partition}
 		if isTooLong(r.Metadata, m.o.MaxMetadataBytes) || len(r.Topic) > maxStringBytes {
 			out[i].Err = kafkaproto.ErrOffsetMetadataTooLarge
 			continue
 		}
 		if validator != nil {
 			if err := validator(r.TopicID, r.Partition); err != nil {
-				m.step.Answer(t, nil, err)
+				m.step.Reply(t, nil, err)
 				return
 			}
 		}
@@ -64,10 +64,10 @@ func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffs
 		}
 	}
 	if size > m.step.BatchBytes {
-		m.step.Answer(t, nil, kafkaproto.ErrInvalidCommitOffsetSize)
+		m.step.Reply(t, nil, kafkaproto.ErrInvalidCommitOffsetSize)
 		return
 	}
-	m.step.Answer(t, out, nil)
+	m.step.Reply(t, out, nil)
 	if records == 0 {
 		return
 	}

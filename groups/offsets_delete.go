@@ -7,7 +7,7 @@ import (
 
 // deleteOffsets deletes the committed and pending offsets of topics to which no member is subscribed. Kafka:
 // OffsetMetadataManager.deleteOffsets.
-func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitAnswer, error) {
+func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitResult, error) {
 	g := m.groups[in.Group]
 	if g == nil {
 		return nil, kafkaproto.ErrGroupIDNotFound
@@ -15,13 +15,13 @@ func (m *Machine) deleteOffsets(in DeleteOffsets) ([]OffsetCommitAnswer, error) 
 	if err := g.kind.MayDeleteOffsets(); err != nil {
 		return nil, err
 	}
-	var out []OffsetCommitAnswer
+	var out []OffsetCommitResult
 	deleted := map[offsetKey]struct{}{}
 	for _, t := range in.Topics {
 		subscribed := g.kind.Subscribes(t.Topic)
 		for _, p := range t.Partitions {
 			name := offsetKey{g.id, t.Topic, p}
-			row := OffsetCommitAnswer{Topic: t.Topic, Partition: p}
+			row := OffsetCommitResult{Topic: t.Topic, Partition: p}
 			if subscribed {
 				row.Err = kafkaproto.ErrGroupSubscribedToTopic
 			} else if _, duplicate := deleted[name]; !duplicate && m.hasOffset(g, name) {

@@ -10,15 +10,15 @@ func (m *Machine) fetchOffsets(t machine.Ticket, in *OffsetFetch) {
 	g := m.groups[in.Group]
 	if g != nil {
 		if err := g.kind.MayFetch(in.MemberID, in.MemberEpoch); err != nil {
-			m.step.Answer(t, nil, err)
+			m.step.Reply(t, nil, err)
 			return
 		}
 	}
 	if in.All {
-		m.step.Answer(t, m.fetchAll(g, in.RequireStable), nil)
+		m.step.Reply(t, m.fetchAll(g, in.RequireStable), nil)
 		return
 	}
-	out := OffsetFetchAnswer{Topics: make([]FetchedTopic, len(in.Topics))}
+	out := OffsetFetchResponse{Topics: make([]FetchedTopic, len(in.Topics))}
 	for i, t := range in.Topics {
 		f := FetchedTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: make([]FetchedOffset, len(t.Partitions))}
 		for j, p := range t.Partitions {
@@ -26,7 +26,7 @@ func (m *Machine) fetchOffsets(t machine.Ticket, in *OffsetFetch) {
 		}
 		out.Topics[i] = f
 	}
-	m.step.Answer(t, out, nil)
+	m.step.Reply(t, out, nil)
 }
 
 func (m *Machine) fetchOne(g *group, t OffsetFetchTopic, p kafkaproto.PartitionID, stable bool) FetchedOffset {
@@ -49,11 +49,11 @@ func wasRecreated(a, b kafkaproto.TopicID) bool {
 	return a != b && a != kafkaproto.TopicID{} && b != kafkaproto.TopicID{}
 }
 
-func (m *Machine) fetchAll(g *group, stable bool) OffsetFetchAnswer {
+func (m *Machine) fetchAll(g *group, stable bool) OffsetFetchResponse {
 	if g == nil {
-		return OffsetFetchAnswer{}
+		return OffsetFetchResponse{}
 	}
-	out := OffsetFetchAnswer{Topics: make([]FetchedTopic, 0, len(g.topics))}
+	out := OffsetFetchResponse{Topics: make([]FetchedTopic, 0, len(g.topics))}
 	for _, name := range g.sortedTopics() {
 		t := g.topics[name]
 		f := FetchedTopic{Topic: name, TopicID: t.id, Partitions: make([]FetchedOffset, len(t.entries))}

@@ -48,7 +48,7 @@ type offsetKey struct {
 func (m *Machine) commitTxnOffsets(t machine.Ticket, in *TxnOffsetCommit) {
 	validator, err := m.checkTxnCommit(in)
 	if err != nil {
-		m.step.Answer(t, nil, in.errorForVersion(err))
+		m.step.Reply(t, nil, in.errorForVersion(err))
 		return
 	}
 	if check := validator; check != nil {

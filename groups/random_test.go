@@ -166,7 +166,7 @@ func (c *client) hear(a machine.Reply) {
 	c.waits = false
 	err := a.Err
 	switch v := a.Value.(type) {
-	case classic.JoinGroupAnswer:
+	case classic.JoinGroupResponse:
 		err = v.Err
 		if kafkaproto.Code(err) == kafkaproto.ErrMemberIDRequired.Num {
 			c.id = v.MemberID
@@ -178,7 +178,7 @@ func (c *client) hear(a machine.Reply) {
 				c.members = append(c.members, mb.MemberID)
 			}
 		}
-	case classic.SyncGroupAnswer:
+	case classic.SyncGroupResponse:
 		err = v.Err
 	}
 	switch err {

@@ -93,7 +93,7 @@ func showNamed(topics []share.NamedPartitions) string {
 // showShareReply prints the responses that are specific to share groups.
 func showShareReply(value any) (out string, ok bool) {
 	switch v := value.(type) {
-	case *share.HeartbeatAnswer:
+	case *share.HeartbeatResponse:
 		out = fmt.Sprintf("member=%s epoch=%d", v.MemberID, v.Epoch)
 		if v.IsAssigned {
 			out += " assigned=" + showPartitions(v.Assigned)

@@ -181,26 +181,26 @@ func showReply(r machine.Reply) string {
 		return showErr(r.Err)
 	}
 	switch v := r.Value.(type) {
-	case classic.JoinGroupAnswer:
+	case classic.JoinGroupResponse:
 		return showJoin(v)
-	case classic.SyncGroupAnswer:
+	case classic.SyncGroupResponse:
 		if v.Err != nil {
 			return showErr(v.Err)
 		}
 		return fmt.Sprintf("%s %s %s", showString(v.ProtocolType), showString(v.Protocol), showAssignment(v.Assignment))
-	case []classic.LeaveAnswer:
+	case []classic.LeaveResult:
 		var out []string
 		for _, a := range v {
 			out = append(out, a.MemberID+showInstance(a.InstanceID)+" "+showErr(a.Err))
 		}
 		return strings.Join(out, ", ")
-	case []OffsetCommitAnswer:
+	case []OffsetCommitResult:
 		var out []string
 		for _, a := range v {
 			out = append(out, fmt.Sprintf("%s/%d %s", a.Topic, a.Partition, showErr(a.Err)))
 		}
 		return strings.Join(out, ", ")
-	case OffsetFetchAnswer:
+	case OffsetFetchResponse:
 		return showFetched(v)
 	case []ListedGroup:
 		var out []string
@@ -226,7 +226,7 @@ func showReply(r machine.Reply) string {
 				mb.ClientHost, showSubscription(mb.Metadata), showAssignment(mb.Assignment))
 		}
 		return out
-	case *consumer.HeartbeatAnswer:
+	case *consumer.HeartbeatResponse:
 		return showBeat(v)
 	case consumer.DescribedGroup:
 		return showConsumers(v)
@@ -242,7 +242,7 @@ func showReply(r machine.Reply) string {
 	return fmt.Sprintf("%+v", r.Value)
 }
 
-func showJoin(a classic.JoinGroupAnswer) string {
+func showJoin(a classic.JoinGroupResponse) string {
 	if a.Err != nil {
 		return fmt.Sprintf("%s member=%q", showErr(a.Err), a.MemberID)
 	}
@@ -257,7 +257,7 @@ func showJoin(a classic.JoinGroupAnswer) string {
 	return out
 }
 
-func showFetched(a OffsetFetchAnswer) string {
+func showFetched(a OffsetFetchResponse) string {
 	var out []string
 	for _, t := range a.Topics {
 		for _, p := range t.Partitions {

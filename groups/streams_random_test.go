@@ -169,7 +169,7 @@ func (w *application) hear(name string, a machine.Reply) {
 		return
 	}
 	w.note("%s receives %s", name, showReply(a))
-	resp, ok := a.Value.(*streams.HeartbeatAnswer)
+	resp, ok := a.Value.(*streams.HeartbeatResponse)
 	switch {
 	case ok:
 		c.epoch, c.lastResponse, c.reported = resp.Epoch, w.now, true

@@ -151,7 +151,7 @@ var statusNames = []string{"STALE_TOPOLOGY", "MISSING_SOURCE_TOPICS", "INCORRECT
 // showStreamsReply prints the responses that are specific to streams groups.
 func showStreamsReply(value any) (out string, ok bool) {
 	switch v := value.(type) {
-	case *streams.HeartbeatAnswer:
+	case *streams.HeartbeatResponse:
 		out = fmt.Sprintf("member=%s epoch=%d", v.MemberID, v.Epoch)
 		if v.IsAssigned {
 			out += " assigned=" + showRoles(&streams.Tasks{Active: v.Active, Standby: v.Standby, Warmup: v.Warmup})

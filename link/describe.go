@@ -204,7 +204,7 @@ func (s *Service) describe(ctx context.Context, r *request) (any, error) {
 	if len(names) == 0 {
 		return commandResponse(r, "this cluster has no link"), nil
 	}
-	resp := &wire.LinkAnswer{}
+	resp := &wire.LinkResponse{}
 	for _, name := range names {
 		l, run, err := s.find(ctx, name)
 		if err != nil {

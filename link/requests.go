@@ -182,9 +182,9 @@ func callNode[A any](ctx context.Context, s *source, id int32, op string, r requ
 
 // commandResponse returns the response to a command that changes something. The notes describe what was done, or would
 // be without --dry-run.
-func commandResponse(r *request, notes ...string) *wire.LinkAnswer {
+func commandResponse(r *request, notes ...string) *wire.LinkResponse {
 	if r.DryRun {
 		notes = append([]string{"dry run: nothing was changed. Without --dry-run:"}, notes...)
 	}
-	return &wire.LinkAnswer{Notes: notes}
+	return &wire.LinkResponse{Notes: notes}
 }

@@ -218,7 +218,7 @@ func (s *Service) writeOffsets(ctx context.Context, group string, rows []groups.
 		return kafkaproto.ErrCoordinatorNotAvailable
 	}
 	for chunk := range slices.Chunk(rows, maxOffsetsPerCommit) {
-		results, err := await[[]groups.OffsetCommitAnswer](ctx, func(done func(any, error)) {
+		results, err := await[[]groups.OffsetCommitResult](ctx, func(done func(any, error)) {
 			s.Groups.Submit(kafkaproto.CoordinatorPartition(group, n), input(chunk), done)
 		})
 		for _, a := range results {

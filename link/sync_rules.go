@@ -200,7 +200,7 @@ func (s *source) applyACLs(ctx context.Context, acls []security.ACL, gone func(i
 	for _, deny := range []bool{true, false} {
 		missing := slices.DeleteFunc(slices.Clone(acls), func(a security.ACL) bool { return denies(&a) != deny || lacksDeny[a.Resource] || have.Has(&a) })
 		for chunk := range slices.Chunk(missing, maxRulesPerCommand) {
-			results, err := submit[[]controller.CreateACLAnswer](ctx, s.Service, controller.CreateACLs{ACLs: chunk})
+			results, err := submit[[]controller.CreateACLResult](ctx, s.Service, controller.CreateACLs{ACLs: chunk})
 			if err != nil {
 				return err
 			}
@@ -249,7 +249,7 @@ func (s *source) applyQuotas(ctx context.Context, quotas map[quota]float64, gone
 	}
 	var errs []error
 	for chunk := range slices.Chunk(entities, maxRulesPerCommand) {
-		results, err := submit[[]controller.AlterQuotasAnswer](ctx, s.Service, controller.AlterQuotas{Entities: chunk})
+		results, err := submit[[]controller.AlterQuotasResult](ctx, s.Service, controller.AlterQuotas{Entities: chunk})
 		errs = append(errs, err)
 		for _, a := range results {
 			errs = append(errs, wrapError(a.Entity.String(), a.Err))

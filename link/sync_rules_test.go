@@ -25,12 +25,12 @@ func (q *aclQuorum) Image() *controller.Image { return q.image }
 
 func (q *aclQuorum) Submit(_ context.Context, c controller.Command) (_ any, err error) {
 	events := []controller.Event{&controller.FeatureChanged{Name: controller.StreambusVersion, Level: q.level}}
-	var results []controller.CreateACLAnswer
+	var results []controller.CreateACLResult
 	switch c := c.(type) {
 	case controller.CreateACLs:
 		for _, a := range c.ACLs {
 			err := controller.CheckGroupACL(&a, q.level)
-			results = append(results, controller.CreateACLAnswer{Err: err})
+			results = append(results, controller.CreateACLResult{Err: err})
 			if err == nil {
 				q.ids[a.Principal] = [16]byte([]byte(rand.Text()))
 				events = append(events, &controller.ACLAdded{ID: q.ids[a.Principal], ACL: a})

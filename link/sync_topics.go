@@ -177,7 +177,7 @@ func (s *source) applyTopics(ctx context.Context, p *plan) error {
 func (s *source) changeConfigs(ctx context.Context, changes []controller.ChangeConfig) error {
 	var errs []error
 	for chunk := range slices.Chunk(changes, maxTopicsPerRequest) {
-		results, err := submit[[]controller.ChangeConfigsAnswer](ctx, s.Service, controller.ChangeConfigs{Resources: chunk})
+		results, err := submit[[]controller.ChangeConfigsResult](ctx, s.Service, controller.ChangeConfigs{Resources: chunk})
 		errs = append(errs, err)
 		for _, a := range results {
 			errs = append(errs, wrapError(a.Resource.Name, a.Err))
@@ -189,7 +189,7 @@ func (s *source) changeConfigs(ctx context.Context, changes []controller.ChangeC
 func (s *source) mirrorTopics(ctx context.Context, topics []controller.MirrorTopic) error {
 	var errs []error
 	for chunk := range slices.Chunk(topics, maxTopicsPerRequest) {
-		results, err := submit[[]controller.MirrorTopicAnswer](ctx, s.Service, controller.MirrorTopics{Link: s.opened.Name, Topics: chunk})
+		results, err := submit[[]controller.MirrorTopicResult](ctx, s.Service, controller.MirrorTopics{Link: s.opened.Name, Topics: chunk})
 		if err != nil {
 			return err
 		}

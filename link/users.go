@@ -37,7 +37,7 @@ func (s *Service) users(ctx context.Context, r *request) (any, error) {
 	var errs []error
 	for _, all := range byMechanism {
 		for chunk := range slices.Chunk(all, maxRulesPerCommand) {
-			results, err := submit[[]controller.AlterScramAnswer](ctx, s, controller.AlterScramCredentials{Set: chunk})
+			results, err := submit[[]controller.AlterScramResult](ctx, s, controller.AlterScramCredentials{Set: chunk})
 			errs = append(errs, err)
 			for _, a := range results {
 				errs = append(errs, wrapError("user "+a.Name, a.Err))

@@ -80,7 +80,7 @@ func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
 		}
 		w2, _ := w.corruptThirdEntry(l)
 		_, _, err := w2.tryOpen(nil)
-		if logs, all := Damaged(err); all || len(logs) != 1 || logs[0] != l.ID() {
+		if logs, all := CorruptLogs(err); all || len(logs) != 1 || logs[0] != l.ID() {
 			t.Fatalf("corrupt: %v %v of %v", logs, all, err)
 		}
 		e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
@@ -111,13 +111,13 @@ func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
 
 func TestUnattributedCorruptionAffectsAllLogs(t *testing.T) {
 	known := &CorruptionError{Known: true, Log: topic(1, 0)}
-	if _, all := Damaged(errors.Join(known, &CorruptionError{})); !all {
+	if _, all := CorruptLogs(errors.Join(known, &CorruptionError{})); !all {
 		t.Error("a place without a log")
 	}
-	if logs, all := Damaged(errors.Join(known, known)); all || len(logs) != 1 {
+	if logs, all := CorruptLogs(errors.Join(known, known)); all || len(logs) != 1 {
 		t.Errorf("%v %v", logs, all)
 	}
-	if _, all := Damaged(errors.New("something else")); !all {
+	if _, all := CorruptLogs(errors.New("something else")); !all {
 		t.Error("no place at all")
 	}
 }
@@ -171,7 +171,7 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 			must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.pos+last.length-1])))
 
 			_, _, err = w.tryOpen(manual)
-			if logs, all := Damaged(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
+			if logs, all := CorruptLogs(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
 				t.Fatalf("start with a truncated %s file: %v", kind.suffix(), err)
 			}
 			closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))

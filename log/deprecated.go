@@ -54,3 +54,6 @@ func Linked(e *Engine) (_ LinkedStats, kafkaHoldsSpace bool) { return e.Linked()
 //
 // Deprecated: Use [Log.RepairOnce].
 func Repair(l *Log) { l.repairTransactions(true) }
+
+// Deprecated: Use [CorruptLogs].
+func Damaged(err error) (logs []kafkaproto.TopicPartition, all bool) { return CorruptLogs(err) }

@@ -66,10 +66,10 @@ func (l *Log) addHole(h hole) {
 	r.holes = append(slices.Clone(r.holes), h)
 }
 
-// Damaged returns the logs that an error of Open reports as corrupt (ErrCorrupt). all is set if the error does not
+// CorruptLogs returns the logs that an error of Open reports as corrupt (ErrCorrupt). all is set if the error does not
 // identify the logs, in which case any log of the directory may have lost records. Open does not find all corruption
 // before it fails, so a caller that then accepts it must set Options.OnlyReplicas.
-func Damaged(err error) (logs []kafkaproto.TopicPartition, all bool) {
+func CorruptLogs(err error) (logs []kafkaproto.TopicPartition, all bool) {
 	places := 0
 	var walk func(error)
 	walk = func(err error) {

@@ -400,7 +400,7 @@ func TestMissingLinkedFileIsCorruption(t *testing.T) {
 			w := k.w.crashed(lost)
 			must(t, w.mem.Remove(linkedPath(fileLinked.name(2))))
 			_, _, err := w.tryOpen(nil)
-			if logs, all := Damaged(err); all || !slices.Equal(logs, []tp{k.ID}) {
+			if logs, all := CorruptLogs(err); all || !slices.Equal(logs, []tp{k.ID}) {
 				t.Fatalf("index lost %v: %v", lost, err)
 			}
 			e := w.open(func(o *Options) { o.AcceptCorruption = true })

@@ -44,7 +44,7 @@ func overwriteWAL(t *testing.T, w *world, file uint32, pos int64, data []byte) {
 
 func mustBeNamed(t *testing.T, err error, id tp) {
 	t.Helper()
-	if logs, all := Damaged(err); !errors.Is(err, ErrCorrupt) || !all && !slices.Contains(logs, id) {
+	if logs, all := CorruptLogs(err); !errors.Is(err, ErrCorrupt) || !all && !slices.Contains(logs, id) {
 		t.Fatalf("log %s has lost records, but the error names only %v: %v", id, logs, err)
 	}
 }

@@ -49,12 +49,12 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 		n.groups.applyToShares(n.o.Config, next, c)
 		n.txns.Apply(next, c)
 		if c.All || c.Features {
-			n.txns.Tell(n.transactionOptions(next))
+			n.txns.Broadcast(n.transactionOptions(next))
 		}
 		if deleted := deletedTopics(last, next, c); len(deleted.Topics) > 0 {
-			n.groups.Tell(deleted)
-			n.txns.Tell(txns.TopicsDeleted{Names: deleted.Topics})
-			n.groups.shares.Tell(shares.TopicsDeleted{IDs: deleted.IDs})
+			n.groups.Broadcast(deleted)
+			n.txns.Broadcast(txns.TopicsDeleted{Names: deleted.Topics})
+			n.groups.shares.Broadcast(shares.TopicsDeleted{IDs: deleted.IDs})
 		}
 		last = next
 	}

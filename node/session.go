@@ -101,7 +101,7 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 			continue
 		}
 		if err == nil {
-			s.epoch.Store(reply.(controller.RegisterBrokerAnswer).Epoch)
+			s.epoch.Store(reply.(controller.RegisterBrokerResult).Epoch)
 			for _, d := range n.dirs {
 				if d.engine != nil && d.engine.Failed() == nil {
 					s.storeEpoch(d, false)

@@ -188,7 +188,7 @@ func (n *clusterNode) start() {
 	r.Incarnation[0], r.Incarnation[1] = byte(n.id), n.life
 	r.Directories = [][16]byte{{byte(n.id)}}
 	r.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: "host", Port: 9092}}
-	n.epoch = n.c.do(r).(controller.RegisterBrokerAnswer).Epoch
+	n.epoch = n.c.do(r).(controller.RegisterBrokerResult).Epoch
 	cfg, _, err := config.Load(config.Sources{Set: slices.Concat(n.c.set, n.set)})
 	if err != nil {
 		t.Fatal(err)
@@ -285,7 +285,7 @@ func (c *testCluster) create(name string, replicas [][]int32, configs ...string)
 	for i := 0; i+1 < len(configs); i += 2 {
 		create.Configs[configs[i]] = &configs[i+1]
 	}
-	results := c.do(controller.CreateTopics{Topics: []controller.CreateTopic{create}, IDs: []kafkaproto.TopicID{id}}).([]controller.CreateTopicAnswer)
+	results := c.do(controller.CreateTopics{Topics: []controller.CreateTopic{create}, IDs: []kafkaproto.TopicID{id}}).([]controller.CreateTopicResult)
 	if results[0].Err != nil {
 		c.t.Fatal(results[0].Err)
 	}

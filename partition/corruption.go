@@ -163,7 +163,7 @@ func (s *corruptionChecker) submit(ids []kafkaproto.TopicPartition) error {
 	self, _ := s.m.broker(s.m.nodeID)
 	ctx, cancel := context.WithTimeout(s.m.ctx, s.m.replica.lag)
 	defer cancel()
-	_, err := s.m.quorum.Submit(ctx, controller.ReplicasDamaged{BrokerID: s.m.nodeID, BrokerEpoch: self.Epoch, Partitions: ids})
+	_, err := s.m.quorum.Submit(ctx, controller.ReplicasCorrupted{BrokerID: s.m.nodeID, BrokerEpoch: self.Epoch, Partitions: ids})
 	s.m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
 	return err
 }

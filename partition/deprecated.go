@@ -28,3 +28,6 @@ func EpochBelow(p *Partition, end kafkaproto.Offset) kafkaproto.LeaderEpoch { re
 func FindUnread(p *Partition, from, high kafkaproto.Offset) (Unread, error) {
 	return p.FindUnread(from, high)
 }
+
+// Deprecated: Use [InlineResult].
+type InlineAnswer = InlineResult

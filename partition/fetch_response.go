@@ -113,7 +113,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 	var action replication.Action
 	failed := false
 	f.update(func(rf *replication.Follower) {
-		action = rf.Answered(now, f.sent, resp)
+		action = rf.HandleResponse(now, f.sent, resp)
 		failed = action.Do == replication.DoStop || rf.RetryAt().After(now)
 	})
 	switch action.Do {
@@ -141,7 +141,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 		}
 		f.p.topic.Load().traffic.replicationBytesIn.Add(uint64(len(records)))
 		*appends = append(*appends, t)
-	case replication.DoTruncate, replication.DoReset, replication.DoAskOffsets, replication.DoAdopt:
+	case replication.DoTruncate, replication.DoReset, replication.DoListOffsets, replication.DoAdopt:
 		*truncations = append(*truncations, followerTruncation{f: f, action: action})
 	default:
 		if failed {
@@ -174,8 +174,8 @@ func (fc *fetchCycle) nothingToFetch(f *followerState) bool {
 }
 
 // decodeResponse decodes the leader's response for the partition, and returns the records that can be appended.
-func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (replication.FetchAnswer, []byte) {
-	resp := replication.FetchAnswer{HighWatermark: kafkaproto.Offset(p.HighWatermark), LogStart: kafkaproto.Offset(p.LogStartOffset)}
+func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (replication.FetchResponse, []byte) {
+	resp := replication.FetchResponse{HighWatermark: kafkaproto.Offset(p.HighWatermark), LogStart: kafkaproto.Offset(p.LogStartOffset)}
 	if p.ErrorCode != 0 {
 		resp.Err = kafkaproto.ErrorForCode(p.ErrorCode)
 		return resp, nil
@@ -309,7 +309,7 @@ func (fc *fetchCycle) runTruncation(now time.Time, c followerTruncation) {
 		fc.adoptTieredState(now, c.f)
 		return
 	}
-	if action.Do == replication.DoAskOffsets {
+	if action.Do == replication.DoListOffsets {
 		start, end, err := fc.listOffsetRange(c.f)
 		if err != nil {
 			c.f.backOff(now, err)

@@ -220,7 +220,7 @@ func (p *Partition) handleProposalResult(proposal replication.Proposal, d replic
 		p.mu.Unlock()
 		return
 	}
-	changed, retry := p.isrState.isr.Answered(proposal, d, err, p.manager.now())
+	changed, retry := p.isrState.isr.HandleResponse(proposal, d, err, p.manager.now())
 	moved := false
 	if changed {
 		if err == nil {

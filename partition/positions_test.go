@@ -50,7 +50,7 @@ func (m *mixedPair) setFlushConfig(configs ...string) {
 	for pair := range slices.Chunk(configs, 2) {
 		change.Set[pair[0]] = &pair[1]
 	}
-	if err := m.do(controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}}).([]controller.ChangeConfigsAnswer)[0].Err; err != nil {
+	if err := m.do(controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}}).([]controller.ChangeConfigsResult)[0].Err; err != nil {
 		m.t.Fatal(err)
 	}
 }

@@ -97,7 +97,7 @@ func (q *proposalSender) send(rows []partitionProposal) bool {
 		}
 	}
 	value, err := q.m.quorum.Submit(q.m.ctx, c)
-	results, ok := value.([]controller.AlterPartitionAnswer)
+	results, ok := value.([]controller.AlterPartitionResult)
 	if err == nil && (!ok || len(results) != len(rows)) {
 		err = fmt.Errorf("%w: %d responses to %d proposals", kafkaproto.ErrUnknownServerError, len(results), len(rows))
 	}

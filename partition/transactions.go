@@ -165,7 +165,7 @@ func (v *verifications) verify(u *verification, r VerifyRequest) error {
 		old.reject(kafkaproto.ErrProducerFenced)
 	}
 	r.Partition = v.p.id
-	var result InlineAnswer
+	var result InlineResult
 	verifier.Verify(r, func(err error) {
 		if !result.Set(err) {
 			v.finishVerification(r.ProducerID, u, err, handedOver)

@@ -9,15 +9,15 @@ import (
 // Each kind of inter-broker request has its own lane (connection), because a response that waits for replication delays every response
 // behind it. Follower lanes carry nothing else: a request that waited there for replication would block the very fetch that it waits for.
 const (
-	LagLane       = iota + 10 // log end offsets, for consumer lag
-	SignLane                  // liveness probes, which must not queue
-	MarkersLane               // transaction markers
-	QuestionsLane             // transaction verification
-	SharesLane                // share group state
-	LettersLane               // dead-letter records of share groups
-	LinksLane                 // cluster link coordination
-	OffsetsLane               // ListOffsets of followers
-	FetchLane                 // Fetch of followers; the first of 2 * num.replica.fetchers lanes
+	LagLane             = iota + 10 // log end offsets, for consumer lag
+	SignLane                        // liveness probes, which must not queue
+	MarkersLane                     // transaction markers
+	TxnVerificationLane             // transaction verification
+	SharesLane                      // share group state
+	LettersLane                     // dead-letter records of share groups
+	LinksLane                       // cluster link coordination
+	OffsetsLane                     // ListOffsets of followers
+	FetchLane                       // Fetch of followers; the first of 2 * num.replica.fetchers lanes
 )
 
 // HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.

@@ -31,3 +31,19 @@ func (l *Leader) Hold(ids []int32) bool { return l.CountToo(ids) }
 
 // Deprecated: Use [ISR.CountedToo].
 func (s *ISR) Counted(v View) []int32 { return s.CountedToo(v) }
+
+// Deprecated: Use [FetchResponse].
+type FetchAnswer = FetchResponse
+
+// Deprecated: Use [Follower.HandleResponse].
+func (f *Follower) Answered(now time.Time, req Fetch, resp FetchResponse) Action {
+	return f.HandleResponse(now, req, resp)
+}
+
+// Deprecated: Use [ISR.HandleResponse].
+func (s *ISR) Answered(p Proposal, d Decided, err error, now time.Time) (changed, retry bool) {
+	return s.HandleResponse(p, d, err, now)
+}
+
+// Deprecated: Use [DoListOffsets].
+const DoAskOffsets = DoListOffsets

@@ -28,8 +28,8 @@ type Fetch struct {
 	LogStart     kafkaproto.Offset
 }
 
-// FetchAnswer is the leader's fetch response for one partition, without the records.
-type FetchAnswer struct {
+// FetchResponse is the leader's fetch response for one partition, without the records.
+type FetchResponse struct {
 	Err error
 	// Diverging is set if the logs diverge. It is the largest epoch in the leader's log at or below the follower's last
 	// epoch, with its end offset. The caller then sets Mine to the largest epoch in the follower's log at or below
@@ -56,9 +56,9 @@ const (
 	// DoReset means that the caller deletes all records, starts an empty log at Action.To, and then calls Truncated.
 	// This is Kafka's truncateFullyAndStartAt.
 	DoReset
-	// DoAskOffsets means that the caller requests the leader's log start offset and log end offset (ListOffsets), and
+	// DoListOffsets means that the caller requests the leader's log start offset and log end offset (ListOffsets), and
 	// then calls LeaderOffsets.
-	DoAskOffsets
+	DoListOffsets
 	// DoAdopt means that the fetch offset is only in tiered storage. The caller requests the leader's local log start
 	// offset (ListOffsets with timestamp -4), continues the log at that offset, and then calls Truncated.
 	DoAdopt
@@ -156,12 +156,12 @@ func (f *Follower) Flushed(end kafkaproto.Offset) bool {
 	return true
 }
 
-// Answered handles the response to the fetch request req, and returns the action that the caller must execute.
+// HandleResponse handles the response to the fetch request req, and returns the action that the caller must execute.
 //
 // It ignores a stale response. If the leader or its epoch has changed, the records come from a former leader. If the
 // log end offset or the last epoch has changed, the leader compared its log with one that no longer exists, so
 // appending could leave a gap or hide a divergence. During an action, the log is about to change in the same way.
-func (f *Follower) Answered(now time.Time, req Fetch, resp FetchAnswer) Action {
+func (f *Follower) HandleResponse(now time.Time, req Fetch, resp FetchResponse) Action {
 	if f.action != DoNothing || req.Leader != f.leader || req.CurrentEpoch != f.epoch ||
 		req.Offset != f.log.Written || req.LastEpoch != f.log.LastEpoch {
 		return Action{}
@@ -187,7 +187,7 @@ func (f *Follower) handleError(now time.Time, err error) Action {
 	case errors.Is(err, kafkaproto.ErrFencedLeaderEpoch):
 		return f.beginAction(Action{Do: DoStop})
 	case errors.Is(err, kafkaproto.ErrOffsetOutOfRange):
-		return f.beginAction(Action{Do: DoAskOffsets})
+		return f.beginAction(Action{Do: DoListOffsets})
 	case errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage):
 		return f.beginAction(Action{Do: DoAdopt})
 	default: // for example NOT_LEADER_OR_FOLLOWER, a failed disk, a corrupt batch or a closed connection
@@ -232,7 +232,7 @@ func (f *Follower) diverged(leader, local EpochEnd) Action {
 //   - If the leader's log ends below the follower's, an unclean election has lost records. The follower truncates to
 //     the leader's log end offset, or starts an empty log there if that is below its own log start offset.
 func (f *Follower) LeaderOffsets(now time.Time, epoch kafkaproto.LeaderEpoch, start, end kafkaproto.Offset) Action {
-	if f.action != DoAskOffsets || epoch != f.epoch {
+	if f.action != DoListOffsets || epoch != f.epoch {
 		return Action{}
 	}
 	f.action = DoNothing

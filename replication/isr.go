@@ -395,7 +395,7 @@ func (s *ISR) CountedToo(v View) []int32 {
 	return out
 }
 
-// Answered handles the controller's response to the proposal p: the decision d, or an error. It ignores a response to
+// HandleResponse handles the controller's response to the proposal p: the decision d, or an error. It ignores a response to
 // any proposal other than the one in flight. If changed is true, the caller must update the Leader (Assign, then
 // CountToo). If retry is true, the caller must send the same proposal again.
 //
@@ -408,7 +408,7 @@ func (s *ISR) CountedToo(v View) []int32 {
 //     flight until newer metadata arrives (Decide).
 //   - After any other error, such as a timeout, the controller may or may not have applied the proposal. It stays in
 //     flight and is retried.
-func (s *ISR) Answered(p Proposal, d Decided, err error, now time.Time) (changed, retry bool) {
+func (s *ISR) HandleResponse(p Proposal, d Decided, err error, now time.Time) (changed, retry bool) {
 	if s.pending == nil || p.LeaderEpoch != s.pending.LeaderEpoch || p.PartitionEpoch != s.pending.PartitionEpoch {
 		return false, false
 	}

@@ -66,7 +66,7 @@ type fetchMessage struct {
 
 type responseMessage struct {
 	req     Fetch
-	resp    FetchAnswer
+	resp    FetchResponse
 	records []entry
 }
 
@@ -323,7 +323,7 @@ func (m *model) handleResponse(n *node, w responseMessage) {
 	if m.plant == staleResponses {
 		req = f.fetch()
 	}
-	switch a := f.Answered(m.now, req, w.resp); a.Do {
+	switch a := f.HandleResponse(m.now, req, w.resp); a.Do {
 	case DoAppend:
 		n.log = append(n.log, w.records...)
 		f.Appended(n.local())
@@ -333,11 +333,11 @@ func (m *model) handleResponse(n *node, w responseMessage) {
 		}
 		n.cut(a.To)
 		f.Truncated(n.local())
-	case DoAskOffsets:
+	case DoListOffsets:
 		l := m.node(req.Leader)
 		f.LeaderOffsets(m.now, f.Epoch(), 0, kafkaproto.Offset(len(l.log)))
 	}
-	if f.action == DoTruncate || f.action == DoAskOffsets {
+	if f.action == DoTruncate || f.action == DoListOffsets {
 		m.fail("replica %d is out of range of a log that lost nothing", n.id)
 	}
 	n.remembered = max(n.remembered, f.HighWatermark())
@@ -461,7 +461,7 @@ func (m *model) handleDecision(n *node, w decisionMessage) {
 	if !n.leads {
 		return
 	}
-	if changed, _ := n.isr.Answered(w.p, w.d, w.err, m.now); changed {
+	if changed, _ := n.isr.HandleResponse(w.p, w.d, w.err, m.now); changed {
 		m.assigned(n)
 	}
 }

@@ -88,7 +88,7 @@ func (s *followerScript) respond(t *testing.T, d *datadriven.TestData) string {
 	if d.HasArg("late") {
 		req.CurrentEpoch--
 	}
-	a := FetchAnswer{HighWatermark: offset(t, d, "high", 0), LogStart: offset(t, d, "start", 0)}
+	a := FetchResponse{HighWatermark: offset(t, d, "high", 0), LogStart: offset(t, d, "start", 0)}
 	records := runs(t, d, "records")
 	a.Records = len(records) > 0
 	if d.HasArg("diverging") {
@@ -98,7 +98,7 @@ func (s *followerScript) respond(t *testing.T, d *datadriven.TestData) string {
 	if d.HasArg("error") {
 		a.Err = errorNamed(t, d)
 	}
-	return s.act(s.f.Answered(moment(t, d), req, a), records)
+	return s.act(s.f.HandleResponse(moment(t, d), req, a), records)
 }
 
 func (s *followerScript) endOfEpoch(e kafkaproto.LeaderEpoch) EpochEnd {
@@ -128,7 +128,7 @@ func (s *followerScript) act(a Action, records []kafkaproto.LeaderEpoch) string 
 		s.log, s.Start = make([]kafkaproto.LeaderEpoch, a.To), a.To
 		s.f.Truncated(s.local())
 		return fmt.Sprintf("reset to %d\n", a.To)
-	case DoAskOffsets:
+	case DoListOffsets:
 		return "ask for the leader's offsets\n"
 	case DoStop:
 		return "stop\n"
@@ -267,7 +267,7 @@ func (s *isrScript) decide(t *testing.T, d *datadriven.TestData) string {
 	if d.Cmd == "metadata" {
 		changed = s.isr.Decide(decided, s.now)
 	} else {
-		changed, retry = s.isr.Answered(s.sent, decided, err, s.now)
+		changed, retry = s.isr.HandleResponse(s.sent, decided, err, s.now)
 	}
 	if changed {
 		s.leader.Assign(s.isr.decided.Assignment)

@@ -37,10 +37,10 @@ func (n *node) member(group string, partitions int32) (p int32, id string, gener
 	a := n.request(p, classic.JoinGroup{
 		Group: group, NewMemberID: "member-" + group, ProtocolType: "consumer", Protocols: protocols,
 		SessionTimeout: 45 * time.Second, RebalanceTimeout: time.Minute,
-	}).(classic.JoinGroupAnswer)
+	}).(classic.JoinGroupResponse)
 	n.must(a.Err)
 	s := n.request(p, classic.SyncGroup{Group: group, MemberID: a.MemberID, Generation: a.Generation,
-		Assignments: []classic.Assignment{{MemberID: a.MemberID, Data: []byte("a")}}}).(classic.SyncGroupAnswer)
+		Assignments: []classic.Assignment{{MemberID: a.MemberID, Data: []byte("a")}}}).(classic.SyncGroupResponse)
 	n.must(s.Err)
 	return p, a.MemberID, a.Generation
 }
@@ -199,7 +199,7 @@ func BenchmarkLoad(b *testing.B) {
 		for i := range many {
 			group := fmt.Sprint("group-", i)
 			a := n.request(kafkaproto.CoordinatorPartition(group, 50), groups.OffsetFetch{Group: group, Topics: []groups.OffsetFetchTopic{
-				{Topic: "orders", Partitions: []kafkaproto.PartitionID{0}}}}).(groups.OffsetFetchAnswer)
+				{Topic: "orders", Partitions: []kafkaproto.PartitionID{0}}}}).(groups.OffsetFetchResponse)
 			if got := a.Topics[0].Partitions[0].Offset; got != 4 {
 				b.Fatalf("%s is at %d, want 4", group, got)
 			}

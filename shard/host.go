@@ -113,10 +113,10 @@ func (h *Host) AppendMarker(partition int32, m partition.Marker, done func(error
 	s.submit(queued{marker: &m, done: func(_ any, err error) { done(err) }})
 }
 
-// Tell broadcasts a notification, an input without a reply, to every shard on this node. A shard that is loading
+// Broadcast sends a notification, an input without a reply, to every shard on this node. A shard that is loading
 // receives it after the load, and requests cannot displace it. Tell never runs a machine inline, so a metadata watcher
 // may call it.
-func (h *Host) Tell(input any) {
+func (h *Host) Broadcast(input any) {
 	for _, s := range h.view.Load().shards {
 		if s != nil {
 			s.queueNotification(input)

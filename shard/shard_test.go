@@ -343,7 +343,7 @@ func TestTheQueueHasALimit(t *testing.T) {
 			waiting = append(waiting, n.submit(0, wait("bell")))
 		}
 		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable)
-		n.host.Tell(forget("a")) // a notification is still accepted
+		n.host.Broadcast(forget("a")) // a notification is still accepted
 		n.lead(1)
 		for _, w := range waiting {
 			w.fails(kafkaproto.ErrNotCoordinator)
@@ -367,7 +367,7 @@ func TestQueuedRequestsDoNotDisplaceANotification(t *testing.T) {
 		for range 3 {
 			n.submit(0, get("a"))
 		}
-		n.host.Tell(forget("a"))
+		n.host.Broadcast(forget("a"))
 		s.run(handedOver)
 		synctest.Wait()
 		if got := n.request(0, get("a")); got != "" {
@@ -446,7 +446,7 @@ func TestEachQueriesEveryShard(t *testing.T) {
 		if _, err := request(count{}); kafkaproto.Code(err) != kafkaproto.ErrCoordinatorLoadInProgress.Num {
 			t.Errorf("while one is being loaded: %v", err)
 		}
-		n.host.Tell(forget("a1"))
+		n.host.Broadcast(forget("a1"))
 		for range cap(n.host.loads) {
 			<-n.host.loads
 		}

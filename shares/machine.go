@@ -46,14 +46,14 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 	m.step.Begin(now)
 	switch in := input.(type) {
 	case Write:
-		m.step.Answer(t, nil, m.writeState(&in))
+		m.step.Reply(t, nil, m.writeState(&in))
 	case Read:
 		state, err := m.read(&in)
 		m.respond(t, state, err)
 	case Initialize:
-		m.step.Answer(t, nil, m.initialize(&in))
+		m.step.Reply(t, nil, m.initialize(&in))
 	case Delete:
-		m.step.Answer(t, nil, m.delete(in.Key))
+		m.step.Reply(t, nil, m.delete(in.Key))
 	case Summarize:
 		summary, err := m.summarize(in.Key)
 		m.respond(t, summary, err)
@@ -68,7 +68,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 			m.pruned = 0 // pruning failed; the next timer retries it
 		}
 	default:
-		m.step.Answer(t, nil, fmt.Errorf("shares: unknown input %T", input))
+		m.step.Reply(t, nil, fmt.Errorf("shares: unknown input %T", input))
 	}
 	return m.step.End()
 }
@@ -77,7 +77,7 @@ func (m *Machine) respond(t machine.Ticket, value any, err error) {
 	if err != nil {
 		value = nil
 	}
-	m.step.Answer(t, value, err)
+	m.step.Reply(t, value, err)
 }
 
 // Loaded is called when the whole log has been replayed and this node leads the partition.

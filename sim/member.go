@@ -128,7 +128,7 @@ func (m *member) join() {
 		Protocols: []classic.Protocol{{Name: "range", Metadata: []byte("m")}},
 	}
 	m.coordinator(in, memberRebalance+2*requestTimeout, func(v any, err error) {
-		a, ok := v.(classic.JoinGroupAnswer)
+		a, ok := v.(classic.JoinGroupResponse)
 		if ok {
 			err = a.Err
 		}
@@ -154,7 +154,7 @@ func (m *member) joinLater() {
 }
 
 // sync sends SyncGroup. A leader makes the assignments.
-func (m *member) sync(a classic.JoinGroupAnswer) {
+func (m *member) sync(a classic.JoinGroupResponse) {
 	in := classic.SyncGroup{Group: m.g.name, MemberID: m.id, Generation: m.generation}
 	if a.Leader == m.id {
 		shares := make([][]byte, len(a.Members))
@@ -166,7 +166,7 @@ func (m *member) sync(a classic.JoinGroupAnswer) {
 		}
 	}
 	m.coordinator(in, memberRebalance+requestTimeout, func(v any, err error) {
-		s, ok := v.(classic.SyncGroupAnswer)
+		s, ok := v.(classic.SyncGroupResponse)
 		if ok {
 			err = s.Err
 		}
@@ -214,7 +214,7 @@ func (m *member) fetchOffsets(of []kafkaproto.TopicPartition, done func(error)) 
 	}
 	before := m.s.check.commits(m.g)
 	m.coordinator(in, requestTimeout, func(v any, err error) {
-		a, ok := v.(groups.OffsetFetchAnswer)
+		a, ok := v.(groups.OffsetFetchResponse)
 		if err != nil || !ok {
 			done(cmp.Or(err, errNet))
 			return
@@ -309,7 +309,7 @@ func (m *member) commit(done func()) {
 	m.s.check.commitSent(m.g, at)
 	m.coordinator(in, requestTimeout, func(v any, err error) {
 		m.busy = false
-		if rows, ok := v.([]groups.OffsetCommitAnswer); ok && err == nil {
+		if rows, ok := v.([]groups.OffsetCommitResult); ok && err == nil {
 			for i, row := range rows {
 				if row.Err == nil {
 					m.s.check.commitAcked(m.g, of[i], at[of[i]])

@@ -63,7 +63,7 @@ func (m *member) attend(full bool) {
 	}
 	sent := m.s.now()
 	m.coordinator(in, requestTimeout, func(v any, err error) {
-		a, ok := v.(*consumer.HeartbeatAnswer)
+		a, ok := v.(*consumer.HeartbeatResponse)
 		switch {
 		case errors.Is(err, kafkaproto.ErrFencedMemberEpoch), errors.Is(err, kafkaproto.ErrUnknownMemberID):
 			m.s.note(m.name, "epoch %d: %v", m.generation, err)
@@ -87,7 +87,7 @@ func (m *member) attendLater(full bool) {
 }
 
 // reconcile gives up what the member is not to have any more, and begins with what is new.
-func (m *member) reconcile(a *consumer.HeartbeatAnswer) {
+func (m *member) reconcile(a *consumer.HeartbeatResponse) {
 	var next []kafkaproto.TopicPartition
 	for _, t := range a.Assigned {
 		for _, p := range t.Partitions {

@@ -208,7 +208,7 @@ func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
 	switch cmd.(type) {
 	case controller.RegisterBroker, controller.UnfenceBroker:
 	case controller.BrokerHeartbeat:
-		if a, ok := o.value.(controller.BrokerHeartbeatAnswer); !ok || a.Fenced {
+		if a, ok := o.value.(controller.BrokerHeartbeatResult); !ok || a.Fenced {
 			return
 		}
 	default:

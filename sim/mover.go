@@ -108,7 +108,7 @@ func (r *moverRun) readPosition() {
 	in := groups.OffsetFetch{Group: r.m.id, RequireStable: true, Topics: []groups.OffsetFetchTopic{{Topic: inputTopic, Partitions: []kafkaproto.PartitionID{0}}}}
 	r.repeat("read position", r.s.groupPartition(r.m.id), endless, func(l *process, reply func(any)) {
 		go l.host.Submit(r.s.groupShard(r.m.id), in, func(v any, err error) {
-			if a, ok := v.(groups.OffsetFetchAnswer); ok && err == nil {
+			if a, ok := v.(groups.OffsetFetchResponse); ok && err == nil {
 				v, err = a.Topics[0].Partitions[0], a.Topics[0].Partitions[0].Err
 			}
 			reply(callResult{v, err})

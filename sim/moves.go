@@ -33,7 +33,7 @@ func (s *Sim) movePartition() {
 	}
 	s.note("fault", "%s moves to %v", s.name(id), move.Replicas)
 	n.process.submit(controller.AlterReassignments{Partitions: []controller.Reassignment{move}}, func(v any, err error) {
-		if results, ok := v.([]controller.ReassignmentAnswer); ok && err == nil {
+		if results, ok := v.([]controller.ReassignmentResult); ok && err == nil {
 			err = results[0].Err
 		}
 		s.note("fault", "the move of %s to %v: %v", s.name(id), move.Replicas, err)

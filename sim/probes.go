@@ -114,7 +114,7 @@ func (r *prober) send(p *probe) {
 		}}
 		r.request(p, func(l *process, reply func(any, error)) {
 			l.host.Submit(shard, in, func(v any, err error) {
-				if rows, ok := v.([]groups.OffsetCommitAnswer); ok && err == nil {
+				if rows, ok := v.([]groups.OffsetCommitResult); ok && err == nil {
 					err = rows[0].Err
 				}
 				reply(nil, err)

@@ -214,7 +214,7 @@ func (s *Sim) createTopics() bool {
 	}
 	done := false
 	s.nodes[1].process.submit(c, func(v any, err error) {
-		results, _ := v.([]controller.CreateTopicAnswer)
+		results, _ := v.([]controller.CreateTopicResult)
 		for _, a := range results {
 			err = errors.Join(err, a.Err)
 		}

@@ -90,7 +90,7 @@ func (m *sharer) beat() {
 		if a, ok := v.(callResult); err == nil && ok {
 			v, err = a.value, a.err
 		}
-		a, ok := v.(*share.HeartbeatAnswer)
+		a, ok := v.(*share.HeartbeatResponse)
 		m.unsure = err != nil || !ok
 		switch {
 		case errors.Is(err, kafkaproto.ErrUnknownMemberID), errors.Is(err, kafkaproto.ErrFencedMemberEpoch):
@@ -110,7 +110,7 @@ func (m *sharer) beat() {
 
 // assigned starts to consume newly assigned partitions. The member still acknowledges the records that it has acquired
 // from others.
-func (m *sharer) assigned(a *share.HeartbeatAnswer) {
+func (m *sharer) assigned(a *share.HeartbeatResponse) {
 	had := m.has
 	m.has = nil
 	for _, t := range a.Assigned {

@@ -131,7 +131,7 @@ func (l *process) sendRegistration(c controller.RegisterBroker) {
 			return
 		}
 		l.step(stepRegistered, 0, func() {
-			l.epoch = v.(controller.RegisterBrokerAnswer).Epoch
+			l.epoch = v.(controller.RegisterBrokerResult).Epoch
 			l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, false))
 			l.step(stepEpochStored, 0, l.watch)
 		})

@@ -59,7 +59,7 @@ func (l *process) openTransactions(e env.Env) {
 // notifyDeleted notifies the transaction coordinators that a topic was deleted.
 func (l *process) notifyDeleted(next *controller.Image) {
 	if _, ok := next.TopicByID(l.s.doomed); !ok && l.s.doomed != (kafkaproto.TopicID{}) {
-		l.txns.Tell(txns.TopicsDeleted{Names: []string{doomedTopic}})
+		l.txns.Broadcast(txns.TopicsDeleted{Names: []string{doomedTopic}})
 	}
 }
 
@@ -146,7 +146,7 @@ func (l *process) commitInTransaction(m *mover, in groups.TxnOffsetCommit, reply
 		TransactionalID: m.id, ProducerID: kafkaproto.ProducerID(in.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(in.Producer.Epoch), Add: m.version >= 2,
 	}
 	go l.host.SubmitInTransaction(l.s.groupShard(m.id), txn, in, func(v any, err error) {
-		if rows, ok := v.([]groups.OffsetCommitAnswer); ok && err == nil {
+		if rows, ok := v.([]groups.OffsetCommitResult); ok && err == nil {
 			err = rows[0].Err
 		}
 		reply(callResult{err: err})

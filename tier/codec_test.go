@@ -92,11 +92,11 @@ func TestFooterLocatesRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		part[len(part)/2] ^= 1
-		if err := f.Check(from, part); !errors.Is(err, ErrDamaged) {
+		if err := f.Check(from, part); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("a flipped bit behind %d: %v", from, err)
 		}
 	}
-	if err := f.Check(0, object[:100]); err == nil || errors.Is(err, ErrDamaged) {
+	if err := f.Check(0, object[:100]); err == nil || errors.Is(err, ErrCorrupt) {
 		t.Errorf("a part of a chunk: %v", err)
 	}
 }
@@ -142,7 +142,7 @@ func TestFormatsRoundTrip(t *testing.T) {
 	if got, err := DecodePage(p.Encode(), &m.Pages[0]); err != nil || !reflect.DeepEqual(got, p) {
 		t.Errorf("%+v, %v; want %+v", got, err, p)
 	}
-	if _, err := DecodePage(p.Encode(), &PageRef{Name: Name{First: 10}, Next: 51, Objects: 2}); !errors.Is(err, ErrDamaged) {
+	if _, err := DecodePage(p.Encode(), &PageRef{Name: Name{First: 10}, Next: 51, Objects: 2}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a page that another manifest names: %v", err)
 	}
 	for _, n := range []Name{{First: 0, Epoch: 0}, {First: 1 << 62, Epoch: 1<<31 - 1, Random: 1<<64 - 1, Page: true}} {
@@ -178,7 +178,7 @@ func TestCorruptionAndNewerVersionsAreRejected(t *testing.T) {
 			}
 			b := bytes.Clone(c.data)
 			b[i] ^= 0x10
-			if err := c.decode(b); !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNewer) {
+			if err := c.decode(b); !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrNewer) {
 				t.Errorf("%s: byte %d was changed: %v", name, i, err)
 			}
 		}

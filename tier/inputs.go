@@ -43,9 +43,9 @@ type (
 	PagePut struct{ Name Name }
 	// ManifestWritten is the result of a successful WriteManifest.
 	ManifestWritten struct{ Version string }
-	// ManifestRefused is the result of a WriteManifest that was rejected because the stored manifest has another
+	// ManifestRejected is the result of a WriteManifest that was rejected because the stored manifest has another
 	// version, or whose outcome is unknown.
-	ManifestRefused struct{}
+	ManifestRejected struct{}
 	// StartMoved reports a new log start offset, which retention or DeleteRecords has set.
 	StartMoved struct{ Start kafkaproto.Offset }
 	// Retain requests a retention check. Untiered is the size in bytes of the records that have not been uploaded yet.
@@ -67,19 +67,19 @@ type (
 	Tick struct{}
 )
 
-func (ManifestRead) input()    {}
-func (PageRead) input()        {}
-func (TakenBack) input()       {}
-func (Offer) input()           {}
-func (ObjectPut) input()       {}
-func (PagePut) input()         {}
-func (ManifestWritten) input() {}
-func (ManifestRefused) input() {}
-func (StartMoved) input()      {}
-func (Retain) input()          {}
-func (Deleted) input()         {}
-func (Listed) input()          {}
-func (Tick) input()            {}
+func (ManifestRead) input()     {}
+func (PageRead) input()         {}
+func (TakenBack) input()        {}
+func (Offer) input()            {}
+func (ObjectPut) input()        {}
+func (PagePut) input()          {}
+func (ManifestWritten) input()  {}
+func (ManifestRejected) input() {}
+func (StartMoved) input()       {}
+func (Retain) input()           {}
+func (Deleted) input()          {}
+func (Listed) input()           {}
+func (Tick) input()             {}
 
 // Action is an operation that a Machine requests from its driver.
 type Action interface{ action() }
@@ -110,7 +110,7 @@ type (
 		Data []byte
 	}
 	// WriteManifest is a conditional write of the manifest. It succeeds only if the stored manifest has the version
-	// Replaces or, if Replaces is empty, does not exist. Its result is ManifestWritten or ManifestRefused.
+	// Replaces or, if Replaces is empty, does not exist. Its result is ManifestWritten or ManifestRejected.
 	WriteManifest struct {
 		Data     []byte
 		Replaces string
@@ -127,7 +127,7 @@ type (
 	// List lists the log's prefix. Its result is Listed.
 	List struct{}
 	// Stop reports that the machine has stopped, and ignores all further inputs. Err wraps ErrFenced, ErrForeign,
-	// ErrNewer or ErrDamaged.
+	// ErrNewer or ErrCorrupt.
 	Stop struct{ Err error }
 )
 

@@ -166,7 +166,7 @@ func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 		m.pagePut(in.Name)
 	case ManifestWritten:
 		m.manifestWritten(now, in.Version)
-	case ManifestRefused:
+	case ManifestRejected:
 		if m.writing != nil {
 			m.state = reading
 			m.emit(ReadManifest{})
@@ -258,7 +258,7 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 	case err != nil:
 		return nil, err
 	case stored.Log != m.cfg.Log:
-		return nil, fmt.Errorf("%w: it belongs to %v", ErrDamaged, stored.Log)
+		return nil, fmt.Errorf("%w: it belongs to %v", ErrCorrupt, stored.Log)
 	case stored.Incarnation != m.cfg.Incarnation:
 		return nil, fmt.Errorf("the log %w: its incarnation is %v, this cluster's is %v", ErrForeign, stored.Incarnation, m.cfg.Incarnation)
 	case stored.Epoch > m.cfg.Epoch:

@@ -302,7 +302,7 @@ func (m *Manifest) validate() error {
 		ok, end = ok && m.Objects[i].validAfter(end), m.Objects[i].Next
 	}
 	if !ok {
-		return fmt.Errorf("%w: the manifest is inconsistent", ErrDamaged)
+		return fmt.Errorf("%w: the manifest is inconsistent", ErrCorrupt)
 	}
 	return nil
 }
@@ -338,7 +338,7 @@ func DecodePage(b []byte, ref *PageRef) (*Page, error) {
 		ok, end = ok && p.Objects[i].validAfter(end), p.Objects[i].Next
 	}
 	if !ok || end != ref.Next {
-		return nil, fmt.Errorf("%w: the page is not the one that the manifest names", ErrDamaged)
+		return nil, fmt.Errorf("%w: the page is not the one that the manifest names", ErrCorrupt)
 	}
 	return p, nil
 }

@@ -278,9 +278,9 @@ func (w *modelled) execute(l *modelLeader, faults bool) error {
 		switch n := w.r.IntN(8); {
 		case faults && n == 0:
 			w.late = append(w.late, a)
-			w.step(l, ManifestRefused{})
+			w.step(l, ManifestRejected{})
 		case !w.bucket.write(a), faults && n == 1:
-			w.step(l, ManifestRefused{})
+			w.step(l, ManifestRejected{})
 		default:
 			w.step(l, ManifestWritten{versionOf(a.Data)})
 		}

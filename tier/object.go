@@ -185,11 +185,11 @@ const FooterEnd = 8
 // have no manifest entry.
 func FooterSize(last []byte) (int, error) {
 	if len(last) < FooterEnd {
-		return 0, fmt.Errorf("%w: invalid object size of %d bytes", ErrDamaged, len(last))
+		return 0, fmt.Errorf("%w: invalid object size of %d bytes", ErrCorrupt, len(last))
 	}
 	n := int(binary.BigEndian.Uint32(last[len(last)-FooterEnd:]))
 	if n < footerFixed || n > LongestFooter {
-		return 0, fmt.Errorf("%w: invalid footer size of %d bytes", ErrDamaged, n)
+		return 0, fmt.Errorf("%w: invalid footer size of %d bytes", ErrCorrupt, n)
 	}
 	return n, nil
 }
@@ -197,7 +197,7 @@ func FooterSize(last []byte) (int, error) {
 // DecodeFooter decodes and validates a complete footer. Its time and memory are proportional to len(b).
 func DecodeFooter(b []byte) (*Footer, error) {
 	if n, err := FooterSize(b); err != nil || n != len(b) {
-		return nil, fmt.Errorf("%w: footer length mismatch", ErrDamaged)
+		return nil, fmt.Errorf("%w: footer length mismatch", ErrCorrupt)
 	}
 	r, err := open(b, footerMagic, "footer")
 	if err != nil {
@@ -210,7 +210,7 @@ func DecodeFooter(b []byte) (*Footer, error) {
 	}
 	tables := counts[0]*indexSize + counts[1]*4 + counts[2]*epochSize + counts[3]*abortedSize + counts[4]*producerSize
 	if f.Padding = len(r.b) - tables - 4; r.short || f.Padding < 0 || bytes.Count(r.b[tables:len(r.b)-4], []byte{0}) != f.Padding {
-		return nil, fmt.Errorf("%w: the footer's tables do not match its length", ErrDamaged)
+		return nil, fmt.Errorf("%w: the footer's tables do not match its length", ErrCorrupt)
 	}
 	f.Index = make([]IndexEntry, counts[0])
 	for i := range f.Index {
@@ -248,7 +248,7 @@ func (f *Footer) validate() error {
 		ok = ok && e.Offset < f.Next && e.Position < f.End
 	}
 	if !ok {
-		return fmt.Errorf("%w: the footer is inconsistent", ErrDamaged)
+		return fmt.Errorf("%w: the footer is inconsistent", ErrCorrupt)
 	}
 	return nil
 }
@@ -311,7 +311,7 @@ func (f *Footer) Check(from uint32, part []byte) error {
 	for i := int(from / ChunkSize); len(part) > 0; i++ {
 		n := min(len(part), ChunkSize)
 		if crc32.Checksum(part[:n], castagnoli) != f.Sums[i] {
-			return fmt.Errorf("%w: the CRC of the object's chunk %d does not match", ErrDamaged, i)
+			return fmt.Errorf("%w: the CRC of the object's chunk %d does not match", ErrCorrupt, i)
 		}
 		part = part[n:]
 	}

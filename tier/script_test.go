@@ -170,10 +170,10 @@ func (s *script) input(t *testing.T, d *datadriven.TestData, l *scripted) Input 
 		w := next[WriteManifest](l)
 		if d.HasArg("late") {
 			s.late = append(s.late, w)
-			return ManifestRefused{}
+			return ManifestRejected{}
 		}
 		if !s.bucket.write(w) || d.HasArg("lost") {
-			return ManifestRefused{}
+			return ManifestRejected{}
 		}
 		return ManifestWritten{versionOf(w.Data)}
 	case "start":

@@ -9,8 +9,8 @@ import (
 
 // Errors for data that was read from a store. Test for them with errors.Is.
 var (
-	// ErrDamaged reports corruption: the bytes differ from those that were written.
-	ErrDamaged = errors.New("corrupt")
+	// ErrCorrupt reports corruption: the bytes differ from those that were written.
+	ErrCorrupt = errors.New("corrupt")
 	// ErrNewer reports a format version of a later release. Such data is never overwritten.
 	ErrNewer = errors.New("written by a newer version")
 )
@@ -51,14 +51,14 @@ type reader struct {
 // the version before the checksum, because a later version may store the checksum elsewhere.
 func open(b []byte, magic, what string) (*reader, error) {
 	if len(b) < len(magic)+8 || string(b[:len(magic)]) != magic {
-		return nil, fmt.Errorf("%w: not a valid %s", ErrDamaged, what)
+		return nil, fmt.Errorf("%w: not a valid %s", ErrCorrupt, what)
 	}
 	if v := binary.BigEndian.Uint16(b[len(magic):]); v > version {
 		return nil, fmt.Errorf("%w: the %s has version %d, but this release supports %d", ErrNewer, what, v, version)
 	}
 	end := len(b) - 4
 	if crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
-		return nil, fmt.Errorf("%w: the CRC of the %s does not match", ErrDamaged, what)
+		return nil, fmt.Errorf("%w: the CRC of the %s does not match", ErrCorrupt, what)
 	}
 	return &reader{b: b[len(magic)+4 : end]}, nil
 }
@@ -92,7 +92,7 @@ func (r *reader) count(size int) int {
 
 func (r *reader) end(what string) error {
 	if r.short || len(r.b) != 0 {
-		return fmt.Errorf("%w: the %s's tables do not match its length", ErrDamaged, what)
+		return fmt.Errorf("%w: the %s's tables do not match its length", ErrCorrupt, what)
 	}
 	return nil
 }

@@ -53,12 +53,12 @@ type Request struct {
 	Header kafkaproto.RequestHeader
 	Body   kmsg.Request
 	// Done is called once, from any goroutine. It must not block.
-	Done func(Answer)
+	Done func(Response)
 }
 
-// Answer is the response for the client: either a Body, or an encoded frame in Chunks. Both are empty for a request
+// Response is the response for the client: either a Body, or an encoded frame in Chunks. Both are empty for a request
 // without a response (acks=0).
-type Answer struct {
+type Response struct {
 	Body    kmsg.Response
 	Chunks  []kafkaproto.Chunk
 	Size    int    // total size of Chunks

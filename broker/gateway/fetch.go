@@ -98,7 +98,7 @@ type fetch struct {
 
 func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
 	if req.Version >= 7 && req.SessionEpoch != 0 && req.SessionEpoch != -1 {
-		r.Done(Answer{Body: &kmsg.FetchResponse{Version: req.Version, ErrorCode: kafkaproto.ErrFetchSessionIDNotFound.Num}})
+		r.Done(Response{Body: &kmsg.FetchResponse{Version: req.Version, ErrorCode: kafkaproto.ErrFetchSessionIDNotFound.Num}})
 		return
 	}
 	now := c.o.Clock.Now()

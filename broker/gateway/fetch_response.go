@@ -15,7 +15,7 @@ type row struct {
 }
 
 // buildResponse encodes the leaders' responses in the order of the request, without copying their records.
-func (f *fetch) buildResponse() Answer {
+func (f *fetch) buildResponse() Response {
 	var resp kafkaproto.FetchResponse
 	taken, rows := f.takeResponses(), map[item]row{}
 	for _, s := range f.c.sources {
@@ -47,7 +47,7 @@ func (f *fetch) buildResponse() Answer {
 		}
 	}
 	chunks, size := kafkaproto.EncodeFetch(f.req.Version, f.r.Header.CorrelationID, &resp)
-	return Answer{Chunks: chunks, Size: size, Release: func() {
+	return Response{Chunks: chunks, Size: size, Release: func() {
 		for _, res := range taken {
 			res.frame.release()
 		}

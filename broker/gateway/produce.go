@@ -41,13 +41,13 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 	}
 	sendAll(r, d.parts, func() {
 		if req.Acks == 0 {
-			r.Done(Answer{})
+			r.Done(Response{})
 			return
 		}
 		for _, p := range d.parts {
 			c.finishProduce(p, batches)
 		}
-		r.Done(Answer{Body: d.merge(partitionLists)})
+		r.Done(Response{Body: d.merge(partitionLists)})
 	})
 }
 

@@ -243,6 +243,6 @@ func (c *Client) forwardBy(by *route, r Request) {
 				}
 			}
 		}
-		r.Done(Answer{Body: d.merge(by.responseLists)})
+		r.Done(Response{Body: d.merge(by.responseLists)})
 	})
 }

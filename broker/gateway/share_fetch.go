@@ -36,7 +36,7 @@ type shareFetch struct {
 func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 	f := &shareFetch{c: c, r: r, req: req, member: memberOf(req.GroupID, req.MemberID), acks: map[item]acknowledgements{}}
 	if err := f.openSession(); err != nil {
-		r.Done(Answer{Body: &kmsg.ShareFetchResponse{Version: req.Version, ErrorCode: kafkaproto.Code(err)}})
+		r.Done(Response{Body: &kmsg.ShareFetchResponse{Version: req.Version, ErrorCode: kafkaproto.Code(err)}})
 		return
 	}
 	f.split()
@@ -54,7 +54,7 @@ func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 		if resp.ErrorCode != 0 || req.ShareSessionEpoch == lastEpoch {
 			c.endSession(f.member) // releases the records acquired from the other leaders
 		}
-		r.Done(Answer{Body: resp})
+		r.Done(Response{Body: resp})
 	})
 }
 

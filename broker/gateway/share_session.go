@@ -70,7 +70,7 @@ func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) 
 	m := memberOf(req.GroupID, req.MemberID)
 	s := c.sessions[m]
 	if s != nil && !s.advance(req.ShareSessionEpoch) {
-		r.Done(Answer{Body: &kmsg.ShareAcknowledgeResponse{Version: req.Version, ErrorCode: kafkaproto.ErrInvalidShareSessionEpoch.Num}})
+		r.Done(Response{Body: &kmsg.ShareAcknowledgeResponse{Version: req.Version, ErrorCode: kafkaproto.ErrInvalidShareSessionEpoch.Num}})
 		return
 	}
 	d := split(req, partitionLists, c.o.NodeID, c.finder(byPartition))
@@ -86,7 +86,7 @@ func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) 
 		if req.ShareSessionEpoch == lastEpoch {
 			c.endSession(m)
 		}
-		r.Done(Answer{Body: c.mergeAcknowledged(d, s != nil)})
+		r.Done(Response{Body: c.mergeAcknowledged(d, s != nil)})
 	})
 }
 

@@ -231,7 +231,7 @@ func (q *Quorum) renewLease(c controller.Command, result any, sent time.Time) {
 		id = c.ID
 	case controller.BrokerHeartbeat:
 		id = c.ID
-		if a, ok := result.(controller.BrokerHeartbeatAnswer); !ok || a.Fenced {
+		if a, ok := result.(controller.BrokerHeartbeatResult); !ok || a.Fenced {
 			return
 		}
 	default:

@@ -36,9 +36,9 @@ func fenced(id int32) func(*controller.Image) bool {
 }
 
 // beat sends a heartbeat for a node's broker over its heartbeat connection.
-func beat(t *testing.T, q *Quorum, epoch int64) controller.BrokerHeartbeatAnswer {
+func beat(t *testing.T, q *Quorum, epoch int64) controller.BrokerHeartbeatResult {
 	t.Helper()
-	return submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: epoch})
+	return submit[controller.BrokerHeartbeatResult](t, q, controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: epoch})
 }
 
 func TestDeadBrokerIsFencedBeforeSessionTimeout(t *testing.T) {
@@ -145,7 +145,7 @@ func TestLeaseCountsFromTheSendingOfTheHeartbeat(t *testing.T) {
 				t.Errorf("lease until %v from now", time.Until(end))
 			}
 			time.Sleep(time.Millisecond)
-			if a := submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: epoch, WantFenced: true}); !a.Fenced || !q.Lease().Equal(end) {
+			if a := submit[controller.BrokerHeartbeatResult](t, q, controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: epoch, WantFenced: true}); !a.Fenced || !q.Lease().Equal(end) {
 				t.Errorf("a fenced broker's lease moved")
 			}
 		}

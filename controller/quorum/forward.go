@@ -53,7 +53,7 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 		}
 		return nil, failure
 	}
-	value, err := controller.DecodeAnswer(c, payload)
+	value, err := controller.DecodeResult(c, payload)
 	if err != nil {
 		return nil, errUnknownOutcome
 	}

@@ -114,7 +114,7 @@ func register(t *testing.T, q *Quorum, incarnation byte) int64 {
 
 func registerAs(t *testing.T, q *Quorum, id int32, incarnation byte) int64 {
 	t.Helper()
-	epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{
+	epoch := submit[controller.RegisterBrokerResult](t, q, controller.RegisterBroker{
 		ID: id, Incarnation: [16]byte{incarnation}, Directories: [][16]byte{q.options.DirectoryID},
 	}).Epoch
 	submit[any](t, q, controller.UnfenceBroker{ID: id, Epoch: epoch})
@@ -128,7 +128,7 @@ func createTopic(q *Quorum, ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return v.([]controller.CreateTopicAnswer)[0].Err
+	return v.([]controller.CreateTopicResult)[0].Err
 }
 
 func mustCreate(t *testing.T, q *Quorum, names ...string) {
@@ -177,7 +177,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 		epoch := register(t, q, 1)
 		mustCreate(t, q, "a", "b")
 		before, _ := q.Image().Topic("a")
-		block := submit[controller.AllocateProducerIDsAnswer](t, q, controller.AllocateProducerIDs{BrokerID: 1, BrokerEpoch: epoch})
+		block := submit[controller.AllocateProducerIDsResult](t, q, controller.AllocateProducerIDs{BrokerID: 1, BrokerEpoch: epoch})
 		cluster := q.Image().ClusterID()
 		if err := q.Close(); err != nil {
 			t.Fatal(err)
@@ -196,7 +196,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 		if p := led.Partitions[0]; p.LeaderEpoch <= before.Partitions[0].LeaderEpoch || p.Leader != 1 {
 			t.Errorf("leader %d, epoch %d after epoch %d", p.Leader, p.LeaderEpoch, before.Partitions[0].LeaderEpoch)
 		}
-		next := submit[controller.AllocateProducerIDsAnswer](t, q, controller.AllocateProducerIDs{BrokerID: 1, BrokerEpoch: again})
+		next := submit[controller.AllocateProducerIDsResult](t, q, controller.AllocateProducerIDs{BrokerID: 1, BrokerEpoch: again})
 		if next.First != block.First+1000 {
 			t.Errorf("producer ids from %d after %d", next.First, block.First)
 		}
@@ -340,7 +340,7 @@ func TestTenThousandPartitionsInOneRequest(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		q := ready(t, n.open())
 		register(t, q, 1)
-		results := submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{
+		results := submit[[]controller.CreateTopicResult](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{
 			{Name: "wide", NumPartitions: 10_000, ReplicationFactor: 1},
 		}})
 		if results[0].Err != nil || results[0].NumPartitions != 10_000 {

@@ -96,7 +96,7 @@ func TestRecoveryKeepsAndFencesVoters(t *testing.T) {
 		}
 		survivor := ready(t, all[1].open())
 		kept := ready(t, reopen(t, all[2], bubble.Listen(t), survivor.options.Advertise))
-		submit[controller.RegisterBrokerAnswer](t, kept, controller.RegisterBroker{ID: 3, Incarnation: [16]byte{1}})
+		submit[controller.RegisterBrokerResult](t, kept, controller.RegisterBroker{ID: 3, Incarnation: [16]byte{1}})
 		if id := kept.Image().RecoveryID(); id == "" || id != survivor.Image().RecoveryID() {
 			t.Errorf("the kept voter has recovery id %q", id)
 		}
@@ -136,9 +136,9 @@ func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 			n := newTestNode(t, env.NewMem())
 			n.change = func(o *Options) { o.FixedAddress = true }
 			q := ready(t, n.open())
-			epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
-			submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
-			submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
+			epoch := submit[controller.RegisterBrokerResult](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
+			submit[controller.BrokerHeartbeatResult](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+			submit[[]controller.CreateTopicResult](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
 			if established {
 				_ = q.Close()
 				q = ready(t, n.open())

@@ -166,7 +166,7 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 		}
 		s.mu.Unlock()
 	}
-	return responseFrame(f, o.index, controller.EncodeAnswer(nil, c, o.value), nil)
+	return responseFrame(f, o.index, controller.EncodeResult(nil, c, o.value), nil)
 }
 
 func responseFrame(to frame, index uint64, value []byte, err error) frame {

@@ -208,7 +208,7 @@ type modelledBroker struct {
 func (m *modelledBroker) register() {
 	rack := fmt.Sprint("rack-", m.id%3)
 	c := controller.RegisterBroker{ID: m.id, Incarnation: [16]byte{1}, Rack: &rack, Features: controller.SupportedFeatures()}
-	resp, ok := m.submit(c).(controller.RegisterBrokerAnswer)
+	resp, ok := m.submit(c).(controller.RegisterBrokerResult)
 	if !ok {
 		m.c.b.FailNow()
 	}
@@ -234,7 +234,7 @@ func (m *modelledBroker) submit(c controller.Command) any {
 		}
 		f, _ := m.link.request(b.Context(), reqCommand, body, nil)
 		if _, payload, ok := f.splitIndex(); ok && f.kind == respValue {
-			resp, _ := controller.DecodeAnswer(c, payload)
+			resp, _ := controller.DecodeResult(c, payload)
 			return resp
 		}
 		m.link.close()

@@ -113,7 +113,7 @@ func TestHeartbeatsPassABlockedMetadataWrite(t *testing.T) {
 		<-blocked
 		before := q.Lease()
 		time.Sleep(time.Millisecond) // so that a renewed lease ends later
-		submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+		submit[controller.BrokerHeartbeatResult](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
 		if !q.Lease().After(before) {
 			t.Error("the lease was not renewed")
 		}

@@ -88,7 +88,7 @@ func addBroker(t *testing.T, id int32, via *Quorum) (*testNode, *Quorum) {
 	}
 	q := ready(t, n.open())
 	c := controller.RegisterBroker{ID: id, Incarnation: [16]byte{1}, Features: controller.SupportedFeatures(), Site: q.Site()}
-	submit[any](t, q, controller.UnfenceBroker{ID: id, Epoch: submit[controller.RegisterBrokerAnswer](t, q, c).Epoch})
+	submit[any](t, q, controller.UnfenceBroker{ID: id, Epoch: submit[controller.RegisterBrokerResult](t, q, c).Epoch})
 	return n, q
 }
 

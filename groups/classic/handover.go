@@ -38,7 +38,7 @@ func (g *Group) Members() (generation int32, members []Member) {
 func (g *Group) HandOver(s *machine.Step) {
 	for _, mb := range g.order {
 		g.respondToJoin(s, mb, joinError(mb.id, kafkaproto.ErrRebalanceInProgress))
-		mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress})
+		mb.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrRebalanceInProgress})
 		mb.session.Stop(s)
 	}
 	g.clearJoinTimer(s)

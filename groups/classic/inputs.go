@@ -2,11 +2,11 @@ package classic
 
 import "time"
 
-// This file defines member requests and their responses. The caller supplies times and new IDs. Types named ...Answer
+// This file defines member requests and their responses. The caller supplies times and new IDs. Types named ...Response or ...Result
 // are responses. A response has its own Err field if Kafka's response carries other fields along with an error;
 // otherwise the error is in Reply.Err.
 
-// JoinGroup joins or rejoins a classic group (API key 11). The response is a JoinGroupAnswer. It usually comes from a
+// JoinGroup joins or rejoins a classic group (API key 11). The response is a JoinGroupResponse. It usually comes from a
 // later step: the one in which the last member joins or the join timer fires.
 type JoinGroup struct {
 	Group             string
@@ -30,9 +30,9 @@ type Protocol struct {
 	Metadata []byte
 }
 
-// JoinGroupAnswer is the response to JoinGroup. If Err is set, Generation is -1, and MemberID is the one that Kafka
+// JoinGroupResponse is the response to JoinGroup. If Err is set, Generation is -1, and MemberID is the one that Kafka
 // would return.
-type JoinGroupAnswer struct {
+type JoinGroupResponse struct {
 	Err            error
 	Generation     int32
 	ProtocolType   *string
@@ -51,7 +51,7 @@ type JoinedMember struct {
 }
 
 // SyncGroup requests the member's assignment (API key 14). The leader's request also supplies the assignments of all
-// members. The response is a SyncGroupAnswer.
+// members. The response is a SyncGroupResponse.
 type SyncGroup struct {
 	Group        string
 	MemberID     string
@@ -68,8 +68,8 @@ type Assignment struct {
 	Data     []byte
 }
 
-// SyncGroupAnswer is the response to SyncGroup.
-type SyncGroupAnswer struct {
+// SyncGroupResponse is the response to SyncGroup.
+type SyncGroupResponse struct {
 	Err          error
 	ProtocolType *string
 	Protocol     *string
@@ -84,7 +84,7 @@ type Heartbeat struct {
 	Generation int32
 }
 
-// LeaveGroup removes members (API key 13). The response is a []LeaveAnswer in the order of Members, or Reply.Err.
+// LeaveGroup removes members (API key 13). The response is a []LeaveResult in the order of Members, or Reply.Err.
 type LeaveGroup struct {
 	Group   string
 	Members []LeavingMember
@@ -97,8 +97,8 @@ type LeavingMember struct {
 	Reason     string
 }
 
-// LeaveAnswer is the result for one member of a LeaveGroup.
-type LeaveAnswer struct {
+// LeaveResult is the result for one member of a LeaveGroup.
+type LeaveResult struct {
 	MemberID   string
 	InstanceID *string
 	Err        error

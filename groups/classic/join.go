@@ -179,14 +179,14 @@ func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	switch g.state {
 	case completingRebalance:
 		if mb.hasSameProtocols(in.Protocols) { // the member missed the previous response
-			s.Answer(t, g.joinResponse(mb), nil)
+			s.Reply(t, g.joinResponse(mb), nil)
 			return
 		}
 	case stable:
 		// The leader's JoinGroup always triggers a rebalance, because the leader reacts to changes that its metadata
 		// does not show, such as new partitions of a topic.
 		if !g.isLeader(mb.id) && mb.hasSameProtocols(in.Protocols) {
-			s.Answer(t, g.joinResponse(mb), nil)
+			s.Reply(t, g.joinResponse(mb), nil)
 			return
 		}
 	case empty:
@@ -222,25 +222,25 @@ func (g *Group) delayJoin(s *machine.Step, mb *member, t machine.Ticket) {
 }
 
 // respondToJoin completes the member's waiting JoinGroup, if there is one.
-func (g *Group) respondToJoin(s *machine.Step, mb *member, resp JoinGroupAnswer) {
+func (g *Group) respondToJoin(s *machine.Step, mb *member, resp JoinGroupResponse) {
 	if mb.join.waiting {
-		s.Answer(mb.join.requestID, resp, nil)
+		s.Reply(mb.join.requestID, resp, nil)
 		mb.join = delayedRequest{}
 		g.waitingJoins--
 	}
 }
 
 func rejectJoin(s *machine.Step, t machine.Ticket, memberID string, err error) {
-	s.Answer(t, joinError(memberID, err), nil)
+	s.Reply(t, joinError(memberID, err), nil)
 }
 
-func joinError(memberID string, err error) JoinGroupAnswer {
-	return JoinGroupAnswer{Err: err, Generation: -1, MemberID: memberID}
+func joinError(memberID string, err error) JoinGroupResponse {
+	return JoinGroupResponse{Err: err, Generation: -1, MemberID: memberID}
 }
 
 // joinResponse returns the JoinGroup response for a member of the current generation.
-func (g *membership) joinResponse(mb *member) JoinGroupAnswer {
-	resp := JoinGroupAnswer{
+func (g *membership) joinResponse(mb *member) JoinGroupResponse {
+	resp := JoinGroupResponse{
 		Generation: g.generation, ProtocolType: g.protocolTypeOrNil(), Protocol: g.protocol, Leader: g.leader, MemberID: mb.id,
 	}
 	if g.isLeader(mb.id) {

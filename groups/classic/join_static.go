@@ -18,7 +18,7 @@ func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) 
 	}
 	mb := old.successor(in.NewMemberID)
 	g.respondToJoin(s, old, joinError(old.id, kafkaproto.ErrFencedInstanceID))
-	old.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrFencedInstanceID})
+	old.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrFencedInstanceID})
 	old.session.Stop(s)
 	g.replace(old, mb)
 	g.updateMember(s, t, mb, in)

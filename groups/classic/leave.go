@@ -7,8 +7,8 @@ import (
 
 // Leave removes members, and triggers a single rebalance for all of them. An admin client may identify static members
 // by instance ID alone. Kafka: GroupMetadataManager.classicGroupLeave.
-func (g *Group) Leave(s *machine.Step, in *LeaveGroup) []LeaveAnswer {
-	out := make([]LeaveAnswer, len(in.Members))
+func (g *Group) Leave(s *machine.Step, in *LeaveGroup) []LeaveResult {
+	out := make([]LeaveResult, len(in.Members))
 	var left []rebalanceReason
 	for i, leaving := range in.Members {
 		err := error(kafkaproto.ErrUnknownMemberID)
@@ -18,7 +18,7 @@ func (g *Group) Leave(s *machine.Step, in *LeaveGroup) []LeaveAnswer {
 		if err == nil {
 			left = append(left, rebalanceReason{member: leaving.name(), text: "member left", client: leaving.Reason})
 		}
-		out[i] = LeaveAnswer{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID, Err: err}
+		out[i] = LeaveResult{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID, Err: err}
 	}
 	if len(left) > 0 {
 		g.rebalanceAfterRemoval(s, left[0])

@@ -174,7 +174,7 @@ func (g *Group) completeJoin(s *machine.Step) {
 // new member.
 func (g *Group) removeMember(s *machine.Step, mb *member) {
 	g.respondToJoin(s, mb, joinError("", kafkaproto.ErrUnknownMemberID))
-	mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrUnknownMemberID})
+	mb.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrUnknownMemberID})
 	mb.session.Stop(s)
 	g.remove(mb)
 }

@@ -15,7 +15,7 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *SyncGroup) {
 		err = kafkaproto.ErrRebalanceInProgress
 	}
 	if err != nil {
-		s.Answer(t, SyncGroupAnswer{Err: err}, nil)
+		s.Reply(t, SyncGroupResponse{Err: err}, nil)
 		return
 	}
 	g.clearPendingSync(mb)
@@ -23,7 +23,7 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *SyncGroup) {
 		g.clearSyncTimer(s)
 	}
 	if g.state == stable {
-		s.Answer(t, g.syncResponse(mb.assignment), nil)
+		s.Reply(t, g.syncResponse(mb.assignment), nil)
 		return
 	}
 	mb.delaySync(s, t)
@@ -78,8 +78,8 @@ func (g *Group) assign(s *machine.Step, as []Assignment) {
 }
 
 // syncResponse returns the SyncGroup response for an assignment.
-func (g *membership) syncResponse(data []byte) SyncGroupAnswer {
-	return SyncGroupAnswer{ProtocolType: g.protocolTypeOrNil(), Protocol: g.protocol, Assignment: data}
+func (g *membership) syncResponse(data []byte) SyncGroupResponse {
+	return SyncGroupResponse{ProtocolType: g.protocolTypeOrNil(), Protocol: g.protocol, Assignment: data}
 }
 
 // rejectSyncs clears all assignments, and fails all waiting SyncGroup requests with err.
@@ -87,7 +87,7 @@ func (g *Group) rejectSyncs(s *machine.Step, err error) {
 	for _, mb := range g.order {
 		mb.assignment = nil
 		if mb.sync.waiting {
-			mb.respondToSync(s, SyncGroupAnswer{Err: err})
+			mb.respondToSync(s, SyncGroupResponse{Err: err})
 			g.newSession(s, mb)
 		}
 	}
@@ -95,14 +95,14 @@ func (g *Group) rejectSyncs(s *machine.Step, err error) {
 
 // delaySync defers the response until the leader has sent the assignments.
 func (mb *member) delaySync(s *machine.Step, t machine.Ticket) {
-	mb.respondToSync(s, SyncGroupAnswer{Err: kafkaproto.ErrRebalanceInProgress}) // fail an earlier request that the client abandoned
+	mb.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrRebalanceInProgress}) // fail an earlier request that the client abandoned
 	mb.sync = delayedRequest{requestID: t, waiting: true}
 }
 
 // respondToSync completes the member's waiting SyncGroup, if there is one.
-func (mb *member) respondToSync(s *machine.Step, resp SyncGroupAnswer) {
+func (mb *member) respondToSync(s *machine.Step, resp SyncGroupResponse) {
 	if mb.sync.waiting {
-		s.Answer(mb.sync.requestID, resp, nil)
+		s.Reply(mb.sync.requestID, resp, nil)
 		mb.sync = delayedRequest{}
 	}
 }

@@ -26,14 +26,14 @@ const consumerProtocol = "consumer"
 func (g *Group) Join(s *machine.Step, t machine.Ticket, in *classic.JoinGroup) {
 	mb, metadata, err := g.validateJoin(in)
 	if err != nil {
-		s.Answer(t, classic.JoinGroupAnswer{Err: err, Generation: -1}, nil)
+		s.Reply(t, classic.JoinGroupResponse{Err: err, Generation: -1}, nil)
 		return
 	}
 	id := in.MemberID
 	if id == "" {
 		id = in.NewMemberID
 		if in.InstanceID == nil && in.RequireKnownID {
-			s.Answer(t, classic.JoinGroupAnswer{Err: kafkaproto.ErrMemberIDRequired, Generation: -1, MemberID: id}, nil)
+			s.Reply(t, classic.JoinGroupResponse{Err: kafkaproto.ErrMemberIDRequired, Generation: -1, MemberID: id}, nil)
 			return
 		}
 	}
@@ -57,7 +57,7 @@ func (g *Group) Join(s *machine.Step, t machine.Ticket, in *classic.JoinGroup) {
 	g.extendSession(s, mb)
 	g.extend(s, &mb.sync, syncTimer, mb, mb.rebalanceTime())
 	protocolType, protocol := consumerProtocol, mb.classic.protocols[0].name
-	s.Answer(t, classic.JoinGroupAnswer{Generation: mb.epoch, ProtocolType: &protocolType, Protocol: &protocol, MemberID: mb.id}, nil)
+	s.Reply(t, classic.JoinGroupResponse{Generation: mb.epoch, ProtocolType: &protocolType, Protocol: &protocol, MemberID: mb.id}, nil)
 }
 
 // validateJoin returns the joining member, or nil for a new one, and its decoded subscription.
@@ -137,12 +137,12 @@ func (g *Group) Sync(s *machine.Step, t machine.Ticket, in *classic.SyncGroup) {
 		err = g.requestRejoin(s, mb)
 	}
 	if err != nil {
-		s.Answer(t, classic.SyncGroupAnswer{Err: err}, nil)
+		s.Reply(t, classic.SyncGroupResponse{Err: err}, nil)
 		return
 	}
 	mb.sync.Stop(s)
 	g.extendSession(s, mb)
-	s.Answer(t, classic.SyncGroupAnswer{ProtocolType: in.ProtocolType, Protocol: in.Protocol, Assignment: g.encodeAssignment(mb, mb.assigned.partitions())}, nil)
+	s.Reply(t, classic.SyncGroupResponse{ProtocolType: in.ProtocolType, Protocol: in.Protocol, Assignment: g.encodeAssignment(mb, mb.assigned.partitions())}, nil)
 }
 
 // Heartbeat extends a classic member's session. It returns REBALANCE_IN_PROGRESS if the member must rejoin: there is a
@@ -200,11 +200,11 @@ func (g *Group) validateClassic(memberID string, instance *string, generation in
 
 // Leave handles a LeaveGroup, which may remove members of either protocol. Kafka:
 // GroupMetadataManager.classicGroupLeaveToConsumerGroup.
-func (g *Group) Leave(s *machine.Step, in *classic.LeaveGroup) []classic.LeaveAnswer {
-	out := make([]classic.LeaveAnswer, len(in.Members))
+func (g *Group) Leave(s *machine.Step, in *classic.LeaveGroup) []classic.LeaveResult {
+	out := make([]classic.LeaveResult, len(in.Members))
 	var left []*member
 	for i, leaving := range in.Members {
-		out[i] = classic.LeaveAnswer{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}
+		out[i] = classic.LeaveResult{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}
 		mb := g.members[leaving.MemberID]
 		if leaving.InstanceID != nil {
 			mb = g.static[*leaving.InstanceID]

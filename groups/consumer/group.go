@@ -56,10 +56,10 @@ type member struct {
 	hasTarget bool // the log has a record for target
 
 	session        machine.Session
-	rebalance      machine.Session  // deadline for revoking partitions
-	join           machine.Session  // classic member's deadline for JoinGroup
-	sync           machine.Session  // classic member's deadline for SyncGroup
-	cachedResponse *HeartbeatAnswer // reused for heartbeats that change nothing
+	rebalance      machine.Session    // deadline for revoking partitions
+	join           machine.Session    // classic member's deadline for JoinGroup
+	sync           machine.Session    // classic member's deadline for SyncGroup
+	cachedResponse *HeartbeatResponse // reused for heartbeats that change nothing
 }
 
 func (mb *member) rebalanceTime() time.Duration {

@@ -22,17 +22,17 @@ import (
 func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch < 0 {
 		resp, err := g.leave(s, in)
-		s.Answer(t, resp, err)
+		s.Reply(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
 	if err != nil {
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 		return
 	}
 	if mb != nil && mb.id == in.MemberID && in.isKeepAlive(mb) && g.isSteady(s.Now, mb) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.cachedResponse, nil)
+		s.Reply(t, mb.cachedResponse, nil)
 		return
 	}
 	if mb != nil && mb.id != in.MemberID {
@@ -49,14 +49,14 @@ func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbe
 	g.reconcile(s, mb, changed, in.Owned, in.TellsOwned)
 	s.AllowParts()
 	g.extendSession(s, mb)
-	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
+	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
 	mb.cachedResponse = resp
 	if in.Epoch == 0 || in.isFull() || !previous.equal(mb.assigned) {
 		withAssignment := *resp
 		withAssignment.Assigned, withAssignment.IsAssigned = mb.assigned.partitions(), true
 		resp = &withAssignment
 	}
-	s.Answer(t, resp, nil)
+	s.Reply(t, resp, nil)
 }
 
 // isFull reports whether the request has all fields set, as clients send it after an error or a timeout.

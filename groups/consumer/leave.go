@@ -19,7 +19,7 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	if mb == nil {
 		return nil, g.unknownMemberError(in.MemberID)
 	}
-	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
+	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away && in.InstanceID != nil {
 		mb.rebalance.Stop(s) // it has revoked all partitions
 		g.writeCurrent(s, mb, mb.temporarilyLeft())

@@ -11,7 +11,7 @@ import (
 // new, and have no records yet. Kafka: GroupMetadataManager.alterShareGroupOffsets.
 func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets) {
 	if err := g.MayDelete(); err != nil {
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 		return
 	}
 	out := make([]AlteredTopic, len(in.Topics))
@@ -51,7 +51,7 @@ func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets
 			}
 		}
 		g.finishInitialization(s, outcomes, func(o *changeResult) bool { return o.err == nil })
-		s.Answer(t, out, nil)
+		s.Reply(t, out, nil)
 		g.resumeInitialization(s)
 	})
 }
@@ -63,7 +63,7 @@ func (g *membership) Begins() bool { return len(g.members) > 0 || !g.states.equa
 // GroupCoordinatorShard.initiateDeleteShareGroupOffsets.
 func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffsets) {
 	if err := g.MayDelete(); err != nil {
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 		return
 	}
 	out := make([]DeletedTopic, len(in.Topics))
@@ -102,7 +102,7 @@ func (g *Group) DeleteOffsets(s *machine.Step, t machine.Ticket, in *DeleteOffse
 			}
 		}
 		g.updateStates(s, next)
-		s.Answer(t, out, nil)
+		s.Reply(t, out, nil)
 		g.resumeInitialization(s)
 	})
 }

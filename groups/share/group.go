@@ -49,7 +49,7 @@ type member struct {
 	hasTarget bool // the log has a record for target
 
 	session        machine.Session
-	cachedResponse *HeartbeatAnswer // reused for heartbeats that change nothing
+	cachedResponse *HeartbeatResponse // reused for heartbeats that change nothing
 }
 
 // Cluster is the configuration and topic metadata that all share groups use. The machine may change it between steps.

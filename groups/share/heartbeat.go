@@ -19,17 +19,17 @@ import (
 func (g *Group) ShareHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch == epochs.Left {
 		resp, err := g.leave(s, in)
-		s.Answer(t, resp, err)
+		s.Reply(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
 	if err != nil {
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 		return
 	}
 	if mb != nil && in.isKeepAlive(mb) && g.isSteady(mb) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.cachedResponse, nil)
+		s.Reply(t, mb.cachedResponse, nil)
 		return
 	}
 	var old subscription
@@ -59,14 +59,14 @@ func (g *Group) completeHeartbeat(s *machine.Step, mb *member, w delayedHeartbea
 	g.reconcile(s, mb)
 	s.AllowParts()
 	g.settled = !g.hasUnassigned() && len(g.toInitialize()) == 0
-	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
+	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
 	mb.cachedResponse = resp
 	if w.wantsAssignment || !w.previous.Equal(mb.assigned) {
 		withAssignment := *resp
 		withAssignment.Assigned, withAssignment.IsAssigned = mb.assigned, true
 		resp = &withAssignment
 	}
-	s.Answer(w.requestID, resp, nil)
+	s.Reply(w.requestID, resp, nil)
 }
 
 // isKeepAlive reports whether the request has the member's current epoch and no new information.
@@ -238,7 +238,7 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 		return nil, g.unknownMemberError(in.MemberID)
 	}
 	g.remove(s, mb)
-	return &HeartbeatAnswer{MemberID: in.MemberID, Epoch: in.Epoch}, nil
+	return &HeartbeatResponse{MemberID: in.MemberID, Epoch: in.Epoch}, nil
 }
 
 // remove removes a member. It bumps the group epoch, so that the next target assignment distributes the member's

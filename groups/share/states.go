@@ -275,7 +275,7 @@ func (g *Group) wakeWaiting(s *machine.Step, all bool) {
 		if mb := g.members[w.id]; mb != nil {
 			g.completeHeartbeat(s, mb, w)
 		} else {
-			s.Answer(w.requestID, nil, g.unknownMemberError(w.id))
+			s.Reply(w.requestID, nil, g.unknownMemberError(w.id))
 		}
 	}
 }

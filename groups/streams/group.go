@@ -56,9 +56,9 @@ type member struct {
 
 	offsets, ends  []assign.TaskOffset // last reported task offsets and end offsets; not persisted
 	session        machine.Session
-	rebalance      machine.Session  // deadline for revoking tasks
-	cachedResponse *HeartbeatAnswer // reused for heartbeats that change nothing
-	cachedSettings Settings         // the settings for which cachedResponse is valid
+	rebalance      machine.Session    // deadline for revoking tasks
+	cachedResponse *HeartbeatResponse // reused for heartbeats that change nothing
+	cachedSettings Settings           // the settings for which cachedResponse is valid
 }
 
 func (mb *member) rebalanceTime() time.Duration {

@@ -17,34 +17,34 @@ import (
 func (g *Group) StreamsHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
 	if in.Epoch < 0 {
 		resp, err := g.leave(s, in)
-		s.Answer(t, resp, err)
+		s.Reply(t, resp, err)
 		return
 	}
 	mb, err := g.validate(in)
 	if err != nil {
-		s.Answer(t, nil, err)
+		s.Reply(t, nil, err)
 		return
 	}
 	if mb != nil && mb.id == in.MemberID && in.isKeepAlive(mb) && g.isSteady(mb, in) {
 		g.extendSession(s, mb)
-		s.Answer(t, mb.cachedResponse, nil)
+		s.Reply(t, mb.cachedResponse, nil)
 		return
 	}
 	if g.topology == nil {
 		if err := g.writeTopology(s, in.Topology); err != nil {
-			s.Answer(t, nil, err)
+			s.Reply(t, nil, err)
 			return
 		}
 	}
 	if mb != nil && mb.id != in.MemberID {
 		mb = g.replaceStatic(s, mb, in.MemberID)
 	}
-	s.Answer(t, g.advance(s, mb, in), nil)
+	s.Reply(t, g.advance(s, mb, in), nil)
 }
 
 // advance handles a validated heartbeat for which the cached response is not sufficient. mb is nil for a new member.
-func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatAnswer {
-	resp := &HeartbeatAnswer{MemberID: in.MemberID}
+func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatResponse {
+	resp := &HeartbeatResponse{MemberID: in.MemberID}
 	var before member
 	if mb != nil {
 		before = *mb
@@ -91,12 +91,12 @@ func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatAn
 }
 
 // addStatus adds a status to the response.
-func (a *HeartbeatAnswer) addStatus(code StatusCode, text string, args ...any) {
+func (a *HeartbeatResponse) addStatus(code StatusCode, text string, args ...any) {
 	a.Statuses = append(a.Statuses, Status{code, fmt.Sprintf(text, args...)})
 }
 
 // complete fills in the fields that every response carries.
-func (g *Group) complete(resp *HeartbeatAnswer, mb *member, knowsTags bool) {
+func (g *Group) complete(resp *HeartbeatResponse, mb *member, knowsTags bool) {
 	o := g.settings()
 	resp.Epoch, resp.Interval, resp.OffsetInterval, resp.RecoveryLag = mb.epoch, o.HeartbeatInterval, o.OffsetInterval, o.RecoveryLag
 	resp.EndpointEpoch = g.endpointEpoch

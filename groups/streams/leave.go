@@ -25,7 +25,7 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	if in.ShutDown && g.shutDownBy == "" {
 		g.shutDownBy = mb.id
 	}
-	resp := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
+	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away {
 		mb.rebalance.Stop(s) // it has revoked all tasks
 		g.writeCurrent(s, mb, mb.temporarilyLeft())

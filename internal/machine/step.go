@@ -28,8 +28,8 @@ func (s *Step) End() Result[Record] {
 	return r
 }
 
-// Answer adds the reply to request t, which may have arrived in this step or an earlier one.
-func (s *Step) Answer(t Ticket, value any, err error) {
+// Reply adds the reply to request t, which may have arrived in this step or an earlier one.
+func (s *Step) Reply(t Ticket, value any, err error) {
 	if s.Result.Replies == nil {
 		if len(s.replies) == 0 {
 			s.replies = make([]Reply, replyBlock)

@@ -1,7 +1,7 @@
 package wire
 
-// LinkAnswer is the response to every link command.
-type LinkAnswer struct {
+// LinkResponse is the response to every link command.
+type LinkResponse struct {
 	Links  []LinkStatus `json:"links,omitempty"`
 	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be in a dry run
 	Groups []LinkGroup  `json:"groups,omitempty"` // set by promote

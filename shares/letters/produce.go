@@ -72,7 +72,7 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 			Name: name, NumPartitions: -1, ReplicationFactor: -1,
 			Configs: map[string]*string{"errors.deadletterqueue.group.enable": &yes, "message.timestamp.type": &created},
 		}}})
-		if results, isList := result.([]controller.CreateTopicAnswer); err == nil && isList && len(results) == 1 {
+		if results, isList := result.([]controller.CreateTopicResult); err == nil && isList && len(results) == 1 {
 			err = results[0].Err
 		}
 		if topic, ok = s.Image().Topic(name); !ok {

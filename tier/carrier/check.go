@@ -41,7 +41,7 @@ func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to ka
 			if f := c.o.Events.Failed; f != nil {
 				f(lg.ID(), "verify objects before local deletion", err)
 			}
-			unusable := errors.Is(err, tier.ErrDamaged) || errors.Is(err, tier.ErrNewer) || errors.Is(err, objstore.ErrNotFound)
+			unusable := errors.Is(err, tier.ErrCorrupt) || errors.Is(err, tier.ErrNewer) || errors.Is(err, objstore.ErrNotFound)
 			if passed == from && !unusable {
 				passed = to
 			}
@@ -58,7 +58,7 @@ func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafk
 		return from, err
 	}
 	if data == nil {
-		return from, fmt.Errorf("%w: %s is missing", tier.ErrDamaged, c.path(id, tier.ManifestName))
+		return from, fmt.Errorf("%w: %s is missing", tier.ErrCorrupt, c.path(id, tier.ManifestName))
 	}
 	m, err := tier.DecodeManifest(data)
 	if err != nil {
@@ -70,13 +70,13 @@ func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafk
 			return from, err
 		}
 		if o == nil {
-			return from, fmt.Errorf("%w: the manifest ends before offset %d", tier.ErrDamaged, from)
+			return from, fmt.Errorf("%w: the manifest ends before offset %d", tier.ErrCorrupt, from)
 		}
 		if o.First >= to {
 			break
 		}
 		version, err := c.checkObject(id, o, whole)
-		if errors.Is(err, tier.ErrDamaged) {
+		if errors.Is(err, tier.ErrCorrupt) {
 			err = c.replace(lg, m, o, version, fmt.Errorf("%s with offsets %d to %d: %w", o.Name, o.First, o.Next-1, err))
 		}
 		if err != nil {
@@ -88,7 +88,7 @@ func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafk
 }
 
 // checkObject verifies an object's size and footer, and all its chunks if whole is set. If the object is missing or
-// corrupt, it returns tier.ErrDamaged and the version that a replacement must overwrite.
+// corrupt, it returns tier.ErrCorrupt and the version that a replacement must overwrite.
 func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whole bool) (objstore.Version, error) {
 	name := tier.LogPrefix(id) + o.Name.String()
 	var data bytes.Buffer
@@ -102,11 +102,11 @@ func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whol
 	}
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-		return objstore.Absent, fmt.Errorf("%w: there is no such object", tier.ErrDamaged)
+		return objstore.Absent, fmt.Errorf("%w: there is no such object", tier.ErrCorrupt)
 	case err != nil:
 		return objstore.Absent, err
 	case found.Size != int64(o.Size):
-		return found.Version, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrDamaged, found.Size, o.Size)
+		return found.Version, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrCorrupt, found.Size, o.Size)
 	}
 	f, err := tier.DecodeFooter(data.Bytes())
 	for at := uint32(0); whole && err == nil && at < f.End; at += chunksPerRequest * tier.ChunkSize {

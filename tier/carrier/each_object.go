@@ -70,7 +70,7 @@ func batchesOf(object []byte) ([]byte, error) {
 		return nil, err
 	}
 	if int(f.End)+size != len(object) {
-		return nil, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrDamaged, len(object), int(f.End)+size)
+		return nil, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrCorrupt, len(object), int(f.End)+size)
 	}
 	return object[tier.HeaderSize:f.End], f.Check(0, object[:f.End])
 }

@@ -49,7 +49,7 @@ func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
 func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
 	version, err := l.c.put(l.ctx, l.path(tier.ManifestName), bytes.NewReader(a.Data), objstore.Version(a.Replaces))
 	if errors.Is(err, objstore.ErrConflict) || errors.Is(err, objstore.ErrUncertain) {
-		return tier.ManifestRefused{}, nil
+		return tier.ManifestRejected{}, nil
 	}
 	return tier.ManifestWritten{Version: string(version)}, err
 }

@@ -133,7 +133,7 @@ func (v *verification) sendLocal(shard int32) {
 	if coordinator == nil || slices.ContainsFunc(v.partitions, func(p pendingPartition) bool { return !v.c.Precedes(coordinator, p.at) }) {
 		submit = v.c.Transactions.Submit
 	}
-	var inline partition.InlineAnswer
+	var inline partition.InlineResult
 	var errs []error
 	submit(shard, v.input(), func(value any, err error) {
 		errs, _ = value.([]error)
@@ -176,7 +176,7 @@ func (c *Courier) sendVerifications(node int32, verifications []*verification) {
 	defer watch.stop()
 	ctx, cancel := context.WithTimeout(watch.ctx, c.Settings().MarkerTimeout)
 	defer cancel()
-	codes, err := codesOf(c.Peers.Do(ctx, node, peer.QuestionsLane, req))
+	codes, err := codesOf(c.Peers.Do(ctx, node, peer.TxnVerificationLane, req))
 	go func() { // handling the results may append, which must not delay the next request
 		for _, v := range verifications {
 			v.handleResult(v.partitionErrors(codes[v.txn.id]), err)

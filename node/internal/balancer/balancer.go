@@ -272,7 +272,7 @@ func (b *Balancer) startMoves(ctx context.Context, image *controller.Image, now 
 	bounded, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	reply, err := b.o.Quorum.Submit(bounded, c)
-	if results, ok := reply.([]controller.ReassignmentAnswer); ok && err == nil {
+	if results, ok := reply.([]controller.ReassignmentResult); ok && err == nil {
 		for i, a := range results {
 			if a.Err != nil {
 				b.o.Retrying("balancer_reassignment", a.Err, "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition)

@@ -31,7 +31,7 @@ func New(t testing.TB) *Quorum {
 			Incarnation: [16]byte{byte(id)},
 			Directories: [][16]byte{{byte(id)}},
 			Listeners:   []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: 9092}},
-		}).(controller.RegisterBrokerAnswer)
+		}).(controller.RegisterBrokerResult)
 		q.MustSubmit(controller.BrokerHeartbeat{ID: id, Epoch: registered.Epoch})
 	}
 	return q

@@ -36,7 +36,7 @@ type Plan struct {
 //   - One of them has out-of-sync replicas. The controller compares those with this broker's log after an unclean
 //     startup.
 func Decide(image *controller.Image, self int32, corruption error, elsewhere func(kafkaproto.TopicPartition) bool) (plan Plan) {
-	named, unknown := log.Damaged(corruption)
+	named, unknown := log.CorruptLogs(corruption)
 	other := func(id int32) bool { return id != self }
 	repairable := false
 	for t := range image.Topics() {

@@ -116,7 +116,7 @@ func (s *Store) createTopic(ctx context.Context, owner Owner) error {
 	if err != nil {
 		return err
 	}
-	switch err := answer.([]controller.CreateTopicAnswer)[0].Err; {
+	switch err := answer.([]controller.CreateTopicResult)[0].Err; {
 	case err == nil:
 		s.o.Logger.Info("schema registry created its topic", "topic", topic.Name, "replicas", topic.ReplicationFactor)
 	case !errors.Is(err, kafkaproto.ErrTopicAlreadyExists):
@@ -188,7 +188,7 @@ func (s *Store) configure(ctx context.Context, set map[string]*string) error {
 	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: topicconfig.Topic, Set: set}
 	answer, err := s.o.Controller.Submit(ctx, controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}})
 	if err == nil {
-		err = answer.([]controller.ChangeConfigsAnswer)[0].Err
+		err = answer.([]controller.ChangeConfigsResult)[0].Err
 	}
 	if err != nil {
 		return state.StoreFailed.With("Cannot change the owner of %s: %v", topicconfig.Topic, err)

@@ -106,7 +106,7 @@ func createTopic(ctx context.Context, quorum Quorum, topic controller.CreateTopi
 		}
 		result, err := quorum.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
 		if err == nil {
-			err = result.([]controller.CreateTopicAnswer)[0].Err
+			err = result.([]controller.CreateTopicResult)[0].Err
 		}
 		switch kafkaproto.Code(err) {
 		case kafkaproto.Code(kafkaproto.ErrInvalidReplicationFactor):

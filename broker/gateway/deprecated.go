@@ -1,0 +1,4 @@
+package gateway
+
+// Deprecated: Use [Response].
+type Answer = Response

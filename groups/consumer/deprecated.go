@@ -1,0 +1,4 @@
+package consumer
+
+// Deprecated: Use [HeartbeatResponse].
+type HeartbeatAnswer = HeartbeatResponse

@@ -1,0 +1,4 @@
+package share
+
+// Deprecated: Use [HeartbeatResponse].
+type HeartbeatAnswer = HeartbeatResponse

@@ -1,0 +1,4 @@
+package streams
+
+// Deprecated: Use [HeartbeatResponse].
+type HeartbeatAnswer = HeartbeatResponse

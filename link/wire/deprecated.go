@@ -1,0 +1,4 @@
+package wire
+
+// Deprecated: Use [LinkResponse].
+type LinkAnswer = LinkResponse

@@ -1,0 +1,4 @@
+package peer
+
+// Deprecated: Use [TxnVerificationLane].
+const QuestionsLane = TxnVerificationLane

@@ -1,0 +1,7 @@
+package tier
+
+// Deprecated: Use [ManifestRejected].
+type ManifestRefused = ManifestRejected
+
+// Deprecated: Use [ErrCorrupt].
+var ErrDamaged = ErrCorrupt
