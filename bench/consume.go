@@ -33,7 +33,7 @@ func Consume(ctx context.Context, o ConsumeOptions) (*Result, error) {
 	if err := load.connect(ctx); err != nil {
 		return nil, err
 	}
-	r := &Result{Kind: "consume", Topic: o.Topic, Partitions: top.partitions, Connections: len(load.lanes)}
+	r := &Result{Kind: "consume", Topic: o.Topic, Partitions: top.partitions, Connections: len(load.workers)}
 	return r, load.run(ctx, r)
 }
 
@@ -41,7 +41,7 @@ func Consume(ctx context.Context, o ConsumeOptions) (*Result, error) {
 type consumeLoad struct {
 	o        ConsumeOptions
 	top      *topology
-	lanes    []*consumeLane
+	workers  []*consumeWorker
 	stop     chan struct{}
 	stopOnce sync.Once
 	ended    chan struct{}
@@ -50,8 +50,8 @@ type consumeLoad struct {
 	errors   errorLog
 }
 
-// consumeLane is one connection and the partitions it reads.
-type consumeLane struct {
+// consumeWorker is one connection and the partitions it reads.
+type consumeWorker struct {
 	load                     *consumeLoad
 	conn                     *conn
 	version                  int16
@@ -64,21 +64,21 @@ type consumeLane struct {
 }
 
 func (l *consumeLoad) connect(ctx context.Context) error {
-	lanes := l.top.lanes(l.o.Connections, true)
-	for _, share := range lanes {
+	workers := l.top.workers(l.o.Connections, true)
+	for _, share := range workers {
 		c, err := l.o.dial(ctx, share.addr)
 		if err != nil {
 			return err
 		}
-		lane := &consumeLane{load: l, conn: c, all: share.partitions, histogram: newHistogram(len(lanes))}
-		l.lanes = append(l.lanes, lane)
-		if lane.version, err = c.version(int16(kmsg.Fetch), fetchVersion); err != nil {
+		worker := &consumeWorker{load: l, conn: c, all: share.partitions, histogram: newHistogram(len(workers))}
+		l.workers = append(l.workers, worker)
+		if worker.version, err = c.version(int16(kmsg.Fetch), fetchVersion); err != nil {
 			return err
 		}
-		if lane.version < 4 {
-			return fmt.Errorf("the broker serves Fetch only up to version %d, which predates record batches", lane.version)
+		if worker.version < 4 {
+			return fmt.Errorf("the broker serves Fetch only up to version %d, which predates record batches", worker.version)
 		}
-		lane.rewind()
+		worker.rewind()
 	}
 	return nil
 }
@@ -94,8 +94,8 @@ func (l *consumeLoad) run(ctx context.Context, r *Result) error {
 		<-l.ended
 	}
 	total := newHistogram(1)
-	for _, lane := range l.lanes {
-		total.Merge(lane.histogram)
+	for _, worker := range l.workers {
+		total.Merge(worker.histogram)
 	}
 	r.Latency = latency("fetch to its whole response", total)
 	r.Errors, r.FirstError = l.errors.read()
@@ -103,15 +103,15 @@ func (l *consumeLoad) run(ctx context.Context, r *Result) error {
 }
 
 func (l *consumeLoad) launch() {
-	var lanes sync.WaitGroup
-	for _, lane := range l.lanes {
-		lanes.Go(lane.run)
+	var workers sync.WaitGroup
+	for _, worker := range l.workers {
+		workers.Go(worker.run)
 	}
 	l.launched = true
-	go func() { lanes.Wait(); close(l.ended) }()
+	go func() { workers.Wait(); close(l.ended) }()
 }
 
-// halt stops all lanes, also those that wait for a response.
+// halt stops all workers, also those that wait for a response.
 func (l *consumeLoad) halt() {
 	l.stopOnce.Do(func() { close(l.stop) })
 	l.close()
@@ -127,22 +127,22 @@ func (l *consumeLoad) stopped() bool {
 }
 
 func (l *consumeLoad) close() {
-	for _, lane := range l.lanes {
-		_ = lane.conn.nc.Close()
+	for _, worker := range l.workers {
+		_ = worker.conn.nc.Close()
 	}
 }
 
 func (l *consumeLoad) read() counts {
 	var c counts
-	for _, lane := range l.lanes {
-		c.records += lane.records.Load()
-		c.bytes += lane.bytes.Load()
-		c.requests += lane.requests.Load()
+	for _, worker := range l.workers {
+		c.records += worker.records.Load()
+		c.bytes += worker.bytes.Load()
+		c.requests += worker.requests.Load()
 	}
 	return c
 }
 
-func (l *consumeLane) run() {
+func (l *consumeWorker) run() {
 	for !l.load.stopped() {
 		if len(l.offsets) == 0 {
 			if l.load.o.Duration <= 0 || !l.rewind() {
@@ -160,7 +160,7 @@ func (l *consumeLane) run() {
 }
 
 // rewind returns to the start of each partition. It reports whether there is anything to read.
-func (l *consumeLane) rewind() bool {
+func (l *consumeWorker) rewind() bool {
 	l.offsets = map[int32]int64{}
 	for _, p := range l.all {
 		if start := l.load.top.starts[p]; start < l.load.top.ends[p] {
@@ -170,7 +170,7 @@ func (l *consumeLane) rewind() bool {
 	return len(l.offsets) > 0
 }
 
-func (l *consumeLane) fetch() error {
+func (l *consumeWorker) fetch() error {
 	from := time.Now()
 	resp, err := l.ask()
 	if err != nil {
@@ -182,7 +182,7 @@ func (l *consumeLane) fetch() error {
 }
 
 // ask sends one request. The response is valid until the next call.
-func (l *consumeLane) ask() (*kmsg.FetchResponse, error) {
+func (l *consumeWorker) ask() (*kmsg.FetchResponse, error) {
 	if l.req == nil {
 		l.req, l.resp = kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	}
@@ -213,7 +213,7 @@ func eachFetched(resp *kmsg.FetchResponse, take func(p *kmsg.FetchResponseTopicP
 }
 
 // request prepares req for the next batches.
-func (l *consumeLane) request() {
+func (l *consumeWorker) request() {
 	o, req := &l.load.o, l.req
 	if len(req.Topics) == 0 {
 		t := kmsg.NewFetchRequestTopic()
@@ -235,7 +235,7 @@ func (l *consumeLane) request() {
 	}
 }
 
-func (l *consumeLane) take(p *kmsg.FetchResponseTopicPartition) error {
+func (l *consumeWorker) take(p *kmsg.FetchResponseTopicPartition) error {
 	n, next := countRecords(p.RecordBatches)
 	if next < 0 {
 		return fmt.Errorf("partition %d: a response of %d bytes holds no whole batch", p.Partition, len(p.RecordBatches))

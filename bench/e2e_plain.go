@@ -18,7 +18,7 @@ type plainEndToEnd struct {
 	acks      int16
 	size      int // of a value
 	producers []*plainProducer
-	consumers []*consumeLane
+	consumers []*consumeWorker
 	next      int
 	security  Security
 }
@@ -50,7 +50,7 @@ func newPlainEndToEnd(ctx context.Context, o *EndToEndOptions, top *topology) (e
 	load := &consumeLoad{top: top, stop: make(chan struct{}), o: ConsumeOptions{
 		MaxBytes: 50 << 20, PartitionMax: 1 << 20, MinBytes: 1, MaxWait: fetchWait,
 	}}
-	for _, share := range top.lanes(1, true) {
+	for _, share := range top.workers(1, true) {
 		err := c.addProducer(ctx, share, top.topic, batch)
 		if err == nil {
 			err = c.addConsumer(ctx, share, load)
@@ -63,7 +63,7 @@ func newPlainEndToEnd(ctx context.Context, o *EndToEndOptions, top *topology) (e
 	return c, nil
 }
 
-func (c *plainEndToEnd) addProducer(ctx context.Context, share lane, topic string, batch []byte) error {
+func (c *plainEndToEnd) addProducer(ctx context.Context, share worker, topic string, batch []byte) error {
 	nc, err := c.security.dial(ctx, share.addr)
 	if err != nil {
 		return err
@@ -84,12 +84,12 @@ func (c *plainEndToEnd) addProducer(ctx context.Context, share lane, topic strin
 	return nil
 }
 
-func (c *plainEndToEnd) addConsumer(ctx context.Context, share lane, load *consumeLoad) error {
+func (c *plainEndToEnd) addConsumer(ctx context.Context, share worker, load *consumeLoad) error {
 	nc, err := c.security.dial(ctx, share.addr)
 	if err != nil {
 		return err
 	}
-	l := &consumeLane{load: load, conn: nc, all: share.partitions, offsets: map[int32]int64{}}
+	l := &consumeWorker{load: load, conn: nc, all: share.partitions, offsets: map[int32]int64{}}
 	c.consumers = append(c.consumers, l)
 	for _, p := range share.partitions {
 		l.offsets[p] = load.top.ends[p]
@@ -202,9 +202,9 @@ func (c *plainEndToEnd) consume(ctx context.Context, take func(value []byte), fa
 	})
 	defer stop()
 	var mu sync.Mutex // only one goroutine at a time may call take
-	var lanes sync.WaitGroup
+	var workers sync.WaitGroup
 	for _, l := range c.consumers {
-		lanes.Go(func() {
+		workers.Go(func() {
 			for {
 				err := l.fetchValues(c.size, func(value []byte) {
 					mu.Lock()
@@ -221,11 +221,11 @@ func (c *plainEndToEnd) consume(ctx context.Context, take func(value []byte), fa
 			}
 		})
 	}
-	lanes.Wait()
+	workers.Wait()
 }
 
 // fetchValues calls take with the values that plainProducers have sent, which have size bytes. It skips other records.
-func (l *consumeLane) fetchValues(size int, take func(value []byte)) error {
+func (l *consumeWorker) fetchValues(size int, take func(value []byte)) error {
 	resp, err := l.ask()
 	if err != nil {
 		return err

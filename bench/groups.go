@@ -120,8 +120,8 @@ type groupsLoad struct {
 
 	joined   atomic.Int64 // members that have an assignment now
 	rejoins  atomic.Int64
-	beats    laneLatency
-	commit   laneLatency
+	beats    sharedLatency
+	commit   sharedLatency
 	measured atomic.Bool
 	ended    chan struct{} // closed after too many errors
 	endOnce  sync.Once
@@ -130,7 +130,7 @@ type groupsLoad struct {
 }
 
 func newGroupsLoad(ctx context.Context, o GroupsOptions) (*groupsLoad, error) {
-	l := &groupsLoad{o: o, ended: make(chan struct{}), beats: newLaneLatency(), commit: newLaneLatency()}
+	l := &groupsLoad{o: o, ended: make(chan struct{}), beats: newSharedLatency(), commit: newSharedLatency()}
 	var names []string
 	for g := range o.Groups {
 		names = append(names, fmt.Sprintf("%s-%d", o.Prefix, g))

@@ -111,19 +111,19 @@ func (c *coordinators) forget(timeout time.Duration) error {
 
 func (c *coordinators) close() { c.client.Close() }
 
-// laneLatency is a histogram that many goroutines fill, slowly enough for one lock.
-type laneLatency struct {
+// sharedLatency is a histogram that many goroutines fill, slowly enough for one lock.
+type sharedLatency struct {
 	count *atomic.Int64
 	mu    *sync.Mutex
 	h     *hdrhistogram.Histogram
 }
 
-func newLaneLatency() laneLatency {
-	return laneLatency{new(atomic.Int64), new(sync.Mutex), newHistogram(1)}
+func newSharedLatency() sharedLatency {
+	return sharedLatency{new(atomic.Int64), new(sync.Mutex), newHistogram(1)}
 }
 
 // note counts one answer; its time only if it belongs to the measured part.
-func (l *laneLatency) note(d time.Duration, measured bool) {
+func (l *sharedLatency) note(d time.Duration, measured bool) {
 	l.count.Add(1)
 	if !measured {
 		return
@@ -133,7 +133,7 @@ func (l *laneLatency) note(d time.Duration, measured bool) {
 	record(l.h, d)
 }
 
-func (l *laneLatency) read(of string) *Latency {
+func (l *sharedLatency) read(of string) *Latency {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return latency(of, l.h)

@@ -77,7 +77,7 @@ func CommitOffsets(ctx context.Context, o OffsetsOptions) (*OffsetsResult, error
 	if _, err := prepare(ctx, o.Target); err != nil {
 		return nil, err
 	}
-	l := &offsetsLoad{o: o, r: &OffsetsResult{Kind: "groups-commit"}, latency: newLaneLatency()}
+	l := &offsetsLoad{o: o, r: &OffsetsResult{Kind: "groups-commit"}, latency: newSharedLatency()}
 	l.ask = func(ctx context.Context, c *conn, groups []int) error {
 		err := commit(ctx, c, l.name(groups[0]), o.Topic, offsetOf(groups[0]))
 		if err == nil {
@@ -95,7 +95,7 @@ func FetchOffsets(ctx context.Context, o OffsetsOptions) (*OffsetsResult, error)
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	l := &offsetsLoad{o: o, r: &OffsetsResult{Kind: "groups-fetch"}, latency: newLaneLatency()}
+	l := &offsetsLoad{o: o, r: &OffsetsResult{Kind: "groups-fetch"}, latency: newSharedLatency()}
 	l.ask = l.fetch
 	return l.run(ctx)
 }
@@ -103,7 +103,7 @@ func FetchOffsets(ctx context.Context, o OffsetsOptions) (*OffsetsResult, error)
 type offsetsLoad struct {
 	o       OffsetsOptions
 	ask     func(ctx context.Context, c *conn, groups []int) error
-	latency laneLatency
+	latency sharedLatency
 
 	mu    sync.Mutex // guards the fields below
 	r     *OffsetsResult
@@ -164,13 +164,13 @@ func (l *offsetsLoad) spread(ctx context.Context, coords *coordinators) {
 		close(work)
 		for range min(l.o.Connections, len(work)) {
 			l.r.Connections++
-			all.Go(func() { l.lane(ctx, addr, work) })
+			all.Go(func() { l.worker(ctx, addr, work) })
 		}
 	}
 	all.Wait()
 }
 
-func (l *offsetsLoad) lane(ctx context.Context, addr string, work <-chan []int) {
+func (l *offsetsLoad) worker(ctx context.Context, addr string, work <-chan []int) {
 	var c *conn
 	defer func() {
 		if c != nil {

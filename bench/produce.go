@@ -33,7 +33,7 @@ func Produce(ctx context.Context, o ProduceOptions) (*Result, error) {
 	}
 	acks := o.Acks
 	r := &Result{
-		Kind: "produce", Topic: o.Topic, Partitions: top.partitions, Connections: len(load.lanes),
+		Kind: "produce", Topic: o.Topic, Partitions: top.partitions, Connections: len(load.workers),
 		RecordSize: o.RecordSize, BatchRecords: o.BatchRecords, BatchBytes: len(batch), InFlight: o.InFlight,
 		Acks: &acks, Compression: o.Compression, Rate: o.Rate,
 	}
@@ -43,16 +43,16 @@ func Produce(ctx context.Context, o ProduceOptions) (*Result, error) {
 
 // produceLoad has the state that all connections of a run share.
 type produceLoad struct {
-	o     ProduceOptions
-	top   *topology
-	lanes []*produceLane
+	o       ProduceOptions
+	top     *topology
+	workers []*produceWorker
 
 	budget   atomic.Int64 // requests that may still be sent
 	measured atomic.Int64 // when the measured part began, in ns since start; MaxInt64 before that
 	start    time.Time
 	stop     chan struct{} // closed when no more requests may be sent
 	stopOnce sync.Once
-	ended    chan struct{} // closed when all lanes have ended
+	ended    chan struct{} // closed when all workers have ended
 	launched bool
 	errors   errorLog
 }
@@ -78,26 +78,26 @@ func (l *produceLoad) requests() int64 {
 }
 
 func (l *produceLoad) connect(ctx context.Context, batch []byte) error {
-	lanes := l.top.lanes(l.o.Connections, false)
-	for i, share := range lanes {
+	workers := l.top.workers(l.o.Connections, false)
+	for i, share := range workers {
 		c, err := l.o.dial(ctx, share.addr)
 		if err != nil {
 			return err
 		}
-		lane := &produceLane{load: l, conn: c, wake: make(chan struct{}, 1), histogram: newHistogram(len(lanes))}
-		l.lanes = append(l.lanes, lane)
-		if lane.version, err = c.version(int16(kmsg.Produce), produceVersion); err != nil {
+		worker := &produceWorker{load: l, conn: c, wake: make(chan struct{}, 1), histogram: newHistogram(len(workers))}
+		l.workers = append(l.workers, worker)
+		if worker.version, err = c.version(int16(kmsg.Produce), produceVersion); err != nil {
 			return err
 		}
-		if lane.version < 3 {
-			return fmt.Errorf("the broker serves Produce only up to version %d, which predates record batches", lane.version)
+		if worker.version < 3 {
+			return fmt.Errorf("the broker serves Produce only up to version %d, which predates record batches", worker.version)
 		}
 		for _, p := range share.partitions {
-			lane.frames = append(lane.frames, newProduceFrame(lane.version, l.top.topic, p, l.o.Acks, batch))
+			worker.frames = append(worker.frames, newProduceFrame(worker.version, l.top.topic, p, l.o.Acks, batch))
 		}
-		lane.errorAt = produceErrorAt(lane.version, l.top.topic)
-		lane.due = make([]atomic.Int64, l.o.InFlight)
-		lane.pace(l.o, i, len(lanes))
+		worker.errorAt = produceErrorAt(worker.version, l.top.topic)
+		worker.due = make([]atomic.Int64, l.o.InFlight)
+		worker.pace(l.o, i, len(workers))
 	}
 	return nil
 }
@@ -112,8 +112,8 @@ func (l *produceLoad) run(ctx context.Context, r *Result) error {
 	}
 	err := errors.Join(m.run(ctx, r), l.drain())
 	total := newHistogram(1)
-	for _, lane := range l.lanes {
-		total.Merge(lane.histogram)
+	for _, worker := range l.workers {
+		total.Merge(worker.histogram)
 	}
 	r.Latency = latency(l.latencyOf(), total)
 	r.Errors, r.FirstError = l.errors.read()
@@ -121,12 +121,12 @@ func (l *produceLoad) run(ctx context.Context, r *Result) error {
 }
 
 func (l *produceLoad) launch() {
-	var lanes sync.WaitGroup
-	for _, lane := range l.lanes {
-		lanes.Go(lane.run)
+	var workers sync.WaitGroup
+	for _, worker := range l.workers {
+		workers.Go(worker.run)
 	}
 	l.launched = true
-	go func() { lanes.Wait(); close(l.ended) }()
+	go func() { workers.Wait(); close(l.ended) }()
 }
 
 // drain stops the writers and waits for the last responses.
@@ -174,15 +174,15 @@ func (l *produceLoad) stopped() bool {
 }
 
 func (l *produceLoad) close() {
-	for _, lane := range l.lanes {
-		_ = lane.conn.nc.Close()
+	for _, worker := range l.workers {
+		_ = worker.conn.nc.Close()
 	}
 }
 
 func (l *produceLoad) read() counts {
 	var n int64
-	for _, lane := range l.lanes {
-		n += lane.good.Load()
+	for _, worker := range l.workers {
+		n += worker.good.Load()
 	}
 	perBatch := int64(l.o.BatchRecords)
 	return counts{records: n * perBatch, bytes: n * perBatch * int64(l.o.RecordSize), requests: n}

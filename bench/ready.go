@@ -106,7 +106,7 @@ const (
 	readyProduced
 )
 
-// readyPartition is what is known of a partition. In each round one lane has it.
+// readyPartition is what is known of a partition. In each round one worker has it.
 type readyPartition struct {
 	id    int32
 	stage readyStage
@@ -169,7 +169,7 @@ func (l *readyLoad) round(ctx context.Context) (again bool, err error) {
 		l.again(err)
 		return l.bad == nil, l.bad
 	}
-	var lanes sync.WaitGroup
+	var workers sync.WaitGroup
 	for addr, partitions := range leaders {
 		work := make(chan []*readyPartition, len(partitions)/l.o.Batch+1)
 		for part := range slices.Chunk(partitions, l.o.Batch) {
@@ -177,10 +177,10 @@ func (l *readyLoad) round(ctx context.Context) (again bool, err error) {
 		}
 		close(work)
 		for range min(l.o.Connections, len(work)) {
-			lanes.Go(func() { l.lane(ctx, addr, work) })
+			workers.Go(func() { l.worker(ctx, addr, work) })
 		}
 	}
-	lanes.Wait()
+	workers.Wait()
 	return l.bad == nil && l.ready() < len(l.partitions), l.bad
 }
 
@@ -291,35 +291,35 @@ func (l *readyLoad) call(ctx context.Context, c *conn, limit int16, req kmsg.Req
 	return nil
 }
 
-// readyLane is one connection in one round.
-type readyLane struct {
+// readyWorker is one connection in one round.
+type readyWorker struct {
 	load *readyLoad
 	ctx  context.Context
 	c    *conn
 }
 
-func (l *readyLoad) lane(ctx context.Context, addr string, work <-chan []*readyPartition) {
+func (l *readyLoad) worker(ctx context.Context, addr string, work <-chan []*readyPartition) {
 	c, err := l.dial(ctx, []string{addr})
 	if err != nil {
 		l.again(err)
 		return
 	}
 	defer c.nc.Close()
-	lane := &readyLane{l, ctx, c}
+	worker := &readyWorker{l, ctx, c}
 	for part := range work {
-		if err := lane.serve(part); err != nil {
+		if err := worker.serve(part); err != nil {
 			l.again(err)
 			return
 		}
 	}
 }
 
-func (r *readyLane) call(limit int16, req kmsg.Request, resp kmsg.Response) error {
+func (r *readyWorker) call(limit int16, req kmsg.Request, resp kmsg.Response) error {
 	return r.load.call(r.ctx, r.c, limit, req, resp)
 }
 
 // serve brings partitions as far as the broker lets it.
-func (r *readyLane) serve(part []*readyPartition) error {
+func (r *readyWorker) serve(part []*readyPartition) error {
 	for _, stage := range []struct {
 		from, to readyStage
 		ask      func([]*readyPartition) error
@@ -362,7 +362,7 @@ func askedOf(part []*readyPartition) asked {
 }
 
 // take finds a partition of a response. It is nil if the response says to come again.
-func (r *readyLane) take(a asked, id int32, code int16, what string) (*readyPartition, error) {
+func (r *readyWorker) take(a asked, id int32, code int16, what string) (*readyPartition, error) {
 	p := a[id]
 	if p == nil {
 		return nil, fmt.Errorf("%w: %s of partition %d, which was not asked for", errReady, what, id)
@@ -381,7 +381,7 @@ const listVersion = 6
 // latestOffset asks ListOffsets for a partition's end.
 const latestOffset = -1
 
-func (r *readyLane) list(part []*readyPartition) error {
+func (r *readyWorker) list(part []*readyPartition) error {
 	req, resp := kmsg.NewPtrListOffsetsRequest(), kmsg.NewPtrListOffsetsResponse()
 	t := kmsg.NewListOffsetsRequestTopic()
 	t.Topic = r.load.o.Topic
@@ -410,7 +410,7 @@ func (r *readyLane) list(part []*readyPartition) error {
 }
 
 // fetch asks for the last batches until it has them all: a response holds as many as go into it.
-func (r *readyLane) fetch(part []*readyPartition) error {
+func (r *readyWorker) fetch(part []*readyPartition) error {
 	for part = slices.Clone(part); len(part) > 0; {
 		n, err := r.fetchSome(part)
 		if err != nil || n == 0 {
@@ -427,7 +427,7 @@ const (
 )
 
 // fetchSome returns how many of the partitions have given their last batch.
-func (r *readyLane) fetchSome(part []*readyPartition) (done int, err error) {
+func (r *readyWorker) fetchSome(part []*readyPartition) (done int, err error) {
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic = r.load.o.Topic
@@ -475,7 +475,7 @@ func (l *readyLoad) got(p *readyPartition, bytes int) {
 	}
 }
 
-func (r *readyLane) produce(part []*readyPartition) error {
+func (r *readyWorker) produce(part []*readyPartition) error {
 	req, resp := kmsg.NewPtrProduceRequest(), kmsg.NewPtrProduceResponse()
 	t := kmsg.NewProduceRequestTopic()
 	t.Topic = r.load.o.Topic

@@ -140,16 +140,16 @@ func (t *topology) keep(only []int32) error {
 	return nil
 }
 
-// lane is one connection's share of the topic.
-type lane struct {
+// worker is one connection's share of the topic.
+type worker struct {
 	addr       string
 	partitions []int32
 }
 
-// lanes makes n connections to each leader and distributes its partitions among them. If there are more connections than partitions,
+// workers makes n connections to each leader and distributes its partitions among them. If there are more connections than partitions,
 // several connections share a partition, unless exclusive is true.
-func (t *topology) lanes(n int, exclusive bool) []lane {
-	var all []lane
+func (t *topology) workers(n int, exclusive bool) []worker {
+	var all []worker
 	addrs := make([]string, 0, len(t.leaders))
 	for addr := range t.leaders {
 		addrs = append(addrs, addr)
@@ -160,11 +160,11 @@ func (t *topology) lanes(n int, exclusive bool) []lane {
 		for i := range n {
 			if i >= len(partitions) {
 				if !exclusive {
-					all = append(all, lane{addr, []int32{partitions[i%len(partitions)]}})
+					all = append(all, worker{addr, []int32{partitions[i%len(partitions)]}})
 				}
 				continue
 			}
-			l := lane{addr: addr}
+			l := worker{addr: addr}
 			for j := i; j < len(partitions); j += n {
 				l.partitions = append(l.partitions, partitions[j])
 			}

@@ -168,7 +168,7 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 	if dominant == nil && now.Before(c.rejectedUntil) && !c.rejected.less(s.value()) {
 		return false
 	}
-	var longestIdle, leastValuable, excess *fetchSession
+	var longestIdle, lowestValue, excess *fetchSession
 	for _, x := range c.sessions {
 		if dominant != nil && x.charge.Holder() == dominant && (excess == nil || x.used.Before(excess.used)) {
 			excess = x
@@ -176,8 +176,8 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 		if longestIdle == nil || x.used.Before(longestIdle.used) {
 			longestIdle = x
 		}
-		if now.Sub(x.created) >= sessionIdle && (leastValuable == nil || x.value().less(leastValuable.value())) {
-			leastValuable = x
+		if now.Sub(x.created) >= sessionIdle && (lowestValue == nil || x.value().less(lowestValue.value())) {
+			lowestValue = x
 		}
 	}
 	switch {
@@ -185,8 +185,8 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 		c.remove(longestIdle)
 	case excess != nil:
 		c.remove(excess)
-	case leastValuable != nil && leastValuable.value().less(s.value()):
-		c.remove(leastValuable)
+	case lowestValue != nil && lowestValue.value().less(s.value()):
+		c.remove(lowestValue)
 	default:
 		c.rejected, c.rejectedUntil = s.value(), now.Add(rescanInterval)
 		return false

@@ -25,7 +25,7 @@ const (
 	askState = "state"
 )
 
-// BackPlan is what a broker would do on the way back.
+// BackPlan is what a broker would do in a rollback to Kafka.
 type BackPlan struct {
 	Step          string   `json:"step"`          // that the cluster is in
 	Brokers       []int32  `json:"brokers"`       // that have replicas, here or in Kafka

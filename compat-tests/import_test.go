@@ -25,7 +25,7 @@ func TestKafka3IsImportedAndGetsItsDataBack(t *testing.T) {
 	importAndGoBack(t, kafka3)
 }
 
-// importAndGoBack follows docs/import.md with one node: import, work, the way back, a second import, and finish.
+// importAndGoBack follows docs/import.md with one node: import, work, rollback, a second import, and finish.
 func importAndGoBack(t *testing.T, version string) {
 	s, logins := newSites(t, version, 1)[0], freePorts(t, 1)[0]
 	s.configure(1, append(s.asKRaft("1@"+s.bus.cluster),

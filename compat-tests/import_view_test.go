@@ -54,7 +54,7 @@ func toolsView(t *testing.T, x *toolbox) (lines []string) {
 }
 
 // batchesView has a line for the ends of each partition, for each batch, and for each aborted transaction. Without withEpochs it leaves out the
-// epochs of leaders and coordinators, which change on the way back.
+// epochs of leaders and coordinators, which change in the rollback.
 func batchesView(t *testing.T, b *broker, withEpochs bool, topics ...string) (lines []string) {
 	t.Helper()
 	admin, w := kadm.NewClient(openClient(t, b, backSoon...)), openWire(t, b.addr)

@@ -18,8 +18,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/node/internal/replicacheck"
@@ -66,7 +66,7 @@ type Node struct {
 	stores           objectStores
 	peers            *peer.Pool
 	liveness         *liveness.Monitor
-	catchUps         rounds.Group // coalesces calls of syncMetadata
+	catchUps         coalesce.Group // coalesces calls of syncMetadata
 	groups           groupParts
 	txns             *shard.Host
 	secret           clusterSecret
@@ -116,7 +116,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.session.node = n
 	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), append(slices.Clone(set.dirs), n.raftDir())...)
 	n.o.Env.FS = n.disks.FS
-	n.catchUps = rounds.Group{Go: n.running.Go, Work: func() {
+	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
 		defer cancel()
 		if err := n.syncMetadata(ctx); err != nil && n.ctx.Err() == nil {

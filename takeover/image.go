@@ -44,7 +44,7 @@ func (m *Metadata) Image(clusterID string, random uint32) (img *controller.Image
 	return img, leftOut, nil
 }
 
-// featureEvents keeps Kafka's levels, so that coordinators write no records that it could not read on the way back.
+// featureEvents keeps Kafka's levels, so that coordinators write no records that it could not read after a rollback.
 func (m *Metadata) featureEvents() (events []controller.Event, err error) {
 	const upgrade = "raise it in Kafka first: kafka-features upgrade"
 	if m.features[controller.MetadataVersion] == 0 {

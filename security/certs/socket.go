@@ -18,7 +18,7 @@ func (t *TLS) Connect(nc net.Conn, host string) *tls.Conn {
 // socket is the TCP connection below TLS.
 type socket struct {
 	net.Conn
-	inTurn bool // see Handshake
+	hasSlot bool // see Handshake
 
 	writing  sync.Mutex
 	gathered []byte // nil unless Write gathers records

@@ -19,7 +19,7 @@ import (
 // backSegmentBytes is the size at which the next segment for Kafka begins.
 const backSegmentBytes = 256 << 20
 
-// backLog is the way back of one partition.
+// backLog is the rollback of one partition.
 //
 // Up to the offset common both logs have the same history. Kafka's segments from there on are removed, and new ones take their place. They
 // have no indexes, so Kafka reads them when it starts, and learns their producers, transactions and epochs by itself. Of the segments below

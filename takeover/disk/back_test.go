@@ -31,7 +31,7 @@ func goBack(t *testing.T, im *Imported, l *log.Log) (placing bool, err error) {
 	return true, back.Place()
 }
 
-// The way back fails at its first change, then at its second, and so on, each time on what the attempt before has left. What Kafka would have
+// The rollback fails at its first change, then at its second, and so on, each time on what the attempt before has left. What Kafka would have
 // then is seen by an import of a copy.
 func TestTheWayBackCanFailAtAnyMomentAndBeRepeated(t *testing.T) {
 	for _, c := range []struct {

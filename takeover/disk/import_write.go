@@ -46,7 +46,7 @@ func (im *importer) tryPlace(d *kafkaDir, own string) error {
 	if err := cmp.Or(im.fs.RemoveAll(probe), im.fs.MkdirAll(probe)); err != nil {
 		return err
 	}
-	// Even with copies the directory belongs on Kafka's disk, and the way back renames files from one to the other.
+	// Even with copies the directory belongs on Kafka's disk, and a rollback renames files from one to the other.
 	if err := im.fs.Link(filepath.Join(d.path, metaFile), filepath.Join(probe, metaFile)); errors.Is(err, syscall.EXDEV) {
 		return err
 	}

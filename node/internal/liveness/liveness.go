@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/peer"
 )
 
@@ -40,7 +40,7 @@ type Options struct {
 type Monitor struct {
 	o     Options
 	ctx   context.Context
-	pings rounds.Group
+	pings coalesce.Group
 
 	mu       sync.Mutex
 	suspects map[int32]suspect
@@ -51,7 +51,7 @@ type Monitor struct {
 // New returns a monitor whose background work stops with ctx.
 func New(ctx context.Context, o Options) *Monitor {
 	m := &Monitor{o: o, ctx: ctx, suspects: map[int32]suspect{}, departed: map[int32]time.Time{}, probes: map[int32]probeResult{}}
-	m.pings = rounds.Group{Work: m.pingAll, Go: o.Go}
+	m.pings = coalesce.Group{Work: m.pingAll, Go: o.Go}
 	return m
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -60,7 +60,7 @@ type Local struct {
 	version     string
 	started     time.Time
 	sources     atomic.Pointer[Sources] // nil while starting
-	collections rounds.Group            // coalesces requests, so a hung disk blocks only one goroutine
+	collections coalesce.Group          // coalesces requests, so a hung disk blocks only one goroutine
 	last        atomic.Pointer[health.NodeStatus]
 
 	progress progress
@@ -74,7 +74,7 @@ type Local struct {
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
 func newLocal(ctx context.Context, version string, now time.Time) *Local {
 	l := &Local{ctx: ctx, version: version, started: now}
-	l.collections = rounds.Group{Work: l.collect, Go: func(f func()) { go f() }}
+	l.collections = coalesce.Group{Work: l.collect, Go: func(f func()) { go f() }}
 	return l
 }
 

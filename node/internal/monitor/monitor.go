@@ -21,8 +21,8 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/partition"
@@ -59,7 +59,7 @@ type Monitor struct {
 
 	o           Options
 	ctx         context.Context
-	collections rounds.Group
+	collections coalesce.Group
 	last        atomic.Pointer[health.Cluster]
 	caughtUp    atomic.Bool // CaughtUp has succeeded since startup
 }
@@ -67,7 +67,7 @@ type Monitor struct {
 // New returns a Monitor that works until ctx ends. Only its Local may be used before Connect.
 func New(ctx context.Context, version string, now time.Time) *Monitor {
 	m := &Monitor{Local: newLocal(ctx, version, now), ctx: ctx}
-	m.collections = rounds.Group{Work: m.collect, Go: func(f func()) { go f() }}
+	m.collections = coalesce.Group{Work: m.collect, Go: func(f func()) { go f() }}
 	return m
 }
 

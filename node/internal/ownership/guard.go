@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -63,7 +63,7 @@ type Guard struct {
 	ctx       context.Context
 	timeline  string
 	object    string
-	refreshes rounds.Group
+	refreshes coalesce.Group
 	last      atomic.Pointer[outcome]
 	stale     atomic.Bool // the result of the last comparison with an existing token
 
@@ -87,7 +87,7 @@ func New(ctx context.Context, o Options) *Guard {
 	if o.Warehouse {
 		g.object = warehousePrefix + g.object
 	}
-	g.refreshes = rounds.Group{Work: g.refresh, Go: func(f func()) { go f() }}
+	g.refreshes = coalesce.Group{Work: g.refresh, Go: func(f func()) { go f() }}
 	g.last.Store(&outcome{err: errUndecided})
 	return g
 }

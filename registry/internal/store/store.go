@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/registry/internal/state"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -64,8 +64,8 @@ type Store struct {
 	ctx     context.Context
 	parser  *state.Parser
 	current atomic.Pointer[snapshot]
-	rounds  rounds.Group  // of catch-ups, the only writers of current
-	writer  chan struct{} // held by the request that queues at the leader
+	rounds  coalesce.Group // of catch-ups, the only writers of current
+	writer  chan struct{}  // held by the request that queues at the leader
 	idle    chan *connection
 	check   schemaCheck
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// produceLane is one connection under load: one goroutine writes, one reads. They share sent, answered and due.
-type produceLane struct {
+// produceWorker is one connection under load: one goroutine writes, one reads. They share sent, answered and due.
+type produceWorker struct {
 	load    *produceLoad
 	conn    *conn
 	version int16
@@ -30,7 +30,7 @@ type produceLane struct {
 	wake     chan struct{}  // the reader has made room
 	done     atomic.Bool    // the writer has ended
 
-	histogram *hdrhistogram.Histogram // the reader's; read when the lane has ended
+	histogram *hdrhistogram.Histogram // the reader's; read when the worker has ended
 
 	// The writer's buffers. It copies heads and small batches to buf. iov refers to large batches where they are.
 	buf []byte
@@ -40,16 +40,16 @@ type produceLane struct {
 // copyBelow is the size below which copying a batch is cheaper than a separate entry in writev.
 const copyBelow = 8 << 10
 
-func (l *produceLane) pace(o ProduceOptions, i, of int) {
+func (l *produceWorker) pace(o ProduceOptions, i, of int) {
 	if o.Rate <= 0 {
 		return
 	}
-	perLane := o.Rate / float64(o.BatchRecords) / float64(of)
-	l.interval = time.Duration(float64(time.Second) / perLane)
+	perWorker := o.Rate / float64(o.BatchRecords) / float64(of)
+	l.interval = time.Duration(float64(time.Second) / perWorker)
 	l.offset = l.interval * time.Duration(i) / time.Duration(of)
 }
 
-func (l *produceLane) run() {
+func (l *produceWorker) run() {
 	var reader sync.WaitGroup
 	if l.load.o.Acks != 0 {
 		reader.Go(l.readAll)
@@ -63,7 +63,7 @@ func (l *produceLane) run() {
 	reader.Wait()
 }
 
-func (l *produceLane) writeAll() {
+func (l *produceWorker) writeAll() {
 	for !l.load.stopped() {
 		n := l.room()
 		if n == 0 {
@@ -80,7 +80,7 @@ func (l *produceLane) writeAll() {
 }
 
 // room waits until requests may be sent. It returns how many, or 0 at the end of the run.
-func (l *produceLane) room() int {
+func (l *produceWorker) room() int {
 	for {
 		free := l.load.o.InFlight
 		if l.load.o.Acks != 0 {
@@ -103,7 +103,7 @@ func (l *produceLane) room() int {
 }
 
 // waitDue waits until the next request is due. It returns how many are.
-func (l *produceLane) waitDue() int {
+func (l *produceWorker) waitDue() int {
 	next := l.dueTime(l.sent.Load())
 	if !newPacer(l.load.start, l.interval, l.load.stop).until(next) {
 		return 0
@@ -111,12 +111,12 @@ func (l *produceLane) waitDue() int {
 	return 1 + int((time.Since(l.load.start)-next)/l.interval)
 }
 
-func (l *produceLane) dueTime(i int64) time.Duration {
+func (l *produceWorker) dueTime(i int64) time.Duration {
 	return l.offset + time.Duration(i)*l.interval
 }
 
 // write sends n requests with one system call.
-func (l *produceLane) write(n int) error {
+func (l *produceWorker) write(n int) error {
 	now := int64(time.Since(l.load.start))
 	sent := l.sent.Load()
 	small := len(l.frames[0].batch) < copyBelow
@@ -139,7 +139,7 @@ func (l *produceLane) write(n int) error {
 }
 
 // reserve makes buf large enough for n requests, because iov points into it while it is filled.
-func (l *produceLane) reserve(n int, small bool) {
+func (l *produceWorker) reserve(n int, small bool) {
 	need := 0
 	for _, f := range l.frames {
 		size := len(f.head)
@@ -154,7 +154,7 @@ func (l *produceLane) reserve(n int, small bool) {
 	l.buf = l.buf[:0]
 }
 
-func (l *produceLane) add(f produceFrame, correlation int32, small bool) {
+func (l *produceWorker) add(f produceFrame, correlation int32, small bool) {
 	at := len(l.buf)
 	l.buf = f.appendHead(l.buf, correlation)
 	if small {
@@ -167,7 +167,7 @@ func (l *produceLane) add(f produceFrame, correlation int32, small bool) {
 	}
 }
 
-func (l *produceLane) flush(small bool) error {
+func (l *produceWorker) flush(small bool) error {
 	if small {
 		_, err := l.conn.nc.Write(l.buf)
 		return err
@@ -180,16 +180,16 @@ func (l *produceLane) flush(small bool) error {
 }
 
 // fail ends the run, unless it is already ending.
-func (l *produceLane) fail(err error) {
+func (l *produceWorker) fail(err error) {
 	if l.load.stopped() && l.sent.Load() == l.answered.Load() {
 		return
 	}
 	l.load.errors.note(fmt.Errorf("produce: %w", noEOF(err)), true)
 	l.load.halt()
-	_ = l.conn.nc.Close() // ends the wait of the lane's other goroutine
+	_ = l.conn.nc.Close() // ends the wait of the worker's other goroutine
 }
 
-func (l *produceLane) readAll() {
+func (l *produceWorker) readAll() {
 	for {
 		body, err := l.peekAnswer()
 		if err != nil {
@@ -216,12 +216,12 @@ func (l *produceLane) readAll() {
 }
 
 // idle reports whether every request has been answered and no other will be sent.
-func (l *produceLane) idle() bool {
+func (l *produceWorker) idle() bool {
 	return l.done.Load() && l.sent.Load() == l.answered.Load()
 }
 
 // peekAnswer returns the next response, beginning with its correlation id. It is valid until the next read.
-func (l *produceLane) peekAnswer() ([]byte, error) {
+func (l *produceWorker) peekAnswer() ([]byte, error) {
 	size, err := l.conn.rd.Peek(4)
 	if err != nil {
 		return nil, err
@@ -238,7 +238,7 @@ func (l *produceLane) peekAnswer() ([]byte, error) {
 }
 
 // take records one answer.
-func (l *produceLane) take(body []byte) {
+func (l *produceWorker) take(body []byte) {
 	i := l.answered.Load()
 	due := l.due[i%int64(len(l.due))].Load()
 	if id := int32(binary.BigEndian.Uint32(body)); id != int32(i) {
@@ -258,7 +258,7 @@ func (l *produceLane) take(body []byte) {
 	}
 }
 
-func (l *produceLane) check(body []byte) error {
+func (l *produceWorker) check(body []byte) error {
 	if at := l.errorAt; len(body) >= at+2 && body[at] == 0 && body[at+1] == 0 {
 		return nil
 	}

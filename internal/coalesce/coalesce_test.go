@@ -1,4 +1,4 @@
-package rounds
+package coalesce
 
 import (
 	"sync"
@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-func TestCallersDuringARoundShareTheNext(t *testing.T) {
+func TestCallersDuringARunShareTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all sync.WaitGroup
 		var returned atomic.Int32
@@ -20,11 +20,11 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		for round, want := range []int32{1, 4} {
+		for run, want := range []int32{1, 4} {
 			finish <- struct{}{}
 			synctest.Wait()
 			if got := returned.Load(); got != want {
-				t.Errorf("%d callers returned after round %d, want %d", got, round, want)
+				t.Errorf("%d callers returned after run %d, want %d", got, run, want)
 			}
 		}
 		all.Wait()
