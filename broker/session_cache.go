@@ -43,7 +43,7 @@ type sessionCache struct {
 	rejectedUntil time.Time
 }
 
-// sessionIdle is how long a session is protected from eviction (Kafka's min.incremental.fetch.session.eviction.ms).
+// sessionIdle is how long a session is protected from eviction (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS).
 const sessionIdle = 2 * time.Minute
 
 const rescanInterval = time.Second

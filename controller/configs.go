@@ -11,7 +11,7 @@ import (
 )
 
 // maxConfigValue limits the size of a config value in bytes, and maxEventsPerRequest the number of changes in one
-// request. Kafka has the same limits.
+// request. Kafka also allows 10,000 changes, but only 32,767 bytes per value.
 const (
 	maxConfigValue      = 1 << 20
 	maxEventsPerRequest = 10_000

@@ -43,7 +43,8 @@ const (
 //	C: fetch offsets        none      12                at high watermark 12
 //
 // C writes nothing, but it has seen B's records, which a failover could still truncate, so it waits like B. Kafka
-// instead serves reads from a snapshot of the state at the last committed offset.
+// instead serves reads from a snapshot of the state at the last committed offset, except for an OffsetFetch with
+// RequireStable, which waits like C.
 //
 // This design has four consequences:
 //

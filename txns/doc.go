@@ -66,6 +66,6 @@
 // # Differences from Kafka
 //
 // A request that arrives while markers are pending is delayed for up to Options.Patience before it fails with
-// CONCURRENT_TRANSACTIONS. A partition that was deleted or has a newer producer epoch needs no marker, whereas Kafka
-// leaves such a transaction in its Prepare state forever. endTxnV2 describes one error code that differs.
+// CONCURRENT_TRANSACTIONS. A partition that has a newer producer epoch needs no marker, whereas Kafka leaves such a
+// transaction in its Prepare state forever. endTxnV2 describes one error code that differs.
 package txns

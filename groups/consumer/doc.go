@@ -9,7 +9,7 @@
 // It matches Kafka 4.4.0, with these exceptions:
 //
 //   - A new regular expression is resolved before the response, unless there are very many topics.
-//   - A member, static or not, may rejoin with the same ID and epoch 0.
+//   - A static member may rejoin with the same ID and epoch 0 without leaving. Kafka returns UNRELEASED_INSTANCE_ID.
 //   - A member's previous epoch is kept until its epoch changes.
 //   - A tied assignor vote goes to the first in group.consumer.assignors. Kafka uses hash map order.
 //

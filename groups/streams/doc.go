@@ -9,7 +9,7 @@
 // It matches Kafka 4.4.0, with these exceptions:
 //
 //   - The assignment is resent to a member that reports different tasks.
-//   - A member, static or not, may rejoin with the same ID and epoch 0.
+//   - A static member may rejoin with the same ID and epoch 0 without leaving. Kafka returns UNRELEASED_INSTANCE_ID.
 //   - A member's previous epoch is kept until its epoch changes, and it can immediately regain tasks that it just
 //     revoked.
 //   - Copartitioned repartition topics are compared only with each other, not with all topics of fixed size.
