@@ -8,10 +8,10 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// LinkResponse is the response to every command about links.
+// LinkAnswer is the response to every command about links.
 type LinkAnswer wire.LinkResponse
 
-// The parts of a LinkResponse.
+// The parts of a LinkAnswer.
 type (
 	LinkStatus    = wire.LinkStatus
 	LinkLag       = wire.LinkLag

@@ -142,7 +142,7 @@ RemoveRaftVoter 0 {"ClusterID":"wrong","VoterID":9}
 UnregisterController 0 {"ControllerID":99}
 `
 
-// operations are all that ACLs can be about.
+// aclOperations are all operations that an ACL can name.
 var aclOperations = strings.Fields("read write create delete alter describe cluster_action describe_configs alter_configs idempotent_write create_tokens describe_tokens all")
 
 // aclResources are what the ACLs of a user are about.

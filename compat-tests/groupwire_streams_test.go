@@ -31,7 +31,7 @@ func streamsHeartbeatOf(group, member string, epoch int32, subtopologies ...subt
 	return req
 }
 
-// runs adds the active tasks of subtopology 0 that the member has.
+// running adds the active tasks of subtopology 0 that the member has.
 func running(req *kmsg.StreamsGroupHeartbeatRequest, partitions ...int32) *kmsg.StreamsGroupHeartbeatRequest {
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 	if len(partitions) > 0 {

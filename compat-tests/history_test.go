@@ -37,7 +37,7 @@ type load struct {
 	failed []string
 }
 
-// loadClients are the libraries that can do it.
+// loadClientNames are the client libraries that startLoad supports.
 var loadClientNames = []string{"franz-go", "kafka-clients-4.4.0", "confluent-kafka"}
 
 // startLoad has a client send rate records a second to the partitions of a topic. A timeout of 0 is the library's own.

@@ -37,7 +37,7 @@ var soakCodecs = [soakPlain]kgo.CompressionCodec{
 	kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
 }
 
-// startSoakTopic creates a topic and has it written and read.
+// startTopic creates a topic and has it written and read.
 func (s *soak) startTopic(spec soakSpec) *soakTopic {
 	s.lives++
 	life := s.lives

@@ -84,7 +84,7 @@ func (c *cluster) verify() {
 	stopping.Wait()
 }
 
-// clusterFlag are the flags by which a broker is one of several.
+// clusterFlags returns the flags that make a broker part of a cluster.
 func (b *broker) clusterFlags() []string {
 	if b.voters == "" {
 		return nil

@@ -114,7 +114,7 @@ type txnProducer struct {
 	epoch int16
 }
 
-// enter is what clients begin with.
+// initialize sends InitProducerID for a transactional ID, and returns its producer.
 func (g *transcript) initialize(txn string) txnProducer {
 	g.t.Helper()
 	resp := g.try(5, initOf(txn)).(*kmsg.InitProducerIDResponse)

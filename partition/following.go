@@ -116,8 +116,8 @@ func (f *followerState) nextFetch(now time.Time) (next replication.Fetch, report
 // offset would be wrong.
 //
 // If the log is corrupt, start truncates it at the first corrupt record, so that the remainder is fetched again. That
-// must wait until the replica has left the ISR (RegisterBroker.Clean, controller.ReplicasDamaged), because a member of
-// the ISR must have all committed records. Leaving the ISR begins a new leader epoch. The replica must not rejoin in
+// must wait until the replica has left the ISR (RegisterBroker.Clean, controller.ReplicasCorrupted), because a member
+// of the ISR must have all committed records. Leaving the ISR begins a new leader epoch. The replica must not rejoin in
 // the old one, whose leader still remembers the positions from before the truncation.
 func (f *followerState) start() bool {
 	p := f.p

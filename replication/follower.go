@@ -78,8 +78,8 @@ type Action struct {
 type Backoff struct{ Min, Max time.Duration }
 
 // Follower is the state machine of a follower of one partition in one leader epoch. The caller gets a request from
-// Next, passes the response to Answered, executes the returned Action, and reports its completion as the Do constants
-// describe. Next returns no request while an action is in progress.
+// Next, passes the response to HandleResponse, executes the returned Action, and reports its completion as the Do
+// constants describe. Next returns no request while an action is in progress.
 //
 // A new follower does not truncate to its high watermark, which lags behind the leader's and could cut off committed
 // records (KIP-101). It fetches from its log end offset, and truncates only if the leader reports that the logs

@@ -114,8 +114,8 @@ func (h *Host) AppendMarker(partition int32, m partition.Marker, done func(error
 }
 
 // Broadcast sends a notification, an input without a reply, to every shard on this node. A shard that is loading
-// receives it after the load, and requests cannot displace it. Tell never runs a machine inline, so a metadata watcher
-// may call it.
+// receives it after the load, and requests cannot displace it. Broadcast never runs a machine inline, so a metadata
+// watcher may call it.
 func (h *Host) Broadcast(input any) {
 	for _, s := range h.view.Load().shards {
 		if s != nil {

@@ -46,7 +46,7 @@ type partHistory struct {
 	shown     map[kafkaproto.Offset]record   // to consumers
 	high      kafkaproto.Offset              // the highest that was reported to a client
 	latest    listed                         // of the latest leader epoch
-	committed []record                       // what is committed, by offset from fixedFrom on
+	committed []record                       // the committed records, indexed by offset
 	compared  map[*process]kafkaproto.Offset // up to where a replica was compared
 	complete  completeReplicas
 	forced    bool // an operator has requested an unclean election

@@ -59,7 +59,7 @@ func codeOf(kind *kafkaproto.Error) connect.Code {
 	return connect.CodeInvalidArgument
 }
 
-// kindOf says which of Kafka's errors one of connect's own stands for.
+// kinds maps connect's own error codes to Kafka's errors.
 var kinds = map[connect.Code]*kafkaproto.Error{
 	connect.CodeUnimplemented: kafkaproto.ErrUnsupportedVersion, connect.CodeResourceExhausted: kafkaproto.ErrMessageTooLarge,
 	connect.CodeDeadlineExceeded: kafkaproto.ErrRequestTimedOut, connect.CodeCanceled: kafkaproto.ErrNetworkException, connect.CodeUnavailable: kafkaproto.ErrNetworkException,

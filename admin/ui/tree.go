@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// node is a piece of a decoded value: a text, or names with pieces of their own.
+// treeNode is a part of a decoded value: a text, or a list of child nodes.
 type treeNode struct {
 	Name string // of a field, or empty
 	Text string // as the page writes it, if it has no kids

@@ -305,11 +305,11 @@ func callGRPC(t *testing.T, admin, procedure, request string) (lines []byte) {
 // moving are fields that go on between two requests.
 var moving = []string{"endOffset", "highWatermark", "lastFetch", "lastCaughtUp", "durationMs", "lastTimestamp", "freeBytes", "disk", "checkedAt", "disks"}
 
-// steadyJSON returns JSON in an order of its own, without what has no value, and without what moves. A field is what the answer has in it, if it has
-// tookSoLong is another one in each answer.
+// tookSoLong matches a duration, which differs in each response.
 var tookSoLong = regexp.MustCompile(` in [0-9.]+(ns|µs|ms|s)\b`)
 
-// one of this name; the lines of streams are sorted.
+// steadyJSON returns JSON in a canonical order, without empty values and moving fields. If the response has a field of
+// the given name, it returns only that field. The lines of a stream are sorted.
 func steadyJSON(t *testing.T, text []byte, field string) string {
 	t.Helper()
 	var lines []string
