@@ -91,11 +91,11 @@ func (p *produce) free() {
 
 // producePartition is one partition of a Produce request, with a pointer to its entry in the response.
 type producePartition struct {
-	p         *produce
-	key       partitionKey
-	out       *kafkaproto.ProduceResponsePartition
-	err       error
-	newLeader partition.AppendResult // only LeaderID and LeaderEpoch, for addLeaders
+	p          *produce
+	key        partitionKey
+	out        *kafkaproto.ProduceResponsePartition
+	err        error
+	leaderHint partition.AppendResult // only LeaderID and LeaderEpoch are set; see addLeaders
 }
 
 // adminClientID is the client id with which Kafka's own tools may write to internal topics.
@@ -129,12 +129,12 @@ func handleProduce(s *Server, r *request) {
 	n, bytes := 0, 0
 	// An inline append writes the log on this goroutine, which saves waking the log's writer. It is used only for a
 	// lone batch. If more partitions or requests follow, it is cheaper to let the writer combine them into one write.
-	inline := len(p.partitions) == 1 && !r.conn.in.hasFrame()
+	inline := len(p.partitions) == 1 && !r.conn.in.hasBufferedFrame()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			bytes += len(t.Partitions[j].Records)
-			p.append(&p.partitions[n], t.Partitions[j].Records, frame, inline)
+			p.appendPartition(&p.partitions[n], t.Partitions[j].Records, frame, inline)
 			n++
 		}
 	}
@@ -154,7 +154,7 @@ func handleProduce(s *Server, r *request) {
 		p.finishAcksZero()
 		return
 	}
-	p.partDone()
+	p.decrementPending()
 }
 
 // prepareResponse allocates the response, with an entry for every partition. Only one goroutine fills each entry, so no
@@ -186,9 +186,9 @@ func (p *produce) prepareResponse() {
 	}
 }
 
-// findLeader returns the local partition to append to. If this node does not know the partition or does not lead it,
-// its metadata may be older than the producer's. It therefore catches up with the controller, at most once per request,
-// and looks again.
+// findLeader returns the local replica to append to. It may still be a follower, in which case Append rejects the
+// records. If this node does not know the partition or does not lead it, its metadata may be older than the producer's.
+// It therefore catches up with the controller, at most once per request, and looks again.
 func (p *produce) findLeader(key partitionKey) (*partition.Partition, error) {
 	part, err := p.s.findPartition(p.image, key)
 	if p.imageIsCurrent || p.s.node.catchUp == nil || err == nil && leads(part) {
@@ -243,9 +243,9 @@ func (p *produce) authorize(key partitionKey) error {
 	return p.r.authorizeTopic(writeTopic, p.image, key)
 }
 
-// append makes the request-level checks for one partition, and passes its records to Partition.Append. The result
-// arrives in pp.done. If inline is set, this goroutine may write the records to the log itself.
-func (p *produce) append(pp *producePartition, records []byte, frame *frame, inline bool) {
+// appendPartition makes the request-level checks for one partition, and passes its records to Partition.Append. The
+// result arrives in pp.done. If inline is set, this goroutine may write the records to the log itself.
+func (p *produce) appendPartition(pp *producePartition, records []byte, frame *frame, inline bool) {
 	var part *partition.Partition
 	err := p.authorize(pp.key)
 	if err == nil {
@@ -315,7 +315,7 @@ func (pp *producePartition) done(result partition.AppendResult) {
 		p.failAcksZero(result.Err)
 		return
 	}
-	p.partDone()
+	p.decrementPending()
 }
 
 // fail stores an append error in the partition's response entry, translated for the client's version.
@@ -340,9 +340,9 @@ func (pp *producePartition) fail(result *partition.AppendResult) {
 	} else if len(result.RecordErrors) > 0 {
 		pp.err = kafkaproto.ErrorForCode(out.ErrorCode) // drops the original error, which keeps the record errors in memory
 	}
-	pp.newLeader.LeaderID, pp.newLeader.LeaderEpoch = result.LeaderID, result.LeaderEpoch
+	pp.leaderHint.LeaderID, pp.leaderHint.LeaderEpoch = result.LeaderID, result.LeaderEpoch
 	if event := p.s.events.PartitionError; event != nil {
-		event(0, out.ErrorCode)
+		event(0, out.ErrorCode) // 0 is the API key of Produce
 	}
 }
 
@@ -366,9 +366,9 @@ func (p *produce) errorCode(err error) int16 {
 	return code
 }
 
-// partDone is called once for each partition and once by the handler. The last call adds leader hints and the throttle
-// time, and completes the request. p may be recycled at any time after that.
-func (p *produce) partDone() {
+// decrementPending is called once for each partition, when it has its result, and once by the handler. The last call
+// adds leader hints and the throttle time, and completes the request. p may be recycled at any time after that.
+func (p *produce) decrementPending() {
 	if p.pending.Add(-1) > 0 {
 		return
 	}
@@ -391,7 +391,7 @@ func (p *produce) addLeaders() {
 		if image == nil {
 			image = p.s.quorum.Image()
 		}
-		id, epoch := p.s.newLeader(image, pp.key, pp.newLeader.LeaderID, pp.newLeader.LeaderEpoch)
+		id, epoch := p.s.leaderHint(image, pp.key, pp.leaderHint.LeaderID, pp.leaderHint.LeaderEpoch)
 		if id < 0 {
 			continue
 		}

@@ -182,7 +182,7 @@ func (s *shareServer) leaderFor(r *request, tp partitionKey, err error, known fu
 		return -1, int32(kafkaproto.NoLeaderEpoch)
 	}
 	image := s.quorum.Image()
-	leader, leaderEpoch := s.newLeader(image, tp, -1, kafkaproto.NoLeaderEpoch)
+	leader, leaderEpoch := s.leaderHint(image, tp, -1, kafkaproto.NoLeaderEpoch)
 	if leader >= 0 && !known(leader) {
 		if l, rack, ok := endpoint(r.conn.topology(image), leader); ok {
 			add(leader, l, rack)

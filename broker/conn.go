@@ -153,7 +153,7 @@ func (c *conn) serve() {
 			c.awaitWriter()
 			return
 		}
-		if !c.in.hasFrame() {
+		if !c.in.hasBufferedFrame() {
 			c.flush()
 		}
 		if !c.awaitQueueSpace() {

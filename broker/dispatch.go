@@ -29,7 +29,7 @@ func (c *conn) dispatch(f *frame) bool {
 	now := c.s.env.Clock.Now()
 	nanos := now.UnixNano()
 	c.lastActive.Store(nanos)
-	if nanos > c.authCheckAfter {
+	if nanos > c.authCheckAfter { // not authenticated yet, or the SASL session has expired (sasl.go)
 		if pass, keepOpen := c.checkAuthenticated(f); !pass {
 			return keepOpen
 		}
@@ -60,7 +60,7 @@ func (c *conn) dispatch(f *frame) bool {
 	if !served {
 		return c.unsupported(r, body)
 	}
-	var handling fairshare.Lease
+	var handling fairshare.Lease // memory that an expensive request holds until its handler returns
 	defer handling.Release()
 	if err = c.s.memory.decode(r, body, &handling); err != nil {
 		handling.Release()
@@ -69,7 +69,7 @@ func (c *conn) dispatch(f *frame) bool {
 		c.reject(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
 		return false
 	}
-	if c.forwarded {
+	if c.forwarded { // a gateway cancels a delayed fetch by sending its next request
 		c.endFetchWait()
 	}
 	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {

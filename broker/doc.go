@@ -17,7 +17,8 @@
 //     decodes the request (admission.go), and appends it to the connection's queue, which fixes the position of its
 //     response.
 //  3. handleProduce (00_produce.go) authorizes each partition and passes its batch to partition.Partition.Append. The
-//     handler returns without waiting for replication, and the reader continues with the next request.
+//     handler returns without waiting for replication, and the reader continues with the next request. Partition.Append
+//     describes the log write and the replication.
 //  4. Each partition calls producePartition.done once its acks are satisfied or the append has failed. This can happen
 //     on any goroutine. The last partition completes the request (conn.complete).
 //  5. When all earlier responses have been written, a writer encodes the response and sends it (respond.go).

@@ -20,6 +20,8 @@ func (s *Server) findPartition(image *controller.Image, key partitionKey) (*part
 	if key.partition < 0 || int(key.partition) >= len(topic.Partitions) {
 		return nil, kafkaproto.ErrUnknownTopicOrPartition
 	}
+	// A stalled disk keeps the replicas from learning their new roles, so a former leader would still accept the
+	// request (stalled_disk.go).
 	if topic.Partitions[key.partition].Leader != s.nodeID && hasUnappliedImage(s.quorum) {
 		return nil, kafkaproto.ErrNotLeaderOrFollower
 	}
@@ -72,6 +74,8 @@ func (f *fetch) respond(mayBlock bool) {
 	if f.cacheSession {
 		f.s.sessions.add(f.session, f.s.env.Clock.Now())
 	}
+	// The response that opens a follower's session announces that this leader supports kafkaproto.TagAllFlushed and
+	// kafkaproto.TagPipelined.
 	b.resp.SessionID, b.resp.AllFlushed = f.session.id, f.full && f.session.follower && f.session.id != noSession
 	b.resp.Pipelined = b.resp.AllFlushed
 	if f.session.id == noSession {
@@ -263,7 +267,7 @@ func (b *fetchBuilder) append(key partitionKey, out kafkaproto.FetchResponsePart
 	t := &b.resp.Topics[n-1]
 	t.Partitions = append(t.Partitions, out)
 	if event := b.f.s.events.PartitionError; event != nil && out.ErrorCode != 0 {
-		event(1, out.ErrorCode)
+		event(1, out.ErrorCode) // 1 is the API key of Fetch
 	}
 }
 
@@ -292,7 +296,7 @@ func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sess
 	if b.f.version < 16 || !needsLeaderHint(err) {
 		return
 	}
-	id, epoch := b.f.s.newLeader(b.f.session.image, p.key, result.LeaderID, result.LeaderEpoch)
+	id, epoch := b.f.s.leaderHint(b.f.session.image, p.key, result.LeaderID, result.LeaderEpoch)
 	if id < 0 {
 		return
 	}

@@ -126,8 +126,8 @@ func (f *fetch) forceComplete() {
 	f.finish(true)
 }
 
-// readAll reads every partition that is not parked, and reports whether the fetch should complete now. That is the case
-// if
+// readAll reads every partition that is not parked as idle (fetch_parking.go), and reports whether the fetch should
+// complete now. That is the case if
 //
 //   - a partition has an urgent result, such as an error;
 //   - the request has no known partition to wait for (see isUnknown); or

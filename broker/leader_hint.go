@@ -12,9 +12,9 @@ func needsLeaderHint(err error) bool {
 	return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) || errors.Is(err, kafkaproto.ErrFencedLeaderEpoch)
 }
 
-// newLeader returns the leader hint for such an error, or -1 if no hint can be given. id and epoch come from the
+// leaderHint returns the leader hint for such an error, or -1 if no hint can be given. id and epoch come from the
 // partition. If id is negative, the metadata image is used instead.
-func (s *Server) newLeader(image *controller.Image, key partitionKey, id int32, epoch kafkaproto.LeaderEpoch) (int32, kafkaproto.LeaderEpoch) {
+func (s *Server) leaderHint(image *controller.Image, key partitionKey, id int32, epoch kafkaproto.LeaderEpoch) (int32, kafkaproto.LeaderEpoch) {
 	if image.Standby() != nil || epoch-epochIn(image, key) >= controller.MirrorEpochGap/2 {
 		// Clients must not learn a standby's leader epochs (standby.go). The epoch gap detects a partition that already
 		// knows that its cluster has become a standby, before the image does.

@@ -74,8 +74,8 @@ func (fr *frameReader) fill(n int) error {
 	return nil
 }
 
-// hasFrame reports whether the buffer holds the complete next frame.
-func (fr *frameReader) hasFrame() bool {
+// hasBufferedFrame reports whether the buffer holds the complete next frame.
+func (fr *frameReader) hasBufferedFrame() bool {
 	have := fr.w - fr.r
 	if have < 4 {
 		return false
@@ -88,7 +88,7 @@ func (fr *frameReader) hasFrame() bool {
 func (fr *frameReader) noteProgress() { fr.c.readingSince.Store(fr.c.s.env.Clock.Now().UnixNano()) }
 
 // next reads one frame, and returns it with one reference. It waits for the first byte without a deadline. If the frame
-// stalls after that, the sweeper closes the connection.
+// stalls after that, the periodic sweep of all connections (conn.overdue) closes this one.
 func (fr *frameReader) next() (*frame, error) {
 	if err := fr.fill(4); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	return nil, err
 }
 
-// reserve allocates a frame's first buffer, and charges it to a memory pool.
+// reserve allocates a frame's first buffer, and charges it to a memory pool. The charge is the frame's lease.
 //
 // The size prefix cannot be trusted: if it were allocated up front, a few clients could exhaust the pool by sending
 // four bytes each. So a frame gets no memory until it has arrived completely or has filled the connection's read

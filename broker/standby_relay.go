@@ -129,7 +129,7 @@ func retryAfterSwitch(p *produce, frame *frame) {
 		case p.image.Standby() == nil:
 			*out = kafkaproto.NewProduceResponsePartition(out.Partition)
 			p.pending.Add(1)
-			p.append(b.part, b.records, frame, false)
+			p.appendPartition(b.part, b.records, frame, false)
 		}
 	}
 	if l = p.image.Standby(); l != nil && !all {

@@ -30,10 +30,12 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error
 	if err := d.supportsFinalized(c); err != nil {
 		return RegisterBrokerResult{}, err
 	}
-	d.emit(d.election().flushWitnesses()...)
+	d.emit(d.election().updateWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return RegisterBrokerResult{}, err
 	}
+	// The previous incarnation has stopped, and other brokers may have stopped with it. Previous is nil only for a
+	// broker of an older release.
 	if known && c.Previous != nil {
 		d.sessions.suspectCommonFailure(old, d.now, d.sessionTimeout())
 	}
@@ -51,7 +53,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error
 	e := d.election()
 	e.leaving = c.ID
 	e.registering = c.ID
-	d.electForDirectories(e, old, c)
+	d.electForRegistration(e, old, c)
 	d.renewSession(c.ID, b.Epoch)
 	return RegisterBrokerResult{Epoch: b.Epoch}, nil
 }
@@ -104,13 +106,14 @@ func (d *decision) unfence(b *Broker) error {
 	return d.addInternalReplicas()
 }
 
-// fenceBroker fences a broker that refuses connections, without waiting for its session to expire.
+// fenceBroker fences a broker that refuses connections, without waiting for its session to expire. It updates the
+// witnesses first, because suspectCommonFailure erases the confirmations that this needs.
 func (d *decision) fenceBroker(c FenceBroker) error {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
 		return err
 	}
-	d.emit(d.election().flushWitnesses()...)
+	d.emit(d.election().updateWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
@@ -185,7 +188,7 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	// later. The replicas are therefore treated as lost now.
 	e := d.election()
 	e.leaving = c.ID
-	d.electForDirectories(e, b, RegisterBroker{ID: c.ID, Clean: true})
+	d.electForRegistration(e, b, RegisterBroker{ID: c.ID, Clean: true})
 	return nil
 }
 

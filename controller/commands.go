@@ -45,8 +45,8 @@ type RegisterBroker struct {
 	Listeners   []Listener
 	Directories [][16]byte
 	// Clean is set if the broker has every record that it acknowledged, because it shut down cleanly or flushes before
-	// it acknowledges. Otherwise it leaves the ELR as well as the ISR (KIP-966). Unlike Previous, Clean does not rule
-	// out a restored disk snapshot.
+	// it acknowledges. So with the default flush policy, it is set even after a crash. Otherwise it leaves the ELR as
+	// well as the ISR (KIP-966). Unlike Previous, Clean does not rule out a restored disk snapshot.
 	Clean bool
 	// Unflushed lists the topics to which Clean does not apply: the broker has crashed, and their configs allow records
 	// to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.

@@ -17,5 +17,23 @@
 //  5. lost_replicas.go: a broker returns with an empty disk.
 //  6. unclean_election.go and elect_leaders.go: unclean and preferred elections.
 //
-// isr.go handles the ISR changes that partition leaders request.
+// isr.go handles the ISR changes that partition leaders request. The comment of package quorum follows an election from
+// the detection of the crash to the commit, and partition.Manager.Apply continues on the brokers.
+//
+// # After a power failure of all replicas
+//
+// Kafka removes a crashed broker from the ELR, because it may have lost unflushed records. StreamBus syncs before it
+// acknowledges by default, so such a replica stays a candidate. But its disk could also be an old snapshot, so it is
+// unproven until its log has been compared with a second one. For example, with min.insync.replicas=2, a new active
+// controller, and a broker 1 that does not return:
+//
+//	event                     leader  ISR      ELR
+//	(start)                   1       [1 2 3]  []
+//	2 registers               1       [1 3]    []     2 becomes a witness: its log can confirm a candidate's
+//	3 registers               1       [1]      [3]    3 is unproven
+//	the session of 1 expires  none    []       [1 3]  2 and 3 report their logs (partition/log_reports.go)
+//	the logs are compared     3       [3]      [1]    the log of 2 is no more complete than that of 3
+//
+// Broker 2 then follows broker 3 and rejoins the ISR, and acks=all succeeds again. silent_brokers.go has an example
+// with min.insync.replicas=1, where the controller must also keep the ISR from shrinking.
 package controller

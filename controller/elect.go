@@ -11,7 +11,7 @@ import (
 
 // election computes the new leader, ISR and ELR of partitions when a broker is fenced, shuts down, registers or is
 // unfenced. It corresponds to Kafka's PartitionChangeBuilder, but one value serves all partitions of a decision. Start
-// with election.changed.
+// with election.nextState.
 //
 // The election code uses these terms:
 //
@@ -24,8 +24,8 @@ import (
 //   - A candidate is unproven if its broker has restarted without proof of a clean shutdown (unproven.go).
 //   - A broker is silent if it has sent no recent message, although its session may not have expired yet
 //     (silent_brokers.go).
-//   - A partition is suspended if the controller has left it without a leader, rather than shrink its ISR to silent
-//     brokers.
+//   - A partition is suspended if the controller has deliberately left it without a leader, rather than shrink its ISR
+//     to silent brokers.
 //   - A witness is a replica that has left such an ISR. It is not a candidate, but its log can corroborate a
 //     candidate's (witnesses.go).
 //
@@ -94,7 +94,7 @@ func (d *decision) electForBroker(broker int32, e election) {
 			if rules == (topicRules{}) {
 				rules = rulesOf(d.img, d.defaults, t)
 			}
-			next := e.changed(p, rules)
+			next := e.nextState(p, rules)
 			if next == nil {
 				continue
 			}
@@ -113,7 +113,7 @@ func (e election) electLeaderless() (events []Event) {
 			if p.Leader != NoLeader || !slices.ContainsFunc(p.Replicas, e.active) {
 				continue
 			}
-			if next := e.changed(p, rulesOf(e.img, e.defaults, t)); next != nil && next.Leader != NoLeader {
+			if next := e.nextState(p, rulesOf(e.img, e.defaults, t)); next != nil && next.Leader != NoLeader {
 				events = append(events, &PartitionChanged{Topic: t.ID, Partition: *next})
 			}
 		}
@@ -122,7 +122,7 @@ func (e election) electLeaderless() (events []Event) {
 }
 
 // affects reports whether the broker's change can matter to a partition. It is a cheap filter that saves most calls of
-// election.changed.
+// election.nextState.
 func (e election) affects(p *Partition) bool {
 	if e.unfenced != NoLeader {
 		return p.Leader == NoLeader
@@ -161,7 +161,7 @@ func dynamicConfig(img *Image, topic, key string) string {
 	return img.Config(BrokerConfig, "")[key]
 }
 
-// changed returns the partition with its new leader, ISR and ELR, or nil if nothing changes. It corresponds to
+// nextState returns the partition with its new leader, ISR and ELR, or nil if nothing changes. It corresponds to
 // Kafka's PartitionChangeBuilder.build, and has these steps:
 //
 //  1. Remove the leaving broker from the ISR (withoutLeaving).
@@ -178,7 +178,7 @@ func dynamicConfig(img *Image, topic, key string) string {
 //	3 is fenced     none    []       [2 3]  3
 //	1 is unfenced   none    []       [2 3]  3                  1 is not a candidate
 //	2 is unfenced   2       [2]      [3]
-func (e election) changed(p *Partition, rules topicRules) *Partition {
+func (e election) nextState(p *Partition, rules topicRules) *Partition {
 	n := *p
 	n.ISR, n.ELR, n.LastKnownELR = e.withoutLeaving(p, rules)
 	n.Leader = e.chooseLeader(&n, rules)

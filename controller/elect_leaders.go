@@ -115,7 +115,7 @@ func (e election) electOnRequest(t *Topic, p *Partition, unclean bool) (*Partiti
 	if next == nil {
 		rules := rulesOf(e.img, e.defaults, t)
 		rules.unclean = unclean
-		next = e.changed(p, rules)
+		next = e.nextState(p, rules)
 	}
 	if next != nil && next.Leader != p.Leader {
 		return next, nil

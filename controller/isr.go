@@ -131,7 +131,7 @@ func (d *decision) replicasCorrupted(c ReplicasCorrupted) error {
 			continue
 		}
 		seen[id] = true
-		next := e.changed(p, rulesOf(d.img, d.defaults, t))
+		next := e.nextState(p, rulesOf(d.img, d.defaults, t))
 		if next == nil && p.Leader != c.BrokerID && p.Leader != NoLeader {
 			same := *p
 			same.PartitionEpoch++

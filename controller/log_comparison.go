@@ -222,7 +222,7 @@ func (c ReportLogs) decide(d *decision) error {
 	e = d.election()
 	for _, id := range waiting {
 		t, _ := d.img.TopicByID(id.Topic)
-		if next := e.changed(t.Partitions[id.Partition], rulesOf(d.img, d.defaults, t)); next != nil {
+		if next := e.nextState(t.Partitions[id.Partition], rulesOf(d.img, d.defaults, t)); next != nil {
 			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 		}
 	}

@@ -107,7 +107,7 @@ func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker in
 	return lost || l.invalid && !slices.Contains(p.candidates(), broker)
 }
 
-// electForDirectories is electForBroker for a registration c, which replaces the registration latest (nil for a new
+// electForRegistration is electForBroker for a registration c, which replaces the registration latest (nil for a new
 // broker). It also rewrites the broker's lost-replica records and replica marks. For each replica, one of these cases
 // applies:
 //
@@ -115,7 +115,7 @@ func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker in
 //   - It was lost and its directories are still missing: its record is kept, and the partition does not change.
 //   - Otherwise the broker leaves the ISR, and an ordinary election follows. If the broker's directories are all new
 //     and the partition ends up offline, the replica is recorded as lost.
-func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBroker) {
+func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBroker) {
 	broker := c.ID
 	current := c.Directories
 	var before [][16]byte
@@ -138,7 +138,7 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 			record, lost := d.img.lostReplica(t.ID, p, broker)
 			found := lost && record.foundIn(current)
 			e.emptyDisk = replaced && !found
-			e.mayLackRecords = e.emptyDisk || !c.Clean || unflushed[t.ID]
+			e.mayLackRecords = e.emptyDisk || !c.Clean || unflushed[t.ID] // Clean does not imply a clean shutdown
 			e.mark = e.markAtRegistration(t.ID, p, c, latest)
 			var next *Partition
 			switch {
@@ -148,7 +148,7 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 				records[replicaKey(t.ID, p)] = record
 				continue
 			case e.affects(p):
-				next = e.changed(p, rules)
+				next = e.nextState(p, rules)
 			}
 			if next == nil {
 				next = p
@@ -186,7 +186,7 @@ func (e election) reinstated(p *Partition, l lostReplica, rules topicRules) *Par
 			n.LastKnownELR = []int32{e.registering}
 		}
 	}
-	if next := e.changed(&n, rules); next != nil {
+	if next := e.nextState(&n, rules); next != nil {
 		return next
 	}
 	n.PartitionEpoch++

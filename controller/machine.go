@@ -49,10 +49,10 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		case rebalanceKey:
 			d.rebalanceTimer()
 		case witnessKey:
-			d.emit(d.election().flushWitnesses()...)
+			d.emit(d.election().updateWitnesses()...)
 		case tokensKey:
 			d.tokensTimer()
-		default:
+		default: // sessionKey
 			if err := d.sessionTimer(); err != nil {
 				d.events = nil
 			}

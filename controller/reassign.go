@@ -114,7 +114,7 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	if n.Leader == NoLeader {
 		e := d.election()
 		rules := rulesOf(d.img, d.defaults, t)
-		if next := e.changed(n, rules); next != nil {
+		if next := e.nextState(n, rules); next != nil {
 			n = next
 		}
 		electionFollows := rules.unclean && slices.ContainsFunc(n.Replicas, e.active) // once the replicas have reported their logs

@@ -90,7 +90,7 @@ func (d *decision) takeOver() error {
 // fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
-	d.emit(d.election().flushWitnesses()...)
+	d.emit(d.election().updateWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ const (
 	overdue
 )
 
+// liveness classifies a broker by its session. A broker without one is overdue.
 func (t sessionTable) liveness(id int32, now time.Time, timeout time.Duration) liveness {
 	s, ok := t[id]
 	switch {

@@ -25,13 +25,13 @@ type departure struct {
 	partitionEpoch int32 // of the change that removed it from the ISR
 }
 
-// flushWitnesses returns the events that remove expired witnesses and turn departures into witnesses, and clears the
+// updateWitnesses returns the events that remove expired witnesses and turn departures into witnesses, and clears the
 // departures. It skips a departure if the partition has changed since, or if its leader is confirmed and so may have
 // committed records without the replica.
 //
 // It must run before every decision that ends a session or makes brokers unconfirmed, because those erase the
 // confirmations that it reads.
-func (e election) flushWitnesses() []Event {
+func (e election) updateWitnesses() []Event {
 	events := UnprovenReplicas{e.img}.expiredWitnesses(e.sessions, e.defaults)
 	for _, dep := range *e.departures {
 		p, ok := e.img.Partition(dep.id)

@@ -109,13 +109,14 @@ func checkCutOff(p []byte) error {
 	return nil
 }
 
-// Validate checks a batch as Kafka's LogValidator does before a leader appends what a client sent: size, CRC, header,
-// and every record, which means that compressed ones are unpacked. Errors wrap the Error that the client gets, or are a
-// *RecordErrors.
+// Validate checks a batch as Kafka's LogValidator does before a leader appends it: size, CRC, header, and every record.
+// It decompresses the records to do so. Errors wrap the Error that the client gets, or are a *RecordErrors.
 //
-// Validate corrects two things in place, and updates the CRC, so the batch must not be stored before: a max
-// timestamp that is not that of the records, and log append time where the topic keeps the producer's timestamps. The latter
-// comes from clients that send on what they have fetched.
+// Validate corrects two header fields in place and updates the CRC, so it must run before the batch is stored:
+//
+//   - A max timestamp that differs from the largest timestamp of the records.
+//   - The timestamp type LogAppendTime, if the topic keeps the producer's timestamps. Clients that forward fetched
+//     batches send it.
 func (b Batch) Validate(opts ValidateOptions) error {
 	if opts.MaxBytes > 0 && len(b) > opts.MaxBytes {
 		return ErrMessageTooLarge.With("record batch of %d bytes is larger than max.message.bytes, %d", len(b), opts.MaxBytes)

@@ -2,15 +2,20 @@ package kafkaproto
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// A record passes three positions of a replica's log. Each is a next offset: the records below it have reached it. The types differ so that
-// a report of one position cannot be counted as another by mistake.
+// A replica's log has three positions where Kafka has one log end offset. Each is an exclusive end offset: the records
+// below it have reached that stage. The types differ so that a report of one position cannot be counted as another by
+// mistake.
 type (
-	// QueuedOffset ends the records that the log has queued for the disk, and serves to followers. With direct writes they may be only in
-	// the memory of the process, so nothing is ever acknowledged at this position.
+	// QueuedOffset is the end of the records that the log has handed to the page cache or to its buffer for direct
+	// writes, and serves to followers. "Queued" means queued for the disk: an append that still waits for the log's
+	// writer is above this offset. With direct writes they may be only in the memory of the process, so nothing is ever
+	// acknowledged at this position.
 	QueuedOffset Offset
-	// InFileOffset ends the records that the kernel has. They survive kill -9, like the records that Kafka has written.
+	// InFileOffset is the end of the records that have been written to the kernel. They survive kill -9, like the
+	// records that Kafka has written.
 	InFileOffset Offset
-	// DurableOffset ends the records that are synced. They survive a power failure.
+	// DurableOffset is the end of the records that are synced, or flushed in Kafka's terms. They survive a power
+	// failure.
 	DurableOffset Offset
 )
 
@@ -34,7 +39,7 @@ func (p Positions) AllInFile() bool { return p.InFile >= InFileOffset(p.Queued) 
 // AllDurable reports whether every queued record is durable.
 func (p Positions) AllDurable() bool { return p.Durable >= DurableOffset(p.Queued) }
 
-// FollowerReport is what a follower's Fetch request says about its log of one partition.
+// FollowerReport is the state of a follower's log of one partition, as its Fetch request reports it.
 type FollowerReport struct {
 	Positions
 	// Relaxed is set if the follower's own flush policy is not "always", so it syncs at once only if the leader requires that.

@@ -6,32 +6,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Tagged fields that StreamBus adds to Kafka's messages. Other programs skip tags that they do not know. Offsets are int64. A tag
-// keeps its number and meaning for good: nodes of two releases talk to each other while a cluster is upgraded.
+// Tagged fields that StreamBus adds to Kafka's messages. Other programs skip tags that they do not know. Offsets are
+// int64. A tag keeps its number and meaning permanently, because nodes of two releases communicate during an upgrade.
 
-// Fetch requests of followers, in each partition. Both are next offsets of the follower's log.
+// Fields of each partition in a follower's Fetch request.
 const (
-	TagFlushedEnd = 10000 // what is below it is flushed to the follower's disk
-	TagCorruptAt  = 10001 // what the follower has received there had a wrong CRC
+	TagFlushedEnd = 10000 // the follower's DurableOffset
+	TagCorruptAt  = 10001 // the offset at which the follower has received a batch with a wrong CRC
 )
 
-// TagServesFrom is another such field: the follower serves consumers, from this offset on (KIP-392).
+// TagServesFrom is a field of partitions in a follower's Fetch request: the follower serves consumers from this offset
+// on (KIP-392).
 const TagServesFrom = 10010
 
-// TagAllReceived is a field of a follower's Fetch request as a whole, without a value. The follower has received every answer of the
-// session, so no socket holds file pages of an earlier one any more.
+// TagAllReceived is a field of a follower's Fetch request as a whole, without a value. The follower has received every
+// response of the session, so no socket still references the file pages of one.
 const TagAllReceived = 10002
 
-// TagTieredEnd is a field of partitions in the answer to a follower's Fetch: up to where an object store has the log.
+// TagTieredEnd is a field of partitions in the response to a follower's Fetch request: the end offset of tiered
+// storage.
 const TagTieredEnd = 10003
 
-// TagAllFlushed is a field of a follower's Fetch request as a whole, without a value: partitions without TagFlushedEnd are flushed up to their
-// fetch offset. That spares both nodes a map for each partition. A follower sends it only if the answer that opened the session had it, too.
+// TagAllFlushed is a field of a follower's Fetch request as a whole, without a value: partitions without TagFlushedEnd
+// are flushed up to their fetch offset. That saves both nodes a map of tags per partition. A follower sends it only if
+// the response that opened the session had it, too.
 const TagAllFlushed = 10004
 
-// TagPipelined is a field of a follower's Fetch request as a whole, without a value: the follower has not yet handled the response to its
-// previous request. If that response had records, the fetch offsets are outdated, so the leader only records the follower's ends and responds
-// at once without records. A follower sends it only if the response that opened the session had it, too.
+// TagPipelined is a field of a follower's Fetch request as a whole, without a value: the follower has not yet handled
+// the response to its previous request. If that response had records, the fetch offsets are outdated, so the leader
+// only records the follower's positions and responds at once without records. A follower sends it only if the response
+// that opened the session had it, too.
 const TagPipelined = 10005
 
 // TagInFileEnd is a field of partitions in a follower's Fetch request: its InFileOffset, if that is below the fetch offset. Followers of
@@ -123,7 +127,7 @@ func offsetIn(value []byte) Offset {
 	return Offset(binary.BigEndian.Uint64(value))
 }
 
-// HasTag says whether a tagged field is there.
+// HasTag reports whether a tagged field is present.
 func HasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
 	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
 	return has

@@ -165,7 +165,7 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 	if latest, _ := l.epochs().latest(); epoch <= latest {
 		return
 	}
-	l.pending = epochEntry{epoch, start}
+	l.pendingEpoch = epochEntry{epoch, start}
 	body := binary.BigEndian.AppendUint32(nil, uint32(epoch))
 	body = binary.BigEndian.AppendUint64(body, uint64(start))
 	_ = l.e.queue.push(item{data: appendControl(nil, ctlEpoch, l.id, body), noSync: true})
@@ -174,13 +174,13 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 // epochs returns the log's leader epochs, including one whose record is not written yet. The lock is held and the state
 // is loaded.
 func (l *Log) epochs() epochTable {
-	if l.pending.epoch < 0 {
+	if l.pendingEpoch.epoch < 0 {
 		return l.state.epochs
 	}
-	if latest, _ := l.state.epochs.latest(); l.pending.epoch <= latest {
+	if latest, _ := l.state.epochs.latest(); l.pendingEpoch.epoch <= latest {
 		return l.state.epochs
 	}
-	return l.state.epochs.assign(l.pending.epoch, l.pending.start)
+	return l.state.epochs.assign(l.pendingEpoch.epoch, l.pendingEpoch.start)
 }
 
 // LatestEpoch returns the latest leader epoch and its start offset, or -1 and -1 if there is none.

@@ -9,9 +9,10 @@ import (
 )
 
 // Append appends whole batches. It validates them against the producer state, assigns offsets (unless they come from a
-// leader), stamps the bytes in place and queues them for the writer; wal_writer.go describes the following steps.
-// Offsets are assigned in call order. Append may block on back-pressure (see flow), but holds no lock meanwhile. When
-// it returns an error or a duplicate, the caller owns the bytes again, and Done is not called.
+// leader), stamps the bytes in place and pushes them to the write queue; wal_writer.go describes the following steps.
+// That advances Ends.Next, but none of the Positions yet. Offsets are assigned in call order. Append may block on
+// back-pressure (see flow), but holds no lock meanwhile. When it returns an error or a duplicate, the caller owns the
+// bytes again, and Done is not called.
 //
 // Errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, TRANSACTION_COORDINATOR_FENCED;
 // KAFKA_STORAGE_ERROR with ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes
@@ -65,7 +66,7 @@ func (l *Log) Refused(records []byte) {
 	if p := l.state.producers().find(b.ProducerID()); p != nil && p.assigned.epoch >= 0 {
 		return
 	}
-	i := infoOf(b, 0, 0)
+	i := batchInfoOf(b, 0, 0)
 	rejected := l.rare().firstRejected
 	if r, ok := rejected[i.producer]; ok && (r.epoch > i.epoch || r.epoch == i.epoch && r.firstSeq <= i.firstSeq) {
 		return
@@ -110,7 +111,7 @@ func (l *Log) append(a *Append) (Appended, error) {
 func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
 	var changed map[kafkaproto.ProducerID]*producerData
 	next := l.next
-	several := false
+	multiBatch := false
 	for rest := a.Data; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil {
@@ -125,8 +126,8 @@ func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
 		if b.ProducerID() < 0 {
 			continue
 		}
-		several = several || len(tail) > 0
-		if dup, r, err := l.checkProducer(b, a, &changed, several); err != nil || dup {
+		multiBatch = multiBatch || len(tail) > 0
+		if dup, r, err := l.checkProducer(b, a, &changed, multiBatch); err != nil || dup {
 			return dup, r, err
 		}
 	}
@@ -147,11 +148,11 @@ func (l *Log) checkOrder(b kafkaproto.Batch, next offset) (offset, error) {
 // checkProducer validates one batch against its producer's assigned state, and reports whether it is a duplicate.
 // changed holds the tentative state of the producers that have earlier batches in the same append. It is maintained
 // only if there are several batches, so that the usual append does not allocate it.
-func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkaproto.ProducerID]*producerData, several bool) (bool, Appended, error) {
+func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkaproto.ProducerID]*producerData, multiBatch bool) (bool, Appended, error) {
 	if a.Origin == OriginReplication || a.Follower {
 		return false, Appended{}, nil
 	}
-	i := infoOf(b, 0, offset(b.LastOffsetDelta()))
+	i := batchInfoOf(b, 0, offset(b.LastOffsetDelta()))
 	i.version = a.TransactionVersion
 	known := (*changed)[i.producer]
 	if known == nil {
@@ -172,7 +173,7 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 			return false, Appended{}, err
 		}
 	}
-	if err := known.check(&i, a.Origin); err != nil || !several {
+	if err := known.check(&i, a.Origin); err != nil || !multiBatch {
 		return false, Appended{}, err
 	}
 	after := *known
@@ -269,7 +270,7 @@ func (l *Log) assignProducerState(data []byte, follower bool) {
 		}
 		delete(l.rare().firstRejected, b.ProducerID())
 		p := l.state.mutableProducers().get(b.ProducerID())
-		i := infoOf(b, b.BaseOffset(), b.LastOffset())
+		i := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
 		if !follower || !planted.Is(planted.ProducersForgotten) {
 			p.assigned.update(&i)
 		}

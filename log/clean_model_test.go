@@ -287,7 +287,7 @@ func (s *cleanStory) checkProducers() {
 	var again cleanLog
 	for _, b := range s.l.batches {
 		if b.ProducerID() >= 0 {
-			info := infoOf(b, b.BaseOffset(), b.LastOffset())
+			info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
 			again.producers.publish(&info)
 		}
 	}

@@ -31,7 +31,7 @@ func (l *cleanLog) append(b kafkaproto.Batch) {
 	if b.ProducerID() < 0 {
 		return
 	}
-	info := infoOf(b, b.BaseOffset(), b.LastOffset())
+	info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
 	l.producers.publish(&info)
 	l.aborted = append(l.aborted, l.producers.aborted...)
 	l.producers.aborted = nil

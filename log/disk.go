@@ -122,7 +122,7 @@ func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 
 // limit caps the size of a preallocation, or of the writes between two checks, so that they use little of the reserve.
 func (d *diskMonitor) limit(bytes int64) int64 {
-	return min(bytes, max(d.headroom.Load()/2, firstReserve))
+	return min(bytes, max(d.headroom.Load()/2, minPreallocation))
 }
 
 // available returns how much a background job may write if it has to leave floor bytes free.

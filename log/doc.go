@@ -19,6 +19,9 @@
 //	frame           The checksummed unit of a file: batches of one log, or control records.
 //	control record  A change other than an append, such as a truncation. It is not a Kafka control batch.
 //	write group     The queued items that one goroutine writes together.
+//	publish         To make a written frame readable. Followers can then fetch it, although it may not be durable.
+//	ring            The in-process buffer of a direct file, which is a WAL file that is written with O_DIRECT (wal_io.go).
+//	dirty           A log with published changes that no sync has covered. In clean*, records that are not compacted yet.
 //	sync mark       An empty frame that records how far the WAL is durable.
 //	entry           The index record of one data frame: offsets, file and position.
 //	run             The consecutive entries of one log in one file.
@@ -31,6 +34,18 @@
 //	roster          A control record that lists all existing logs, for the same purpose.
 //	incarnation     Distinguishes a log from a deleted one with the same ID.
 //	hole            Offsets whose records were lost to corruption. A gap is offsets without records, as after compaction.
+//
+// # The end of a log
+//
+// Kafka's log end offset is four offsets here, because writes are asynchronous. Each is at or above the next one:
+//
+//	Ends     Positions  the records below it
+//	Next                have offsets, and may still wait in the write queue
+//	Written  Queued     are published, and may be only in the ring
+//	         InFile     are in the file, and survive kill -9
+//	Flushed  Durable    are synced, and survive a power failure
+//
+// So Queued is after the write queue, and Written does not imply InFile. positions.go has an example.
 //
 // # Map of the files
 //

@@ -201,7 +201,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 			}
 		}
 		flush(t, e)
-		synced := e.sync.position()
+		synced := e.sync.syncedPosition()
 		testwait.Idle(t, "the mark", func() bool { return position(e.write.publishedEnd.Load()) > synced })
 		flush(t, e)
 		testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 3 })

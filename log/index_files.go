@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 )
 
-// The index keys that serve background jobs: the statistics and the contents of each file. Releases up to 8e9ee6e neither write nor
+// The index keys that serve background jobs: the statistics and the contents of each file. Releases up to 0.2.0 neither write nor
 // read them, so both may be missing.
 
 // fileStats supplements fileInfo.

@@ -11,7 +11,7 @@ import (
 // and the producers that have written since. A new base is written after any other change of the table, and when the deltas add up to a
 // quarter of it: the producers in a delta may have departed too.
 //
-// Releases up to 8e9ee6e would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
+// Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
 // makes those releases rebuild the index.
 
 // minProducersForDelta is the size from which a producer table is stored with a delta.

@@ -37,7 +37,7 @@ type Log struct {
 	unsealed      unsealed
 	sealed        offset
 	state         *logState
-	pending       epochEntry // assigned, but its record is not written yet; epoch -1 if there is none
+	pendingEpoch  epochEntry // assigned, but its record is not written yet; epoch -1 if there is none
 	truncations   uint32     // incremented by each truncation, so that code without the lock can detect one
 	touched       uint32     // WAL file whose changes to this log are not captured yet; 0 if there is none
 	changes       changes
@@ -94,7 +94,7 @@ func (l *Log) mutableRare() *rareState {
 
 func (e *Engine) newLog(id tp) *Log {
 	return &Log{
-		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pending: epochEntry{epoch: -1}, changes: noChanges,
+		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pendingEpoch: epochEntry{epoch: -1}, changes: noChanges,
 		offsets: offsets{ringStart: nothingInRing},
 		expiry:  expiryState{stored: unlimitedRetention},
 	}

@@ -69,9 +69,9 @@ func (p *producerData) hasState() bool { return p.epoch >= 0 || p.txnStart >= 0 
 
 // producer holds two versions of a producer's state, which are equal when inFlight is 0.
 //
-// assigned includes the batches that have offsets but are still queued. Appends are validated against it, so that a
-// producer can pipeline requests. written includes only published batches. Snapshots store it, and assigned is reset to
-// it when a write fails.
+// assigned includes the batches that have offsets but are still in the write queue. Appends are validated against it,
+// so that a producer can pipeline requests. written includes only published batches. Snapshots store it, and assigned
+// is reset to it when a write fails.
 type producer struct {
 	assigned, written producerData
 	inFlight          int32 // batches that are assigned and not written
@@ -92,7 +92,7 @@ type batchInfo struct {
 	version           int16 // Append.TransactionVersion; 0 unless a leader appends
 }
 
-func infoOf(b kafkaproto.Batch, first, last offset) batchInfo {
+func batchInfoOf(b kafkaproto.Batch, first, last offset) batchInfo {
 	i := batchInfo{
 		producer: b.ProducerID(), epoch: int16(b.ProducerEpoch()),
 		firstSeq: b.BaseSequence(), lastSeq: b.LastSequence(),

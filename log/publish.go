@@ -102,8 +102,8 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 		l.state.epochs = l.state.epochs.truncate(end)
 		l.changes.state = true
 	}
-	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pending.epoch && b.LastOffset() >= l.pending.start {
-		l.pending.epoch = -1 // the same case, if the epoch's record could not be written
+	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pendingEpoch.epoch && b.LastOffset() >= l.pendingEpoch.start {
+		l.pendingEpoch.epoch = -1 // the same case, if the epoch's record could not be written
 	}
 	if epoch, _ := l.state.epochs.latest(); b.PartitionLeaderEpoch() > epoch {
 		l.state.epochs = l.state.epochs.assign(b.PartitionLeaderEpoch(), b.BaseOffset())
@@ -112,7 +112,7 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 	if b.ProducerID() < 0 {
 		return
 	}
-	i := infoOf(b, b.BaseOffset(), b.LastOffset())
+	i := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
 	l.state.mutableProducers().publish(&i)
 	l.changes.state = true
 }
@@ -308,8 +308,8 @@ func (l *Log) applyEpoch(c *control) {
 		l.state.epochs = l.state.epochs.assign(epoch, start)
 		l.changes.state = true
 	}
-	if l.pending.epoch <= epoch {
-		l.pending.epoch = -1
+	if l.pendingEpoch.epoch <= epoch {
+		l.pendingEpoch.epoch = -1
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such
+// RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 0.2.0 could store such
 // state, and an index rebuild can reopen a compacted transaction. It is cheap enough for every startup, because it
 // skips the transaction markers that have been checked before. The caller must not append meanwhile. A failure changes
 // nothing, and is reported as Events.Trouble.
@@ -111,7 +111,7 @@ func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.Produc
 			return err
 		}
 		if d := producers[b.ProducerID()]; d != nil && !b.IsControl() && b.LastOffset() >= d.txnStart {
-			info := infoOf(b, b.BaseOffset(), b.LastOffset())
+			info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
 			d.update(&info)
 		}
 	}

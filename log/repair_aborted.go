@@ -10,7 +10,7 @@ import (
 // read_committed consumer would drop all later records of the producer. So the index change that commits a cleaned run
 // also drops these transactions.
 //
-// Releases up to 8e9ee6e did not always do so, and RepairOnce corrects that by reading the markers. To do this only
+// Releases up to 0.2.0 did not always do so, and RepairOnce corrects that by reading the markers. To do this only
 // once, the index records for each log the sorted files whose cleaned runs were checked (keyChecked). A flag would not
 // be enough, because an older release may run again and leave it set. But that release writes its compaction output to
 // a new file, which is not in the list.

@@ -41,7 +41,7 @@ func crashWithTornTail(t *testing.T, w *world, e *Engine) *world {
 		must(t, e.waitWritten(item{}))
 		flush(t, e)
 	}
-	path := e.filePath(fileWAL, e.sync.position().file())
+	path := e.filePath(fileWAL, e.sync.syncedPosition().file())
 	w = w.crashed(true)
 	data, err := w.mem.ReadFile(path)
 	must(t, err)

@@ -156,13 +156,13 @@ func TestPreallocationFollowsWriteRate(t *testing.T) {
 				mustAppend(t, l, spec{size: 512 << 10})
 			}
 		}
-		if write(8, time.Second); slices.Max(steps) != firstReserve {
+		if write(8, time.Second); slices.Max(steps) != minPreallocation {
 			t.Errorf("for 1 MB/s: %v", steps)
 		}
 		if write(12, time.Millisecond); steps[len(steps)-1] < 8<<20 {
 			t.Errorf("for 1 GB/s: %v", steps)
 		}
-		if write(20, time.Second); steps[len(steps)-1] != firstReserve {
+		if write(20, time.Second); steps[len(steps)-1] != minPreallocation {
 			t.Errorf("for 1 MB/s again: %v", steps)
 		}
 	})
@@ -185,7 +185,7 @@ func TestNoPreallocationBeyondFileEnd(t *testing.T) {
 		for _, n := range steps {
 			sum += n
 		}
-		if sum > files*(fileBytes+firstReserve) { // the space for its header is preallocated twice
+		if sum > files*(fileBytes+minPreallocation) { // the space for its header is preallocated twice
 			t.Errorf("%d files have got %v", files, steps)
 		}
 	})

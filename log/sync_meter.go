@@ -39,8 +39,8 @@ func (m *SyncMeter) Probe() {
 	}
 }
 
-// measure runs a sync.
-func (m *SyncMeter) measure(files []*file) error {
+// syncAndMeasure syncs the files (syncer.sync), and notifies the observer before and after.
+func (m *SyncMeter) syncAndMeasure(files []*file) error {
 	before := m.written
 	m.written = m.e.counts.writtenBytes.Load()
 	if o := m.observer.Load(); o != nil {

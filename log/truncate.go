@@ -310,8 +310,8 @@ func (e *Engine) validPart(ent *entry, bound offset) (*entry, error) {
 // records follow it from 15 on. Sealing the file then deletes the index keys from 15 on and stores the shortened entry
 // (indexChange.removeObsoleteKeys).
 func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
-	if l.pending.start >= to { // the epoch's record could not be written, so applyEpoch has not cleared it
-		l.pending.epoch = -1
+	if l.pendingEpoch.start >= to { // the epoch's record could not be written, so applyEpoch has not cleared it
+		l.pendingEpoch.epoch = -1
 	}
 	if to >= l.written {
 		if epoch, start := l.state.epochs.latest(); epoch >= 0 && start >= to {

@@ -18,7 +18,7 @@ func transactionsOf(batches []kafkaproto.Batch) *producerTable {
 	for _, b := range batches {
 		last := next + offset(b.LastOffsetDelta())
 		if b.ProducerID() >= 0 {
-			info := infoOf(b, next, last)
+			info := batchInfoOf(b, next, last)
 			table.publish(&info)
 		}
 		next = last + 1

@@ -268,7 +268,7 @@ func (s *txnSearch) scanRemoved(from, upTo offset) error {
 		switch {
 		case b.IsControl():
 			seen[id] = nil
-			if infoOf(b, 0, 0).commit {
+			if batchInfoOf(b, 0, 0).commit {
 				s.producers[id] = txn
 			}
 		case !known:

@@ -73,7 +73,7 @@ func TestPublishDuringSyncIsFlushedByNextSync(t *testing.T) {
 	testwait.Until(t, "second log written", func() bool { return second.Ends().Written == 1 })
 	at := position(e.write.publishedEnd.Load())
 	e.sync.request(at, 0)
-	testwait.Until(t, "sync", func() bool { return e.sync.position() >= at })
+	testwait.Until(t, "sync", func() bool { return e.sync.syncedPosition() >= at })
 	third.mu.Unlock()
 	for _, l := range []*Log{first, second, third} {
 		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 1 })

@@ -47,7 +47,7 @@ func (w *writer) rotate(reason endReason) error {
 // activate makes f the active file. Its first frame ends at pos.
 func (w *writer) activate(f *file, pos int64) {
 	w.active, w.pos, w.broken = f, pos, false
-	w.reserved, w.zeroed = 0, 0
+	w.preallocated, w.zeroed = 0, 0
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
@@ -104,7 +104,7 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	}
 	f.salt = saltOf(header.directory, f.id)
 	frame := frameHeader{
-		kind: frameControl, at: at(f.id, fileHeaderLen), sequence: w.sequence + 1, synced: w.e.sync.position(),
+		kind: frameControl, at: at(f.id, fileHeaderLen), sequence: w.sequence + 1, synced: w.e.sync.syncedPosition(),
 		epoch: -1, maxTime: -1, length: uint32(len(body)),
 	}
 	raw := make([]byte, frameHeaderLen)
@@ -112,7 +112,7 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(f.salt, raw), crcTable, body))
 	pos := fileHeaderLen + frame.span()
 	pad := pos - fileHeaderLen - frameHeaderLen - int64(len(body))
-	if _, err := w.preallocate(h, 0, pos, max(pos, min(firstReserve, w.e.opts.FileBytes))); err != nil {
+	if _, err := w.preallocate(h, 0, pos, max(pos, min(minPreallocation, w.e.opts.FileBytes))); err != nil {
 		return 0, err
 	}
 	if err := w.io.writeFirst(f, h, [][]byte{header.encode(), raw, body, zeros[:pad]}, pos); err != nil {

@@ -22,9 +22,10 @@ import (
 //     pace).
 //  2. It writes the appends that Log.LeaveForSync has left in the queue.
 //  3. Under its lock, it takes the list of dirty logs and reads writer.publishedEnd as the target.
-//  4. It syncs the files without the lock. A failed sync fails the engine and is never retried, because the contents of
-//     the disk are unknown afterwards.
-//  5. It advances synced to the target and the flushed offset of each dirty log, and writes a sync mark (markSynced).
+//  4. It syncs the files without the lock (sync). A failed sync fails the engine and is never retried, because the
+//     contents of the disk are unknown afterwards.
+//  5. It advances synced to the target and the flushed offset of each dirty log (completeSync), and writes a sync mark
+//     (markSynced).
 //
 // A log's flushed offset advances to the end that was recorded in the list, not to its current end: records that were
 // published during the sync may not be durable.
@@ -40,7 +41,7 @@ type syncer struct {
 	files          []*file       // may have unsynced bytes; in WAL order, each with a reference
 	logs           []dirtyLog    // written since the last sync began
 	busy           bool          // the goroutine has work to do
-	queued         bool          // write the queued items before the next sync (acceptQueued)
+	mustWriteQueue bool          // write the queued items before the next sync (acceptQueued)
 	startWriteBack bool          // a write-back is requested
 	waiters        int           // goroutines in wait
 	dirtyListID    uint64        // identifies the current logs; see Log.dirtyListID
@@ -72,8 +73,8 @@ func (s *syncer) init() {
 	s.hurry = make(chan struct{}, 1)
 }
 
-// position returns the position up to which everything is durable.
-func (s *syncer) position() position { return position(s.synced.Load()) }
+// syncedPosition returns the position up to which everything is durable.
+func (s *syncer) syncedPosition() position { return position(s.synced.Load()) }
 
 func (s *syncer) addFile(f *file) {
 	s.mu.Lock()
@@ -183,7 +184,7 @@ func (s *syncer) requestWithin(d time.Duration) {
 		s.mu.Lock()
 		s.due = time.Time{}
 		s.mu.Unlock()
-		if at := position(s.e.write.publishedEnd.Load()); at > s.position() {
+		if at := position(s.e.write.publishedEnd.Load()); at > s.syncedPosition() {
 			s.request(at, 0)
 		}
 	})
@@ -196,7 +197,7 @@ func (s *syncer) wait(p position) error {
 	s.waiters++
 	defer func() { s.waiters-- }()
 	s.requestLocked(p, 0)
-	for s.position() < p {
+	for s.syncedPosition() < p {
 		if err := s.e.Failed(); err != nil {
 			return err
 		}
@@ -238,17 +239,17 @@ func (s *syncer) run() {
 	for {
 		s.mu.Lock()
 		s.busy = false
-		for s.want <= s.position() && !s.queued && !s.startWriteBack && !s.closed && s.e.Failed() == nil {
+		for s.want <= s.syncedPosition() && !s.mustWriteQueue && !s.startWriteBack && !s.closed && s.e.Failed() == nil {
 			s.cond.Wait()
 		}
-		if s.e.Failed() != nil || s.closed && s.want <= s.position() {
+		if s.e.Failed() != nil || s.closed && s.want <= s.syncedPosition() {
 			s.done.Broadcast()
 			s.mu.Unlock()
 			s.e.queue.wakeWriter() // it rejects the items that LeaveForSync has left in the queue
 			return
 		}
 		s.busy, s.startWriteBack = true, false
-		if s.want <= s.position() && !s.queued { // only a write-back is requested; a sync would include it
+		if s.want <= s.syncedPosition() && !s.mustWriteQueue { // only a write-back is requested; a sync would include it
 			files := slices.Clone(s.files)
 			s.mu.Unlock()
 			for _, f := range files {
@@ -261,12 +262,12 @@ func (s *syncer) run() {
 		} else {
 			s.gatherAppends()
 		}
-		if s.queued {
-			s.queued = false
+		if s.mustWriteQueue {
+			s.mustWriteQueue = false
 			s.mu.Unlock()
 			s.e.write.writeQueued(math.MaxInt, nil)
 			s.mu.Lock()
-			if s.want <= s.position() {
+			if s.want <= s.syncedPosition() {
 				s.mu.Unlock()
 				continue // another goroutine is writing the queued items, and will request a sync
 			}
@@ -278,7 +279,7 @@ func (s *syncer) run() {
 		s.appendsBefore += appends
 		target := position(s.e.write.publishedEnd.Load())
 		s.mu.Unlock()
-		if err := s.e.Syncs.measure(files); err != nil {
+		if err := s.e.Syncs.syncAndMeasure(files); err != nil {
 			s.e.fail(err)
 			continue
 		}
@@ -286,7 +287,7 @@ func (s *syncer) run() {
 		if bytes > 0 {
 			s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
 		}
-		s.publish(logs, target, appends, bytes)
+		s.completeSync(logs, target, appends, bytes)
 	}
 }
 
@@ -339,7 +340,7 @@ func (s *syncer) acceptQueued() bool {
 	if !s.busy || s.e.queue.inlineBytes() > MaxInline {
 		return false
 	}
-	s.queued = true
+	s.mustWriteQueue = true
 	s.signal()
 	return true
 }
@@ -366,9 +367,9 @@ func (s *syncer) sync(files []*file) error {
 	return nil
 }
 
-// publish completes a sync: it advances the durable position to target, wakes the callers of wait, and advances the
-// logs' flushed offsets.
-func (s *syncer) publish(logs []dirtyLog, target position, appends, bytes int64) {
+// completeSync runs after a successful sync. It advances the durable position to target, wakes the callers of wait, and
+// advances the logs' flushed offsets.
+func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes int64) {
 	s.mu.Lock()
 	s.synced.Store(uint64(target))
 	n := 0
@@ -410,6 +411,7 @@ func (d *dirtyLog) advanceFlushed() {
 	}
 	f := l.listener
 	l.mu.Unlock()
+	// The listener is partition.Partition.onLogUpdate, which may now advance the high watermark.
 	if moved && f != nil {
 		f()
 	}

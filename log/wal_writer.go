@@ -45,7 +45,7 @@ package log
 //   - writer.publishedEnd advances after the syncer knows all changed logs, and before any callback reports the write;
 //     see publish.
 //   - An append may be left for the next sync only if it is neither read nor acknowledged before that sync. This
-//     excludes logs with followers, which fetch up to the written end, and acks=0, which completes at once.
+//     excludes logs with followers, which fetch up to Ends.Written, and acks=0, which completes at once.
 //
 // The obvious design has the writer's goroutine perform every write immediately. That is too slow in two cases:
 //
@@ -68,12 +68,12 @@ import (
 const (
 	// maxWrite is the approximate size of the largest vectored write. It bounds how long later items wait in the queue.
 	maxWrite = 16 << 20
-	// Disk space for the active file is preallocated in steps of firstReserve to maxReserve bytes, each sized for about
-	// reserveDuration of writing. Steps must be small because all appends wait for them, and a file system that zeroes
+	// Disk space for the active file is preallocated in steps of minPreallocation to maxPreallocation bytes, each sized for about
+	// preallocationTime of writing. Steps must be small because all appends wait for them, and a file system that zeroes
 	// the space (tmpfs) takes as long as it would to write it.
-	firstReserve    = 1 << 20
-	maxReserve      = 32 << 20
-	reserveDuration = 250 * time.Millisecond
+	minPreallocation  = 1 << 20
+	maxPreallocation  = 32 << 20
+	preallocationTime = 250 * time.Millisecond
 	// diskCheckBytes is how much is written between two checks of the free disk space.
 	diskCheckBytes = 16 << 20
 	// writeBackBytes is how much may be written without a sync before the syncer starts the kernel's write-back.
@@ -90,13 +90,13 @@ type writer struct {
 	io      ioSelector
 
 	// The active file.
-	active   *file
-	pos      int64       // end of its last frame
-	reserved int64       // disk space is preallocated up to this position
-	zeroed   int64       // zeros are written from pos up to this position, if it is larger
-	broken   bool        // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
-	first    []byte      // payload of its first frame; the memory is reused
-	recycled atomic.Bool // the file was a spare (recycle.go)
+	active       *file
+	pos          int64       // end of its last frame
+	preallocated int64       // disk space is preallocated up to this position
+	zeroed       int64       // zeros are written from pos up to this position, if it is larger
+	broken       bool        // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
+	first        []byte      // payload of its first frame; the memory is reused
+	recycled     atomic.Bool // the file was a spare (recycle.go)
 
 	sequence     uint64        // of the last frame
 	publishedEnd atomic.Uint64 // end of the last published frame
@@ -308,7 +308,7 @@ func (w *writer) fit(plans []framePlan) (int, error) {
 			n++
 		}
 		if n > 0 {
-			return n, w.reserve(w.pos + bytes)
+			return n, w.preallocateTo(w.pos + bytes)
 		}
 		if err := w.rotate(endFull); err != nil {
 			return 0, err
@@ -320,31 +320,31 @@ func (w *writer) fit(plans []framePlan) (int, error) {
 // exceeds FileBytes, because a frame that is larger than a file could otherwise never be written.
 func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeaderLen+frameHeaderLen) }
 
-// reserve preallocates the active file up to the given position, so that a full disk is detected before a frame is
-// partly written.
-func (w *writer) reserve(upTo int64) error {
+// preallocateTo preallocates the active file up to the given position, so that a full disk is detected before a frame
+// is partly written.
+func (w *writer) preallocateTo(upTo int64) error {
 	if w.active.direct != nil {
 		upTo += -upTo & (env.BlockSize - 1) // the padding, which takes space if the file system has smaller blocks
 	}
-	for w.reserved < upTo {
-		left := max(w.e.opts.FileBytes, upTo) - w.reserved // space beyond the file's final size would be wasted
-		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(w.e.disk.limit(w.nextStep()), left))
+	for w.preallocated < upTo {
+		left := max(w.e.opts.FileBytes, upTo) - w.preallocated // space beyond the file's final size would be wasted
+		step, err := w.preallocate(w.active.handle, w.preallocated, upTo-w.preallocated, min(w.e.disk.limit(w.nextStep()), left))
 		if err != nil {
 			return err
 		}
-		w.reserved += step
+		w.preallocated += step
 	}
 	return nil
 }
 
-// nextStep returns the size of the next preallocation: enough for reserveDuration at the rate at which the last step
+// nextStep returns the size of the next preallocation: enough for preallocationTime at the rate at which the last step
 // was consumed, but at most twice that step.
 func (w *writer) nextStep() int64 {
 	now, step := w.e.env.Clock.Now(), 2*w.lastStep
-	if lasted := now.Sub(w.lastStepAt); lasted > reserveDuration/2 {
-		step = w.lastStep * int64(reserveDuration) / int64(lasted) / firstReserve * firstReserve
+	if lasted := now.Sub(w.lastStepAt); lasted > preallocationTime/2 {
+		step = w.lastStep * int64(preallocationTime) / int64(lasted) / minPreallocation * minPreallocation
 	}
-	w.lastStep, w.lastStepAt = min(max(step, firstReserve), maxReserve), now
+	w.lastStep, w.lastStepAt = min(max(step, minPreallocation), maxPreallocation), now
 	return w.lastStep
 }
 
@@ -383,7 +383,7 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 	w.vectors = w.vectors[:0]
 	headers, pos, pad := w.headers[:0], w.pos, 0
 	writeThrough := false
-	synced := w.e.sync.position()
+	synced := w.e.sync.syncedPosition()
 	for i := range plans {
 		p := &plans[i]
 		h := &p.header
@@ -479,7 +479,7 @@ func (w *writer) zeroTarget(end int64) int64 {
 	case !w.smallSyncs || end-w.pos > maxWriteWithZeros:
 		return end
 	}
-	return max(min(end+zerosAhead, w.reserved, w.e.opts.FileBytes), end)
+	return max(min(end+zerosAhead, w.preallocated, w.e.opts.FileBytes), end)
 }
 
 // checksum returns the frame's CRC. It covers only the first PrefixLen bytes of each batch, because the batch's own CRC
@@ -580,13 +580,13 @@ func (w *writer) publishData(p *framePlan) {
 	switch policy {
 	case FlushAlways:
 		if !p.awaited {
-			w.wantWithin(unawaitedFlush)
+			w.wantSyncWithin(unawaitedFlush)
 			break
 		}
 		w.wantSync = true
 		w.unsynced += int64(p.header.length)
 	case FlushInterval:
-		w.wantWithin(interval)
+		w.wantSyncWithin(interval)
 	}
 	if policy != FlushAlways {
 		w.otherPolicy = true
@@ -603,8 +603,8 @@ func (w *writer) publishData(p *framePlan) {
 // that continues immediately has sent its next request, which needs a sync anyway.
 const unawaitedFlush = 2 * time.Millisecond
 
-// wantWithin makes afterGroup request a sync after d at the latest. Zero means the engine's flush interval.
-func (w *writer) wantWithin(d time.Duration) {
+// wantSyncWithin makes afterGroup request a sync after d at the latest. Zero means the engine's flush interval.
+func (w *writer) wantSyncWithin(d time.Duration) {
 	if d <= 0 {
 		d = w.e.flushInterval()
 	}

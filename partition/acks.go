@@ -196,7 +196,7 @@ func (p *Partition) canComplete(pd *pendingAppend) bool {
 		pd.result.Err, pd.result.LeaderID, pd.result.LeaderEpoch = p.unavailable, p.metadataLeader.id, p.metadataLeader.epoch
 	case pd.nextOffset <= p.leader.Target(pd.acks):
 		pd.result.Err = p.leader.Outcome(pd.acks)
-	case p.manager.authority.suspended(p):
+	case p.manager.authority.lacksAuthority(p):
 		pd.result.Err = errUnconfirmedLeader
 	default:
 		return false

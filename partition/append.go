@@ -72,11 +72,13 @@ var emptyResult = AppendResult{
 // An append with acks=all takes these steps:
 //
 //  1. admit checks leadership, the leader epoch and min.insync.replicas, and validate checks the batches.
-//  2. appendToLog queues the batches in the log, which checks sequence numbers and assigns offsets. The first batch of
-//     a transaction is verified with its coordinator beforehand (appendVerified).
+//  2. appendToLog passes the batches to the log, which checks sequence numbers, detects duplicates, assigns offsets and
+//     starts the write (log/wal_writer.go). The first batch of a transaction is verified with its coordinator
+//     beforehand (appendVerified).
 //  3. completeOrEnqueue puts the append in an ackQueue.
-//  4. The storage engine reports the leader's new positions (logMoved), which wakes the waiting fetches of the
-//     followers. Their next fetches report their own positions (updateFollowerState).
+//  4. The storage engine reports the leader's new positions after the write, and again after the sync (onLogUpdate).
+//     The first report wakes the waiting fetches of the followers, so replication overlaps with the leader's sync.
+//     Their next fetches report their own positions (fetch_cycle.go, updateFollowerState).
 //  5. Each report may advance the high watermark. Once that has passed the records, takeCompleted removes the append
 //     from its queue, and the reporting goroutine calls r.Done.
 //
@@ -88,7 +90,7 @@ func (p *Partition) Append(r AppendRequest) {
 	now := p.manager.now()
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
 		if r.Client && errors.Is(err, kafkaproto.ErrNotEnoughReplicas) {
-			p.log().Refused(r.Records)
+			p.log().Refused(r.Records) // so that the producer's later batches cannot overtake the retry of this one
 		}
 		pd.reject(err)
 		return
@@ -130,13 +132,14 @@ func (p *Partition) Append(r AppendRequest) {
 }
 
 // admit performs the checks that do not depend on the batches. In order, it checks the value of acks, leadership, the
-// request's leader epoch, the leader's authority (authority.go), the two conditions that block writes temporarily, and
-// min.insync.replicas.
+// request's leader epoch, the leader's authority, whether writes are paused for tiered storage or a rollback to Kafka,
+// and min.insync.replicas. A leader has authority unless it has lost contact with the controller and may have been
+// replaced (authority.go).
 func (p *Partition) admit(acks int16, requestEpoch kafkaproto.LeaderEpoch) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if acks < replication.AcksAll || acks > replication.AcksLeader {
-		return p.leader.Admit(acks)
+		return p.leader.Admit(acks) // INVALID_REQUIRED_ACKS, even on a follower
 	}
 	if p.unavailable != nil {
 		return p.unavailable
@@ -183,7 +186,7 @@ func (p *Partition) finishAppend(pd *pendingAppend, err error) {
 	}
 	if pd.duplicate {
 		pd.releaseRecords() // the log keeps no bytes of a duplicate and will not call logDone
-		pd.refs.Add(-1)
+		pd.refs.Add(-1)     // the reference that logDone would drop
 	}
 	p.completeOrEnqueue(pd)
 }
@@ -197,6 +200,7 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	p.mu.Lock()
 	unavailable := p.unavailable
 	a.Epoch, pd.writeFailures = p.metadataLeader.epoch, p.writeFailures
+	// Without followers, nothing reads a durable topic's records before their sync, so the write can wait for it.
 	pd.deferToSync = p.isrState == nil && pd.acks != replication.AcksNone && p.leader.Durable()
 	p.mu.Unlock()
 	if unavailable != nil {

@@ -14,6 +14,9 @@ import (
 // makes replicas leaders or followers. It corresponds to Kafka's ReplicaManager.applyDelta. With a full image, such as
 // the first, it also removes the logs that the metadata does not list. When Apply returns, Manager.Partition finds all
 // replicas of the new image. Apply may wait for the disk.
+//
+// After an election, the step that matters is assignRoles. The steps before it find the changed topics and open their
+// logs, and those after it remove replicas and send reports to the controller.
 func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
@@ -46,8 +49,8 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		m.resumeMoves()
 	}
 	m.applied = true
-	m.proposals.logs.metadataChanged(c)
-	m.proposals.disks.metadataChanged(s, c)
+	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
+	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
 }
 
 // applyStep holds the work of one Apply. The work is collected first, so that the storage engine can open many logs in

@@ -16,7 +16,8 @@ const authorityCheckInterval = 250 * time.Millisecond
 
 var errUnconfirmedLeader error = kafkaproto.ErrNotLeaderOrFollower.With("this broker reaches neither the controller nor the partition's other replicas")
 
-// Leaderships counts the partitions that a broker without a lease leads.
+// Leaderships counts the partitions that a broker without a lease leads. Suspended is unrelated to the controller's
+// suspension of a partition, which removes its leader.
 type Leaderships struct {
 	Unreplicated int // partitions without other replicas, which need no lease
 	Confirmed    int // partitions that the state of their other replicas confirms
@@ -28,7 +29,8 @@ type Leaderships struct {
 // refused connections.
 //
 // Each write evaluates the rule when it arrives (admit). Requests that are already waiting, and reads, which are too
-// frequent to check the lease, use a cached result (suspended). A timer refreshes that result while there is no lease.
+// frequent to check the lease, use a cached result (lacksAuthority). A timer refreshes that result while there is no
+// lease.
 type authorityChecker struct {
 	m             *Manager
 	stopped       func(broker int32) bool // Options.Stopped
@@ -106,15 +108,15 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
 }
 
-// suspended reports whether the leader lacks authority, and is cheaper than evaluate. It detects a loss of authority
-// only after the next updateAndUnlock, but detects its return immediately. p.mu is held.
-func (a *authorityChecker) suspended(p *Partition) bool {
+// lacksAuthority reports whether the leader lacks authority, and is cheaper than evaluate. It detects a loss of
+// authority only after the next updateAndUnlock, but detects its return immediately. p.mu is held.
+func (a *authorityChecker) lacksAuthority(p *Partition) bool {
 	s := p.isrState
-	if s == nil || !s.suspended {
+	if s == nil || !s.lacksAuthority {
 		return false
 	}
-	s.suspended = a.evaluate(p) != replication.Confirmed
-	return s.suspended
+	s.lacksAuthority = a.evaluate(p) != replication.Confirmed
+	return s.lacksAuthority
 }
 
 // updateAndUnlock evaluates a partition's authority and caches the result. If the authority was lost, it fails the
@@ -129,14 +131,14 @@ func (a *authorityChecker) updateAndUnlock(p *Partition) (l Leaderships) {
 		p.mu.Unlock()
 		return l
 	}
-	was := s.suspended
-	s.suspended = a.evaluate(p) != replication.Confirmed
-	if s.suspended {
+	was := s.lacksAuthority
+	s.lacksAuthority = a.evaluate(p) != replication.Confirmed
+	if s.lacksAuthority {
 		l.Suspended++
 	} else {
 		l.Confirmed++
 	}
-	p.unlockAndNotify(s.suspended && !was)
+	p.unlockAndNotify(s.lacksAuthority && !was)
 	return l
 }
 

@@ -4,15 +4,19 @@
 // metadata image changes. A fetcher is Kafka's ReplicaFetcherThread.
 //
 // The package is driven by the broker's connections (Append, Read, Wait), the coordinators (coordinator.go), the
-// storage engine's writer and syncer (Partition.logMoved), and the metadata watcher (Manager.Apply). It does not decode
-// client requests, and it holds no lock while it runs their callbacks. A few fetchers per leader node replicate all
-// followed partitions. An idle partition has no goroutine and no timer, so a node can have ten thousand of them.
+// storage engine's writer and syncer (Partition.onLogUpdate), and the metadata watcher (Manager.Apply). It does not
+// decode client requests, and it holds no lock while it runs their callbacks. A few fetchers per leader node replicate
+// all followed partitions. An idle partition has no goroutine and no timer, so a node can have ten thousand of them.
+//
+// A log has three positions instead of one log end offset: queued, in the file, and durable (kafkaproto.Positions). A
+// branch under planted.Is is a bug that only the simulator can enable.
 //
 // Read partition.go first, for the state and its locks. Then:
 //
 //   - Produce: append.go (Partition.Append lists the steps), acks.go and flush.go.
 //   - Fetch: read.go and waiter.go.
-//   - A change of leader: apply.go, then becomeLeader in partition.go and becomeFollower in following.go.
+//   - A change of leader: apply.go, then becomeLeader in partition.go and becomeFollower in following.go. While a
+//     partition has no leader: log_reports.go.
 //   - ISR changes: insync.go and proposals.go.
 //   - Followers: fetchers.go, fetch_cycle.go, fetch_response.go and following_truncate.go.
 //   - Serving without a controller: authority.go.

@@ -229,6 +229,8 @@ func (f *followerState) retryAt() time.Time {
 // partitions whose delay has elapsed.
 func (fc *fetchCycle) applyQueued() {
 	todo, removed, added := fc.takeQueued()
+	// A partition is queued when its sync ends, so the report that the slot was reserved for is now due. Any other
+	// change releases the slot too.
 	fc.awaitsSync = fc.awaitsSync && len(todo)+len(removed) == 0
 	var leaving []*followerState
 	for _, f := range todo {
@@ -437,9 +439,9 @@ func (fc *fetchCycle) addToRequest(topics *fetchTopics, f *followerState, now ti
 	f.p.mu.Lock()
 	high := f.knownHighWatermark()
 	f.p.mu.Unlock()
-	f.sent.FlushedEnd = next.FlushedEnd
+	f.sent.FlushedEnd = next.FlushedEnd // so that the comparison below ignores it
 	// A request that differs only in its report keeps sentInRequest, so that records already in transit are still used.
-	if flushOnly := fc.pipelined && f.inSession && f.sent == next; !flushOnly {
+	if reportOnly := fc.pipelined && f.inSession && f.sent == next; !reportOnly {
 		f.sent, f.sentInRequest = next, fc.requests
 	}
 	if !f.inSession {

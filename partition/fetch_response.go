@@ -129,7 +129,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 		t := followerAppend{f, make(chan error, 1)}
 		inlineLog, err := f.append(records, inline, func(err error) { t.written <- err })
 		if errors.Is(err, log.ErrFull) {
-			err = errors.Join(err, f.advanceStart()) // records that the leader has already deleted may be filling the disk
+			err = errors.Join(err, f.advanceLogStart()) // records that the leader has already deleted may be filling the disk
 		}
 		if err != nil {
 			f.backOff(now, err)
@@ -149,16 +149,16 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 			fc.delay(f, now)
 			return
 		}
-		if fc.followStart(f, now) && !fc.nothingToFetch(f) {
+		if fc.followLogStart(f, now) && !fc.nothingToFetch(f) {
 			fc.includeInNext(f)
 		}
 	}
 }
 
-// followStart advances the log start offset to the leader's. If that fails, it schedules a retry and returns false. The
+// followLogStart advances the log start offset to the leader's. If that fails, it schedules a retry and returns false. The
 // retry is needed because the leader sends nothing more for an idle partition.
-func (fc *fetchCycle) followStart(f *followerState, now time.Time) bool {
-	err := f.advanceStart()
+func (fc *fetchCycle) followLogStart(f *followerState, now time.Time) bool {
+	err := f.advanceLogStart()
 	if err != nil {
 		f.backOff(now, err)
 		fc.delay(f, now)
@@ -198,6 +198,7 @@ func appendableBatches(records []byte, req replication.Fetch) ([]byte, error) {
 		if len(remaining) < kafkaproto.PrefixLen {
 			break
 		}
+		// A batch starts with its base offset (8 bytes) and the length of the remainder (4 bytes).
 		if size := 12 + int64(int32(binary.BigEndian.Uint32(remaining[8:]))); size > int64(len(remaining)) {
 			break
 		}
@@ -227,7 +228,7 @@ func appendableBatches(records []byte, req replication.Fetch) ([]byte, error) {
 func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 	now := fc.m.now()
 	errs := make([]error, len(appends))
-	if !planted.Is(planted.FollowerTellsEarly) {
+	if !planted.Is(planted.FollowerReportsEarly) {
 		for i, t := range appends {
 			errs[i] = <-t.written
 		}
@@ -244,7 +245,7 @@ func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 		local := t.f.p.localLog()
 		fc.awaitsSync = fc.awaitsSync || fc.pipelined && fc.inFlight > 0 && t.f.p.topic.Load().rules.Durable
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
-		if fc.followStart(t.f, now) {
+		if fc.followLogStart(t.f, now) {
 			fc.includeInNext(t.f)
 		}
 	}
@@ -264,7 +265,7 @@ func (fc *fetchCycle) awaitFlushed(appends []followerAppend, errs []error) {
 		}
 		for to := p.log().Ends().Written; p.log().Ends().Flushed < to && t.f.isCurrent() && p.Dir().Failed() == nil; {
 			select {
-			case <-fc.logMoved:
+			case <-fc.logUpdated:
 			case <-timer.C():
 				return
 			case <-fc.ctx.Done():

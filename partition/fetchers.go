@@ -33,12 +33,12 @@ type fetcherID struct {
 // Kafka's ReplicaFetcherThread. This struct is the part that other goroutines use to queue partitions, and fetchCycle
 // is the state of its requests. Its goroutine exits when it has no partitions left and has closed its fetch session.
 type fetcher struct {
-	m        *Manager
-	id       fetcherID
-	ctx      context.Context // cancelled when the fetcher stops
-	cancel   context.CancelFunc
-	wake     chan struct{} // signals that todo or removed is not empty
-	logMoved chan struct{} // signals that the positions of one of the fetcher's logs have changed
+	m          *Manager
+	id         fetcherID
+	ctx        context.Context // cancelled when the fetcher stops
+	cancel     context.CancelFunc
+	wake       chan struct{} // signals that todo or removed is not empty
+	logUpdated chan struct{} // signals that the positions of one of the fetcher's logs have changed
 
 	lastResponseAt atomic.Int64 // Manager.elapsed at the leader's last response
 
@@ -85,7 +85,7 @@ func (s *fetcherManager) assign(f *followerState) {
 	id := s.fetcherFor(f)
 	fr := s.byID[id]
 	if fr == nil {
-		fr = &fetcher{m: s.m, id: id, wake: make(chan struct{}, 1), logMoved: make(chan struct{}, 1)}
+		fr = &fetcher{m: s.m, id: id, wake: make(chan struct{}, 1), logUpdated: make(chan struct{}, 1)}
 		fr.ctx, fr.cancel = context.WithCancel(s.m.ctx)
 		if s.byID == nil {
 			s.byID = make(map[fetcherID]*fetcher)

@@ -64,7 +64,7 @@ func (f *followerState) noteReported(r kafkaproto.FollowerReport) {
 		return
 	}
 	p.log().RequestSync()
-	p.logMoved() // in case a sync ended after r was built, when no report appeared to be due
+	p.onLogUpdate() // in case a sync ended after r was built, when no report appeared to be due
 }
 
 // noteSyncRequired records whether the leader's response for the partition requires syncs.

@@ -84,13 +84,13 @@ func (f *followerState) stop() {
 	}
 }
 
-// onLogMoved is called when the positions of the log have changed. They may already be stale, so they serve only to
+// onLogUpdate is called when the positions of the log have changed. They may already be stale, so they serve only to
 // wake the fetcher, and nextFetch reads them again. p.mu is held.
-func (f *followerState) onLogMoved(positions kafkaproto.Positions) {
+func (f *followerState) onLogUpdate(positions kafkaproto.Positions) {
 	if f.fetcher == nil {
 		return // fetcherManager.add is still in progress, and will queue the partition
 	}
-	signalOne(f.fetcher.logMoved)
+	signalOne(f.fetcher.logUpdated)
 	if !f.started || f.reportIsDue(positions.Durable) {
 		f.fetcher.push(f)
 	}
@@ -116,14 +116,15 @@ func (f *followerState) nextFetch(now time.Time) (next replication.Fetch, report
 // offset would be wrong.
 //
 // If the log is corrupt, start truncates it at the first corrupt record, so that the remainder is fetched again. That
-// must wait until the replica has left the ISR (RegisterBroker.Clean, controller.ReplicasCorrupted), because a member
-// of the ISR must have all committed records. Leaving the ISR begins a new leader epoch. The replica must not rejoin in
-// the old one, whose leader still remembers the positions from before the truncation.
+// must wait until the replica has left the ISR, because a member of the ISR must have all committed records. It leaves
+// when its broker registers, or through controller.ReplicasCorrupted. The leader must also forget the positions from
+// before the truncation: the first way gives the broker a new epoch (replication.Leader.Forget), and the second begins
+// a new leader epoch.
 func (f *followerState) start() bool {
 	p := f.p
 	ends := p.log().Ends()
 	if ends.Next != ends.Written {
-		return false // logMoved queues the partition again
+		return false // onLogUpdate queues the partition again
 	}
 	if hole, truncated, ok := p.manager.corruption.firstCorrupt(p); ok {
 		if p.manager.inISR(p.id) {
@@ -133,7 +134,7 @@ func (f *followerState) start() bool {
 		truncation, err := f.planTruncation(hole)
 		if err != nil {
 			f.reportError(err)
-			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, a read error has cleared or become a hole
+			p.manager.env.Clock.AfterFunc(retryAfter, p.onLogUpdate) // by then, a read error has cleared or become a hole
 			return false
 		}
 		p.mu.Lock()
@@ -142,7 +143,7 @@ func (f *followerState) start() bool {
 		if err := f.mutateLog(func() error { return p.truncate(truncation) }); err != nil {
 			f.reportError(err)
 			if errors.Is(err, log.ErrFull) { // otherwise the directory has failed, or a new leader epoch has begun
-				p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved)
+				p.manager.env.Clock.AfterFunc(retryAfter, p.onLogUpdate)
 			}
 			return false
 		}
@@ -170,7 +171,7 @@ const minBackoff = 20 * time.Millisecond
 // localLog describes the log for replication.Follower. No other goroutine modifies the log meanwhile.
 func (p *Partition) localLog() replication.LocalLog {
 	ends := p.log().Ends()
-	if planted.Is(planted.FollowerTellsEarly) {
+	if planted.Is(planted.FollowerReportsEarly) {
 		ends.Written, ends.Flushed = ends.Next, ends.Next
 	}
 	return replication.LocalLog{
@@ -199,8 +200,8 @@ func (f *followerState) update(change func(*replication.Follower)) {
 	before := f.machine.HighWatermark()
 	change(&f.machine)
 	high := f.machine.HighWatermark()
-	n := notifications{p: p, moved: high != before, high: high}
-	if n.moved && f.consumedAt != 0 {
+	n := notifications{p: p, highChanged: high != before, high: high}
+	if n.highChanged && f.consumedAt != 0 {
 		n.wake = p.disarmWaiters(true, false)
 	}
 	p.mu.Unlock()
@@ -243,9 +244,9 @@ func (f *followerState) append(records []byte, writeInline bool, written func(er
 // operator.
 var errEpochChanged = errors.New("the leader epoch has changed")
 
-// advanceStart advances the log start offset to the leader's, but not beyond the high watermark. Local retention may
+// advanceLogStart advances the log start offset to the leader's, but not beyond the high watermark. Local retention may
 // already have advanced it. The next fetch must report it in either case, because DeleteRecords waits for that.
-func (f *followerState) advanceStart() error {
+func (f *followerState) advanceLogStart() error {
 	p := f.p
 	var to kafkaproto.Offset
 	p.mu.Lock()
@@ -281,7 +282,7 @@ func (f *followerState) dropUnverifiableLog(leaderStart kafkaproto.Offset) error
 		if err := f.p.log().AdvanceStart(leaderStart); err != nil {
 			return err
 		}
-		f.p.log().RepairOnce()
+		f.p.log().RepairOnce() // closes the transactions that the removed records have left open
 		return nil
 	})
 }

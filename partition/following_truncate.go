@@ -84,7 +84,7 @@ func (f *followerState) truncateDiverged(to kafkaproto.Offset) error {
 			}
 			defer resume()
 		}
-		p.compactable.Store(0)
+		p.compactable.Store(0) // a mirror's CompactionGrant covered the records before the truncation
 		// Each replica compacts independently, so the leader may still have the records that this one has dropped.
 		switch compacted, err := truncation.RemovesCompacted(); {
 		case err != nil:
@@ -92,6 +92,8 @@ func (f *followerState) truncateDiverged(to kafkaproto.Offset) error {
 		case !compacted:
 			return f.truncate(to, truncation)
 		case f.inISR.Load():
+			// Treat the whole log as corrupt, as Manager.Refetch does: the replica leaves the ISR, and
+			// followerState.start then empties the log.
 			start := p.log().Ends().Local
 			p.manager.corruption.refetches.LoadOrStore(p, &refetch{start, make(chan struct{})})
 			p.manager.corruption.add(p, start)

@@ -25,8 +25,8 @@ type isrState struct {
 	replicas []int32
 	queued   bool // the proposal in flight is in the proposalSender's queue
 
-	sessions  followerSessions
-	suspended bool // the leader lacked authority at the last check (authority.go)
+	sessions       followerSessions
+	lacksAuthority bool // the leader lacked authority at the last check (authority.go)
 }
 
 func decidedOf(p *controller.Partition) replication.Decided {
@@ -64,8 +64,8 @@ func (p *Partition) applyDecision(d replication.Decided) bool {
 // is held.
 func (p *Partition) applyISR() bool {
 	s := p.isrState
-	moved := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
-	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.now()))) || moved
+	highChanged := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
+	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.now()))) || highChanged
 }
 
 // isrView returns the inputs for ISR decisions. p.mu is held.
@@ -108,13 +108,14 @@ func (s *isrState) canChange() bool {
 func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) (member bool) {
 	positions := r.positions()
 	p.mu.Lock()
-	moved := false
+	highChanged := false
 	if p.unavailable == nil && p.leader.Epoch() == epoch {
-		if moved, res.Err = p.recordFetch(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
-			moved = p.leader.ReportPositions(r.ReplicaID, positions) || moved
-			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
+		if highChanged, res.Err = p.recordFetch(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
+			highChanged = p.leader.ReportPositions(r.ReplicaID, positions) || highChanged
+			// A new log start offset wakes the same waiters, because DeleteRecords waits for the low watermark.
+			highChanged = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || highChanged
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
-			moved = p.maybePropose() || moved
+			highChanged = p.maybePropose() || highChanged
 			if s := p.isrState; s != nil {
 				s.sessions.set(r.ReplicaID, r.Session)
 				member = slices.Contains(s.isr.Members(), r.ReplicaID)
@@ -123,13 +124,13 @@ func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderE
 	}
 	res.HighWatermark = p.leader.HighWatermark()
 	res.SyncRequired = r.Report.Relaxed && p.leader.Durable()
-	p.unlockAndNotify(moved)
+	p.unlockAndNotify(highChanged)
 	return member
 }
 
 // recordFetch passes a fetch to replication.ISR, updates the replicas that count for the high watermark, and reports
 // whether it advanced. After an error, the caller must ignore the fetch's positions. p.mu is held.
-func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaproto.Positions) (moved bool, err error) {
+func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaproto.Positions) (highChanged bool, err error) {
 	s := p.isrState
 	if s == nil {
 		return false, nil
@@ -146,9 +147,9 @@ func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaprot
 		p.leader.Forget(id)
 	}
 	if s.canChange() {
-		moved = p.leader.CountToo(s.isr.CountedToo(p.isrView(now)))
+		highChanged = p.leader.CountToo(s.isr.CountedToo(p.isrView(now)))
 	}
-	return moved, nil
+	return highChanged, nil
 }
 
 // maybePropose proposes an ISR change if one is due after a fetch, and reports whether the high watermark advanced.
@@ -170,9 +171,9 @@ func (p *Partition) proposeNow(now time.Time) bool {
 	if planted.Is(planted.ShrinksAlone) {
 		p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: memberIDs(s.isr.Pending().ISR)})
 	}
-	moved := p.leader.CountToo(s.isr.CountedToo(v))
+	highChanged := p.leader.CountToo(s.isr.CountedToo(v))
 	p.enqueueProposal()
-	return moved
+	return highChanged
 }
 
 func (p *Partition) enqueueProposal() {
@@ -191,9 +192,9 @@ func (p *Partition) checkISR(now time.Time) {
 		p.mu.Unlock()
 		return
 	}
-	moved := p.leader.CountToo(p.isrState.isr.CountedToo(p.isrView(now)))
-	moved = p.proposeNow(now) || moved
-	p.unlockAndNotify(moved)
+	highChanged := p.leader.CountToo(p.isrState.isr.CountedToo(p.isrView(now)))
+	highChanged = p.proposeNow(now) || highChanged
+	p.unlockAndNotify(highChanged)
 }
 
 // takeProposal returns the proposal to send, or false if there no longer is one.
@@ -221,17 +222,17 @@ func (p *Partition) handleProposalResult(proposal replication.Proposal, d replic
 		return
 	}
 	changed, retry := p.isrState.isr.HandleResponse(proposal, d, err, p.manager.now())
-	moved := false
+	highChanged := false
 	if changed {
 		if err == nil {
 			p.isrState.replicas = d.Replicas
 		}
-		moved = p.applyISR()
+		highChanged = p.applyISR()
 	}
 	if retry {
 		p.enqueueProposal()
 	}
-	p.unlockAndNotify(moved)
+	p.unlockAndNotify(highChanged)
 }
 
 // memberIDs is used only by the injected bug planted.ShrinksAlone.

@@ -176,7 +176,7 @@ func (v *move) takeOver() (done bool, err error) {
 		return done, err
 	}
 	v.stop()
-	p.logMoved()
+	p.onLogUpdate()
 	if err != nil {
 		return true, err
 	}
@@ -244,7 +244,7 @@ func (v *move) swapLogs() (bool, error) {
 	p.location.Store(&logLocation{v.log, v.to})
 	p.move = nil
 	p.mu.Unlock()
-	v.log.SetListener(p.logMoved)
+	v.log.SetListener(p.onLogUpdate)
 	p.manager.shadows[p.id] = from
 	return true, err
 }

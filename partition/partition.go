@@ -20,8 +20,8 @@ import (
 //     records. A change of role or leader epoch holds it for writing, so no record is appended under an old epoch. An
 //     append that holds it may wait for the storage engine (backpressure), so nothing that the engine waits for may
 //     acquire it.
-//  3. mu guards all fields below it, and is held only briefly. The engine's writer and syncer acquire it in logMoved,
-//     so the engine must not be called while it is held.
+//  3. mu guards all fields below it, and is held only briefly. The engine's writer and syncer acquire it in
+//     onLogUpdate, so the engine must not be called while it is held.
 type Partition struct {
 	id       kafkaproto.TopicPartition
 	manager  *Manager
@@ -34,8 +34,8 @@ type Partition struct {
 	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
 	verifications verifications
-	Gate          DeliveryGate
-	Hold          TableHold
+	Gate          DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
+	Hold          TableHold    // keeps records until the Iceberg table has them (hold.go)
 
 	roleMu sync.RWMutex
 
@@ -87,9 +87,9 @@ var errNotLeader error = kafkaproto.ErrNotLeaderOrFollower
 //
 //  1. It acquires roleMu for writing, which waits for the appends and truncations of the previous role and blocks new
 //     ones.
-//  2. It records in the log that the new epoch starts at the log end offset. The log is not truncated: records above
-//     the known high watermark may have been committed by the previous leader, because a follower learns of the high
-//     watermark one fetch later.
+//  2. It records in the log that the new epoch starts at the log end offset (beginEpoch). The log is not truncated:
+//     records above the known high watermark may have been committed by the previous leader, because a follower learns
+//     of the high watermark one fetch later.
 //  3. It starts replication.Leader with the last known high watermark, and with unknown positions for all followers.
 //  4. It releases the locks, stops fetching from the previous leader, and wakes all waiters.
 //
@@ -123,7 +123,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	p.roleMu.Unlock()
 	old.stop()
 	n.notify()
-	p.logMoved() // the previous role may have received a change of the positions since they were read
+	p.onLogUpdate() // the previous role may have received a change of the positions since they were read
 	p.updateTiering(len(a.ISR), len(a.Replicas))
 }
 
@@ -181,7 +181,7 @@ func (p *Partition) stepDown(reason error, leader leaderHint, f *followerState) 
 	old.stop()
 	n.notify()
 	p.rejectUnverified(reason)
-	p.updateTiering(0, 0)
+	p.updateTiering(0, 0) // stops uploading
 }
 
 // configure applies new topic settings. The log and the other replicas may apply them earlier or later.
@@ -189,27 +189,27 @@ func (p *Partition) configure(t *topicSettings) {
 	old := p.topic.Swap(t)
 	policyChanged := old.rules.Durable != t.rules.Durable
 	if policyChanged {
-		p.logMoved() // a leader must notice a failed engine before unsynced records count
+		p.onLogUpdate() // a leader must notice a failed engine before unsynced records count
 	}
 	p.mu.Lock()
 	if f := p.follower; policyChanged && f != nil && f.fetcher != nil {
 		f.fetcher.push(f) // its report depends on the policy
 	}
-	moved := p.unavailable == nil && p.leader.Configure(t.rules)
+	highChanged := p.unavailable == nil && p.leader.Configure(t.rules)
 	if old.delay != t.delay {
 		p.Gate.reset()
-		moved = true
+		highChanged = true
 	}
-	n := p.collectNotifications(moved, policyChanged) // relaxed followers must learn that syncs are required
+	n := p.collectNotifications(highChanged, policyChanged) // followers may have to start syncing (follower_report.go)
 	p.mu.Unlock()
 	n.notify()
 	p.updateTiering(0, 0)
 }
 
-// logMoved is the storage engine's callback for a change of the log's positions or its start offset, and for a failure
+// onLogUpdate is the storage engine's callback for a change of the log's positions or its start offset, and for a failure
 // of the engine. On a leader, it reports the leader's own positions, which may advance the high watermark and complete
 // appends, and it wakes the fetches of followers. On a follower, it wakes the fetcher if a report is due.
-func (p *Partition) logMoved() {
+func (p *Partition) onLogUpdate() {
 	positions, start := p.log().Positions()
 	failed := p.Dir().Failed()
 	queued := kafkaproto.Offset(positions.Queued)
@@ -217,29 +217,29 @@ func (p *Partition) logMoved() {
 		positions.InFile = kafkaproto.InFileOffset(queued)
 	}
 	p.mu.Lock()
-	moved, logChanged := false, queued > p.queuedEnd
+	highChanged, logChanged := false, queued > p.queuedEnd
 	p.queuedEnd = queued
 	if p.move != nil {
 		signalOne(p.move.moved)
 	}
 	if p.follower != nil {
-		p.follower.onLogMoved(positions)
+		p.follower.onLogUpdate(positions)
 	}
 	if p.flushing != nil {
 		p.flushing.flushedTo(kafkaproto.Offset(positions.Durable), p.manager.now(), &p.flushing)
 	}
 	if p.unavailable == nil {
 		if failed != nil {
-			p.unavailable, moved = failed, true
+			p.unavailable, highChanged = failed, true
 		} else {
-			moved = p.leader.ReportPositions(p.manager.nodeID, positions)
+			highChanged = p.leader.ReportPositions(p.manager.nodeID, positions)
 		}
 	}
 	startMoved := start > p.logStart
 	if startMoved {
 		p.logStart = start
 	}
-	n := p.collectNotifications(moved || startMoved, logChanged || startMoved || failed != nil)
+	n := p.collectNotifications(highChanged || startMoved, logChanged || startMoved || failed != nil)
 	p.mu.Unlock()
 	n.notify()
 }
@@ -247,27 +247,27 @@ func (p *Partition) logMoved() {
 // notifications holds the callbacks that a change of the partition has made due. They are collected under p.mu, and
 // notify runs them after it is released.
 type notifications struct {
-	p         *Partition
-	moved     bool
-	high      kafkaproto.Offset
-	completed completionList
-	wake      []*Waiter
+	p           *Partition
+	highChanged bool
+	high        kafkaproto.Offset
+	completed   completionList
+	wake        []*Waiter
 }
 
-// collectNotifications removes the appends that can complete from their queues, and collects the waiters to fire. moved
-// selects the waiters for the high watermark. logChanged selects the fetches of followers, which wait for new records,
-// a new log start offset or a new leader. p.mu is held.
-func (p *Partition) collectNotifications(moved, logChanged bool) notifications {
-	n := notifications{p: p, moved: moved, high: p.highWatermark(), completed: p.takeCompleted()}
-	if moved || logChanged && p.replicaWaiters > 0 {
-		n.wake = p.disarmWaiters(moved, logChanged)
+// collectNotifications removes the appends that can complete from their queues, and collects the waiters to fire.
+// highChanged selects the waiters for the high watermark, which are mostly consumers. logChanged selects the fetches of
+// followers, which wait for new records, a new log start offset or a new leader. p.mu is held.
+func (p *Partition) collectNotifications(highChanged, logChanged bool) notifications {
+	n := notifications{p: p, highChanged: highChanged, high: p.highWatermark(), completed: p.takeCompleted()}
+	if highChanged || logChanged && p.replicaWaiters > 0 {
+		n.wake = p.disarmWaiters(highChanged, logChanged)
 	}
 	return n
 }
 
 // notify passes the high watermark to the log, completes the appends, and fires the waiters. The caller holds no lock.
 func (n notifications) notify() {
-	if n.moved {
+	if n.highChanged {
 		n.p.log().NoteHighWatermark(n.high)
 	}
 	n.completed.completeAll()
@@ -276,10 +276,10 @@ func (n notifications) notify() {
 	}
 }
 
-// unlockAndNotify releases p.mu, completes the appends that are ready and, if moved is set, fires the waiters for the
-// high watermark. The caller holds no other lock.
-func (p *Partition) unlockAndNotify(moved bool) {
-	n := p.collectNotifications(moved, false)
+// unlockAndNotify releases p.mu, completes the appends that are ready and, if highChanged is set, fires the waiters for
+// the high watermark. The caller holds no other lock.
+func (p *Partition) unlockAndNotify(highChanged bool) {
+	n := p.collectNotifications(highChanged, false)
 	p.mu.Unlock()
 	n.notify()
 }
@@ -290,7 +290,7 @@ type snapshot struct {
 	metadataLeader leaderHint
 	high           kafkaproto.Offset
 	caughtUp       bool
-	suspended      bool // the leader lacks authority, so another one may have committed more (authority.go)
+	lacksAuthority bool // the leader lacks authority, so another one may have committed more (authority.go)
 }
 
 // snapshot returns the state for a request with the given leader epoch (-1 to skip the check). Its err is set if this
@@ -298,7 +298,7 @@ type snapshot struct {
 func (p *Partition) snapshot(requestEpoch kafkaproto.LeaderEpoch) snapshot {
 	p.mu.Lock()
 	v := snapshot{err: p.unavailable, metadataLeader: p.metadataLeader, high: p.highWatermark(), caughtUp: p.leader.CaughtUp()}
-	v.suspended = p.manager.authority.suspended(p)
+	v.lacksAuthority = p.manager.authority.lacksAuthority(p)
 	p.mu.Unlock()
 	if v.err == nil {
 		v.err = replication.CheckEpoch(requestEpoch, v.metadataLeader.epoch)

@@ -57,7 +57,7 @@ func (m *mixedPair) setFlushConfig(configs ...string) {
 
 // target is the offset up to which the leader acknowledges appends now.
 func (m *mixedPair) target(acks int16) kafkaproto.Offset {
-	m.leader.logMoved()
+	m.leader.onLogUpdate()
 	m.leader.mu.Lock()
 	defer m.leader.mu.Unlock()
 	return m.leader.leader.Target(acks)

@@ -127,7 +127,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 		if r.Suspect {
 			p.manager.corruption.add(p, r.Offset)
 		}
-	} else if r.Polling && v.suspended && (r.Offset >= v.high || r.ReadCommitted && r.Offset >= p.lastStable(v.high)) {
+	} else if r.Polling && v.lacksAuthority && (r.Offset >= v.high || r.ReadCommitted && r.Offset >= p.lastStable(v.high)) {
 		res.Err = errUnconfirmedLeader
 		return res
 	}

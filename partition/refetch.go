@@ -64,7 +64,7 @@ func (m *Manager) Refetch(ctx context.Context, id kafkaproto.TopicPartition, epo
 		return nil
 	case <-ctx.Done():
 		m.corruption.refetches.CompareAndDelete(p, r)
-		p.logMoved() // a follower may be waiting to leave the ISR
+		p.onLogUpdate() // a follower may be waiting to leave the ISR
 		return kafkaproto.ErrRequestTimedOut.With("the replica could not leave the ISR and truncate its log")
 	}
 }

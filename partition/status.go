@@ -68,6 +68,6 @@ func (m *Manager) newPartition(id kafkaproto.TopicPartition, at logLocation, t *
 	p.mayLackTombstones.Store(m.corruption.uncleanStart && ends.Start < ends.Written)
 	p.location.Store(&at)
 	p.topic.Store(t)
-	at.log.SetListener(p.logMoved)
+	at.log.SetListener(p.onLogUpdate)
 	return p
 }

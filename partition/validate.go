@@ -28,8 +28,8 @@ func (t *topicSettings) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]
 		r.Records = batch
 	}
 	opts := t.validateOptions(r, now)
-	var rebuilt []byte // replaces the records; nil until a batch had to be rebuilt
-	for at := 0; at < len(r.Records) || at == 0; {
+	var rebuilt []byte                             // replaces the records; nil until a batch had to be rebuilt
+	for at := 0; at < len(r.Records) || at == 0; { // at == 0: empty records fail in NextBatch
 		batch, _, err := kafkaproto.NextBatch(r.Records[at:])
 		if err != nil {
 			return nil, err

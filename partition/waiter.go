@@ -13,11 +13,11 @@ import (
 //  2. Each time it fires, call Arm, and then read them again.
 //  3. Finally, call Unwait on all partitions.
 type Waiter struct {
-	idle    atomic.Bool // fired, and not armed since
-	replica bool        // it waits for new records in the log, as a follower does
-	high    bool        // it waits for the high watermark
-	oneTime bool        // the partition removes it when it fires
-	call    func()
+	disarmed atomic.Bool // fired, and not armed since
+	replica  bool        // it waits for new records in the log, as a follower does
+	high     bool        // it waits for the high watermark
+	oneTime  bool        // the partition removes it when it fires
+	call     func()
 }
 
 // NewWaiter returns an armed waiter. fire is called at most once until the next call of Arm. It may be called from any
@@ -38,13 +38,13 @@ func NewServingReplicaWaiter(fire func()) *Waiter {
 func NewOneTimeWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true, oneTime: true} }
 
 // Arm lets the waiter fire again.
-func (w *Waiter) Arm() { w.idle.Store(false) }
+func (w *Waiter) Arm() { w.disarmed.Store(false) }
 
 func (w *Waiter) fire() { w.call() }
 
 // Fire fires the waiter if it is armed. It is for events that do not come from a partition.
 func (w *Waiter) Fire() {
-	if w.idle.CompareAndSwap(false, true) {
+	if w.disarmed.CompareAndSwap(false, true) {
 		w.fire()
 	}
 }
@@ -59,7 +59,7 @@ func (p *Partition) Wait(w *Waiter) {
 	}
 	unavailable := p.unavailable != nil
 	p.mu.Unlock()
-	if unavailable && w.idle.CompareAndSwap(false, true) {
+	if unavailable && w.disarmed.CompareAndSwap(false, true) {
 		w.fire()
 	}
 }
@@ -90,7 +90,7 @@ func (p *Partition) removeWaiter(i int) {
 func (p *Partition) disarmWaiters(consumers, replicas bool) (wake []*Waiter) {
 	for i := 0; i < len(p.waiters); i++ {
 		w := p.waiters[i]
-		if (w.replica && replicas || w.high && consumers) && w.idle.CompareAndSwap(false, true) {
+		if (w.replica && replicas || w.high && consumers) && w.disarmed.CompareAndSwap(false, true) {
 			if wake = append(wake, w); w.oneTime {
 				p.removeWaiter(i)
 				i--

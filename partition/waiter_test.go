@@ -22,7 +22,7 @@ func TestWaiterFiresOnceUntilArmed(t *testing.T) {
 			n.send(q, -1, batch("a")).waitOK()
 		}
 		<-fired
-		p.logMoved()
+		p.onLogUpdate()
 		if len(fired) != 0 {
 			t.Fatal("fired again without being armed")
 		}
@@ -35,7 +35,7 @@ func TestWaiterFiresOnceUntilArmed(t *testing.T) {
 		q.Unwait(w)
 		n.send(p, -1, batch("a")).waitOK()
 		n.send(q, -1, batch("a")).waitOK()
-		p.logMoved()
+		p.onLogUpdate()
 		if len(fired) != 0 || p.waiters != nil {
 			t.Fatal("fired after Unwait")
 		}
@@ -145,7 +145,7 @@ func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *tes
 		if _, err := p.DeleteRecords(1); err != nil {
 			t.Fatal(err)
 		}
-		p.logMoved()
+		p.onLogUpdate()
 		<-fired
 		w.Arm()
 		release := n.holdSyncs()

@@ -8,7 +8,10 @@
 //
 // Kafka has one log end offset per replica. StreamBus has three positions (kafkaproto.Positions): queued, in the file,
 // and durable. Followers fetch up to the queued one. The topic's flush policy selects which of the other two is the
-// replica's counted offset, on which acknowledgements and the high watermark depend (countedOffset).
+// replica's counted offset, on which acknowledgements and the high watermark depend (countedOffset). Where a name has
+// "Written", it means the queued position, and "Flushed" means the durable one.
+//
+// A branch under planted.Is is a bug that only the simulator can enable. Skip it when reading.
 //
 // Read leader.go first, for the high watermark. Then:
 //

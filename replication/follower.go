@@ -214,7 +214,7 @@ func (f *Follower) Failed(now time.Time) {
 // offsets 0 to 5, and the leader responds that epoch 1 ends at 2. Truncating to 2 would keep two records of epoch 2
 // where the leader has records of epoch 1.
 func (f *Follower) diverged(leader, local EpochEnd) Action {
-	to, _ := Truncation(leader, local, f.log.Written, f.highWatermark)
+	to, _ := Truncation(leader, local, f.log.Written, f.highWatermark) // the next fetch detects any remaining divergence
 	if leader.Known() && !local.Known() && leader.Epoch < f.log.LastEpoch {
 		to = f.log.Start // the leader has none of the epochs in this log
 	}

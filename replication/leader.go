@@ -67,11 +67,11 @@ type Start struct {
 type replica struct {
 	id        int32
 	inSync    bool
-	countsToo bool // not in the ISR, but the high watermark waits for it; see CountToo
+	joining   bool // not in the ISR, but the high watermark waits for it; see CountToo
 	positions kafkaproto.Positions
 	start     kafkaproto.Offset // its log start offset; -1 until it is reported in this epoch
 	maxStart  kafkaproto.Offset // the highest log start offset that it has reported
-	offer     Offer
+	offer     Offer             // the offsets that it serves to consumers (nearest.go)
 }
 
 // Leader is the state of a partition's leader in one leader epoch. It tracks the positions of all replicas, and derives
@@ -129,7 +129,7 @@ func (l *Leader) Configure(r Rules) bool {
 func (l *Leader) CountToo(ids []int32) bool {
 	for i := range l.replicas {
 		r := &l.replicas[i]
-		r.countsToo = slices.Contains(ids, r.id)
+		r.joining = slices.Contains(ids, r.id)
 	}
 	return l.advance()
 }
@@ -155,7 +155,7 @@ func (l *Leader) ReportPositions(id int32, p kafkaproto.Positions) bool {
 	r.positions = kafkaproto.Positions{
 		Queued: max(known.Queued, p.Queued), InFile: max(known.InFile, p.InFile), Durable: max(known.Durable, p.Durable),
 	}.Ordered()
-	return (r.inSync || r.countsToo) && l.advance()
+	return (r.inSync || r.joining) && l.advance()
 }
 
 // ReportStart records a follower's log start offset, and reports whether it is the first or the highest so far. After a
@@ -243,7 +243,7 @@ func (l *Leader) setReplicas(a Assignment) {
 	for _, id := range a.Replicas {
 		r := replica{id: id, inSync: slices.Contains(a.ISR, id), positions: unknownPositions, start: kafkaproto.NoOffset}
 		if known := l.find(id); known != nil {
-			r.positions, r.countsToo, r.start, r.offer = known.positions, known.countsToo, known.start, known.offer
+			r.positions, r.joining, r.start, r.offer = known.positions, known.joining, known.start, known.offer
 		}
 		if r.inSync {
 			l.isrSize++
@@ -291,7 +291,7 @@ func (l *Leader) lowestEnd(includeJoining bool) kafkaproto.Offset {
 	lowest, found := kafkaproto.NoOffset, false
 	for i := range l.replicas {
 		r := &l.replicas[i]
-		if !r.inSync && !(includeJoining && r.countsToo) {
+		if !r.inSync && !(includeJoining && r.joining) {
 			continue
 		}
 		if end := l.countedEnd(r.positions); !found || end < lowest {

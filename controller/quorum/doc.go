@@ -30,7 +30,7 @@
 // If the crashed node was also the active controller, a controller election comes first. The other voters see their
 // connections to it close, and one of them starts an election (Quorum.replaceLeaderIfDead, with elections.go as the
 // fallback). The winner applies the whole log and starts a state machine (driver.takeOver). It then probes the brokers
-// of all members (Quorum.checkVoterProcesses), which leads to step 2.
+// of all members (Quorum.probeMemberBrokers), which leads to step 2.
 //
 // # Files
 //

@@ -81,17 +81,17 @@ type callBatch struct {
 // produces the topic's events, and the second sees them and fails with TOPIC_ALREADY_EXISTS. Neither caller gets its
 // result until entry 8 is committed, because even the error depends on that entry.
 type driver struct {
-	q             *Quorum
-	machine       *controller.Machine // nil while this node is not the leader
-	term          uint64
-	leading       bool // the machine accepts commands
-	checkVoters   bool // this node has just become leader, and must probe the voters
-	inFlight      *callBatch
-	unannounced   bool     // the followers do not know yet that the last batch is committed
-	firedTimers   []string // keys of fired timers that wait for the next batch
-	timers        map[string]env.Timer
-	started       time.Time
-	heartbeatSeen bool // a heartbeat has arrived since the driver started
+	q                *Quorum
+	machine          *controller.Machine // nil while this node is not the leader
+	term             uint64
+	leading          bool // the machine accepts commands
+	mustProbeMembers bool // this node has just become leader, and must probe the brokers of the other members
+	inFlight         *callBatch
+	unannounced      bool     // the followers do not know yet that the last batch is committed
+	firedTimers      []string // keys of fired timers that wait for the next batch
+	timers           map[string]env.Timer
+	started          time.Time
+	heartbeatSeen    bool // a heartbeat has arrived since the driver started
 
 	leadership chan bool             // Raft's notifications that this node has gained or lost the leadership
 	barrier    chan uint64           // result of awaitBarrier: the term to take over in, or 0 if it was lost
@@ -173,10 +173,10 @@ func (d *driver) run() {
 			d.announceCommit()
 		}
 		d.q.updateLeader(d.leading, d.term)
-		if d.checkVoters && d.leading {
-			d.checkVoters = false
+		if d.mustProbeMembers && d.leading {
+			d.mustProbeMembers = false
 			// This must follow updateLeader, because the probes act only if this node is known to lead.
-			d.q.spawn(d.q.checkVoterProcesses)
+			d.q.spawn(d.q.probeMemberBrokers)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func (d *driver) awaitBarrier() {
 
 // dropMachine discards the state machine and its timers. A batch in flight is still finished.
 func (d *driver) dropMachine() {
-	d.machine, d.leading, d.checkVoters, d.firedTimers = nil, false, false, nil
+	d.machine, d.leading, d.mustProbeMembers, d.firedTimers = nil, false, false, nil
 	for key, t := range d.timers {
 		t.Stop()
 		delete(d.timers, key)
@@ -249,7 +249,7 @@ func (d *driver) takeOver(term uint64) {
 	d.term = term
 	d.machine = controller.NewMachine(d.q.fsm.image.Load(), d.q.options.Defaults)
 	d.step(controller.Input{Command: controller.TakeOver{}})
-	d.checkVoters = true
+	d.mustProbeMembers = true
 	if d.machine.Image().ClusterID() != "" {
 		d.leading = true
 		return
@@ -443,7 +443,7 @@ func (d *driver) finishBatch(b *callBatch) {
 		return
 	}
 	d.machine.Committed(d.q.fsm.image.Load())
-	d.leading = true
+	d.leading = true // already set, unless this batch has created the cluster (takeOver)
 	d.completeCalls(b, b.future.Index())
 }
 

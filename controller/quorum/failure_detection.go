@@ -24,12 +24,13 @@ import (
 //     (replaceLeaderIfDead).
 //
 // A paused process, a network partition or a power failure does not refuse connections. A broker is then fenced by the
-// session timeout, and the active controller is replaced after the fetch timeout (elections.go). A broker in that state
-// may still be running, so it relies on a lease that ends before its session can expire (Lease).
+// session timeout, and the active controller is replaced after the fetch timeout (controller.quorum.fetch.timeout.ms,
+// elections.go). A broker in that state may still be running, so it relies on a lease that ends before its session can
+// expire (Lease).
 //
 // For example, node 1 is both the active controller and a broker, and is killed. Voters 2 and 3 see their connections
 // to it close, and their probes are refused. Voter 2 is first in campaignOrder, and wins the election with the vote of
-// voter 3. It then probes node 1 again (checkVoterProcesses) and fences its broker, which moves that broker's partition
+// voter 3. It then probes node 1 again (probeMemberBrokers) and fences its broker, which moves that broker's partition
 // leaderships. No step waits for a timeout.
 
 // Limits of the probes in isDead.
@@ -37,7 +38,7 @@ const (
 	probeTimeout     = 2 * time.Second // for each round trip of one connection
 	probeBackoff     = 20 * time.Millisecond
 	maxProbeAttempts = 15
-	// recheckInterval is the time between two probes of a voter whose broker has not sent a heartbeat to this leader
+	// recheckInterval is the time between two probes of a member whose broker has not sent a heartbeat to this leader
 	// yet.
 	recheckInterval = 100 * time.Millisecond
 )
@@ -97,10 +98,10 @@ func (q *Quorum) fenceIfDead(s suspect) {
 	q.options.Logger.Warn("broker fenced: connection lost and reconnect refused", "node", s.id, "epoch", s.epoch, "address", s.address)
 }
 
-// checkVoterProcesses probes the unfenced brokers of all other members, voters and observers alike. A new leader calls
+// probeMemberBrokers probes the unfenced brokers of all other members, voters and observers alike. A new leader calls
 // it because the previous leader may have died together with its own broker. That broker has never sent a heartbeat to
 // this node, so no broken connection would reveal its death.
-func (q *Quorum) checkVoterProcesses() {
+func (q *Quorum) probeMemberBrokers() {
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return

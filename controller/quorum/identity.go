@@ -94,8 +94,8 @@ func isPaused(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) && !(ok && op.Op == "dial")
 }
 
-// checkRegistration applies the takeover rule to a broker registration, which also protects brokers that are not
-// members of the quorum.
+// checkRegistration applies the rule for taking over a node ID (checkTakeover) to a broker registration, which also
+// protects brokers that are not members of the quorum.
 //
 // There is no takeover if the broker is new, or if the same process repeats its registration. A registration without an
 // address cannot be checked. An uncertain result is decided by the holder's session: the successor is accepted once the

@@ -70,7 +70,7 @@ func (s *inboundConn) read() {
 	defer cancel()
 	var working sync.WaitGroup
 	defer working.Wait()
-	defer cancel()
+	defer cancel() // again, so that it runs before working.Wait
 	slots := make(chan struct{}, maxInboundRequests)
 	in := bufio.NewReader(s.conn)
 	for {

@@ -8,29 +8,30 @@ type Bug int
 // The bugs.
 const (
 	None Bug = iota
-	// AcksBeforeFlush: under `always`, acks=all is answered when the ISR has written and not when it has flushed.
+	// AcksBeforeFlush: under `always`, acks=all is acknowledged at the queued position instead of the durable one.
 	AcksBeforeFlush
-	// HighFromWritten: under `always`, the high watermark follows what is written and not what is flushed.
+	// HighFromWritten: under `always`, the high watermark follows the queued position instead of the durable one.
 	HighFromWritten
-	// NoDivergence: a leader does not tell a follower that their logs part, so nothing is cut after an election.
+	// NoDivergence: a leader does not report a diverging epoch, so followers do not truncate after an election.
 	NoDivergence
-	// EpochReused: a broker that registers again leads on in the old leader epoch.
+	// EpochReused: a broker that registers again keeps leading in the old leader epoch.
 	EpochReused
 	// JoinsBehind: a follower may join the ISR before it has reached the high watermark.
 	JoinsBehind
-	// StaleBatch: a batch of a deposed controller is applied, whatever term and base it was decided in.
+	// StaleBatch: a batch of a deposed controller is applied, regardless of its term and base.
 	StaleBatch
-	// FollowerTellsEarly: a follower says that it has what it was sent before that is in its log.
-	FollowerTellsEarly
-	// ShrinksAlone: a leader counts a slow follower out before the controller has decided so.
+	// FollowerReportsEarly: a follower reports fetched records before its log has written them.
+	FollowerReportsEarly
+	// ShrinksAlone: a leader removes a slow follower from the ISR without waiting for the controller.
 	ShrinksAlone
 	// AnswersEarly: a coordinator answers before the records of its answer are committed.
 	AnswersEarly
-	// ProducersForgotten: what a follower appends is not noted for its producers, so that as a leader it knows no duplicates.
+	// ProducersForgotten: a follower does not update the producer state, so as a leader it detects no duplicates.
 	ProducersForgotten
-	// SyncTooFar: what is written while a sync runs is taken for flushed by it.
+	// SyncTooFar: records that are written during a sync count as durable when it ends.
 	SyncTooFar
-	// LatestTooEarly: a new leader tells the latest offset before its high watermark has reached the start of its epoch.
+	// LatestTooEarly: a new leader returns the latest offset before its high watermark has reached the start of its
+	// epoch.
 	LatestTooEarly
 	// MarkersEarly: markers leave before the decision about their transaction is committed.
 	MarkersEarly
