@@ -29,8 +29,9 @@ type move struct {
 // incompatibilities returns the changes that can break a program.
 func incompatibilities(released, current *apidiff.Module) (breaks []string) {
 	moves := findMoves(released, current)
+	renames := findRenames(current)
 	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible && !isOnlyMoved(change.Message, moves) {
+		if !change.Compatible && !isOnlyMoved(change.Message, moves) && !isOnlyRenamed(change.Message, renames) {
 			breaks = append(breaks, change.Message)
 		}
 	}
