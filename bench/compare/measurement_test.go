@@ -16,7 +16,7 @@ func TestKernelTimeSurvivesExitingThreads(t *testing.T) {
 }
 
 func TestSerialSharesIncludeCallees(t *testing.T) {
-	const write, sync = "x/log.(*writer).writeRound", "x/log.(*syncer).run"
+	const write, sync = "x/log.(*writer).writeGroup", "x/log.(*syncer).run"
 	got := serialShares("\n\t1 copy\n\t2 " + write + "\n\t3 " + sync + "\n\n\n\t3 " + sync + "\n\n\n\t4 read\n\n\n\t5 crc\n\n")
 	if want := (map[string]float64{write: 25, sync: 50}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
