@@ -20,7 +20,7 @@ import (
 
 var (
 	errIO  = error(syscall.EIO)
-	points = flag.Int("crash-points", 60, "how many moments TestNothingAcknowledgedIsLostWhenPowerGoes cuts the power at")
+	points = flag.Int("crash-points", 60, "number of power failures in TestAcknowledgedRecordsSurvivePowerLoss")
 )
 
 func TestFlushAlwaysExposesNothingBeforeSync(t *testing.T) {
