@@ -20,10 +20,10 @@ var movedInternal = []string{
 	"/internal/registry/rest.Options", "/registry.HandlerOptions",
 }
 
-// move is an exported type that is now an alias: of a type with the same name in another package, or of a renamed type in its own.
+// move is an exported type that is now an alias of a type with the same name in another package.
 type move struct {
-	name, newName string
-	from, to      *types.Package
+	name     string
+	from, to *types.Package
 }
 
 // incompatibilities returns the changes that can break a program.
@@ -36,9 +36,6 @@ func incompatibilities(released, current *apidiff.Module) (breaks []string) {
 		}
 	}
 	for _, m := range moves { // apidiff did not compare their fields and methods
-		if m.newName != m.name {
-			continue // it follows a rename within a package
-		}
 		member := regexp.MustCompile(`^(\(\*)?` + m.name + `\b`)
 		for _, change := range apidiff.Changes(m.from, m.to).Changes {
 			if !change.Compatible && member.MatchString(change.Message) && !isOnlyMoved(change.Message, moves) {
@@ -61,16 +58,15 @@ func findMoves(released, current *apidiff.Module) (moves []move) {
 			if was == nil || is == nil || !was.Exported() || was.IsAlias() || !is.IsAlias() {
 				continue
 			}
-			target, ok := types.Unalias(is.Type()).(*types.Named)
-			if ok && (target.Obj().Name() == name || target.Obj().Pkg() == is.Pkg()) {
-				moves = append(moves, move{name, target.Obj().Name(), old, target.Obj().Pkg()})
+			if target, ok := types.Unalias(is.Type()).(*types.Named); ok && target.Obj().Name() == name && target.Obj().Pkg() != is.Pkg() {
+				moves = append(moves, move{name, old, target.Obj().Pkg()})
 			}
 		}
 	}
 	return moves
 }
 
-// isOnlyMoved reports whether a message is about a changed type in which nothing differs but the packages or names of moved types.
+// isOnlyMoved reports whether a message is about a changed type in which nothing differs but the packages of moved types.
 func isOnlyMoved(message string, moves []move) bool {
 	_, change, _ := strings.Cut(message, ": changed from ")
 	was, is, ok := strings.Cut(change, " to ")
@@ -81,12 +77,6 @@ func isOnlyMoved(message string, moves []move) bool {
 	moved := renamed != was
 	was = renamed
 	for _, m := range moves {
-		if m.newName != m.name { // only other packages report it, and they qualify the name
-			name := regexp.MustCompile(regexp.QuoteMeta(m.from.Path()+"."+m.name) + `\b`)
-			moved = moved || name.MatchString(was)
-			was = name.ReplaceAllLiteralString(was, m.from.Path()+"."+m.newName)
-			continue
-		}
 		name := regexp.MustCompile(`(?:(?:` + regexp.QuoteMeta(m.from.Path()) + `|` + regexp.QuoteMeta(m.to.Path()) + `)\.)?\b` + m.name + `\b`)
 		moved = moved || name.MatchString(was)
 		was = name.ReplaceAllString(was, m.name)
