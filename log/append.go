@@ -46,8 +46,8 @@ func (l *Log) Append(a Append) (Appended, error) {
 // maxRejectedProducers limits the number of producers for which a log remembers the first rejected batch.
 const maxRejectedProducers = 1000
 
-// Refused records that a client's batches were rejected with a retriable error, such as a full disk or too few in-sync
-// replicas.
+// Refused records that a client's batches were rejected with a retriable error, such as a full disk, too few in-sync
+// replicas or a leadership that is not confirmed.
 //
 // This preserves the order of a producer that the log does not know, which may start with any sequence number. Suppose
 // that its batch with sequences 0-4 is rejected, and that the cause is gone when its pipelined batch 5-9 arrives. The

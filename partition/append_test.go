@@ -270,3 +270,23 @@ func TestRejectedAppendReturnsLogStartOffset(t *testing.T) {
 		}
 	})
 }
+
+// A new producer may start with any sequence number, so its second batch would be accepted, and the retry of the first rejected.
+func TestPipelinedBatchDoesNotOvertakeOneRejectedWithoutLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		elect := func(leader int32, epoch int32) {
+			n.happen(&controller.PartitionChanged{Topic: p.id.Topic, Partition: controller.Partition{
+				Replicas: []int32{1}, ISR: []int32{1}, Leader: leader, LeaderEpoch: kafkaproto.LeaderEpoch(epoch), PartitionEpoch: epoch,
+			}})
+		}
+		send := func(sequence int32) *reply { return n.send(p, -1, build(producer(5, 0, sequence, false), "a")) }
+		elect(controller.NoLeader, 1)
+		send(0).waitErr(kafkaproto.ErrNotLeaderOrFollower)
+		elect(1, 2)
+		send(1).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
+		send(0).waitOK()
+		send(1).waitOK()
+	})
+}
