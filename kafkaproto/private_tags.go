@@ -49,7 +49,8 @@ const TagRelaxed = 10007
 // durable records.
 const TagSyncRequired = 10008
 
-// FlushedEnd returns how far a follower has flushed a partition, -1 if it does not say. allFlushed is whether its request has TagAllFlushed.
+// FlushedEnd returns a follower's flushed offset in a partition, or -1 if it reports none. allFlushed is whether its
+// request has TagAllFlushed.
 //
 // Deprecated: Use the Durable field of [ReadFollowerReport]'s result.
 func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
@@ -62,24 +63,27 @@ const (
 	TagReplicaFlushed = 10001
 )
 
-// TagDirSize is a field of a DescribeLogDirs request as a whole, without a value, and then of each directory in the answer: how many bytes its
-// replicas have together, which is known without looking at each.
+// TagDirSize is a top-level field of a DescribeLogDirs request, without a value. In the response, each directory has it
+// with the total size of its replicas, which is known without visiting them.
 const TagDirSize = 10002
 
-// TagDirImported is asked for like TagDirSize. A directory with segments of Apache Kafka answers with five integers: how many it has, how many
-// are unchecked, their bytes, how many of those are damaged, and 1 if the import is not finished.
+// TagDirImported is requested like TagDirSize. A directory with segments of Apache Kafka responds with five integers:
+// the number of segments, the number of unchecked ones, their bytes, the number of corrupt ones, and 1 if the import is
+// not finished.
 const TagDirImported = 10049
 
-// TagImportBack is a field of a DescribeLogDirs request as a whole: a question of `streambus import back` (cli/import_back_wire.go). The
-// response has the answer in the same field, or a text in TagImportBackRefused.
+// TagImportBack is a top-level field of a DescribeLogDirs request that carries a request of `streambus import back`
+// (cli/import_back_wire.go). The response has the result in the same field, or an error message in
+// TagImportBackRefused.
 const (
 	TagImportBack        = 10040
 	TagImportBackRefused = 10041
 )
 
-// ListOffsets, in each partition whose end is asked for (timestamp -1). TagUnreadFrom, in the request, names offsets that groups have committed:
-// pairs of an offset and the end of the log when that was last asked, -1 for never. TagUnread, in the answer, has a pair for each: how many
-// records are unread, and the timestamp of the first one, -1 if there is none. Both are -1 where the end is still the same.
+// These are fields of each ListOffsets partition that requests the log end offset (timestamp -1). TagUnreadFrom, in the
+// request, has pairs of a group's committed offset and the log end offset at the previous request, or -1 if there was
+// none. TagUnread, in the response, has a pair for each: the number of unread records, and the timestamp of the first
+// one, or -1 if there is none. Both are -1 if the log end offset is unchanged.
 const (
 	TagUnreadFrom = 10000
 	TagUnread     = 10000

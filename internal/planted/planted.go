@@ -24,7 +24,7 @@ const (
 	FollowerReportsEarly
 	// ShrinksAlone: a leader removes a slow follower from the ISR without waiting for the controller.
 	ShrinksAlone
-	// AnswersEarly: a coordinator answers before the records of its answer are committed.
+	// AnswersEarly: a coordinator responds before the records of its response are committed.
 	AnswersEarly
 	// ProducersForgotten: a follower does not update the producer state, so as a leader it detects no duplicates.
 	ProducersForgotten
@@ -43,7 +43,7 @@ const (
 	AbortedForgotten
 	// QuestionOutlivesMarker: a batch that waits for the coordinator's word is appended although its transaction has ended meanwhile.
 	QuestionOutlivesMarker
-	// NoQuestion: the first batch of a transaction is appended without asking the coordinator.
+	// NoQuestion: the first batch of a transaction is appended without verification by the coordinator.
 	NoQuestion
 	// NoNewEpoch: a producer that begins under a transactional id gets the epoch of the one before.
 	NoNewEpoch
@@ -55,13 +55,14 @@ const (
 	FreeTooEarly
 	// OwnerByEpoch: a member of a consumer group has its partitions as long as its epoch is the group's, and not until it gives them up.
 	OwnerByEpoch
-	// SharesAnsweredEarly: a member of a share group is answered before its acknowledgements are stored.
+	// SharesAnsweredEarly: a member of a share group gets its response before its acknowledgements are stored.
 	SharesAnsweredEarly
 	// ShareEpochsIgnored: a share coordinator stores what a former leader of a partition sends.
 	ShareEpochsIgnored
 	// NamedTooEarly: a manifest names an object before the store has it.
 	NamedTooEarly
-	// NoCounter: a manifest does not say how often it was written, so that the store can't tell one from an earlier one with the same content.
+	// NoCounter: a manifest has no write counter, so the store cannot distinguish it from an earlier one with the same
+	// content.
 	NoCounter
 	// LeaseForAllWrites: without a controller, leaders reject acks=all writes and coordinators reject requests, although the ISR follows them.
 	LeaseForAllWrites
