@@ -143,3 +143,25 @@ func (f *followerState) truncate(to kafkaproto.Offset, truncation *log.Truncatio
 	f.update(func(r *replication.Follower) { r.Cutting(to) })
 	return f.p.truncate(truncation)
 }
+
+// truncate truncates the partition's log, and the copy if it is being moved.
+func (p *Partition) truncate(t *log.Truncation) error {
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.Gate.reset()
+	}()
+	if err := t.Apply(p.log()); err != nil {
+		return err
+	}
+	if v := p.moving(); v != nil {
+		end := p.log().Ends().Next
+		v.mu.Lock()
+		if v.truncateTo < 0 || end < v.truncateTo {
+			v.truncateTo = end
+		}
+		v.mu.Unlock()
+		signalOne(v.moved)
+	}
+	return nil
+}

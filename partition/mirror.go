@@ -41,20 +41,6 @@ func (t *topicSettings) withOrigin(o *controller.Origin) *topicSettings {
 	return &next
 }
 
-// beginEpoch records the start offset of a new leader epoch in the log, and returns the log's offsets. For a promoted
-// mirror, it also aborts the copied transactions that are still open. roleMu is held for writing.
-func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
-	t, ends := p.topic.Load(), p.log().Ends()
-	if latest, _ := p.log().LatestEpoch(); latest < epoch && !t.mirror {
-		p.log().AssignEpoch(epoch, ends.Next)
-	}
-	if t.promotedAt == 0 {
-		return ends
-	}
-	p.abortCopied(epoch, t.promotedAt)
-	return p.log().Ends()
-}
-
 // abortCopied aborts the transactions that were open when a mirror was promoted. Every later leader repeats the search,
 // because the markers of the first one may not have been replicated to it. So if a marker cannot be written now, the
 // next epoch retries.

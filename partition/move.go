@@ -290,25 +290,3 @@ func (p *Partition) Moving() (to *Dir, size, lag int64, ok bool) {
 	}
 	return v.to, v.log.Size(), max(0, int64(p.log().Ends().Next-v.log.Ends().Next)), true
 }
-
-// truncate truncates the partition's log, and the copy if it is being moved.
-func (p *Partition) truncate(t *log.Truncation) error {
-	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.Gate.reset()
-	}()
-	if err := t.Apply(p.log()); err != nil {
-		return err
-	}
-	if v := p.moving(); v != nil {
-		end := p.log().Ends().Next
-		v.mu.Lock()
-		if v.truncateTo < 0 || end < v.truncateTo {
-			v.truncateTo = end
-		}
-		v.mu.Unlock()
-		signalOne(v.moved)
-	}
-	return nil
-}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
 )
 
@@ -309,4 +310,18 @@ func (p *Partition) snapshot(requestEpoch kafkaproto.LeaderEpoch) snapshot {
 // storageError wraps cause in KAFKA_STORAGE_ERROR.
 func storageError(cause error) error {
 	return kafkaproto.ErrKafkaStorageError.With("%w", cause)
+}
+
+// beginEpoch records the start offset of a new leader epoch in the log, and returns the log's offsets. For a promoted
+// mirror, it also aborts the copied transactions that are still open. roleMu is held for writing.
+func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
+	t, ends := p.topic.Load(), p.log().Ends()
+	if latest, _ := p.log().LatestEpoch(); latest < epoch && !t.mirror {
+		p.log().AssignEpoch(epoch, ends.Next)
+	}
+	if t.promotedAt == 0 {
+		return ends
+	}
+	p.abortCopied(epoch, t.promotedAt)
+	return p.log().Ends()
 }
