@@ -96,8 +96,9 @@ func (s *ProduceSummary) WriteTable(w io.Writer) error {
 	return err
 }
 
-// Produce reads records from in and sends them, until in or ctx ends. Then it waits for the last answers. The summary counts records
-// that failed. The error is about everything else, such as input that can't be parsed, or no broker that answers.
+// Produce reads records from in and sends them, until in or ctx ends. Then it waits for the last responses. After ctx has ended, it
+// waits only while records are being acknowledged (see drainTimeout). The summary counts the records that failed; one that timed out
+// may still have been written. The error is about everything else, such as invalid input or an unreachable cluster.
 func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
 	if o.Topic == "" && o.Input != InputJSON {
 		return nil, usagef("a topic is required unless the input is JSON")
@@ -112,7 +113,7 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 // ProduceRecords is Produce for records that next returns, until it returns io.EOF. A shared client of the target has its own settings for
 // how to send, so those of o have no effect then.
 func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (*ProduceSummary, error) {
-	opts, err := produceClientOptions(o)
+	opts, err := produceClientOptions(o, t.Options)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +125,13 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	p.retried, _ = client.OptValue(kgo.WithLogger).(*retriedErrors)
 	p.answered.L = &p.mu
 	defer p.deadlines.stop()
+	done = sync.OnceFunc(done)
 	defer done()
+	if !p.shared {
+		finished := make(chan struct{})
+		defer close(finished)
+		defer context.AfterFunc(ctx, func() { p.closeIfStalled(min(drainTimeout, t.timeout()), finished, done) })()
+	}
 	start := time.Now()
 	readErr := p.run(ctx, client, next)
 	if !p.shared { // a shared one doesn't linger, and has the records of others
@@ -133,6 +140,34 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	}
 	p.awaitAnswers()
 	return p.summary(time.Since(start)), readErr
+}
+
+// drainTimeout is how long an interrupted producer waits for the next acknowledgement before it abandons its records. A limit on the
+// total time would drop records that a slow connection is still delivering.
+const drainTimeout = 5 * time.Second
+
+// closeIfStalled closes the client, which fails its pending records, after an interval in which none was acknowledged.
+func (p *production) closeIfStalled(interval time.Duration, finished <-chan struct{}, closeClient func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		before := p.acknowledged()
+		select {
+		case <-finished:
+			return
+		case <-ticker.C:
+		}
+		if p.acknowledged() == before {
+			closeClient()
+			return
+		}
+	}
+}
+
+func (p *production) acknowledged() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.records
 }
 
 // createForProducer lets the cluster create a topic on demand, if it does so for producers. If that fails, so does the record.
@@ -253,6 +288,8 @@ func (p *production) done(number int64, r *kgo.Record, err error) {
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = p.retried.timeoutError(r.Topic, p.o.Timeout)
+	} else if errors.Is(err, kgo.ErrClientClosed) && !p.shared {
+		err = errInterrupted
 	} else if errors.Is(err, kerr.InvalidRecord) {
 		err = errInvalidRecord
 	}
@@ -271,6 +308,8 @@ func (p *production) done(number int64, r *kgo.Record, err error) {
 		p.o.PerRecord(e)
 	}
 }
+
+var errInterrupted = errors.New("interrupted before the broker acknowledged the record; see `streambus cluster health`")
 
 // errInvalidRecord names the usual causes, because kgo drops the broker's message.
 var errInvalidRecord = &brokerError{kerr.InvalidRecord,

@@ -21,6 +21,9 @@ func newProduce(a *app) *cobra.Command {
 		Long: `Reads records from standard input or a file and produces them to a topic. A summary of successes and failures is printed
 on standard error (on standard output with -o json or yaml). The exit code is 1 if any record failed.
 
+A record fails if it is not acknowledged within --delivery-timeout, or within --timeout if only that is given. It may still
+have been written. An interrupt ends the input; pending records then fail once none has been acknowledged for 5 seconds.
+
 Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
 byte order mark is dropped and UTF-16 input with one is converted to UTF-8.
 
@@ -53,7 +56,7 @@ The command stops at the first record that does not match.`,
 	f.BoolVar(&o.Idempotence, "idempotence", true, "enable the idempotent producer; off unless --acks is all")
 	f.DurationVar(&o.Linger, "linger", o.Linger, "how long to wait for a batch to fill (linger.ms)")
 	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "maximum batch size in bytes")
-	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails")
+	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails; follows --timeout if that is given")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")
 	a.cluster(c)
 	serializer := addSerializerFlags(c)
@@ -70,6 +73,9 @@ The command stops at the first record that does not match.`,
 		o.HasKey = c.Flags().Changed("key")
 		if !c.Flags().Changed("idempotence") && o.Acks != "all" {
 			o.Idempotence = false
+		}
+		if c.Flags().Changed("timeout") && !c.Flags().Changed("delivery-timeout") && a.timeout > 0 {
+			o.Timeout = a.timeout
 		}
 		if report {
 			enc := json.NewEncoder(a.out)
