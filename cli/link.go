@@ -23,10 +23,14 @@ type (
 // LinkParts are what a link copies beside topics.
 var LinkParts = wire.LinkParts
 
-// LinkAccess reads the files that the target names.
+// LinkAccess reads the files that the target names. It rejects TLSForHost, because the brokers need the certificates themselves, and
+// those cannot be extracted from a tls.Config.
 func (t Target) LinkAccess() (*LinkAccess, error) {
 	if t.SASL.usesOIDC() {
 		return nil, usagef("a link cannot refresh the token of streambus login: give it credentials of its own")
+	}
+	if t.TLSForHost != nil {
+		return nil, usagef("a link cannot use TLSForHost: name PEM files in the target's TLS settings instead")
 	}
 	a := &LinkAccess{
 		TLS: t.TLS.wanted(), ServerName: t.TLS.ServerName, Insecure: t.TLS.Insecure, Mechanism: t.SASL.Mechanism, User: t.SASL.User, Token: t.SASL.Token,
