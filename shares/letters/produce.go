@@ -1,6 +1,7 @@
 package letters
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,10 +26,13 @@ const topicKey = "errors.deadletterqueue.topic.name"
 // errNotAllowed means that the topic may not be used as a dead-letter queue. It is not retriable.
 var errNotAllowed = errors.New("the topic cannot be used as a dead-letter queue")
 
+// errMetadataBehind means that the controller has created the topic, but this node has not applied that yet. It is retriable.
+var errMetadataBehind = errors.New("the topic is not in this node's metadata yet")
+
 // write writes a batch, with retries.
 func (s *Sender) write(b *letterBatch) (err error) {
 	for n := range maxAttempts {
-		if n > 0 && !env.Sleep(s.Ending, s.Clock, backoff.Delay(initialBackoff, maxBackoff, n)) {
+		if n > 0 && !env.Sleep(s.Ending, s.Clock, backoff.Delay(initialBackoff, maxBackoff, n-1)) {
 			return err
 		}
 		if err = s.writeOnce(b); err == nil || errors.Is(err, errNotAllowed) {
@@ -76,7 +80,7 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 			err = results[0].Err
 		}
 		if topic, ok = s.Image().Topic(name); !ok {
-			return nil, fmt.Errorf("creating topic %q: %w", name, err)
+			return nil, fmt.Errorf("creating topic %q: %w", name, cmp.Or(err, errMetadataBehind))
 		}
 	}
 	if c, err := s.Config.Topic(s.Image().Config(controller.TopicConfig, name)); err != nil || !c.DeadLetterQueueGroup {
