@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -101,12 +102,14 @@ func recordIn(gaps *[]string, accept bool) func(error) {
 }
 
 // eachPiece reads chunks in order, prefetching the next ones. It is not an errgroup, because a chunk counts toward the limit, by its size,
-// until the reader takes it.
+// until the reader takes it. It returns only after all prefetches have ended, because they call r.wants, which reads the caller's state.
 func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader) error {
+	var prefetches sync.WaitGroup
+	defer prefetches.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	order, room := make(chan coming, readers), make(chan struct{}, maxPrefetchMiB)
-	go func() {
+	prefetches.Go(func() {
 		defer close(order)
 		for _, id := range chunks {
 			for range id.weight() {
@@ -117,14 +120,14 @@ func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader
 				}
 			}
 			next := coming{id, make(chan arrived, 1)}
-			go func() { next.result <- c.fetch(ctx, id, r.wants) }()
+			prefetches.Go(func() { next.result <- c.fetch(ctx, id, r.wants) })
 			select {
 			case order <- next:
 			case <-ctx.Done():
 				return
 			}
 		}
-	}()
+	})
 	for next := range order {
 		a := <-next.result
 		for range next.id.weight() {
