@@ -86,7 +86,9 @@ func codeUpdateFeatures(c *coder, v *UpdateFeatures) {
 		c.int16(&u.Level)
 		kind := int16(u.Type)
 		c.int16(&kind)
-		u.Type = UpgradeType(kind)
+		if c.reading {
+			u.Type = UpgradeType(kind)
+		}
 	})
 	c.bool(&v.ValidateOnly)
 }
