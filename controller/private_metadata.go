@@ -47,7 +47,7 @@ var privateKinds = []privateKind{
 	{
 		kind:            OriginConfig,
 		fields:          []anyField{originField},
-		onRestore:       keepOnRestore,  // the restored cluster has the same origin
+		onRestore:       restoreOrigin,
 		onTopicDeletion: keepOnDeletion, // a rollback compares the origin with the current topics
 	},
 	{

@@ -47,3 +47,22 @@ func TestRestoredImageHasNoPendingRoles(t *testing.T) {
 		t.Errorf("restored roles: %v", roles)
 	}
 }
+
+func TestOnlyFullRestoreEndsRollbackToKafka(t *testing.T) {
+	t.Parallel()
+	step := "place"
+	before, _, err := NewImage().Replay(append(firstReleaseCluster(),
+		originField.set("", "snapshot"), &ConfigChanged{Resource: ConfigResource{Kind: BrokerConfig}, Key: backStepKey, Value: &step}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, o := range map[string]RestoreOptions{"": {Directory: func(int32) [16]byte { return [16]byte{1} }}, step: {}} {
+		after, err := before.Restored(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := after.BackStep(); got != want || after.Config(OriginConfig, "") == nil {
+			t.Errorf("step %q, want %q; origin %v", got, want, after.Config(OriginConfig, ""))
+		}
+	}
+}
