@@ -198,7 +198,8 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
-		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount or restore it. If it is permanently lost, start once with "+
+		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount it, or restore it on all nodes with streambus backup restore "+
+			"--metadata. If it is permanently lost, start once with "+
 			"--set unsafe.allow.empty.metadata=true, which starts with no topics and quarantines the records, to be deleted after 7 days", n.directoryWithRecords(), n.raftDir())
 	}
 	if err != nil {

@@ -28,7 +28,11 @@ func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (n
 	if err != nil {
 		return nil, err
 	}
-	c, _, err := q.stream.dialPeer(string(server.Address), string(server.ID), purposeClient, timeout)
+	c, response, err := q.stream.dialPeer(string(server.Address), string(server.ID), purposeClient, timeout)
+	if response.DirectoryID != [16]byte{} && response.serverID() != string(server.ID) {
+		// Not a rejection (IsRejection), which would count as a sign of life from the member.
+		return nil, fmt.Errorf("%s %s", server.Address, describeOtherServer(response, node))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("node %d is unreachable: %w", node, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,6 +56,11 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	if o.Listener == nil {
 		return nil, errors.New("quorum: no cluster listener")
 	}
+	if o.MustExist {
+		if err := requireDirectory(&o); err != nil {
+			return nil, errors.Join(err, o.Listener.Close())
+		}
+	}
 	q := &Quorum{
 		options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)),
 		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
@@ -84,6 +90,16 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 
 // ErrNoState means that the directory must hold metadata (Options.MustExist), but is empty.
 var ErrNoState = errors.New("no metadata")
+
+// requireDirectory returns ErrNoState if the metadata directory is missing or empty. It must precede openDirectory,
+// which would create a store there. A restore of the metadata rejects a directory with any content.
+func requireDirectory(o *Options) error {
+	names, err := o.Env.FS.List(o.Dir)
+	if errors.Is(err, os.ErrNotExist) || err == nil && len(names) == 0 {
+		return fmt.Errorf("%w in %s", ErrNoState, o.Dir)
+	}
+	return err
+}
 
 // serverID returns a node's Raft server ID, "nodeID.directoryID". A node that has lost its disk has a new directory ID,
 // so Raft treats it as another server and does not assume that it has the old one's votes and entries.

@@ -48,8 +48,8 @@ type Recovery struct {
 // and are fenced otherwise. Recover passes the plan to approve first, and changes nothing if that returns an error. Of
 // the options it uses Env, Dir, NodeID, DirectoryID, Channel, Policy and Logger.
 func Recover(o Options, keep []int32, approve func(Recovery) error) error {
-	if _, err := o.Env.FS.List(o.Dir); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoState, err)
+	if err := requireDirectory(&o); err != nil {
+		return fmt.Errorf("%w: run the command on a surviving voter", err)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	// After a fatal error the store blocks its caller forever, so the recovery runs in its own goroutine.

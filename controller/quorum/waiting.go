@@ -59,7 +59,7 @@ func (q *Quorum) waitReason() Wait {
 			nodes = append(nodes, probeTarget{-1, address})
 		}
 	}
-	reachability, responding := q.describeReachability(nodes)
+	reachability, responding := q.describeReachability(nodes, voters)
 	for _, s := range responding {
 		if status, err := q.statusOf(s, false); err == nil && status.HasLeader {
 			return Wait{reasonNotReached, fmt.Errorf("%s. The cluster has an active controller, which must be able to connect to %s. "+
@@ -91,8 +91,8 @@ func (q *Quorum) notReady(err error) error {
 }
 
 // describeReachability probes the nodes. It returns a description of each node's result, and the other nodes that
-// respond.
-func (q *Quorum) describeReachability(nodes []probeTarget) (text string, responding []raft.Server) {
+// respond. voters is empty, or has the member that each node must be.
+func (q *Quorum) describeReachability(nodes []probeTarget, voters []raft.Server) (text string, responding []raft.Server) {
 	var list []string
 	for i, a := range q.bootstrapper.probe(nodes) {
 		name := nodes[i].address
@@ -104,12 +104,21 @@ func (q *Quorum) describeReachability(nodes []probeTarget) (text string, respond
 			list = append(list, fmt.Sprintf("%s is unreachable (%v)", name, a.err))
 		case a.serverID() == string(q.id):
 			list = append(list, name+" is this node")
-		case nodes[i].id >= 0 && a.NodeID != nodes[i].id:
-			list = append(list, fmt.Sprintf("%s responds as node %d", name, a.NodeID))
+		case len(voters) > 0 && a.serverID() != string(voters[i].ID):
+			list = append(list, name+" "+describeOtherServer(a.hello, nodes[i].id))
 		default:
 			list = append(list, name+" is reachable")
 			responding = append(responding, raft.Server{ID: raft.ServerID(a.serverID()), Address: raft.ServerAddress(nodes[i].address)})
 		}
 	}
 	return strings.Join(list, ", "), responding
+}
+
+// describeOtherServer explains why the process at the address of a member is not that member.
+func describeOtherServer(response hello, node int32) string {
+	if response.NodeID != node {
+		return fmt.Sprintf("responds as node %d", response.NodeID)
+	}
+	return fmt.Sprintf("responds with a new data directory, so it cannot vote: mount the original directory of node %d, "+
+		"because a replacement can join only through an active controller", node)
 }
