@@ -34,7 +34,7 @@ var waitingBytes = family{
 }
 
 var unavailableTiered = family{
-	name: "streambus_tier_unavailable_partitions", kind: "gauge", help: "Partitions led here whose manifest is missing, corrupt or behind what was uploaded.",
+	name: "streambus_tier_unavailable_partitions", kind: "gauge", help: "Partitions led here whose manifest is missing, corrupt or behind what was uploaded, or in which a read found a missing or corrupt object.",
 }
 
 var failingTiered = family{

@@ -297,7 +297,7 @@ var Sections = []Section{
 		{Name: "streambus_tier_waiting_bytes", Kind: gauge, Shown: true,
 			Meaning: "Bytes of closed segments waiting for upload"},
 		{Name: "streambus_tier_unavailable_partitions", Kind: gauge,
-			Meaning: "Partitions led here whose manifest is missing, corrupt or behind what was uploaded"},
+			Meaning: "Partitions led here whose manifest is missing, corrupt or behind what was uploaded, or in which a read found a missing or corrupt object"},
 		{Name: "streambus_tier_failing_partitions", Kind: gauge,
 			Meaning: "Partitions led here with a failed object store request that is being retried"},
 		{Name: "streambus_backup_age_seconds", Kind: gauge,

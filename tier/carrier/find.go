@@ -25,7 +25,7 @@ func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafka
 		if ref != nil {
 			page, err := l.c.page(ctx, l.id, ref)
 			if err != nil {
-				return found, false, err
+				return found, false, l.searchFailed(ctx, offsetRange{ref.First, ref.Next}, err)
 			}
 			if o = tier.FindObjectByTime(page.Objects, t, from); o == nil {
 				from = ref.Next
@@ -36,10 +36,18 @@ func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafka
 			return found, false, nil
 		}
 		if found, ok, err = l.findTimeIn(ctx, o, t, from, min(below, o.Next)); ok || err != nil {
-			return found, ok, err
+			return found, ok, l.searchFailed(ctx, offsetRange{o.First, o.Next}, err)
 		}
 		from = o.Next
 	}
+}
+
+// searchFailed passes an error to readFailed, unless it is nil or the caller has given up. It returns err.
+func (l *Lead) searchFailed(ctx context.Context, r offsetRange, err error) error {
+	if err != nil && ctx.Err() == nil {
+		l.readFailed(r, err)
+	}
+	return err
 }
 
 // findTimeIn searches the offsets [from, below) of one object for a timestamp of at least t.

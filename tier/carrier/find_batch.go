@@ -49,7 +49,7 @@ func (l *Lead) skipOlderObjects(q *log.BatchSearch) error {
 	for q.From < q.UpTo {
 		o, ref := view.FindTime(q.Since, q.From)
 		if ref != nil {
-			page, err := cachedOrLoad(l, &l.c.pages, ref.Name, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
+			page, err := cachedOrLoad(l, &l.c.pages, ref.Name, ref.Next, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
 			if err != nil {
 				return err
 			}

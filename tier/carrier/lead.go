@@ -336,6 +336,7 @@ func (l *Lead) reconcile() {
 		l.start = start
 		l.step(m, tier.StartMoved{Start: start})
 	}
+	l.recheckUnreadable(view, max(view.Start, l.start))
 	s := l.settings.Load()
 	if l.restarted.Swap(false) || s != l.idleSettings {
 		l.idleSettings, l.idleStable = s, 0

@@ -75,7 +75,7 @@ func (l *Lead) find(at kafkaproto.Offset) (*tier.Object, *tier.Footer, error) {
 	}
 	o, ref := view.Find(at)
 	if ref != nil {
-		page, err := cachedOrLoad(l, &l.c.pages, ref.Name, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
+		page, err := cachedOrLoad(l, &l.c.pages, ref.Name, ref.Next, func() (*tier.Page, error) { return l.c.page(l.ctx, l.id, ref) })
 		if page == nil || err != nil {
 			return nil, nil, err
 		}
@@ -84,20 +84,21 @@ func (l *Lead) find(at kafkaproto.Offset) (*tier.Object, *tier.Footer, error) {
 	if o == nil {
 		return nil, nil, kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is not in the store", at, l.id)
 	}
-	f, err := cachedOrLoad(l, &l.c.footers, o.Name, func() (*tier.Footer, error) { return l.c.footer(l.ctx, l.id, o) })
+	f, err := cachedOrLoad(l, &l.c.footers, o.Name, o.Next, func() (*tier.Footer, error) { return l.c.footer(l.ctx, l.id, o) })
 	if f == nil {
 		return nil, nil, err
 	}
 	return o, f, err
 }
 
-// cachedOrLoad returns a cached value. On a miss it starts fetch in the background, and returns the zero value.
-func cachedOrLoad[T any](l *Lead, m *lruCache[T], name tier.Name, fetch func() (T, error)) (value T, err error) {
+// cachedOrLoad returns a cached value. On a miss it starts fetch in the background, and returns the zero value. next
+// is the end offset of the named object or page.
+func cachedOrLoad[T any](l *Lead, m *lruCache[T], name tier.Name, next kafkaproto.Offset, fetch func() (T, error)) (value T, err error) {
 	key := l.path(name.String())
 	if value, ok := m.get(key); ok {
 		return value, nil
 	}
-	return value, l.loads.run(l, key, func() error {
+	return value, l.loads.run(l, key, offsetRange{name.First, next}, func() error {
 		_, err := fetch()
 		return err
 	}, func() {})
@@ -224,7 +225,7 @@ func (l *Lead) load(o *tier.Object, f *tier.Footer, from, count int) error {
 			return err
 		}
 		cached.want(from, from+count)
-		err = l.loads.run(l, l.path(o.Name.String())+slot, func() error {
+		err = l.loads.run(l, l.path(o.Name.String())+slot, offsetRange{o.First, o.Next}, func() error {
 			defer cached.release()
 			return l.fetch(o, f, cached)
 		}, cached.release)
@@ -339,6 +340,8 @@ func (w *chunkWriter) finish() error {
 
 // loads tracks and deduplicates the background downloads of a Lead.
 type loads struct {
+	unreadable unreadableRanges // has its own lock
+
 	mu      sync.Mutex
 	running map[string]bool
 	failed  map[string]failure
@@ -355,7 +358,7 @@ const failureTTL = time.Second
 
 // run calls do in the background. If a call for the same key is running, or has failed within failureTTL, run calls
 // onSkip instead. In the latter case it returns that error.
-func (s *loads) run(l *Lead, key string, do func() error, onSkip func()) error {
+func (s *loads) run(l *Lead, key string, offsets offsetRange, do func() error, onSkip func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f, ok := s.failed[key]; ok {
@@ -375,6 +378,9 @@ func (s *loads) run(l *Lead, key string, do func() error, onSkip func()) error {
 	s.running[key] = true
 	l.c.readers.run(func() {
 		err := do()
+		if err != nil {
+			l.readFailed(offsets, err)
+		}
 		s.mu.Lock()
 		delete(s.running, key)
 		if err != nil && !errors.Is(err, context.Canceled) {

@@ -30,7 +30,8 @@ func countAttempt(all, failed *atomic.Uint64, err error) error {
 type Stock struct {
 	Objects, Bytes                uint64
 	WaitingSegments, WaitingBytes uint64
-	// Unavailable counts logs for which Lead.Err is set or that wait for the right store, and Failing those with a request that is being retried.
+	// Unavailable counts logs for which Lead.Err is set, that wait for the right store, or in which a read has found a
+	// missing or corrupt object. Failing counts those with a request that is being retried.
 	Unavailable, Failing uint64
 }
 
@@ -42,7 +43,7 @@ func (l *Lead) Stock() (s Stock) {
 	if view := l.view.Load(); view != nil {
 		s.Objects, s.Bytes = view.Count(), view.Bytes()
 	}
-	if l.Err() != nil || l.retrying.Load() > 0 && l.c.wrongStore.Load() {
+	if l.Err() != nil || !l.loads.unreadable.empty() || l.retrying.Load() > 0 && l.c.wrongStore.Load() {
 		s.Unavailable = 1
 	}
 	if l.retrying.Load() > 0 {
