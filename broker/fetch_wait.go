@@ -237,7 +237,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	maxBytes := min(max(p.maxBytes, 0), budget.bytesLeft())
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: budget.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
-		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
+		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch, SkipLost: true,
 		ReplicaID: f.replica, Session: f.session.followerSession, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: budget.partitionSpans(), Deferrable: f.replica < 0,
 	})

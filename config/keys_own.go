@@ -123,7 +123,7 @@ var ownKeys = []Key{
 	{Name: "trace.sample.ratio", Type: Double, Default: "0", Valid: between{0, 1}, Meaning: Own,
 		Doc: "Fraction of requests to trace. Spans are exported to the OTLP endpoint set by the OTEL_EXPORTER_OTLP_* environment variables."},
 	{Name: "unsafe.accept.corruption", Type: Boolean, Default: "false", Meaning: Own,
-		Doc: "Start even if durable records are corrupt. Fetching them fails; all other records are served."},
+		Doc: "Start even if durable records are corrupt. Consumers skip them in partitions that have one replica and are not tiered; all other records are served."},
 	{Name: "unsafe.allow.empty.metadata", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "Start even if the metadata is empty but the log has data. All existing partitions are quarantined."},
 	{Name: ignoreProperty, Type: List, Valid: someOf{empty: true}, Meaning: Own,

@@ -41,7 +41,8 @@ type Check struct {
 
 var (
 	quorumLost = &Check{"quorum_lost", Critical, "The responding node cannot reach an active controller, so topics, leaders and ISRs cannot change",
-		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters. " +
+		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters " +
+			"with their own data directories: empty replacements cannot vote. " +
 			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks", "NoController"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
 		"Repair or replace the disk, then restart the node. Replacing it loses the partitions that have no other replica", "DiskFailed"}
@@ -62,8 +63,13 @@ var (
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
 	replicasDiffer = &Check{"replicas_differ", Critical, "Replicas of a partition hold different records",
 		"Confirm with `streambus cluster verify TOPIC`. Its `--repair` replaces the records of a replica that a majority contradicts", "ReplicasDiffer"}
+	recordsCorrupt = &Check{"records_corrupt", Critical, "Consumers stop at corrupt records",
+		"Start any other replica, and wait for the repair. If there is none, restore the log directory, or give the records up: " +
+			"move each group past them with `streambus group reset-offsets`, or delete all records up to their end with `streambus topic delete-records`",
+		"RecordsDamaged"}
 	tieredDataUnavailable = &Check{"tiered_data_unavailable", Critical, "Uploaded records are missing from the object store",
-		"Check the store's mount and `remote.log.storage.url`; the node's log names the partitions", "TieredDataUnavailable"}
+		"Check the store's mount and `remote.log.storage.url`. `streambus verify URL --deep` lists the missing and corrupt objects. " +
+			"Put them back, or give up all records up to their end with `streambus topic delete-records`", "TieredDataUnavailable"}
 	timelineConflict = &Check{"timeline_conflict", Critical, "Uploads and backups have stopped, because another cluster owns the timeline in the object store",
 		"If this cluster is a clone, run `streambus cluster timeline fork`. If it is the one to keep, run `streambus cluster timeline take-over` " +
 			"before the other one deletes its tiered records. Then restart the nodes one at a time", "TimelineConflict"}
@@ -116,6 +122,8 @@ var (
 
 	syncsSlow = &Check{"syncs_slow", Info, "Writes wait for slow syncs, and no other broker is far faster",
 		"Check the storage that the brokers share, and the load on their disks and processors", ""}
+	recordsLost = &Check{"records_lost", Info, "Consumers skip records whose loss was accepted",
+		"Until retention or `streambus topic delete-records` removes these offsets, the partitions cannot be compacted, moved or given more replicas", ""}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
 		"Start the consumers, or delete an abandoned group and its offsets with `streambus group delete GROUP`", ""}
 	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
@@ -146,13 +154,14 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
+	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
+	tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew,
 	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
-	syncsSlow, groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	syncsSlow, recordsLost, groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -162,6 +162,10 @@ type ReplicaFaults struct {
 	Suspended []PartitionIssue `json:"suspended,omitempty"`
 	// Differing are the partitions in which the node's consistency check found a difference.
 	Differing []PartitionIssue `json:"differing,omitempty"`
+	// Corrupt are the partitions that the node leads, and in which consumers stop at corrupt offsets.
+	Corrupt []PartitionIssue `json:"corrupt,omitempty"`
+	// Lost are the partitions that the node leads, and in which consumers skip offsets whose loss the operator has accepted.
+	Lost []PartitionIssue `json:"lost,omitempty"`
 	// SlowDisks are the directories whose replicas sync slowly.
 	SlowDisks []SlowDisk `json:"slowDisks,omitempty"`
 	// Probation is how long a broker whose stalled disk has recovered must still wait before it returns.

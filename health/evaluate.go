@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -18,6 +19,8 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkSlowDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkLag(n)
+		fs.addIssues(recordsCorrupt, n, n.ReplicaFaults.Corrupt)
+		fs.addIssues(recordsLost, n, n.ReplicaFaults.Lost)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
@@ -79,15 +82,23 @@ func (c *Cluster) countVoters() (all, voting int) {
 func (fs *findings) checkMetadata(c *Cluster) {
 	switch {
 	case c.Controller == NoNode:
-		if all, voting := c.countVoters(); all > 0 {
-			fs.add(quorumLost, c.object(), "%d of %d voters are available", voting, all)
-		} else {
-			fs.add(quorumLost, c.object(), "no controller responds")
-		}
+		fs.add(quorumLost, c.object(), "%s", c.describeVoters())
 		fs.add(notChecked, c.object(), "leaders and ISRs are not updated without a controller")
 	case c.MetadataStale:
 		fs.add(notChecked, c.object(), "the metadata of the responding node is out of date")
 	}
+}
+
+// describeVoters explains the lack of a controller. A voter that responds may still be unable to vote, as with a wrong cluster secret.
+func (c *Cluster) describeVoters() string {
+	all, voting := c.countVoters()
+	switch {
+	case all == 0:
+		return "no controller responds"
+	case voting > all/2:
+		return fmt.Sprintf("%d of %d voters respond, so they are electing a controller or cannot connect to each other: see their logs", voting, all)
+	}
+	return fmt.Sprintf("%d of %d voters are available", voting, all)
 }
 
 // checkVoterCount reports a quorum that tolerates no failure, although the cluster has the nodes for one that does. A single voter among

@@ -143,3 +143,14 @@ func TestManualListsEveryCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestLostQuorumCountsVoters(t *testing.T) {
+	c := healthyCluster()
+	c.Controller = NoNode
+	for i, want := range []string{"3 of 3 voters respond, so", "2 of 3 voters respond, so", "1 of 3 voters are available"} {
+		if f := Evaluate(c, Options{}).Findings[0]; f.Check != quorumLost.Name || !strings.HasPrefix(f.Objects[0].Detail, want) {
+			t.Errorf("got %+v, want %q", f, want)
+		}
+		c.Nodes[i].State = NodeUnreachable
+	}
+}

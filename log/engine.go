@@ -148,6 +148,7 @@ func Open(o Options) (*Engine, error) {
 		}
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
 	}
+	e.markAcceptedHoles()
 	e.disk.check()
 	e.start()
 	e.unlink.removeEmptyFiles()

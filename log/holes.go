@@ -11,13 +11,14 @@ import (
 
 // hole is a range of offsets whose records were lost to corruption, either accepted at startup
 // (Options.AcceptCorruption) or found by the running engine. Reads fail there, so that no consumer silently skips lost
-// records.
+// records. A reader may continue after a hole only if the operator has accepted its loss (holes_accepted.go).
 type hole struct {
 	first, last offset
 	file        uint32
 	pos         int64
 	kind        fileKind // for the file name in errors; not stored
 	entry       entry    // the entry that failed verification, or zero; not stored
+	accepted    bool     // stored in noteAcceptedHoles
 }
 
 func (h *hole) err(id tp) error {

@@ -47,6 +47,9 @@ func (n *Node) openCorruptDirectories(context.Context) error {
 		if err := n.reviewReplicasInDoubt(d); err != nil {
 			return err
 		}
+		if err := n.acceptLostRecords(d); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -63,6 +66,14 @@ func (n *Node) openCorruptDirectory(d *directory) error {
 func withCorruptionRemedy(d *directory, err error, missing string) error {
 	return fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records "+
 		"and permanently discard the others, or restore %s", err, missing, d.path)
+}
+
+// acceptLostRecords lets consumers skip the corrupt offsets that have no other copy, if the operator accepts their loss.
+func (n *Node) acceptLostRecords(d *directory) error {
+	if !n.o.Config.Bool("unsafe.accept.corruption") {
+		return nil
+	}
+	return d.engine.AcceptHoles(repairplan.OnlyCopy(n.quorum.Image(), n.settings.nodeID))
 }
 
 // reviewReplicasInDoubt updates a directory's list of replicas that stay offline because they may have lost records,

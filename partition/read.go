@@ -17,6 +17,9 @@ type ReadRequest struct {
 	MinOneBatch   bool // the first batch is returned even if it is larger than MaxBytes
 	ReadCommitted bool
 	Undelayed     bool // ignore delivery.delay.ms, as followers always do
+	// SkipLost makes a consumer's read continue after offsets whose loss the operator has accepted, as after compacted
+	// ones. Readers that must notice every missing record leave it unset.
+	SkipLost bool
 	// Polling is set for a client that waits for new records. At the end of the committed records, a leader without
 	// authority returns NOT_LEADER_OR_FOLLOWER to it. An empty response would keep the client on this broker while
 	// another leader accepts records.
@@ -186,7 +189,11 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		return
 	}
 	if err != nil {
-		res.Err = p.readError(err)
+		if next, ok := p.afterAcceptedLoss(r, err); ok {
+			p.readAfterLoss(r, next, bound, res)
+		} else {
+			res.Err = p.readError(err)
+		}
 		return
 	}
 	if r.ReadCommitted && r.ReplicaID < 0 && read.Bytes > 0 {

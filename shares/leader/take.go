@@ -152,7 +152,7 @@ func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o 
 func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted) scanResult {
 	res := sp.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
-		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &sp.cursor, Polling: true,
+		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &sp.cursor, Polling: true, SkipLost: true,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
 		start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})

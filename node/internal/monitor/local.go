@@ -187,6 +187,7 @@ func (l *Local) collect() {
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		status.ReplicaFaults.Unserved = s.unservedPartitions()
+		status.ReplicaFaults.Corrupt, status.ReplicaFaults.Lost = s.partitionsWithHoles()
 		status.ReplicaFaults.Suspended = s.suspendedPartitions()
 		status.ReplicaFaults.Probation = l.probation()
 		s.addSlowDisks(&status)

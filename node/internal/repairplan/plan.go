@@ -59,6 +59,19 @@ func Decide(image *controller.Image, self int32, corruption error, elsewhere fun
 	return plan
 }
 
+// OnlyCopy returns a function that reports whether nothing but broker self can serve a partition's records. Even a replica that is out of
+// sync or offline may have the ones that self has lost, and so may tiered storage.
+func OnlyCopy(image *controller.Image, self int32) func(kafkaproto.TopicPartition) bool {
+	return func(id kafkaproto.TopicPartition) bool {
+		p, ok := image.Partition(id)
+		if !ok || !slices.Equal(p.Replicas, []int32{self}) {
+			return false
+		}
+		t, _ := image.TopicByID(id.Topic)
+		return !strings.EqualFold(strings.TrimSpace(image.Config(controller.TopicConfig, t.Name)["remote.storage.enable"]), "true")
+	}
+}
+
 // Elsewhere returns a function that reports whether a replica is in an open directory other than this. A quarantined
 // log does not count, nor does the incomplete copy of a move. If both directories have the log, only a completed move
 // proves which one is the replica: the other may be left over from a move, or be in a replaced directory that has
