@@ -41,9 +41,9 @@ var (
 		"controller/quorum.Quorum": 127,
 		"link.Service":             160,
 		"link.source":              120,
-		"log.Log":                  142,
-		"node.Node":                130,
-		"partition.Partition":      126,
+		"log.Log":                  143,
+		"node.Node":                131,
+		"partition.Partition":      128,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Server":     47,
