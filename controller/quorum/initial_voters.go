@@ -199,7 +199,15 @@ func (f *bootstrapper) initialMembers(ctx context.Context) ([]raft.Server, error
 	}
 }
 
+// fromBackup reports whether the initial metadata was restored from a backup.
+func (o *Options) fromBackup() bool {
+	return o.Restored != nil && o.Imported == nil
+}
+
 func (f *bootstrapper) help() string {
+	if f.q.options.fromBackup() {
+		return "restore the others with the same --timeline and --to as this node (streambus backup restore), and start them with the same voters"
+	}
 	if len(f.q.options.Voters) > 0 {
 		return "start the others with an empty data directory and the same controller.quorum.voters (--quorum)"
 	}
@@ -289,6 +297,8 @@ func (f *bootstrapper) evaluateProbes(voters []probeTarget, results []probeResul
 			return nil, "", nil
 		case seen[id] != "":
 			return nil, "", fmt.Errorf("%s and %s both resolve to node %d: list each node once", seen[id], n.address, a.NodeID)
+		case hasState && other.clusterID == "" && local.clusterID != "" && f.q.options.fromBackup():
+			missing = node + " was not restored from the backup"
 		case hasState && other.clusterID != local.clusterID:
 			missing = fmt.Sprintf("%s has %s, but this node has %s: all need the same CLUSTER_ID, or none", node, describeClusterID(other.clusterID), describeClusterID(local.clusterID))
 		case hasState && other.voterList != local.voterList:

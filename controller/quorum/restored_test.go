@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -80,6 +81,34 @@ func TestRestoredDirectoryJoinsOnlyItsOwnCluster(t *testing.T) {
 			}
 			if (err != nil) != foreign || foreign && !strings.Contains(err.Error(), "different restores") {
 				t.Errorf("call of node %d: %v", caller.options.NodeID, err)
+			}
+		}
+	})
+}
+
+func TestRestoredVoterNamesTheVoterThatWasNotRestored(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		original := ready(t, newTestNode(t, env.NewMem()).open())
+		image, err := original.Image().Restored(controller.RestoreOptions{ForkedAt: 1000})
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes, list := newListedThree(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		for i, n := range nodes {
+			o := n.options(n.l)
+			n.configure(&o, list)
+			if i < 2 {
+				o.ClusterID, o.Restored = "restored", image
+			}
+			n.startWith(ctx, o)
+		}
+		awaitLine(t, nodes[0].log, "node 3 at "+list[2]+" was not restored from the backup", 1)
+		awaitLine(t, nodes[0].log, "restore the others with the same --timeline and --to", 1)
+		cancel()
+		for _, n := range nodes {
+			if err := <-n.opened; err == nil {
+				t.Errorf("node %d bootstrapped a cluster", n.id)
 			}
 		}
 	})
