@@ -96,6 +96,7 @@ func TestConflictsAndHints(t *testing.T) {
 		"topic --list":                                  "run streambus kafka-topics",
 		"topic --brokers x":                             `name a command, "streambus topic alter|create|`,
 		"topic list --brokers 1,2":                      "not broker ids",
+		"debug bundle --admin 127.0.0.1:1":              "must begin with http://",
 		"topic list --zookeeper z":                      "use -b HOST:PORT",
 		"topic list --bootstrap-sever x":                "did you mean --bootstrap-server?",
 		"topic list --internal --exclude-internal":      "--exclude-internal conflicts with --internal",

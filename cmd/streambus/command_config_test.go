@@ -151,3 +151,10 @@ func TestDefaultRegistryFollowsTheClustersProtocol(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandConfigNamesReplacementsForLibrdkafkaProperties(t *testing.T) {
+	inHome(t)
+	file := writeTempFile(t, "security.protocol=sasl_ssl\r\nsasl.mechanisms=PLAIN\r\nsasl.username=alice\r\n")
+	want := "replace sasl.mechanisms with sasl.mechanism, sasl.username with sasl.jaas.config;"
+	expectUsageError(t, want, "topic", "list", "-b", fakeCluster(t, "a"), "--command-config", file)
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,10 +28,13 @@ Remote callers must always authenticate.`,
 		Args: takes(0, 1),
 	}
 	f := c.Flags()
-	f.StringVar(&o.URL, "admin", "http://127.0.0.1:8080", "address of a node's admin listener")
+	f.StringVar(&o.URL, "admin", "http://127.0.0.1:8080", "URL of a node's admin listener")
 	f.DurationVar(&o.Profile, "profile-time", 5*time.Second, "CPU profile duration, at most 30s; 0: no CPU profile")
 	a.cluster(c)
 	c.RunE = func(_ *cobra.Command, args []string) (err error) {
+		if !strings.Contains(o.URL, "://") {
+			return usage(c, fmt.Errorf("--admin %q must begin with http:// or https://", o.URL))
+		}
 		name := debug.BundleName(time.Now())
 		if len(args) > 0 {
 			name = args[0]

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -83,7 +85,8 @@ An unclean election picks the most complete running replica for a partition with
 replica are lost permanently, even if they were already consumed. Restart the missing replicas if possible, and use an
 unclean election only if their data is gone.
 
---dry-run shows the new leader (NEXT) of each partition, or why the election would fail.`,
+--dry-run shows the new leader (NEXT) of each partition, or why the election would fail. With --all, the table of an
+unclean election omits the partitions that need none.`,
 		Example: `  streambus partition elect orders --dry-run
   streambus partition elect --all
   streambus partition elect orders:0 --type unclean --dry-run
@@ -106,8 +109,20 @@ unclean election only if their data is gone.
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
+		if o.All && o.Type == "unclean" {
+			return offlineElections(list), err
+		}
 		return list, err
 	})
+}
+
+// offlineElections is the result of an unclean election of all partitions. Its table has only those that needed one, so that the few
+// that lose records are not hidden among all others. JSON and YAML list every partition.
+type offlineElections cli.Elections
+
+// WriteTable prints one line for each partition that had no leader.
+func (l offlineElections) WriteTable(w io.Writer) error {
+	return slices.DeleteFunc(slices.Clone(cli.Elections(l)), func(e cli.Election) bool { return e.Result == "not needed" }).WriteTable(w)
 }
 
 func newPartitionProducers(a *app) *cobra.Command {
