@@ -32,7 +32,7 @@ func TestWriteRetriesUntilCreatedTopicAppears(t *testing.T) {
 			Clock: bubble.Env(t).Clock, Config: cfg, Ending: t.Context(), Image: func() *controller.Image { return image },
 			Submit: func(context.Context, controller.Command) (any, error) {
 				attempts = append(attempts, int(time.Since(start).Seconds()))
-				return []controller.CreateTopicAnswer{{}}, nil
+				return []controller.CreateTopicResult{{}}, nil
 			},
 		}
 		if err := s.write(&letterBatch{key: shares.Key{Group: "g"}}); !errors.Is(err, errMetadataBehind) {

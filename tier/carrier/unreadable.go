@@ -41,7 +41,7 @@ func (l *Lead) readFailed(r offsetRange, err error) {
 	if l.ctx.Err() != nil {
 		return
 	}
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, tier.ErrDamaged) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, tier.ErrCorrupt) {
 		l.loads.unreadable.add(r, l.c.o.Env.Clock.Now())
 		err = fmt.Errorf("tiered object is missing or corrupt: %w", err)
 	}
