@@ -132,7 +132,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 			return true, s.reportUnreadable(info.id, off, info.end, err)
 		}
 		if err != nil {
-			corrupt := r.corruptionAt(off, err)
+			corrupt, frameEnd := r.corruptionAt(off, err), next
 			if next, err = r.resync(off, min(info.end, r.size)); err != nil {
 				return true, s.reportUnreadable(info.id, off, info.end, err)
 			}
@@ -140,6 +140,11 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 				next = info.end
 			}
 			s.noteCorruption(corrupt, next)
+			if !corrupt.Known || next != frameEnd {
+				// The range may cover frames of any log. The readChecker finds them in the index.
+				s.dropCache(info.id)
+				f.readFailed(off, next-off, corrupt)
+			}
 		}
 		if !s.keepPace(next - off) {
 			return false, nil

@@ -152,3 +152,37 @@ func TestScrubIgnoresDeadRecords(t *testing.T) {
 		}
 	})
 }
+
+// One bad range of the disk covers frames of several logs, but the first frame's header names at most one.
+func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
+	for _, skipped := range []int64{0, frameHeaderLen + 100} { // with and without the first header
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(func(o *Options) { o.FileBytes = 32 << 10 })
+			logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))}
+			var entries []entry
+			for _, l := range logs {
+				entries = append(entries, appendDurably(t, l, 1000))
+			}
+			intact := mustLog(t, e, topic(4, 0))
+			for range 20 {
+				appendDurably(t, intact, 5000)
+			}
+			testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 1 })
+			from := int64(entries[0].pos) - frameHeaderLen + skipped
+			overwriteWAL(t, w, entries[0].file, from, bytes.Repeat([]byte{0xff}, int(int64(entries[2].pos)+500-from)))
+			scrubbed(t, w, e)
+			for range 5 {
+				w.advance(time.Minute)
+			}
+			for _, l := range logs {
+				if hole, ok := l.FirstHole(); !ok || hole != 0 {
+					t.Errorf("%d bytes into the first frame: log %s has no hole at offset 0", skipped, l.id)
+				}
+			}
+			if _, ok := intact.FirstHole(); ok {
+				t.Error("the intact log has a hole")
+			}
+		})
+	}
+}
