@@ -68,7 +68,11 @@ func (m *Metrics) PartitionEvents() partition.Events {
 			l.Error("partitions are offline", "count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0]), "error", err)
 		},
 		Damaged: func(ids []kafkaproto.TopicPartition, err error) {
-			l.Error("corrupt replicas are leaving the ISR to re-replicate from other brokers", "count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0]), "error", err)
+			attrs := []any{"count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0])}
+			if err != nil {
+				attrs = append(attrs, "error", err)
+			}
+			l.Error("corrupt replicas are leaving the ISR to re-replicate from other brokers", attrs...)
 		},
 		LeaseChanged: func(expired bool, led partition.Leaderships) {
 			switch {
