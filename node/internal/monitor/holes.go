@@ -11,31 +11,20 @@ import (
 // maxListedHoles limits the offset ranges in the detail of a partition.
 const maxListedHoles = 5
 
-// partitionsWithHoles returns the partitions that this node leads and in which consumers stop at corrupt offsets, and those in which
-// they skip an accepted loss. It omits followers, which repair themselves.
-func (s *Sources) partitionsWithHoles() (corrupt, lost []health.PartitionIssue) {
-	for t := range s.Image().Topics() {
-		for _, p := range t.Partitions {
-			if p.Leader != s.NodeID {
-				continue
-			}
-			replica, err := s.Partitions.Replica(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, p.LeaderEpoch)
-			if err != nil {
-				continue // see unservedPartitions
-			}
-			var blocking, skipped []string
-			for _, h := range replica.Log.Holes() {
-				if offsets := fmt.Sprintf("%d to %d", h.First, h.Last); h.Accepted {
-					skipped = append(skipped, offsets)
-				} else {
-					blocking = append(blocking, offsets)
-				}
-			}
-			corrupt = appendRanges(corrupt, t.Name, p.ID, blocking)
-			lost = appendRanges(lost, t.Name, p.ID, skipped)
+// holeRanges returns the offset ranges of a leader's log at which consumers stop, and those that they skip as an accepted loss.
+func (s *Sources) holeRanges(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) (blocking, skipped []string) {
+	replica, err := s.Partitions.Replica(id, epoch)
+	if err != nil {
+		return nil, nil // see whyUnserved
+	}
+	for _, h := range replica.Log.Holes() {
+		if offsets := fmt.Sprintf("%d to %d", h.First, h.Last); h.Accepted {
+			skipped = append(skipped, offsets)
+		} else {
+			blocking = append(blocking, offsets)
 		}
 	}
-	return corrupt, lost
+	return blocking, skipped
 }
 
 // appendRanges appends an issue that lists offset ranges, unless there are none.

@@ -186,8 +186,7 @@ func (l *Local) collect() {
 	}
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
-		status.ReplicaFaults.Unserved = s.unservedPartitions()
-		status.ReplicaFaults.Corrupt, status.ReplicaFaults.Lost = s.partitionsWithHoles()
+		s.addLeaderFaults(&status.ReplicaFaults)
 		status.ReplicaFaults.Suspended = s.suspendedPartitions()
 		status.ReplicaFaults.Probation = l.probation()
 		s.addSlowDisks(&status)

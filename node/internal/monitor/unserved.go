@@ -8,20 +8,23 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// unservedPartitions returns the partitions that this node leads according to the metadata, but whose requests it
-// rejects.
-func (s *Sources) unservedPartitions() (issues []health.PartitionIssue) {
+// addLeaderFaults checks the partitions that this node leads according to the metadata. It adds those whose requests
+// the node rejects, and those whose logs have holes. It omits followers, which repair themselves.
+func (s *Sources) addLeaderFaults(faults *health.ReplicaFaults) {
 	for t := range s.Image().Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader != s.NodeID {
 				continue
 			}
-			if reason := s.whyUnserved(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}); reason != "" {
-				issues = append(issues, health.PartitionIssue{Topic: t.Name, Partition: int32(p.ID), Detail: reason})
+			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
+			if reason := s.whyUnserved(id); reason != "" {
+				faults.Unserved = append(faults.Unserved, health.PartitionIssue{Topic: t.Name, Partition: int32(p.ID), Detail: reason})
 			}
+			blocking, skipped := s.holeRanges(id, p.LeaderEpoch)
+			faults.Corrupt = appendRanges(faults.Corrupt, t.Name, p.ID, blocking)
+			faults.Lost = appendRanges(faults.Lost, t.Name, p.ID, skipped)
 		}
 	}
-	return issues
 }
 
 // suspendedPartitions returns the partitions whose leadership this node cannot confirm, because its lease has expired
