@@ -89,7 +89,7 @@ func (p *Partition) Append(r AppendRequest) {
 	pd := newPendingAppend(p, &r)
 	now := p.manager.now()
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
-		if code := (*kafkaproto.Error)(nil); r.Client && errors.As(err, &code) && code.Retriable {
+		if code, ok := errors.AsType[*kafkaproto.Error](err); ok && code.Retriable && r.Client {
 			p.log().Refused(r.Records) // so that the producer's later batches cannot overtake the retry of this one
 		}
 		pd.reject(err)
