@@ -50,14 +50,14 @@ func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
 		t.Skip("Kafka is told of its cluster by other means")
 	}
 	member := startBroker(t)
-	stranger := startBroker(t, "--node-id", "2")
-	stranger.stop()
+	foreign := startBroker(t, "--node-id", "2")
+	foreign.stop()
 	for _, c := range []struct {
 		flags []string
 		want  string
 	}{
-		{[]string{"--data-dir", stranger.dir, "--node-id", "2", "--join", member.cluster}, "rejected: INCONSISTENT_CLUSTER_ID: this node belongs to cluster "},
-		{[]string{"--data-dir", stranger.dir, "--node-id", "3", "--join", member.cluster}, "has node ID 2, but this is node 3"},
+		{[]string{"--data-dir", foreign.dir, "--node-id", "2", "--join", member.cluster}, "rejected: INCONSISTENT_CLUSTER_ID: this node belongs to cluster "},
+		{[]string{"--data-dir", foreign.dir, "--node-id", "3", "--join", member.cluster}, "has node ID 2, but this is node 3"},
 		{[]string{"--data-dir", member.dir, "--node-id", "1"}, "in use"},
 		{[]string{"--data-dir", t.TempDir(), "--node-id", "1", "--join", member.cluster}, "node id 1 is taken"},
 	} {

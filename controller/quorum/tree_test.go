@@ -289,7 +289,7 @@ func TestFollowerCountsOnlyVotersInAStoppedMajority(t *testing.T) {
 		for _, q := range observers {
 			_ = q.Close()
 		}
-		time.Sleep(2 * pingTimeout)
+		time.Sleep(2 * pingTimeout) // virtual time, in which the follower would find their ports closed
 		if follower.MajorityStopped() {
 			t.Error("a majority counts as stopped while all voters run")
 		}
