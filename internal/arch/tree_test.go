@@ -14,7 +14,7 @@ import (
 
 const module = "github.com/streambus/streambus"
 
-// source is one parsed Go file of the product (compat-tests and tools hold other modules and are not among them).
+// source is one parsed Go file of the product (compat-tests, operator and tools hold other modules and are not among them).
 type source struct {
 	pkg  string // folder below the module's root, "." for the root
 	path string // file below the module's root
@@ -61,7 +61,7 @@ func sources(t *testing.T) []source {
 		rel, _ := filepath.Rel(top, path)
 		if d.IsDir() {
 			name := d.Name()
-			if rel != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "data" || name == "bin" || rel == "compat-tests" || rel == "tools") {
+			if rel != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "data" || name == "bin" || rel == "compat-tests" || rel == "operator" || rel == "tools") {
 				return filepath.SkipDir
 			}
 			return nil

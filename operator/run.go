@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"flag"
+
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client/config"
+	"sigs.k8s.io/controller-runtime/pkg/healthz"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
+
+	"github.com/streambus/streambus/operator/internal/connection"
+)
+
+type runOptions struct {
+	release
+	connection connection.Settings
+}
+
+// run starts the controllers, and returns when ctx ends or the lease is lost.
+func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
+	var o runOptions
+	o.connection.AddFlags(fs)
+	if err := o.parse(fs, args); err != nil {
+		return err
+	}
+	kafka, err := o.connection.Open()
+	if err != nil {
+		return err
+	}
+	defer kafka.Close()
+	mgr, err := newManager(o.release)
+	if err != nil {
+		return err
+	}
+	return mgr.Start(ctx)
+}
+
+func newManager(r release) (manager.Manager, error) {
+	api, err := config.GetConfig()
+	if err != nil {
+		return nil, err
+	}
+	mgr, err := manager.New(api, manager.Options{
+		Cache:                         cache.Options{DefaultNamespaces: map[string]cache.Config{r.namespace: {}}},
+		LeaderElection:                true,
+		LeaderElectionID:              r.name + "-operator",
+		LeaderElectionNamespace:       r.namespace,
+		LeaderElectionReleaseOnCancel: true,
+		Metrics:                       server.Options{BindAddress: ":8080"},
+		HealthProbeBindAddress:        ":8081",
+	})
+	if err != nil {
+		return nil, err
+	}
+	return mgr, mgr.AddHealthzCheck("ping", healthz.Ping)
+}
