@@ -455,11 +455,20 @@ func TestACommitWakesFetchesThatReadCommitted(t *testing.T) {
 	b.waits(1)
 	producer.produceTransactional(1, 0, "a") // above the last stable offset, so it does not count
 	producer.mustProduce("t", 0, "b")
+	immediate := fetchRequest("t", 0, 0)
+	immediate.IsolationLevel = 1
+	if p := producer.fetch(immediate); len(p.RecordBatches) != 0 || p.LastStableOffset != 0 || p.HighWatermark != 2 {
+		t.Errorf("before the commit: %+v", p)
+	}
 	b.waits(1)
 	b.endTransaction(1, true)
+	// As in Kafka, a read that overlaps the commit may combine its outcome with an earlier high watermark, and so return a prefix.
 	p := fetched(t, c.receive(sent, req).(*kmsg.FetchResponse))
-	if got := valuesIn(t, p.RecordBatches); len(got) != 3 || p.LastStableOffset != 3 || len(p.AbortedTransactions) != 0 {
-		t.Errorf("got %v, %+v", got, p)
+	if n := int64(len(valuesIn(t, p.RecordBatches))); n == 0 || p.LastStableOffset != n || p.HighWatermark != n || len(p.AbortedTransactions) != 0 {
+		t.Errorf("the waiting fetch got %d records: %+v", n, p)
+	}
+	if p := producer.fetch(immediate); len(valuesIn(t, p.RecordBatches)) != 3 || p.LastStableOffset != 3 || len(p.AbortedTransactions) != 0 {
+		t.Errorf("after the commit: %+v", p)
 	}
 }
 

@@ -66,9 +66,10 @@ func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	return l.state.producers().open[0].first, true
 }
 
-// LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. hw may be
-// lower than in an earlier call only after a truncation. A transaction that began below the log start offset holds the
-// result at the log start offset, as in Kafka.
+// LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. If hw is
+// lower than in an earlier call, because the caller has raced with another, transactions whose markers are below that
+// earlier value still count as decided. A transaction that began below the log start offset holds the result at the
+// log start offset, as in Kafka.
 func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
