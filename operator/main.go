@@ -19,7 +19,9 @@ import (
 )
 
 var commands = map[string]func(context.Context, *flag.FlagSet, []string) error{
-	"run": run,
+	"run":     run,
+	"prepare": prepare,
+	"wait":    wait,
 }
 
 func main() {
@@ -34,7 +36,7 @@ func main() {
 
 func execute(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("usage: streambus-operator run [FLAGS]")
+		return errors.New("usage: streambus-operator run|prepare|wait [FLAGS]")
 	}
 	return commands[args[0]](ctx, flag.NewFlagSet(args[0], flag.ExitOnError), args[1:])
 }

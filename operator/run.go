@@ -10,7 +10,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
+	"github.com/streambus/streambus/operator/internal/cluster"
 	"github.com/streambus/streambus/operator/internal/connection"
+	"github.com/streambus/streambus/operator/internal/nodes"
 )
 
 type runOptions struct {
@@ -32,6 +34,13 @@ func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 	defer kafka.Close()
 	mgr, err := newManager(o.release)
 	if err != nil {
+		return err
+	}
+	objects, err := o.connect()
+	if err != nil {
+		return err
+	}
+	if err := mgr.Add(&nodes.Controller{Release: objects, Cluster: cluster.New(kafka)}); err != nil {
 		return err
 	}
 	return mgr.Start(ctx)

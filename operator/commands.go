@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"os"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/config"
+
+	"github.com/streambus/streambus/operator/internal/nodes"
+)
+
+// prepare is the chart's hook before an upgrade or a rollback.
+func prepare(ctx context.Context, fs *flag.FlagSet, args []string) error {
+	replicas := fs.Int("replicas", 0, "replicas of the brokers' StatefulSet in the new revision")
+	controllers := fs.String("controllers", "", "StatefulSet of the dedicated controllers")
+	var r release
+	if err := r.parse(fs, args); err != nil {
+		return err
+	}
+	if *replicas < 1 {
+		return errors.New("--replicas must be at least 1")
+	}
+	objects, err := r.connect()
+	if err != nil {
+		return err
+	}
+	return objects.Prepare(ctx, int32(*replicas), *controllers, os.Stdout)
+}
+
+// wait replaces `kubectl rollout status`, which does not support the update strategy OnDelete.
+func wait(ctx context.Context, fs *flag.FlagSet, args []string) error {
+	timeout := fs.Duration("timeout", time.Hour, "fail after this time")
+	var r release
+	if err := r.parse(fs, args); err != nil {
+		return err
+	}
+	objects, err := r.connect()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, *timeout)
+	defer cancel()
+	return objects.Wait(ctx, os.Stdout)
+}
+
+// connect returns the release with a client that has no cache.
+func (r release) connect() (nodes.Release, error) {
+	api, err := config.GetConfig()
+	if err != nil {
+		return nodes.Release{}, err
+	}
+	c, err := client.New(api, client.Options{})
+	return nodes.Release{Client: c, Namespace: r.namespace, Name: r.name}, err
+}
