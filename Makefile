@@ -48,6 +48,15 @@ image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's
 	@STAMP='$(STAMP)' docker/rootfs.sh
 	@docker build -t streambus/streambus -t 'streambus/streambus:$(RELEASE)' docker
 
+.PHONY: operator-build
+operator-build: ## Build bin/streambus-operator, the Kubernetes operator
+	@GOGC=$(TOOL_GOGC) go -C operator build -o '$(CURDIR)/bin/streambus-operator' .
+
+.PHONY: operator-image
+operator-image: ## Build the image streambus/streambus-operator (needs Docker)
+	@GOOS=linux GOARCH=$(ARCH) go -C operator build -ldflags='-s -w' -o '$(CURDIR)/bin/operator-image/streambus-operator' .
+	@docker build --platform linux/$(ARCH) -f operator/Dockerfile -t streambus/streambus-operator -t 'streambus/streambus-operator:$(RELEASE)' bin/operator-image
+
 .PHONY: deb rpm
 deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
 rpm: ## Build bin/streambus_VERSION_ARCH.rpm (same variables as deb)
@@ -78,6 +87,7 @@ workflow-check: ## Check the GitHub workflow with actionlint
 .PHONY: vulncheck
 vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vulnerability database online)
 	$(GOVULNCHECK) ./...
+	$(GOVULNCHECK) -C operator ./...
 
 API_RELEASE := 56cce988
 
@@ -112,7 +122,7 @@ setup: ## Install the dependencies of test-all other than Go (apt as root: Java,
 
 .PHONY: modules
 modules: ## Download the Go modules of the tests, which otherwise happens on first use
-	@for module in compat-tests compat-tests/drivers/go compat-tests/drivers/containers/go compat-tests/helm; do \
+	@for module in compat-tests compat-tests/drivers/go compat-tests/drivers/containers/go compat-tests/helm operator; do \
 	  go -C $$module list -deps -test ./... >/dev/null; \
 	done
 
@@ -166,21 +176,28 @@ race-compile:
 setup-gate:
 	@compat-tests/setup.sh gate
 
+.PHONY: test-operator
+test-operator: build bin/gotestsum ## Run the operator's tests that need no Kubernetes (part of test-gate and test-all)
+	@cd operator && $(call gotest,operator) ./...
+
 .PHONY: test-gate
 test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once
 	@cd compat-tests && $(call gotest,gate) . -args -tier=gate
 	@cd compat-tests/helm && $(call gotest,helm) ./...
+	@$(MAKE) --no-print-directory test-operator
 
-# Compiles the last release and the Go client driver for `make test-gate`. .ci/run does that while other tests wait.
+# Compiles the last release, the Go client driver and the operator for `make test-gate`. .ci/run does that while other tests wait.
 .PHONY: gate-compile
 gate-compile:
 	GOGC=$(TOOL_GOGC) go -C compat-tests test -vet=off -count=1 -timeout=60m . -args -tier=gate -prebuild
+	GOGC=$(TOOL_GOGC) go -C operator list -test -export ./... >/dev/null
 
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
 	@long="$$($(call using,testing.Short,./...))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
+	@$(MAKE) --no-print-directory test-operator
 
 .PHONY: test-all
 test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
@@ -223,9 +240,10 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
 	cd compat-tests/helm && go vet -tags=apiserver ./...
+	cd operator && go vet ./...
 	cd tools/apicheck && go vet ./...
 	cd tools/typecheck && go vet ./...
-	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding operator tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
 	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
 # This takes minutes, because vet compiles every dependency for macOS.

@@ -180,6 +180,30 @@ backup:
 topics: []
 acls: []
 
+# Restarts pods only when it is safe, moves replicas when brokers.replicas changes, and grows volumes. See docs/operator.md.
+operator:
+  enabled: false
+  image:
+    repository: streambus/streambus-operator
+    # Empty: the chart's appVersion.
+    tag: ""
+    # Overrides the tag: sha256:...
+    digest: ""
+    pullPolicy: IfNotPresent
+  # Also restart a node that some partition cannot do without, such as the only replica of a topic. Implied by replicas: 1.
+  acceptDowntime: false
+  # Expand the volumes of the brokers, and of the dedicated controllers, to this size. storage.size cannot change.
+  volumeSize: ""
+  controllerVolumeSize: ""
+  resources:
+    requests:
+      cpu: 20m
+      memory: 64Mi
+    limits:
+      memory: 512Mi
+  podLabels: {}
+  podAnnotations: {}
+
 # Allow one node at a time to be evicted.
 podDisruptionBudget:
   enabled: true
