@@ -20,11 +20,17 @@ const enabledMechanisms = "sasl.enabled.mechanisms"
 
 // openHTTP opens the key stores and SASL mechanisms of the HTTP listeners. It must run before the node starts to apply
 // dynamic config changes, because they read e without a lock.
-func (e *listenerSecurity) openHTTP(n *Node) (err error) {
-	if n.settings.admin == "" {
-		e.saslBuilder.LogWarnings()
-		return nil
+func (e *listenerSecurity) openHTTP(n *Node) error {
+	if n.settings.admin != "" {
+		if err := e.buildHTTP(n); err != nil {
+			return err
+		}
 	}
+	e.saslBuilder.LogWarnings()
+	return nil
+}
+
+func (e *listenerSecurity) buildHTTP(n *Node) (err error) {
 	e.http = map[string]*broker.ListenerOptions{}
 	for _, l := range config.HTTPListeners(n.o.Config) {
 		if v := n.o.Config.Listener(l.Name); l.SASL() && slices.Contains(v.List(enabledMechanisms), "GSSAPI") {
@@ -34,7 +40,6 @@ func (e *listenerSecurity) openHTTP(n *Node) (err error) {
 			return err
 		}
 	}
-	e.saslBuilder.LogWarnings()
 	return nil
 }
 
