@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
+	"github.com/streambus/streambus/config"
 )
 
 // newKubernetes returns the commands that the Helm chart runs in its hooks and init containers. compat-tests/helm tests them.
@@ -45,19 +46,49 @@ func newKubernetes(a *app) *cobra.Command {
 		func(ctx context.Context, client *kube.Client, args []string) error {
 			return client.EnsureSecret(ctx, args[0])
 		})
-	var wanted kube.Size
-	check := add(&cobra.Command{Use: "check-scale STATEFULSET", Short: "Fail if a new cluster size would remove voters or replicas", Args: takes(1, 1),
-		Example: "  streambus kubernetes check-scale streambus --voters 3 --nodes 5"},
+	var mounts configMounts
+	var src sourceFlags
+	var checkConfigCommand *cobra.Command
+	checkConfigCommand = add(&cobra.Command{Use: "check-config STATEFULSET", Short: "Fail if a node could not start with this configuration", Args: takes(1, 1),
+		Example: "  streambus kubernetes check-config streambus --config /etc/streambus/server.properties"},
 		func(ctx context.Context, client *kube.Client, args []string) error {
-			deployed, exists, err := client.DeployedSize(ctx, args[0])
-			if err != nil || !exists {
+			deployed, err := client.StatefulSet(ctx, args[0])
+			if err != nil {
 				return err
 			}
-			return checkScale(ctx, a.target(), deployed, wanted)
+			return a.checkConfig(func() (*config.Config, []config.Warning, error) { return src.load(checkConfigCommand) }, mounts, deployed != nil)
 		})
-	check.Flags().IntVar(&wanted.Voters, "voters", 0, "new number of voters")
-	check.Flags().IntVar(&wanted.Nodes, "nodes", 0, "new number of nodes, including the voters")
-	a.cluster(check)
+	src.add(checkConfigCommand)
+	checkConfigCommand.Flags().StringArrayVar(&mounts.required, "required-mount", nil, "mount path of a Secret or ConfigMap that must exist before an upgrade; repeatable")
+	checkConfigCommand.Flags().StringArrayVar(&mounts.optional, "optional-mount", nil, "mount path that may be empty in the hook; repeatable")
+
+	var skip []string
+	upgrade := add(&cobra.Command{Use: "check-upgrade", Short: "Fail if the StatefulSets in RELEASE_STATEFULSETS cannot be rolled out safely", Args: takes(0, 0),
+		Example: "  streambus kubernetes check-upgrade --skip health"},
+		func(ctx context.Context, client *kube.Client, _ []string) error {
+			return a.checkUpgrade(ctx, client, skip)
+		})
+	choices(upgrade, &skip, "skip", "checks to skip", []string{compatibilityCheck, healthCheck})
+	a.cluster(upgrade)
+
+	// The hooks of charts up to 0.4.0 run check-scale.
+	var wanted kube.Size
+	scale := add(&cobra.Command{Use: "check-scale STATEFULSET", Short: "Fail if a new cluster size would remove voters or replicas", Args: takes(1, 1),
+		Example: "  streambus kubernetes check-scale streambus --voters 3 --nodes 5"},
+		func(ctx context.Context, client *kube.Client, args []string) error {
+			deployed, err := client.StatefulSet(ctx, args[0])
+			if err != nil || deployed == nil {
+				return err
+			}
+			size, err := deployed.Size()
+			if err != nil {
+				return err
+			}
+			return checkScale(ctx, a.target(), size, wanted)
+		})
+	scale.Flags().IntVar(&wanted.Voters, "voters", 0, "new number of voters")
+	scale.Flags().IntVar(&wanted.Nodes, "nodes", 0, "new number of nodes, including the voters")
+	a.cluster(scale)
 	group(c)
 	return c
 }
@@ -72,7 +103,7 @@ func checkScale(ctx context.Context, target cli.Target, deployed, wanted kube.Si
 	}
 	cluster, err := cli.DescribeCluster(cli.Fresh(ctx), target, cli.DescribeClusterOptions{})
 	if err != nil {
-		return fmt.Errorf("cannot verify that the nodes to remove are drained: %w", err)
+		return fmt.Errorf("cannot verify that the nodes to remove are drained: %w; keep brokers.replicas until the cluster responds", err)
 	}
 	var errs []error
 	for _, n := range cluster.Nodes {

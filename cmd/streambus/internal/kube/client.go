@@ -1,4 +1,5 @@
 // Package kube makes the few Kubernetes API requests that the Helm chart's hooks need, with the pod's service account.
+// It also decides, in upgrade.go and rollout.go, which upgrades are safe.
 // It replaces client-go, which would add more to the binary than the broker itself. The broker never calls it.
 package kube
 
@@ -13,6 +14,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,7 +26,7 @@ const ServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 const (
 	requestTimeout   = 30 * time.Second
-	maxResponseBytes = 4 << 20
+	maxResponseBytes = 64 << 20
 )
 
 // Client sends requests to the API server of the cluster that the pod runs in.
@@ -75,13 +77,27 @@ func hasReason(err error, reason string) bool {
 	return errors.As(err, &status) && status.Reason == reason
 }
 
-func (c *Client) do(ctx context.Context, method, path string, body []byte, response any) error {
-	req, err := http.NewRequestWithContext(ctx, method, c.server+path, bytes.NewReader(body))
+// path returns the path of a resource in the pod's namespace.
+func (c *Client) path(api, resource string) string {
+	return api + "/namespaces/" + url.PathEscape(c.namespace) + "/" + resource
+}
+
+func (c *Client) do(ctx context.Context, method, path string, request, response any) error {
+	var body bytes.Buffer
+	if request != nil {
+		if err := json.NewEncoder(&body).Encode(request); err != nil {
+			return err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.server+path, &body)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+c.token)
 	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err

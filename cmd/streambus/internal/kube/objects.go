@@ -3,11 +3,11 @@ package kube
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 )
 
 // NodeLabel returns the value of a label of a Kubernetes node. A missing label is an error.
@@ -27,50 +27,60 @@ func (c *Client) NodeLabel(ctx context.Context, node, label string) (string, err
 
 // EnsureSecret creates a Secret with a random value under the key "secret", unless the Secret exists. It never reads a Secret.
 func (c *Client) EnsureSecret(ctx context.Context, name string) error {
-	body, err := json.Marshal(map[string]any{
+	err := c.do(ctx, http.MethodPost, c.path("/api/v1", "secrets"), map[string]any{
 		"apiVersion": "v1",
 		"kind":       "Secret",
 		"metadata":   map[string]string{"name": name},
 		"stringData": map[string]string{"secret": rand.Text() + rand.Text()},
-	})
-	if err != nil {
-		return err
-	}
-	err = c.do(ctx, http.MethodPost, "/api/v1/namespaces/"+url.PathEscape(c.namespace)+"/secrets", body, &struct{}{})
+	}, &struct{}{})
 	if hasReason(err, "AlreadyExists") {
 		return nil
 	}
 	return err
 }
 
-// Size is the size of a cluster. Node IDs start at 0, and the voters come first.
-type Size struct {
-	Voters int
-	Nodes  int // voters and broker-only nodes
+// KeepConfigMap exempts a ConfigMap from Argo CD's pruning, if it exists.
+func (c *Client) KeepConfigMap(ctx context.Context, name string) error {
+	annotations := map[string]string{"argocd.argoproj.io/sync-options": "Prune=false", "argocd.argoproj.io/compare-options": "IgnoreExtraneous"}
+	patch := map[string]any{"metadata": map[string]any{"annotations": annotations}}
+	err := c.do(ctx, http.MethodPatch, c.path("/api/v1", "configmaps/"+url.PathEscape(name)), patch, &struct{}{})
+	if hasReason(err, "NotFound") {
+		return nil
+	}
+	return err
 }
 
-// DeployedSize returns the size of the cluster that a StatefulSet of the chart runs, or false if the StatefulSet does not exist.
-func (c *Client) DeployedSize(ctx context.Context, statefulSet string) (Size, bool, error) {
-	type variable struct{ Name, Value string }
-	type podSpec struct{ Containers []struct{ Env []variable } }
-	var object struct {
-		Spec struct {
-			Replicas int
-			Template struct{ Spec podSpec }
-		}
-	}
-	path := "/apis/apps/v1/namespaces/" + url.PathEscape(c.namespace) + "/statefulsets/" + url.PathEscape(statefulSet)
-	if err := c.do(ctx, http.MethodGet, path, nil, &object); hasReason(err, "NotFound") {
-		return Size{}, false, nil
+// Warn records a warning event on a deployed StatefulSet.
+func (c *Client) Warn(ctx context.Context, set *StatefulSet, reason, message string) error {
+	now := time.Now().UTC().Format(time.RFC3339)
+	return c.do(ctx, http.MethodPost, c.path("/api/v1", "events"), map[string]any{
+		"metadata": map[string]string{"generateName": set.Metadata.Name + "."},
+		"involvedObject": map[string]string{
+			"apiVersion": "apps/v1", "kind": "StatefulSet", "namespace": c.namespace, "name": set.Metadata.Name, "uid": set.Metadata.UID,
+		},
+		"type": "Warning", "reason": reason, "message": message, "source": map[string]string{"component": "streambus-preflight"},
+		"firstTimestamp": now, "lastTimestamp": now, "count": 1,
+	}, &struct{}{})
+}
+
+// StatefulSet returns a StatefulSet, or nil if it does not exist.
+func (c *Client) StatefulSet(ctx context.Context, name string) (*StatefulSet, error) {
+	var set StatefulSet
+	if err := c.do(ctx, http.MethodGet, c.path("/apis/apps/v1", "statefulsets/"+url.PathEscape(name)), nil, &set); hasReason(err, "NotFound") {
+		return nil, nil
 	} else if err != nil {
-		return Size{}, false, err
+		return nil, err
 	}
-	for _, container := range object.Spec.Template.Spec.Containers {
-		for _, v := range container.Env {
-			if v.Name == "KAFKA_CONTROLLER_QUORUM_VOTERS" {
-				return Size{Voters: strings.Count(v.Value, "@"), Nodes: object.Spec.Replicas}, true, nil
-			}
-		}
+	return &set, nil
+}
+
+// list returns the objects of a collection that have all the labels.
+func list[T any](ctx context.Context, c *Client, collection string, labels map[string]string) ([]T, error) {
+	var selector []string
+	for key, value := range labels {
+		selector = append(selector, key+"="+value)
 	}
-	return Size{}, false, fmt.Errorf("the StatefulSet %s lists no quorum voters, so it does not belong to this chart", statefulSet)
+	var response struct{ Items []T }
+	err := c.do(ctx, http.MethodGet, collection+"?labelSelector="+url.QueryEscape(strings.Join(selector, ",")), nil, &response)
+	return response.Items, err
 }
