@@ -70,6 +70,7 @@ func TestAPIServerAcceptsChartAndAuthorizesHooks(t *testing.T) {
 	s.kubectl(objects, "create -f -")
 	k := newKubelet(t)
 	k.api = s.address
+	k.createSecrets()
 	write(t, k.dir+"/ca.crt", read(t, s.dir+"/ca.pem"))
 	write(t, k.dir+"/token", s.kubectl(nil, "create token streambus-preflight"))
 	secretAfterHook := func() string {
@@ -86,11 +87,11 @@ func TestAPIServerAcceptsChartAndAuthorizesHooks(t *testing.T) {
 	s.kubectl(map[string]object{"": {"apiVersion": "v1", "kind": "Node", "metadata": object{"name": "worker-0"}}}, "create -f -")
 	write(t, k.dir+"/token", s.kubectl(nil, "create token streambus"))
 	pod, root := nodePod(t, objects), t.TempDir()
-	if out, err := k.command(objects, pod, pod.InitContainers[0], 0, root).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("has no label")) {
+	if out, err := k.command(pod, pod.InitContainers[0], 0, root).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("has no label")) {
 		t.Errorf("node without a zone: %v: %s", err, out)
 	}
 	s.kubectl(nil, "label node worker-0 topology.kubernetes.io/zone=west")
-	if out, err := k.command(objects, pod, pod.InitContainers[0], 0, root).CombinedOutput(); err != nil || read(t, root+"/etc/streambus/rack/name") != "west\n" {
+	if out, err := k.command(pod, pod.InitContainers[0], 0, root).CombinedOutput(); err != nil || read(t, root+"/etc/streambus/rack/name") != "west\n" {
 		t.Errorf("node with a zone: %v: %s", err, out)
 	}
 }

@@ -93,6 +93,18 @@ func get[T any](t *testing.T, from any, path ...any) T {
 	return v
 }
 
+// properties returns the nodes' server.properties.
+func properties(t *testing.T, objects map[string]object) string {
+	t.Helper()
+	for _, v := range configContainer(t, nodePod(t, objects)).Env {
+		if v.Name == "SERVER_PROPERTIES" {
+			return strings.ReplaceAll(v.Value, "$$", "$") + "\n"
+		}
+	}
+	t.Fatal("the pods get no server.properties")
+	return ""
+}
+
 // environment returns the container's variables as Kubernetes gives them to one node.
 func environment(t *testing.T, set object, node string) map[string]string {
 	t.Helper()
@@ -150,7 +162,7 @@ func TestOneNode(t *testing.T) {
 	if objects["PodDisruptionBudget/streambus"] != nil {
 		t.Error("a single node can't be drained")
 	}
-	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	config := properties(t, objects)
 	if strings.Contains(config, "replication.factor") {
 		t.Errorf("more replicas than nodes: %s", config)
 	}
@@ -163,7 +175,7 @@ func TestOneNode(t *testing.T) {
 func TestSecretsAreFiles(t *testing.T) {
 	objects := render(t, secured)
 	set := objects["StatefulSet/streambus"]
-	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	config := properties(t, objects)
 	for name, value := range environment(t, set, "0") {
 		if strings.Contains(strings.ToLower(name+value), "password") || strings.Contains(strings.ToLower(name), "secret") {
 			t.Errorf("in the environment: %s=%s", name, value)
@@ -226,6 +238,24 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		"acls: [{principal: a, resource: cluster, operations: [all]}]":              "authorizer",
 		"networkPolicy: {admin: [{podSelector: {}}]}":                               "networkPolicy.enabled",
 		"tls: {certManager: {issuerRef: {name: ca}}}":                               "certManager.enabled",
+
+		"controllers: {dedicated: true}":                                        "brokers.replicas",
+		"controllers: {storage: {size: 1Gi}}":                                   "controllers.dedicated",
+		"commonLabels: {app.kubernetes.io/name: kafka}":                         "commonLabels",
+		"{podAntiAffinity: required, affinity: {nodeAffinity: {}}}":             "podAntiAffinity",
+		"{operator: {enabled: true}, updateStrategy: {type: RollingUpdate}}":    "updateStrategy",
+		"preflight: {skipChecks: [voters]}":                                     "skipChecks",
+		"listeners: {apps: {tls: false}}":                                       "needs a port",
+		"listeners: {a: {port: 9096}, b: {port: 9096}}":                         "needs a port",
+		"listeners: {admin: {port: 9096}}":                                      "reserved",
+		"listeners: {clients: {port: 9096}}":                                    "takes only",
+		"listeners: {external: {tls: false}}":                                   "external.brokers.enabled",
+		"listeners: {clients: {tls: true}}":                                     "tls.secretName",
+		"listeners: {clients: {authentication: mtls}}":                          "needs TLS",
+		"listeners: {clients: {authentication: sasl}}":                          "sasl.secretName",
+		"{sasl: {secretName: u}, listeners: {clients: {authentication: none}}}": "ANONYMOUS",
+
+		"{sasl: {secretName: u}, external: {gateway: {enabled: true, host: k}}, listeners: {gateway: {authentication: none}}}": "needs authentication",
 
 		"external: {allowUnauthenticated: true, brokers: {enabled: true, type: NodePort}}": "external.brokers.port",
 		"{service: {type: NodePort}, external: {loadBalancerSourceRanges: [127.0.0.0/8]}}": "cannot restrict",

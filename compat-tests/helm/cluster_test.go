@@ -17,9 +17,6 @@ const adminPassword = `a $ecret'&\1`
 // install runs the preflight hook, starts the nodes and waits for their readiness probes.
 func install(t *testing.T, values string) (*kubelet, map[string]object) {
 	k, objects := newKubelet(t), render(t, values)
-	run(t, "", "cert", "create-ca", "--dir", k.dir)
-	run(t, "", "cert", "create", "node", "--host", "127.0.0.1", "--dir", k.dir)
-	write(t, k.dir+"/password", adminPassword)
 	if err := os.Mkdir(k.dir+"/store", 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -28,9 +25,10 @@ func install(t *testing.T, values string) (*kubelet, map[string]object) {
 		t.Fatalf("preflight: %v: %s", err, out)
 	}
 	k.deploy(objects)
-	k.secrets["certs"] = map[string]string{"tls-combined.pem": read(t, k.dir+"/node.pem"), "ca.crt": read(t, k.dir+"/ca.pem")}
-	k.secrets["users"] = map[string]string{"users": "SCRAM-SHA-512=[name=admin2,password=other]\r\nSCRAM-SHA-512=[name=admin,password=" + adminPassword + "]\r\n"}
-	k.secrets["backup"] = map[string]string{"key": strings.Repeat("made-up ", 8)}
+	k.createSecrets()
+	if objects["StatefulSet/streambus-controller"] != nil {
+		k.startNode(objects, firstController)
+	}
 	nodes := int(get[float64](t, objects["StatefulSet/streambus"], "spec", "replicas"))
 	for id := range nodes {
 		k.startNode(objects, id)
@@ -39,6 +37,20 @@ func install(t *testing.T, values string) (*kubelet, map[string]object) {
 		k.awaitReady(objects, id)
 	}
 	return k, objects
+}
+
+// createSecrets creates the Secrets that the variants name.
+func (k *kubelet) createSecrets() {
+	t := k.t
+	run(t, "", "cert", "create-ca", "--dir", k.dir)
+	run(t, "", "cert", "create", "node", "--host", "127.0.0.1", "--dir", k.dir)
+	write(t, k.dir+"/password", adminPassword)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.secrets["certs"] = map[string]string{"tls-combined.pem": read(t, k.dir+"/node.pem"), "ca.crt": read(t, k.dir+"/ca.pem")}
+	k.secrets["users"] = map[string]string{"users": "SCRAM-SHA-512=[name=admin2,password=other]\r\nSCRAM-SHA-512=[name=admin,password=" + adminPassword + "]\r\n"}
+	k.secrets["backup"] = map[string]string{"key": strings.Repeat("made-up ", 8)}
+	k.secrets["store"] = map[string]string{"AWS_REGION": "test"}
 }
 
 func (k *kubelet) awaitReady(objects map[string]object, id int) {
@@ -95,6 +107,49 @@ func TestDefaultCluster(t *testing.T) {
 	k.cli(objects, "topic create orders --if-not-exists", "orders")
 	produceAndConsume(t, k.listeners[0][9092])
 	k.httpGet("http://"+k.listeners[0][8080]+"/v1/topics", "streambus:8080", http.StatusOK)
+
+	// These upgrades replace the pods, so the preflight runs the restart check.
+	eventually(t, func() (string, error) { return k.runHook(render(t, "config: {num.partitions: 3}"), "preflight") })
+	out := eventually(t, func() (string, error) {
+		return k.runHook(render(t, "{config: {log.retention.hour: 1}, topics: [{name: orders, partitions: 7, config: {retention.ms: 5000}}, {name: new}]}"), "preflight")
+	})
+	k.mu.Lock()
+	events := strings.Join(k.events, "")
+	k.mu.Unlock()
+	const ignored = "topic orders has 1 partitions instead of 7, retention.ms=604800000 instead of 5000"
+	if !strings.Contains(out, "did you mean log.retention.hours") || !strings.Contains(out, ignored) || !strings.Contains(events, ignored) || strings.Contains(out, "topic new") {
+		t.Errorf("the preflight printed %s and recorded %s", out, events)
+	}
+
+	k.mu.Lock()
+	k.secrets["broken"] = map[string]string{"tls-combined.pem": "text", "ca.crt": "text", "users": "admin:password", "key": "short"}
+	k.mu.Unlock()
+	for values, want := range map[string]string{
+		"config: {log.retention.hours: 7d}":                                                         "Invalid value 7d",
+		"extraEnv: [{name: KAFKA_NUM_PARTITIONS, value: many}]":                                     "Invalid value many",
+		"{tls: {secretName: broken}, listeners: {clients: {tls: false}}}":                           "tls-combined.pem",
+		"sasl: {secretName: broken}":                                                                "cluster.scram.users",
+		"{backup: {enabled: true, keySecretName: broken}, objectStore: {url: 'file:///mnt/store'}}": "a key needs at least",
+		"{backup: {enabled: true}, objectStore: {url: 'ftp://store'}}":                              "URL scheme",
+		"tls: {secretName: misspelled}":                                                             "/etc/streambus/tls does not exist",
+		"objectStore: {secretName: misspelled}":                                                     "/etc/streambus/object-store does not exist",
+		"tls: {secretName: certs}":                                                                  "from PLAINTEXT to SSL",
+		"storage: {size: 20Gi}":                                                                     "--cascade=orphan",
+		"clusterDomain: example.test":                                                               "voters cannot change",
+		"{controllers: {dedicated: true}, brokers: {replicas: 3}}":                                  "voters cannot change",
+	} {
+		if out, err := k.runHook(render(t, values), "preflight"); err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: %v: %s", values, err, out)
+		}
+	}
+	for _, values := range []string{
+		"{config: {log.retention.hours: 7d}, preflight: {skipChecks: [config]}}",
+		"{tls: {secretName: certs}, preflight: {skipChecks: [compatibility, health]}}",
+		"{tls: {secretName: certs}, maintenance: {enabled: true}}",
+		"{tls: {certManager: {enabled: true}}, listeners: {clients: {tls: false}, secure: {port: 9096}}}",
+	} {
+		eventually(t, func() (string, error) { return k.runHook(render(t, values), "preflight") })
+	}
 }
 
 func TestNodePortsWithMutualTLS(t *testing.T) {
@@ -102,6 +157,30 @@ func TestNodePortsWithMutualTLS(t *testing.T) {
 	k.cli(objects, "topic create orders -p 4 -r 2 --if-not-exists", "orders")
 	produceAndConsume(t, k.listeners[1][9095], "--tls-ca", k.dir+"/ca.pem", "--tls-cert", k.dir+"/node.pem", "--tls-key", k.dir+"/node.pem")
 	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "", http.StatusUnauthorized)
+}
+
+func TestDedicatedControllerAndSeveralListeners(t *testing.T) {
+	k, objects := install(t, variants["dedicated controllers"])
+	k.cli(objects, "topic create orders --if-not-exists", "orders")
+	k.cli(objects, "cluster describe", "1000")
+	produceAndConsume(t, k.listeners[0][9092], k.login()...)
+	for _, principal := range []string{"User:ANONYMOUS", "User:CN=node"} {
+		k.cli(objects, "acl add --allow-principal "+principal+" --topic orders --operation all", "")
+	}
+	produceAndConsume(t, k.listeners[0][9096])
+	produceAndConsume(t, k.listeners[0][9097], "--tls-ca", k.dir+"/ca.pem", "--tls-cert", k.dir+"/node.pem", "--tls-key", k.dir+"/node.pem")
+	if out, err := try(t, "", "topic", "list", "-b", k.listeners[0][9097], "--tls-ca", k.dir+"/ca.pem", "--timeout", "1s"); err == nil {
+		t.Errorf("a client without a certificate got %s", out)
+	}
+	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "streambus-admin:8080", http.StatusOK)
+	k.httpGet("https://"+k.listeners[firstController][8080]+"/readyz?caught-up", "", http.StatusOK)
+
+	k.mu.Lock()
+	k.secrets["users"]["users"] += "SCRAM-SHA-512=[name=late,password=made-up]\n"
+	k.mu.Unlock()
+	if out := eventually(t, func() (string, error) { return k.runHook(objects, "preflight") }); !strings.Contains(out, "user late does not exist") || strings.Contains(out, "user admin") {
+		t.Errorf("with a user added to the Secret, the preflight printed %s", out)
+	}
 }
 
 func TestProductionClusterServesClientsAndScales(t *testing.T) {

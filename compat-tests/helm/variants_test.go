@@ -33,6 +33,35 @@ tls: {secretName: certs}
 config: {ssl.client.auth: required}
 external: {brokers: {enabled: true, type: NodePort, port: 31000}}
 `,
+	"dedicated controllers": `
+replicas: 1
+controllers: {dedicated: true, storage: {size: 1Gi}, resources: {limits: {memory: 1Gi}}, nodeSelector: {pool: small}}
+brokers: {replicas: 1}
+tls: {secretName: certs}
+sasl: {secretName: users}
+networkPolicy: {enabled: true}
+listeners:
+  plain: {port: 9096, tls: false, authentication: none}
+  apps: {port: 9097, authentication: mtls, networkPolicyPeers: [{podSelector: {matchLabels: {app: shop}}}]}
+`,
+	"customized": `
+enabled: true
+commonLabels: {team: data}
+statefulSetAnnotations: {owner: data}
+openShift: true
+podSecurityContext: {supplementalGroups: [5]}
+containerSecurityContext: {readOnlyRootFilesystem: false}
+storage: {annotations: {snapshot: daily}, labels: {tier: fast}}
+initContainers: [{name: fetch, image: fetch, securityContext: &restricted {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]
+sidecars: [{name: agent, image: agent, securityContext: *restricted}]
+readinessProbe: {periodSeconds: 1}
+minReadySeconds: 5
+updateStrategy: {type: OnDelete}
+podAntiAffinity: required
+ipFamilyPolicy: PreferDualStack
+external: {allowUnauthenticated: true, gateway: {enabled: true, host: kafka.test, externalTrafficPolicy: Local, loadBalancerClass: example.test/lb}}
+`,
+	"maintenance": "{maintenance: {enabled: true}, topics: [{name: orders}]}",
 	"production": `
 tls: {secretName: certs, certManager: {enabled: true}}
 sasl: {secretName: users}
@@ -109,7 +138,7 @@ func TestScalingRestartsNoPod(t *testing.T) {
 
 func TestNumbersKeepTheirValue(t *testing.T) {
 	objects := render(t, "config: {a: 0.3, b: 604800000000, c: -1, d: '9223372036854775807'}")
-	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	config := properties(t, objects)
 	if !strings.HasSuffix(config, "a=0.3\nb=604800000000\nc=-1\nd=9223372036854775807\n") {
 		t.Error(config)
 	}
@@ -137,7 +166,7 @@ func TestCertificateCoversAdvertisedNames(t *testing.T) {
 
 func TestOwnConfigProvidersKeepInitialUsers(t *testing.T) {
 	objects := render(t, "{sasl: {secretName: users}, config: {config.providers: 'env, file'}}")
-	if config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties"); !strings.HasSuffix(config, "config.providers=directory,env,file\n") {
+	if config := properties(t, objects); !strings.HasSuffix(config, "config.providers=directory,env,file\n") {
 		t.Error(config)
 	}
 }
@@ -147,11 +176,14 @@ func TestSchemaRegistryPortFollowsItsSwitch(t *testing.T) {
 		objects := render(t, fmt.Sprintf("{networkPolicy: {enabled: true}, schemaRegistry: {enabled: %t}}", enabled))
 		for name, port := range map[string]string{
 			"Service/streambus-registry": `"port":8081`, "NetworkPolicy/streambus": `"port":8081`,
-			"StatefulSet/streambus": `"containerPort":8081`, "ConfigMap/streambus": "0.0.0.0:8081",
+			"StatefulSet/streambus": `"containerPort":8081`,
 		} {
 			if text := string(encode(t, objects[name])); strings.Contains(text, port) != enabled {
 				t.Errorf("enabled=%t: %s is %s", enabled, name, text)
 			}
+		}
+		if config := properties(t, objects); strings.Contains(config, "0.0.0.0:8081") != enabled {
+			t.Errorf("enabled=%t: the configuration is %s", enabled, config)
 		}
 	}
 }
@@ -161,6 +193,7 @@ func TestCompanyLogins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	files["server.properties"] = properties(t, render(t, variants["company logins"]))
 	for _, want := range []string{
 		"sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN,OAUTHBEARER\n", "super.users=User:admin;Group:ops\n", "admin.password.login.enable=false\n",
 		"sasl.oauthbearer.issuer.urls=https://127.0.0.1:1\n", `sasl.ldap.bind.dn=CORP\\reader`,

@@ -1,9 +1,31 @@
-# Number of nodes that are both brokers and quorum voters: 1, 3 or 5. It cannot be changed after installation.
+# For the condition of a parent chart's dependency. The chart itself does not read it.
+enabled: true
+
+# Replaces "streambus" in names and in the label app.kubernetes.io/name. Like fullnameOverride, it cannot be changed after installation.
+nameOverride: ""
+# The name of the StatefulSet and the bootstrap Service, and the prefix of other names.
+fullnameOverride: ""
+# Labels of all objects and pods.
+commonLabels: {}
+
+# Number of quorum voters: 1, 3 or 5. They are brokers too, unless controllers.dedicated is set. It cannot be changed after installation.
 replicas: 3
 
 # Broker-only nodes, with the IDs after the voters. Drain a node before you scale it away.
 brokers:
   replicas: 0
+
+controllers:
+  # Run the voters as controllers only, with the IDs from 1000. brokers.replicas is then the number of brokers: at least 3,
+  # or 1 with a single voter. It cannot be changed after installation.
+  dedicated: false
+  # size and storageClass. Empty: 10Gi of the brokers' class.
+  storage: {}
+  # Empty: those of the brokers.
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
 
 image:
   repository: streambus/streambus
@@ -17,11 +39,13 @@ imagePullSecrets: []
 # Broker properties, as in server.properties. The chart's node IDs, roles, listeners and voters take precedence.
 config: {}
 
-# The volume of each node.
+# The volume of each node. A rolling update cannot change it.
 storage:
   size: 10Gi
   # Empty: the default storage class.
   storageClass: ""
+  annotations: {}
+  labels: {}
 
 resources:
   requests:
@@ -35,10 +59,16 @@ clusterSecret:
   # A Secret with one line of text in the key "secret". Empty: the preflight hook generates it once.
   secretName: ""
 
-# A hook that runs before each installation and upgrade. It creates the cluster secret and rejects unsafe scaling.
+# A hook that runs before each installation and upgrade. It creates the cluster secret and rejects unsafe changes.
 # Disable it if you may not create Roles; clusterSecret.secretName is then required.
 preflight:
   enabled: true
+  # Checks to override, for one upgrade: config, compatibility, health.
+  skipChecks: []
+
+# Start the pods with their volumes and settings, but without StreamBus, to recover the quorum or restore a backup.
+maintenance:
+  enabled: false
 
 # TLS for clients, between nodes, and on the admin and schema registry ports.
 tls:
@@ -53,9 +83,19 @@ tls:
     issuerRef: {}
     extraDnsNames: []
 
+# The security of each Kafka listener, and more listeners for clients inside Kubernetes.
+#   listeners:
+#     clients: {tls: false, authentication: none}
+#     apps: {port: 9096, tls: true, authentication: mtls}
+# clients is port 9092, which nodes and hooks use too. gateway and external are the listeners of external.gateway and external.brokers.
+# Any other name adds a listener, which needs a port and takes networkPolicyPeers in place of networkPolicy.clients.
+# tls defaults to true if there is a certificate. authentication is none, sasl or mtls, and defaults to sasl if sasl.secretName is set.
+listeners: {}
+
 # SCRAM-SHA-512 authentication and ACLs.
 sasl:
   # A Secret whose key "users" lists the initial users, one per line: SCRAM-SHA-512=[name=admin,password=...]
+  # They are created at installation only: later edits of the list have no effect.
   # Hooks authenticate as the first super user. If you change its password, put the new one in the key "password".
   secretName: ""
   superUsers: [admin]
@@ -116,6 +156,8 @@ admin:
   service:
     type: ClusterIP
     annotations: {}
+    # Keeps the console reachable while no pod is ready. Some requests then fail during a rolling update.
+    publishNotReadyAddresses: true
 
 # The schema registry, on port 8081 of the Service NAME-registry. Add other host names to admin.hosts.
 schemaRegistry:
@@ -139,6 +181,8 @@ external:
     host: ""
     port: 9094
     annotations: {}
+    externalTrafficPolicy: ""
+    loadBalancerClass: ""
   # One address per broker. In host and annotations, {id} stands for the node ID.
   brokers:
     enabled: false
@@ -148,6 +192,8 @@ external:
     # With NodePort, node N uses port + N.
     port: 9095
     annotations: {}
+    externalTrafficPolicy: ""
+    loadBalancerClass: ""
 
 # Set broker.rack from a label of the Kubernetes node, spread pods evenly over its values, and enable fetch from follower.
 rack:
@@ -232,6 +278,28 @@ extraEnv: []
 extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
+# More containers in each node's pod. The volume of the logs is called data.
+initContainers: []
+sidecars: []
+
+# Omit the user, group and fsGroup 1000, so that OpenShift can assign them.
+openShift: false
+# Fields that replace those of the defaults, which meet the restricted Pod Security Standard. They apply to hooks too.
+podSecurityContext: {}
+containerSecurityContext: {}
+
+# initialDelaySeconds, periodSeconds, timeoutSeconds and failureThreshold. By default a node has 30 minutes to start.
+startupProbe: {}
+livenessProbe: {}
+readinessProbe: {}
+
+# As in a StatefulSet. Empty: a rolling update.
+updateStrategy: {}
+minReadySeconds: 0
+statefulSetAnnotations: {}
+
+# Of all Services: SingleStack, PreferDualStack or RequireDualStack.
+ipFamilyPolicy: ""
 
 clusterDomain: cluster.local
 terminationGracePeriodSeconds: 60
@@ -242,7 +310,9 @@ podAnnotations: {}
 hookPodAnnotations: {}
 nodeSelector: {}
 tolerations: []
-# Empty: prefer one pod per machine.
+# One broker per machine: preferred or required. With preferred, pods that a drain has moved together stay together.
+podAntiAffinity: preferred
+# Replaces podAntiAffinity.
 affinity: {}
 # Empty: spread over rack.nodeLabel, strictly if rack.enabled.
 topologySpreadConstraints: []

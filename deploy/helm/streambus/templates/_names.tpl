@@ -1,18 +1,76 @@
 {{- define "streambus.name" -}}
 {{- /* Checked here, because Helm renders other templates before streambus.validate. */}}
 {{- if not (and .Values.preflight .Values.schemaRegistry) }}{{ fail "the chart's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
-{{- if contains "streambus" .Release.Name }}{{ .Release.Name | trunc 50 | trimSuffix "-" }}{{ else }}{{ .Release.Name | trunc 40 | trimSuffix "-" }}-streambus{{ end }}
+{{- $app := include "streambus.app" . }}
+{{- if .Values.fullnameOverride }}{{ .Values.fullnameOverride }}
+{{- else if contains $app .Release.Name }}{{ .Release.Name | trunc 50 | trimSuffix "-" }}
+{{- else }}{{ .Release.Name | trunc (sub 49 (len $app) | int) | trimSuffix "-" }}-{{ $app }}{{ end }}
+{{- end }}
+
+{{- define "streambus.app" -}}
+{{ .Values.nameOverride | default "streambus" }}
 {{- end }}
 
 {{- define "streambus.selector" -}}
-app.kubernetes.io/name: streambus
+app.kubernetes.io/name: {{ include "streambus.app" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- define "streambus.labels" -}}
 {{ include "streambus.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the voters are dedicated controllers, in a StatefulSet of their own. */}}
+{{- define "streambus.dedicated" -}}
+{{ if (.Values.controllers).dedicated }}true{{ end }}
+{{- end }}
+
+{{/* Kubernetes cannot label the pods of a StatefulSet whose name has more than 52 characters. */}}
+{{- define "streambus.controllerName" -}}
+{{ include "streambus.name" . | trunc 41 | trimSuffix "-" }}-controller
+{{- end }}
+
+{{/* Controllers must not match streambus.selector, or clients would be sent to them. */}}
+{{- define "streambus.controllerSelector" -}}
+app.kubernetes.io/name: {{ include "streambus.app" . }}-controller
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "streambus.controllerDomain" -}}
+{{ include "streambus.name" . }}-controllers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The first ordinal and node ID of the dedicated controllers, above those of all brokers. */}}
+{{- define "streambus.firstController" -}}
+1000
+{{- end }}
+
+{{/* The value of controller.quorum.voters. */}}
+{{- define "streambus.voters" -}}
+{{- $first := 0 }}
+{{- $name := include "streambus.name" . }}
+{{- $domain := include "streambus.domain" . }}
+{{- if include "streambus.dedicated" . }}
+{{- $first = include "streambus.firstController" . }}
+{{- $name = include "streambus.controllerName" . }}
+{{- $domain = include "streambus.controllerDomain" . }}
+{{- end }}
+{{- range $i := until (int .Values.replicas) }}{{ if $i }},{{ end }}{{ add $first $i }}@{{ $name }}-{{ add $first $i }}.{{ $domain }}:9093{{ end }}
+{{- end }}
+
+{{/* The number of brokers that no scale-down removes. */}}
+{{- define "streambus.minBrokers" -}}
+{{ if include "streambus.dedicated" . }}{{ min .Values.replicas 3 }}{{ else }}{{ .Values.replicas }}{{ end }}
+{{- end }}
+
+{{/* The bootstrap servers of clients inside the release. */}}
+{{- define "streambus.bootstrap" -}}
+{{ range $i := until (include "streambus.minBrokers" . | int) }}{{ if $i }},{{ end }}{{ include "streambus.name" $ }}-{{ $i }}.{{ include "streambus.domain" $ }}:9092{{ end }}
 {{- end }}
 
 {{/* The DNS suffix of the pods. */}}
@@ -24,8 +82,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ .Values.clusterSecret.secretName | default (printf "%s-cluster" (include "streambus.name" .)) }}
 {{- end }}
 
+{{/* The number of brokers, which excludes dedicated controllers. */}}
 {{- define "streambus.nodeCount" -}}
-{{ add .Values.replicas .Values.brokers.replicas }}
+{{ if include "streambus.dedicated" . }}{{ .Values.brokers.replicas }}{{ else }}{{ add .Values.replicas .Values.brokers.replicas }}{{ end }}
 {{- end }}
 
 {{- define "streambus.serviceAccount" -}}
@@ -48,15 +107,6 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{/* Empty if TLS is off. */}}
 {{- define "streambus.tlsSecret" -}}
 {{ .Values.tls.secretName | default (ternary (printf "%s-tls" (include "streambus.name" .)) "" .Values.tls.certManager.enabled) }}
-{{- end }}
-
-{{- define "streambus.mutualTLS" -}}
-{{ if and (include "streambus.tlsSecret" .) (eq (get .Values.config "ssl.client.auth" | toString | lower) "required") }}true{{ end }}
-{{- end }}
-
-{{/* The security protocol of all Kafka listeners. */}}
-{{- define "streambus.protocol" -}}
-{{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if include "streambus.tlsSecret" . }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
 {{/* Not empty if config gives the admin listener its own key store. */}}

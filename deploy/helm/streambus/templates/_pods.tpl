@@ -7,22 +7,27 @@ enableServiceLinks: false
 {{ $key }}: {{ toJson . }}
 {{- end }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if not .Values.openShift }}{{ $context = merge $context (dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000) }}{{ end }}
+securityContext: {{ include "streambus.override" (list $context .Values.podSecurityContext) }}
+{{- end }}
+
+{{- define "streambus.containerSecurityContext" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+securityContext: {{ include "streambus.override" (list $context .Values.containerSecurityContext) }}
 {{- end }}
 
 {{- define "streambus.container" -}}
 image: "{{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{ include "streambus.containerSecurityContext" . }}
+{{- end }}
+
+{{/* Takes a list of two maps, and prints the first as JSON, with the keys of the second replacing its own. Unlike merge, it keeps false and 0. */}}
+{{- define "streambus.override" -}}
+{{- $result := first . }}
+{{- range $key, $value := last . }}{{ $_ := set $result $key $value }}{{ end }}
+{{- toJson $result }}
 {{- end }}
 
 {{/* The Secrets that a client needs, by their directory in /etc/streambus. */}}
@@ -43,24 +48,27 @@ users: {{ quote . }}
 {{/* Defines the shell function cli, which runs a streambus command as the first super user. */}}
 {{- define "streambus.cli" -}}
 set -eu
-{{- $user := first .Values.sasl.superUsers | default "" }}
-{{- if .Values.sasl.secretName }}
-user={{ include "streambus.shellQuote" $user }}
+{{- if include "streambus.clientSASL" . }}
+user={{ first .Values.sasl.superUsers | default "" | include "streambus.shellQuote" }}
 {{ .Files.Get "files/password.sh" | trim }}
 {{- end }}
 cli() {
-  streambus "$@" -b {{ range $i := until (int .Values.replicas) }}{{ if $i }},{{ end }}{{ include "streambus.name" $ }}-{{ $i }}.{{ include "streambus.domain" $ }}:9092{{ end }}
-  {{- if include "streambus.tlsSecret" . }} --tls-ca /etc/streambus/tls/{{ .Values.tls.truststore }}
+  streambus "$@" -b {{ include "streambus.bootstrap" . }}
+  {{- if include "streambus.clientTLS" . }} --tls-ca /etc/streambus/tls/{{ .Values.tls.truststore }}
   {{- if include "streambus.mutualTLS" . }} --tls-cert /etc/streambus/tls/{{ .Values.tls.keystore }} --tls-key /etc/streambus/tls/{{ .Values.tls.keystore }}{{ end }}
   {{- end }}
-  {{- if .Values.sasl.secretName }} --sasl-mechanism SCRAM-SHA-512 --sasl-user "$user"{{ end }}
+  {{- if include "streambus.clientSASL" . }} --sasl-mechanism SCRAM-SHA-512 --sasl-user "$user"{{ end }}
 }
 {{- end }}
 
 {{/* Hook pods must not match streambus.selector, or Services and the disruption budget would count them as nodes. */}}
 {{- define "streambus.hookSelector" -}}
-app.kubernetes.io/name: streambus-hook
+app.kubernetes.io/name: {{ include "streambus.app" . }}-hook
 app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "streambus.hookLabels" -}}
+{{ merge (include "streambus.hookSelector" . | fromYaml) (.Values.commonLabels | default dict) | toJson }}
 {{- end }}
 
 {{/* A hook Job. Takes root, name, events, retries, script, and optionally serviceAccount. */}}
@@ -74,13 +82,14 @@ metadata:
   annotations:
     helm.sh/hook: {{ .events }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: {{ .retries }}
   activeDeadlineSeconds: 1800
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
-      labels: {{- include "streambus.hookSelector" .root | nindent 8 }}
+      labels: {{ include "streambus.hookLabels" .root }}
       annotations: {{ toJson .root.Values.hookPodAnnotations }}
     spec:
       {{- include "streambus.pod" .root | nindent 6 }}

@@ -1,9 +1,26 @@
 {{/* Rules that span several values, and so are not in values.schema.json. */}}
 {{- define "streambus.validate" -}}
 {{- $v := .Values }}
-{{- $exposed := or $v.external.gateway.enabled $v.external.brokers.enabled (ne $v.admin.service.type "ClusterIP") }}
-{{- if and $exposed (not (or $v.sasl.secretName (include "streambus.mutualTLS" .) $v.external.allowUnauthenticated)) }}
-{{- fail "external access needs authentication: set sasl.secretName, or accept the risk with external.allowUnauthenticated=true" }}
+{{- include "streambus.validateListeners" . }}
+{{- if include "streambus.dedicated" . }}
+{{- if lt (int $v.brokers.replicas) (include "streambus.minBrokers" . | int) }}
+{{- fail (printf "with controllers.dedicated, brokers.replicas is the number of brokers: set it to at least %s" (include "streambus.minBrokers" .)) }}
+{{- end }}
+{{- else }}
+{{- range $key, $value := $v.controllers }}{{ if $value }}{{ fail (printf "controllers.%s needs controllers.dedicated=true" $key) }}{{ end }}{{ end }}
+{{- end }}
+{{- if and $v.updateStrategy ($v.operator).enabled }}
+{{- fail "remove updateStrategy: with operator.enabled, the operator restarts the pods" }}
+{{- end }}
+{{- if and (eq ($v.podAntiAffinity | default "") "required") (or $v.affinity ($v.controllers).affinity) }}
+{{- fail "affinity replaces podAntiAffinity=required: put the rule into affinity" }}
+{{- end }}
+{{- range list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "app.kubernetes.io/managed-by" "helm.sh/chart" }}
+{{- if hasKey ($v.commonLabels | default dict) . }}{{ fail (printf "remove %s from commonLabels: the chart sets it" .) }}{{ end }}
+{{- end }}
+{{- range $key, $service := dict "gateway" $v.external.gateway "brokers" $v.external.brokers }}
+{{- if and .loadBalancerClass (ne .type "LoadBalancer") }}{{ fail (printf "external.%s.loadBalancerClass needs the type LoadBalancer" $key) }}{{ end }}
+{{- if and .externalTrafficPolicy (eq .type "ClusterIP") }}{{ fail (printf "external.%s.externalTrafficPolicy needs the type LoadBalancer or NodePort" $key) }}{{ end }}
 {{- end }}
 {{- if and $v.external.gateway.enabled (not $v.external.gateway.host) }}
 {{- fail "set external.gateway.host to the name or IP address that clients connect to" }}
@@ -70,7 +87,7 @@
 {{- end }}
 {{- range $v.topics }}
 {{- if gt (int .replicationFactor) (int (include "streambus.nodeCount" $)) }}
-{{- fail (printf "topic %s: replicationFactor exceeds the number of nodes" .name) }}
+{{- fail (printf "topic %s: replicationFactor exceeds the number of brokers" .name) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $name := include "streambus.name" . }}
 {{- $hosts := concat (list (printf "*.%s" (include "streambus.domain" .)) "localhost") (include "streambus.serviceHosts" . | fromYamlArray)
     (without .Values.admin.hosts "*") .Values.tls.certManager.extraDnsNames }}
+{{- if include "streambus.dedicated" . }}{{ $hosts = append $hosts (printf "*.%s" (include "streambus.controllerDomain" .)) }}{{ end }}
 {{- if .Values.external.gateway.enabled }}{{ $hosts = append $hosts .Values.external.gateway.host }}{{ end }}
 {{- if .Values.external.brokers.enabled }}
 {{- range $id := until (int (include "streambus.nodeCount" .)) }}

@@ -1,3 +1,9 @@
+{{- define "streambus.externalOptions" }}
+{{- range $key, $value := pick . "externalTrafficPolicy" "loadBalancerClass" }}{{ if $value }}
+  {{ $key }}: {{ quote $value }}
+{{- end }}{{ end }}
+{{- end }}
+
 {{- $name := include "streambus.name" . }}
 {{- with .Values.external.gateway }}{{ if .enabled }}
 apiVersion: v1
@@ -8,6 +14,8 @@ metadata:
   annotations: {{ toJson .annotations }}
 spec:
   type: {{ .type }}
+  {{- include "streambus.externalOptions" . }}
+  {{- include "streambus.ipFamilies" $ }}
   {{- if eq .type "LoadBalancer" }}
   loadBalancerSourceRanges: {{ toJson $.Values.external.loadBalancerSourceRanges }}
   {{- end }}
@@ -27,6 +35,8 @@ metadata:
   annotations: {{ toJson $brokers.annotations | replace "{id}" (toString $id) }}
 spec:
   type: {{ $brokers.type }}
+  {{- include "streambus.externalOptions" $brokers }}
+  {{- include "streambus.ipFamilies" $ }}
   {{- if eq $brokers.type "LoadBalancer" }}
   loadBalancerSourceRanges: {{ toJson $.Values.external.loadBalancerSourceRanges }}
   {{- end }}
