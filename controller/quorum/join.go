@@ -185,7 +185,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 // a metadata follower instead, and errRetry if this node is not the leader.
 //
 // A member with the same node ID and another directory ID has lost its disk, and is removed first. That needs more
-// evidence than a change of address: the old process must have stopped (hasStopped). In both cases an uncertain
+// evidence than a change of address: the old process must have stopped (checkStopped). In both cases an uncertain
 // checkTakeover is overruled once the member has not responded to this leader for silentAfter.
 func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
 	c, err := q.beginChange(ctx)
@@ -211,8 +211,10 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	if mayFollow && mustFollow(q.fsm.image.Load(), c.intended(), id, role == controller.VoterRole) {
 		return errQuorumFull
 	}
-	if known && !q.hasStopped(old) {
-		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", node, old.ID, old.Address)
+	if known {
+		if err := q.checkStopped(old); err != nil {
+			return err
+		}
 	}
 	if !known && role == controller.ObserverRole && c.pending[node] == controller.NoRole {
 		return c.storeAddress(id, address) // a single Raft entry, which needs no pending role

@@ -173,7 +173,7 @@ func (q *Quorum) removeUnregisteredBroker(ctx context.Context, id int32) error {
 	return nil
 }
 
-// responds probes a non-voter that an operator wants to remove. Unlike hasStopped it needs no proof of death, which the
+// responds probes a non-voter that an operator wants to remove. Unlike checkStopped it needs no proof of death, which the
 // address of a deleted machine never gives. That is safe because no majority depends on the member, and it joins again
 // if it was only unreachable (rejoin.go).
 func (q *Quorum) responds(s raft.Server) bool {
@@ -194,15 +194,19 @@ func (c *memberChange) removeMember(s raft.Server) error {
 	return c.configure(raft.RemoveServer, s)
 }
 
-// hasStopped reports whether a member's process has stopped: no process listens at its address, or another node does.
-// If the address is unreachable, the member must have been silent for silentAfter.
-func (q *Quorum) hasStopped(s raft.Server) bool {
+// checkStopped returns nil if a member's process has stopped: no process listens at its address, or another node does.
+// If the address is unreachable, the result is errHolderUncertain until the member has been silent for silentAfter. That
+// is the usual case for a replaced pod, whose name resolves to its previous IP address until DNS caches expire.
+func (q *Quorum) checkStopped(s raft.Server) error {
 	c, _, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
-	if err == nil {
+	switch {
+	case err == nil:
 		_ = c.Close()
-		return false
+		return errIdentityTaken(s)
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errRejected), q.isSilent(s.ID):
+		return nil
 	}
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRejected) || q.isSilent(s.ID)
+	return errHolderUncertain
 }
 
 // probeMembers probes the given members. It returns how many respond, and those that do not.
