@@ -37,7 +37,7 @@ TOOL_GOGC := 300
 .PHONY: help
 help: ## List the targets
 	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-14s %s\n", $$1, $$2}'
-	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat), DEBUG=1 (build)"
+	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat, kubernetes-test), DEBUG=1 (build)"
 
 .PHONY: run
 run: build ## Build (a few minutes the first time) and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C stops it)
@@ -200,7 +200,14 @@ test-rest: build setup bin/gotestsum ## Run the part of test-all that test does 
 	@$(MAKE) --no-print-directory test-operator
 
 .PHONY: test-all
-test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
+test-all: test test-rest kubernetes-test ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console, Kubernetes
+
+# The tests mostly wait, so more of them run at once than there are processors.
+.PHONY: kubernetes-test
+kubernetes-test: build operator-build ## Test the Helm chart and the operator on a real Kubernetes in private namespaces (Debian, root, micromamba; RUN=regexp)
+	@compat-tests/kubernetes/setup.sh $(API_RELEASE)
+	cd compat-tests/kubernetes && STREAMBUS_BIN='$(BIN)' OPERATOR_BIN='$(BIN)-operator' LAST_RELEASE=$(API_RELEASE) \
+	  go test -tags=kubernetes -exec="'$$PWD/cluster.sh'" -v -count=1 -parallel=4 -timeout=60m -run='$(RUN)'
 
 # Some tests build the product themselves. CGO_ENABLED=1 is set only for the compilation of the test, so they share the usual build.
 .PHONY: stress
@@ -235,7 +242,7 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	$(CHECK_TEST) -tags=clockstep -run='^TestAStep' ./internal/env
 	go run ./admin/api/generate -check
 	$(CHECK_TEST) ./internal/arch/... ./docs/...
-	cd compat-tests && go vet ./...
+	cd compat-tests && go vet ./... && go vet -tags=kubernetes ./kubernetes
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./...
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
@@ -244,6 +251,7 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	cd tools/apicheck && go vet ./...
 	cd tools/typecheck && go vet ./...
 	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding operator tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" -tags=kubernetes ./kubernetes
 	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
 # This takes minutes, because vet compiles every dependency for macOS.

@@ -52,6 +52,9 @@ jobs:
     steps:
       - *checkout
       - *setup-go
+      - uses: mamba-org/setup-micromamba@v2 # for the Kubernetes tests
+        with:
+          init-shell: none
       - run: sudo env "PATH=$PATH" CI=true make test-all
 
   nightly:
