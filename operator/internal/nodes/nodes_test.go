@@ -180,9 +180,7 @@ func TestRollingUpdateIsLeftToKubernetes(t *testing.T) {
 	set.Spec.UpdateStrategy = appsv1.StatefulSetUpdateStrategy{Type: appsv1.RollingUpdateStatefulSetStrategyType,
 		RollingUpdate: &appsv1.RollingUpdateStatefulSetStrategy{Partition: new(int32(0))}}
 	f := newFixture(t, "{}", objects...)
-	if err := f.reconcile(t.Context()); err == nil || !strings.Contains(err.Error(), "OnDelete") {
-		t.Errorf("got %v", err)
-	}
+	f.expect(rolledOut, plan.WaitingForStatefulSet, "not OnDelete")
 	f.must(f.Prepare(t.Context(), 4, "", io.Discard))
 	f.must(f.get(t.Context(), "sb", set))
 	if set.Spec.UpdateStrategy.RollingUpdate != nil {

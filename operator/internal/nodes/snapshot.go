@@ -75,7 +75,7 @@ func (r Release) readService(ctx context.Context) (*snapshot, error) {
 	return s, nil
 }
 
-// snapshot reads everything but the cluster.
+// snapshot reads everything but the cluster. It fails only without the Service, where nothing can be reported.
 func (r Release) snapshot(ctx context.Context) (*snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -86,13 +86,14 @@ func (r Release) snapshot(ctx context.Context) (*snapshot, error) {
 	s.Now = time.Now()
 	s.pods = map[string]*corev1.Pod{}
 	s.claims = map[string]*corev1.PersistentVolumeClaim{}
-	if s.Brokers, err = r.addStatefulSet(ctx, s, r.Name, s.settings.VolumeSize); err != nil {
-		return nil, err
-	}
-	if s.settings.Controllers != "" {
+	s.Brokers, err = r.addStatefulSet(ctx, s, r.Name, s.settings.VolumeSize)
+	if err == nil && s.settings.Controllers != "" {
 		_, err = r.addStatefulSet(ctx, s, s.settings.Controllers, s.settings.ControllerVolumeSize)
 	}
-	return s, err
+	if err != nil {
+		s.Incomplete = err.Error()
+	}
+	return s, nil
 }
 
 func replicas(set *appsv1.StatefulSet) int32 {

@@ -15,6 +15,8 @@ import (
 // Snapshot is the input of a decision.
 type Snapshot struct {
 	Now time.Time
+	// Incomplete says why the StatefulSets and their pods are not known.
+	Incomplete string
 	// Maintenance is set while the chart runs the pods without the broker.
 	Maintenance bool
 	// Pods has an entry for each pod that the StatefulSets should have, even if it is missing.
@@ -57,7 +59,7 @@ type Cluster struct {
 
 // NeedsCluster reports whether the decision depends on Cluster. An idle operator sends no Kafka requests.
 func (s *Snapshot) NeedsCluster() bool {
-	return !s.Maintenance && (s.NeedsPlacement() || len(s.pods(Pod.replaceable)) > 0)
+	return s.Incomplete == "" && !s.Maintenance && (s.NeedsPlacement() || len(s.pods(Pod.replaceable)) > 0)
 }
 
 // NeedsPlacement reports whether the decision depends on the placement of replicas.
@@ -111,24 +113,25 @@ type Reason string
 
 // Reasons. docs/operator.md explains each.
 const (
-	Done               Reason = "Done"
-	Maintenance        Reason = "Maintenance"
-	WaitingForPod      Reason = "WaitingForPod"
-	Restarting         Reason = "Restarting"
-	PodFailed          Reason = "PodFailed"
-	RestartUnsafe      Reason = "RestartUnsafe"
-	Scaling            Reason = "Scaling"
-	Draining           Reason = "Draining"
-	DrainBlocked       Reason = "DrainBlocked"
-	DrainRejected      Reason = "DrainRejected"
-	Drained            Reason = "Drained"
-	Removing           Reason = "Removing"
-	NodeInUse          Reason = "NodeInUse"
-	Balancing          Reason = "Balancing"
-	Resizing           Reason = "Resizing"
-	ResizeFailed       Reason = "ResizeFailed"
-	ClusterUnavailable Reason = "ClusterUnavailable"
-	ActionFailed       Reason = "ActionFailed"
+	Done                  Reason = "Done"
+	Maintenance           Reason = "Maintenance"
+	WaitingForStatefulSet Reason = "WaitingForStatefulSet"
+	WaitingForPod         Reason = "WaitingForPod"
+	Restarting            Reason = "Restarting"
+	PodFailed             Reason = "PodFailed"
+	RestartUnsafe         Reason = "RestartUnsafe"
+	Scaling               Reason = "Scaling"
+	Draining              Reason = "Draining"
+	DrainBlocked          Reason = "DrainBlocked"
+	DrainRejected         Reason = "DrainRejected"
+	Drained               Reason = "Drained"
+	Removing              Reason = "Removing"
+	NodeInUse             Reason = "NodeInUse"
+	Balancing             Reason = "Balancing"
+	Resizing              Reason = "Resizing"
+	ResizeFailed          Reason = "ResizeFailed"
+	ClusterUnavailable    Reason = "ClusterUnavailable"
+	ActionFailed          Reason = "ActionFailed"
 )
 
 // Warning reports whether a person may have to act.
@@ -165,6 +168,10 @@ type Decision struct {
 
 // Decide returns the next steps.
 func Decide(s *Snapshot) Decision {
+	if s.Incomplete != "" {
+		waiting := step(WaitingForStatefulSet, "%s", s.Incomplete)
+		return Decision{Rollout: waiting, Scale: waiting, Volumes: waiting}
+	}
 	if s.Maintenance {
 		paused := step(Maintenance, "paused while maintenance.enabled is set")
 		return Decision{Rollout: paused, Scale: paused, Volumes: s.resize()}

@@ -81,7 +81,7 @@ func (s *Snapshot) scale() (Step, Queue) {
 		if s.Request != nil && s.State.Outcome == OutcomeRejected {
 			return step(DrainRejected, "%s", s.State.Rejection), Queue{}
 		}
-		return step(Done, "the cluster has %d brokers", s.Brokers.End-s.Brokers.First), Queue{}
+		return step(Done, "the number of brokers is %d", s.Brokers.End-s.Brokers.First), Queue{}
 	}
 	if s.Cluster == nil {
 		return s.unavailable(), s.Queue
@@ -97,8 +97,11 @@ func (s *Snapshot) scale() (Step, Queue) {
 	for _, node := range s.State.Changing {
 		switch {
 		case slices.Contains(leaving, node):
+		case node < s.Brokers.End && slices.Contains(s.Cluster.Drained, node):
+			// Its scale-down was abandoned, or an earlier node with its ID was left drained. Balancing must see that it no longer is.
+			return step(Scaling, "undraining node %d", node).with(Undrain{node}), Queue{}
 		case node < s.Brokers.End:
-			// It is new, or its scale-down was abandoned. An earlier node with its ID may have been left drained.
+			// The responding broker may not have heard of a Drain yet.
 			st := s.State.without(node)
 			st.Balance = true
 			return step(Scaling, "adding node %d", node).with(Undrain{node}, Save{st}), Queue{}
