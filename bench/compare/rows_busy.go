@@ -33,6 +33,7 @@ func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 			"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=" + s.store,
 			"--set", "log.cleaner.backoff.ms=100", "--set", "log.retention.check.interval.ms=500", "--set", "group.initial.rebalance.delay.ms=200",
 		}
+		args = append(args, setFlags(s.properties)...)
 		if side != withLogins {
 			c := streambusCommand(args...)(with, p)
 			c.Env = append(os.Environ(), s.env...)
@@ -68,12 +69,16 @@ type scene struct {
 	elsewhere string
 	store     string   // remote.log.storage.url
 	env       []string // that the broker needs for it
+
+	with       settings // of the broker's side
+	properties []string // of the broker, in addition
+	old        int64    // size of oldTopic; 0: half of the plan's size
 }
 
 // onNewBroker runs a round with a broker of its own.
-func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene) (values, error)) (v values, err error) {
-	s := &scene{suite: u}
-	with, side := u.forSide(side)
+func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene) (values, error), properties ...string) (v values, err error) {
+	s := &scene{suite: u, properties: properties}
+	s.with, side = u.forSide(side)
 	if s.elsewhere, err = os.MkdirTemp("/dev/shm", "streambus-compare-"); err != nil {
 		return nil, err
 	}
@@ -85,7 +90,7 @@ func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene)
 		}
 		defer func() { _ = bucket.stop(false) }()
 	}
-	if s.b, err = with.startNew(ctx, subject{command: s.command(side)}); err != nil {
+	if s.b, err = s.with.startNew(ctx, subject{command: s.command(side)}); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -102,7 +107,7 @@ func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene)
 }
 
 // oldBytes is the size of oldTopic.
-func (s *scene) oldBytes() int64 { return max(s.plan.size/2, 4<<20) }
+func (s *scene) oldBytes() int64 { return max(cmp.Or(s.old, s.plan.size/2), 4<<20) }
 
 func (s *scene) fillOld(ctx context.Context) error {
 	if err := s.createOld(ctx); err != nil {
@@ -217,7 +222,11 @@ func (s *scene) addNode(ctx context.Context) error {
 	if err := s.fillOld(ctx); err != nil {
 		return err
 	}
-	inMemory := s.settings
+	return s.joinNode(ctx)
+}
+
+func (s *scene) joinNode(ctx context.Context) error {
+	inMemory := s.with
 	inMemory.dir = s.elsewhere
 	other, err := inMemory.startNew(ctx, subject{command: func(with settings, p place) *exec.Cmd {
 		return s.onAnotherMachine(context.WithoutCancel(ctx), streambusCommand("--node-id", "2", "--join", s.b.place.address(1))(with, p))

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -195,28 +196,37 @@ func (r *running) settled(ctx context.Context, quiet time.Duration) (int64, erro
 
 // metric sums up the samples of one name on a StreamBus broker's /metrics page.
 func (r *running) metric(ctx context.Context, name string) (sum float64, err error) {
+	sums, err := r.metrics(ctx, name)
+	return sums[name], err
+}
+
+// metrics is metric for several names, from one request.
+func (r *running) metrics(ctx context.Context, names ...string) (values, error) {
 	page, err := r.adminPage(ctx, "/metrics")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer page.Body.Close()
-	found := false
+	sums := values{}
 	lines := bufio.NewScanner(page.Body)
 	for lines.Scan() {
 		line := lines.Text()
-		if rest, ok := strings.CutPrefix(line, name); !ok || !strings.HasPrefix(rest, " ") && !strings.HasPrefix(rest, "{") {
+		name := line[:max(strings.IndexAny(line, " {"), 0)]
+		if !slices.Contains(names, name) {
 			continue
 		}
 		x, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
 		if err != nil {
-			return 0, fmt.Errorf("metric %s: %w", name, err)
+			return nil, fmt.Errorf("metric %s: %w", name, err)
 		}
-		sum, found = sum+x, true
+		sums[name] += x
 	}
-	if err := lines.Err(); err != nil || !found {
-		return 0, errors.Join(fmt.Errorf("no metric %s", name), err)
+	for _, name := range names {
+		if _, found := sums[name]; !found {
+			return nil, errors.Join(fmt.Errorf("no metric %s", name), lines.Err())
+		}
 	}
-	return sum, nil
+	return sums, lines.Err()
 }
 
 // adminPage asks the broker's admin listener. The caller closes the body.
@@ -225,6 +235,7 @@ func (r *running) adminPage(ctx context.Context, path string) (*http.Response, e
 	if err != nil {
 		return nil, err
 	}
+	req.Header.Set("Accept-Encoding", "identity") // compression would cost the broker CPU
 	return http.DefaultClient.Do(req)
 }
 

@@ -63,6 +63,7 @@ type row struct {
 	sharesWarmUp bool
 	// metersItself: its rounds choose what to pass to suite.meter. In other rows, suite.load meters each load as a whole.
 	metersItself bool
+	interference bool // it is reported in the table of interference_report.go
 }
 
 // outcome is what became of a row.

@@ -115,18 +115,36 @@ func describeRun(s settings) string {
 func reportTargets(out io.Writer, s settings, p plan, outcomes []outcome) error {
 	w := bufio.NewWriter(out)
 	fmt.Fprintf(w, "%s\n\n", describeRun(s))
+	var total time.Duration
+	var interference, others []outcome
+	for _, o := range outcomes {
+		total += o.took
+		if o.row.interference {
+			interference = append(interference, o)
+		} else {
+			others = append(others, o)
+		}
+	}
+	if len(interference) > 0 {
+		reportInterference(w, interference)
+	}
+	if len(others) > 0 {
+		reportRows(w, s, p, others)
+	}
+	fmt.Fprintf(w, "All of it took %s.\n", total.Round(time.Second))
+	return w.Flush()
+}
+
+func reportRows(w io.Writer, s settings, p plan, outcomes []outcome) {
 	fmt.Fprintf(w, "Rounds of %s MB of values or of %s, whichever comes first; A B C, C B A; %d pairs, where nothing else is said. Before each "+
 		"round the data of the one before is removed and everything is synced; every round has a topic of its own, and the ceiling a process "+
 		"of its own. The first batch of each partition is sent before a round of produce begins. Medians and quartiles of the rounds; ratios are of the rounds of a pair, StreamBus divided by the other.\n\n",
 		thousands(float64(p.size)/1e6), s.duration, p.pairs)
 	fmt.Fprintf(w, "| figure | StreamBus | beside it | Apache Kafka %s | ratio to it | ratio to Kafka | target | met |\n|---|---|---|---|---|---|---|---|\n", kafkaVersion)
-	var total time.Duration
 	for _, o := range outcomes {
-		total += o.took
 		o.writeTo(w)
 	}
-	fmt.Fprintf(w, "\nAll of it took %s.\n", total.Round(time.Second))
-	return w.Flush()
+	fmt.Fprintln(w)
 }
 
 func (o outcome) writeTo(w io.Writer) {

@@ -40,7 +40,7 @@ var modules = map[string]struct {
 	"github.com/HdrHistogram/hdrhistogram-go": {[]string{"bench"}, "latency percentiles"},
 	"software.sslmate.com/src/go-pkcs12":      {[]string{"cli"}, "writing stores that Java reads"},
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
-	"golang.org/x/sys":                        {[]string{"internal/env", "internal/resources", "broker", "bench/compare", "bench/availability"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
+	"golang.org/x/sys":                        {[]string{"internal/env", "internal/resources", "broker", "bench/compare", "bench/availability", "bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
 	"golang.org/x/net":                        {[]string{"node"}, "limits the connections of the admin port during the start"},
 	"golang.org/x/term":                       {[]string{"cli", "cmd/streambus"}, "terminal detection and password prompts"},
 	"github.com/jcmturner/gokrb5":             {[]string{"security/kerberos", "internal/kerberostest"}, "Kerberos messages, keytabs and encryption"},
