@@ -56,6 +56,9 @@ func (s settings) forSide(side string) (settings, string) {
 func besideEarlier(r row) row {
 	r.sides = [columns]string{ours: r.sides[ours], beside: earlier + r.sides[ours]}
 	r.reference = "the baseline"
+	if r.hasBaselineGoals {
+		return r
+	}
 	r.figures = slices.Clone(r.figures)
 	for i, f := range r.figures {
 		r.figures[i].goals = noRegression(f.name)

@@ -97,7 +97,7 @@ func (s settings) growth(ctx context.Context, names string, all []cause) error {
 	}
 	return s.write(func(out io.Writer) (failed error) {
 		w := bufio.NewWriter(out)
-		fmt.Fprintf(w, "%s\n\nTime and the broker's CPU time in ms, and the MB that it uses more than an empty one afterwards, without garbage.\n\n", machine(s.dir))
+		fmt.Fprintf(w, "%s\n\nTime and the broker's CPU time in ms, and the MB that it uses more than an empty one afterwards, without garbage.\n\n", machine(s.dir, s.device))
 		fmt.Fprintln(w, "| cause | step | 1 x | 10 x | 100 x | grows faster |\n|---|---|---|---|---|---|")
 		for _, c := range chosen {
 			failed = errors.Join(failed, s.writeCause(ctx, w, c), w.Flush())

@@ -375,6 +375,9 @@ var steadyAlone = row{
 		if err != nil {
 			return nil, err
 		}
+		if isKafka && !u.warms && v[p50] > 100 {
+			return nil, fmt.Errorf("the median latency is %.0f ms, so the broker does not sustain the rate: raise -kafka-warm-up", v[p50])
+		}
 		u.filled[side] = steadyTopic
 		v[bareSync] = sync
 		if v[p50LessSync] = v[p50]; !isKafka {

@@ -70,3 +70,24 @@ func TestInterferenceVerdicts(t *testing.T) {
 		}
 	}
 }
+
+func TestTrendTellsGrowthFromOscillation(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sample func(i int) int
+		grows  bool
+	}{
+		"linear":       {func(i int) int { return 10 * i }, true},
+		"late":         {func(i int) int { return max(100*(i-70), 0) }, true},
+		"plateau":      {func(i int) int { return min(100*i, 2000) }, false},
+		"sawtooth":     {func(i int) int { return 100 * (i % 7) }, false},
+		"almost empty": {func(i int) int { return i / 80 * 20 }, false},
+	} {
+		var samples []float64
+		for i := range 90 {
+			samples = append(samples, float64(tc.sample(i)))
+		}
+		if _, growth := trend(samples, 100); (growth > maxGrowthOfBacklog) != tc.grows {
+			t.Errorf("%s: growth %.2f", name, growth)
+		}
+	}
+}

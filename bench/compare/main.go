@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/streambus/streambus/bench/internal/disk"
 	"github.com/streambus/streambus/bench/internal/kafkajars"
 	"github.com/streambus/streambus/internal/wakeful"
 )
@@ -35,6 +36,7 @@ type settings struct {
 	ceiling   string // binary
 	jars      string // directory
 	dir       string
+	device    string // description; may be empty
 	rounds    int
 	duration  time.Duration
 	warmUp    time.Duration
@@ -73,12 +75,19 @@ func main() {
 	flag.BoolVar(&plan.kafka, "kafka", plan.kafka, "-targets: run Apache Kafka too")
 	flag.DurationVar(&plan.kafkaWarmUp, "kafka-warm-up", plan.kafkaWarmUp, "-targets: of a row's load that Kafka has before its first round, at least")
 	flag.DurationVar(&plan.rowTimeout, "row-timeout", plan.rowTimeout, "-targets: how long a row may take")
+	flag.DurationVar(&plan.soak, "soak", plan.soak, "-targets: the length of a backlog row")
+	ownDisk := flag.String("disk", "", "run on a new ext4 with a journal, as root: `journal` for a file in -dir, cloud for a simulated cloud disk")
+	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
 	flag.StringVar(&s.headline, "headline", "", "-targets: rewrite the README's figures and chart in this checkout; -rows defaults to those it needs")
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
 	flag.Parse()
+	if flag.NArg() > 0 {
+		fmt.Fprintf(os.Stderr, "compare: unexpected argument %q\n", flag.Arg(0))
+		os.Exit(2)
+	}
 	if s.headline != "" && plan.rows == "" {
 		plan.rows = headlineRows
 	}
@@ -87,6 +96,8 @@ func main() {
 	defer stop()
 	var err error
 	switch {
+	case *ownDisk != "":
+		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir)
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)
 	case *targets:
@@ -98,6 +109,17 @@ func main() {
 		fmt.Fprintln(os.Stderr, "compare:", err)
 		os.Exit(1)
 	}
+}
+
+// runOnDisk runs this program again, with a new file system as its directory.
+func runOnDisk(ctx context.Context, kind disk.Kind, parent string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return kind.Run(ctx, parent, func(mountPoint string) []string {
+		return slices.Concat([]string{self}, os.Args[1:], []string{"-disk=", "-dir=" + mountPoint, "-device=" + kind.Description()})
+	})
 }
 
 // run measures all subjects and writes the table.

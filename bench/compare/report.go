@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 )
@@ -53,7 +54,7 @@ func thousands(v float64) string {
 // differ.
 func report(out io.Writer, s settings, results map[string][]round) error {
 	w := bufio.NewWriter(out)
-	fmt.Fprintf(w, "%s\n\n", machine(s.dir))
+	fmt.Fprintf(w, "%s\n\n", machine(s.dir, s.device))
 	fmt.Fprintf(w, "Produce: %d partitions, acks all, one batch a request, %d requests in flight on each of %d connections (1000 x 100 B) "+
 		"or %d (10 x 100 B). Consume: %d connections. Each part %s after %s of warm-up. Mean of %d runs, in brackets each.\n\n",
 		partitions, inFlight, largeConnections, smallConnections, largeConnections, s.duration, s.warmUp, 2*s.rounds)
@@ -88,7 +89,7 @@ func (m metric) cell(rounds []round) string {
 }
 
 // machine describes the machine of the measurement.
-func machine(dir string) string {
+func machine(dir, device string) string {
 	cpu := runtime.GOARCH
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for line := range strings.Lines(string(text)) {
@@ -103,6 +104,10 @@ func machine(dir string) string {
 		parts = append(parts, v)
 	}
 	if v := output("findmnt", "--noheadings", "--output=FSTYPE", "--target", dir); v != "" {
+		v += journalMode(v, output("findmnt", "--noheadings", "--output=SOURCE", "--nofsroot", "--target", dir))
+		if device != "" {
+			v += " on " + device
+		}
 		parts = append(parts, "data on "+v)
 	}
 	parts = append(parts, runtime.Version())
@@ -110,6 +115,26 @@ func machine(dir string) string {
 		parts = append(parts, v[:strings.LastIndex(v, `"`)+1]) // without the release date
 	}
 	return "Driver and broker share " + strings.Join(parts, ", ") + "."
+}
+
+// journalMode describes the journal of an ext4 file system, which a sync may have to write too.
+func journalMode(fsType, device string) string {
+	if fsType != "ext4" {
+		return ""
+	}
+	if resolved, err := filepath.EvalSymlinks(device); err == nil {
+		device = resolved
+	}
+	options, err := os.ReadFile(filepath.Join("/proc/fs/ext4", filepath.Base(device), "options"))
+	if err != nil {
+		return " (journal mode unknown)"
+	}
+	for option := range strings.FieldsSeq(string(options)) {
+		if strings.HasPrefix(option, "data=") {
+			return " with a journal (" + option + ")"
+		}
+	}
+	return " without a journal"
 }
 
 func output(name string, args ...string) string {

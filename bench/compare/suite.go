@@ -30,11 +30,13 @@ type plan struct {
 	idle        time.Duration // after a start, until memory is read
 	quiet       time.Duration // how long a broker writes nothing until compaction counts as settled
 	warmUp      time.Duration // of an end to end round
+	soak        time.Duration // of a backlog row
 }
 
 var fullPlan = plan{
 	pairs: 5, size: 2_000_000_000, kafka: true, kafkaWarmUp: 30 * time.Second, rowTimeout: 15 * time.Minute,
 	many: 10_000, members: 1000, spread: 1000, rest: 30 * time.Second, idle: settle, quiet: 5 * time.Second, warmUp: 2 * time.Second,
+	soak: 20 * time.Minute,
 }
 
 // The columns of the table.
@@ -64,6 +66,9 @@ type row struct {
 	// metersItself: its rounds choose what to pass to suite.meter. In other rows, suite.load meters each load as a whole.
 	metersItself bool
 	interference bool // it is reported in the table of interference_report.go
+	// hasBaselineGoals: its goals also apply to a comparison with the baseline.
+	hasBaselineGoals bool
+	soaks            bool // each side takes plan.soak, in addition to plan.rowTimeout
 }
 
 // outcome is what became of a row.
@@ -175,7 +180,11 @@ func (r row) active(p plan) (list []int) {
 
 // measure runs a row. One that fails takes the brokers with it: the next begins with new ones.
 func (u *suite) measure(ctx context.Context, r row) outcome {
-	ctx, cancel := context.WithTimeout(ctx, u.plan.rowTimeout)
+	timeout := u.plan.rowTimeout
+	if r.soaks {
+		timeout += time.Duration(len(r.active(u.plan))) * u.plan.soak
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	o, begun := outcome{row: r}, time.Now()
 	u.filled = map[string]string{}

@@ -99,7 +99,7 @@ func (u *suite) writeTargets(outcomes []outcome) error {
 
 // describeRun describes the machine, and the flags that affect the figures.
 func describeRun(s settings) string {
-	text := machine(s.dir) + "\n" + cpuScope()
+	text := machine(s.dir, s.device) + "\n" + cpuScope()
 	if o := s.overrides.String(); o != "" {
 		text += " StreamBus ran with `" + o + "`."
 	}

@@ -1,0 +1,29 @@
+package disk
+
+import "time"
+
+// The cloud disk is like a default gp3 volume. It has no volatile cache, so a completed write is durable and a flush is free.
+const (
+	cloudLatency        = time.Millisecond
+	cloudIOPS           = 3000
+	cloudBytesPerSecond = 125_000_000
+	// maxOperationBytes is the size above which a request counts as several operations.
+	maxOperationBytes = 256 << 10
+)
+
+// queue is the timing of the cloud disk. Reads and writes start in arrival order, as fast as both limits allow and without burst credit.
+// Their latencies overlap, so they also complete in that order.
+type queue struct {
+	free time.Time // when the next operation may start
+}
+
+// admit returns when an operation completes.
+func (q *queue) admit(now time.Time, bytes int) time.Time {
+	start := now
+	if q.free.After(now) {
+		start = q.free
+	}
+	transfer := time.Duration(bytes) * time.Second / cloudBytesPerSecond
+	q.free = start.Add(max(transfer, time.Second/cloudIOPS))
+	return start.Add(transfer + cloudLatency)
+}
