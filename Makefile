@@ -301,8 +301,9 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
 .PHONY: bench-headline
-bench-headline: ## Measure the README's performance figures and rewrite them and their chart (needs an idle machine)
-	@$(MAKE) --no-print-directory bench PAIRS=3 ARGS='-headline=. -duration=2s $(ARGS)'
+bench-headline: ## Measure the README's performance figures and rewrite them and their chart (needs an idle machine; ROWS=regexp)
+	@$(MAKE) --no-print-directory bench PAIRS=3 ROWS='$(or $(ROWS),^sustained-)' ARGS='-results=bin/results/headline -duration=5s -kafka-warm-up=20s $(ARGS)'
+	@bin/compare -headline=. -results=bin/results/headline
 
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)

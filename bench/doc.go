@@ -13,6 +13,8 @@
 // Subpackages:
 //   - availability measures outages and lost records under faults, compared with Kafka.
 //   - ceiling does only the work that no broker can avoid, which gives an upper bound for the hardware.
+//   - internal/disk runs a command on a journaled file system or a simulated cloud disk.
 //   - internal/fleet simulates many small clients.
 //   - internal/kafkajars downloads the Kafka release for the comparisons.
+//   - internal/paced has fixed-rate clients that use little CPU.
 package bench

@@ -5,45 +5,89 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
-	rows, err := plan{rows: headlineRows, pairs: 1, size: 1}.choose()
-	checkout := t.TempDir()
-	original := "before\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
-	err = errors.Join(err, os.Mkdir(filepath.Join(checkout, "docs"), 0o700), os.WriteFile(filepath.Join(checkout, "README.md"), []byte(original), 0o600))
+// headlineFixture has a checkout, and the saved results of all sustained rows. Kafka's figures are 10, and StreamBus's the row's number.
+type headlineFixture struct {
+	checkout, results string
+	outcomes          []outcome
+}
+
+const unpublished = "before\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
+
+func newHeadlineFixture(t *testing.T) headlineFixture {
+	f := headlineFixture{checkout: t.TempDir(), results: t.TempDir()}
+	err := os.Mkdir(filepath.Join(f.checkout, "docs"), 0o700)
+	for _, page := range []string{readmePath, detailsPath} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(f.checkout, page), []byte(unpublished), 0o600))
+	}
+	for i, r := range sustainedRows() {
+		pair := [columns]values{ours: {}, theirs: {}}
+		for _, figure := range r.figures {
+			pair[ours][figure.name] = float64(i + 1)
+			pair[theirs][figure.name] = 10
+		}
+		f.outcomes = append(f.outcomes, outcome{row: r, pairs: [][columns]values{pair}})
+		err = errors.Join(err, saveResult(f.results, "conditions", f.outcomes[i]))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := func(name string) string {
-		text, _ := os.ReadFile(filepath.Join(checkout, name))
-		return string(text)
-	}
-	var outcomes []outcome
-	for i, r := range rows {
-		pair := [columns]values{ours: {}, theirs: {}}
-		for _, f := range r.figures {
-			pair[ours][f.name] = float64(i + 1)
-			pair[theirs][f.name] = 10
-		}
-		outcomes = append(outcomes, outcome{row: r, pairs: [][columns]values{pair}})
-	}
+	return f
+}
 
-	if publishHeadline(checkout, "", outcomes[1:]) == nil || read("README.md") != original || read(chartPath) != "" {
-		t.Error("an incomplete run was published")
-	}
-	if err := publishHeadline(checkout, "conditions", outcomes); err != nil {
+func (f headlineFixture) read(path string) string {
+	text, _ := os.ReadFile(filepath.Join(f.checkout, path))
+	return string(text)
+}
+
+func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
+	f := newHeadlineFixture(t)
+	if err := publishHeadline(f.checkout, f.results); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"before\n" + headlineBegin + "|", "0.10x to 0.50x", "6 ms (Kafka: 10 ms)", "4 KB | Fixed rate | 0.80x", "fleet it is 8.0 ms", "median latency is 8.0 ms (Kafka: 10.0 ms)", "conditions\n" + headlineEnd + "after\n"} {
-		if got := read("README.md"); !strings.Contains(got, want) {
-			t.Errorf("no %q in\n%s", want, got)
+	for page, wanted := range map[string][]string{
+		readmePath: {
+			"before\n" + headlineBegin + "|", "0.10x to 0.50x", "three replicas | 0.90x | 0.90x", "6 / 6 ms (Kafka: 10 / 10)",
+			"4 KB | Fixed rate | 0.70x | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0)", "1 pair of rounds. conditions\n" + headlineEnd + "after\n",
+		},
+		detailsPath: {"| Java clients, compression lz4 | records/s | 2 | 10 | 0.20 |", headlineEnd + "after\n"},
+	} {
+		for _, want := range wanted {
+			if got := f.read(page); !strings.Contains(got, want) {
+				t.Errorf("no %q in\n%s", want, got)
+			}
 		}
 	}
-	if svg := read(chartPath); xml.Unmarshal([]byte(svg), new(struct{})) != nil || !strings.Contains(svg, `width="125"`) {
+	if svg := f.read(chartPath); xml.Unmarshal([]byte(svg), new(struct{})) != nil || !strings.Contains(svg, `width="125"`) {
 		t.Errorf("the chart is malformed or has no bar of half the length:\n%s", svg)
+	}
+}
+
+func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
+	for want, spoil := range map[string]func(o *outcome, conditions *string){
+		"not measured beside Kafka: sustained-fleet": func(o *outcome, _ *string) { o.err = errors.New("failed") },
+		"not measured beside Kafka":                  func(o *outcome, _ *string) { o.pairs[0][theirs] = nil },
+		"different conditions":                       func(_ *outcome, conditions *string) { *conditions = "another disk" },
+		"retention deleted nothing":                  func(o *outcome, _ *string) { o.pairs[0][theirs][deletedShare] = 0 },
+		"sorted nothing":                             func(o *outcome, _ *string) { o.pairs[0][ours][sortedShare] = 0 },
+	} {
+		f := newHeadlineFixture(t)
+		fleet := f.outcomes[slices.IndexFunc(f.outcomes, func(o outcome) bool { return o.row.name == "sustained-fleet" })]
+		conditions := "conditions"
+		spoil(&fleet, &conditions)
+		if err := saveResult(f.results, conditions, fleet); err != nil {
+			t.Fatal(err)
+		}
+		if err := publishHeadline(f.checkout, f.results); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		if f.read(readmePath) != unpublished || f.read(detailsPath) != unpublished || f.read(chartPath) != "" {
+			t.Errorf("%s: the results were published", want)
+		}
 	}
 }
 

@@ -353,7 +353,11 @@ var steadyAlone = row{
 		if err != nil {
 			return nil, err
 		}
-		isKafka := side == "kafka-tidy"
+		b, err := u.broker(ctx, side)
+		if err != nil {
+			return nil, err
+		}
+		isKafka := b.isKafka()
 		rate := steadyRate
 		if u.warms && isKafka {
 			rate *= 2 // the JVM optimizes a method after a number of calls
@@ -364,7 +368,7 @@ var steadyAlone = row{
 				return nil, err
 			}
 			began := time.Now()
-			v, err = u.pool[side].produceWhile(ctx, t.Topic, rate, u.plan.warmUp/8, func(ctx context.Context) (observations, error) {
+			v, err = b.produceWhile(ctx, t.Topic, rate, u.plan.warmUp/8, func(ctx context.Context) (observations, error) {
 				from := time.Now()
 				err := pause(ctx, u.duration/2)
 				return observations{{to: from}, {from: time.Now()}}, err

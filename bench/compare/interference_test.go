@@ -71,7 +71,7 @@ func TestInterferenceVerdicts(t *testing.T) {
 	}
 }
 
-func TestTrendTellsGrowthFromOscillation(t *testing.T) {
+func TestTrendDistinguishesGrowthFromOscillation(t *testing.T) {
 	for name, tc := range map[string]struct {
 		sample func(i int) int
 		grows  bool

@@ -83,7 +83,7 @@ func works() []work {
 }
 
 // walFileBytes is log.wal.file.bytes of the interference rows.
-func (p plan) walFileBytes() int64 { return min(max(p.size/14, 1<<20), 128<<20) }
+func (p plan) walFileBytes() int64 { return min(max(p.size/14, 1<<20), defaultWALFileBytes) }
 
 func (p plan) walFiles(n float64) int64 { return int64(n * float64(p.walFileBytes())) }
 

@@ -6,11 +6,13 @@
 // directory and settings; compare stops it and removes its data. Maven downloads Kafka's jars once, into a cache directory.
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
-// suite.go (how rows are run), rows.go (which there are), targets.go (the table); for -growth (`make bench-growth`) growth.go.
+// suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the README);
+// for -growth (`make bench-growth`) growth.go.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -42,7 +44,7 @@ type settings struct {
 	warmUp    time.Duration
 	maxBytes  int64
 	out       string
-	headline  string // checkout whose README and chart are rewritten; may be empty
+	results   string // directory for each row's result; may be empty
 	log       io.Writer
 	identity  *identity // nil unless a subject is secure
 
@@ -79,7 +81,8 @@ func main() {
 	ownDisk := flag.String("disk", "", "run on a new ext4 with a journal, as root: `journal` for a file in -dir, cloud for a simulated cloud disk")
 	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
-	flag.StringVar(&s.headline, "headline", "", "-targets: rewrite the README's figures and chart in this checkout; -rows defaults to those it needs")
+	flag.StringVar(&s.results, "results", "", "-targets: a directory in which each row's result is saved")
+	checkout := flag.String("headline", "", "rewrite the README's figures, docs/benchmarks.md and its chart in this checkout from -results, and measure nothing")
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
@@ -88,14 +91,15 @@ func main() {
 		fmt.Fprintf(os.Stderr, "compare: unexpected argument %q\n", flag.Arg(0))
 		os.Exit(2)
 	}
-	if s.headline != "" && plan.rows == "" {
-		plan.rows = headlineRows
-	}
 	s.subjects = strings.Split(subjects, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
+	case *checkout != "" && (*targets || s.results == ""):
+		err = errors.New("-headline needs -results, and excludes -targets")
+	case *checkout != "":
+		err = publishHeadline(*checkout, s.results)
 	case *ownDisk != "":
 		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir)
 	case *growth != "":

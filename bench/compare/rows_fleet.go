@@ -15,6 +15,7 @@ const (
 	endToEndP99 = "end-to-end p99"
 
 	fleetPartitions = 300
+	fleetTitle      = "200 producers, 100 tailing consumers, 300 partitions, 4,000 requests/s of 1 to 4 KB"
 )
 
 func fleetRows() []row {
@@ -30,16 +31,24 @@ func fleetRows() []row {
 
 func fleetRow(name, title, side string, cpuGoals, latencyGoals []goal) row {
 	return row{
-		name: name, title: "200 producers, 100 tailing consumers, 300 partitions, 4,000 requests/s of 1 to 4 KB; " + title,
+		name: name, title: fleetTitle + "; " + title,
 		sides: [columns]string{ours: side, theirs: stockKafka}, warmUps: 1, metersItself: true,
 		round: func(ctx context.Context, u *suite, side string) (values, error) {
 			return runFleet(ctx, u, side, 2*u.duration)
 		},
-		figures: []figure{
-			{cpuRequest, unit("%.0f µs"), cpuGoals}, {requestsSec, thousands, nil},
-			{p50, unit("%.1f ms"), nil}, {p99, unit("%.1f ms"), latencyGoals}, {endToEndP99, unit("%.1f ms"), nil},
-		},
+		figures: fleetFigures(cpuGoals, latencyGoals),
 	}
+}
+
+func fleetFigures(cpuGoals, latencyGoals []goal) []figure {
+	return []figure{
+		{cpuRequest, unit("%.0f µs"), cpuGoals}, {requestsSec, thousands, nil},
+		{p50, unit("%.1f ms"), nil}, {p99, unit("%.1f ms"), latencyGoals}, {endToEndP99, unit("%.1f ms"), nil},
+	}
+}
+
+func (u *suite) fleetOptions(duration time.Duration) fleet.Options {
+	return fleet.Options{Producers: 200, Consumers: 100, Rate: 4000, WarmUp: u.plan.warmUp / 2, Duration: duration}
 }
 
 // primeKafka runs the fleet once on a new Kafka. The JVM optimizes a method after thousands of calls, and bulk consumers send so few
@@ -56,7 +65,7 @@ func primeKafka(ctx context.Context, u *suite) error {
 }
 
 func runFleet(ctx context.Context, u *suite, side string, duration time.Duration) (values, error) {
-	o := fleet.Options{Producers: 200, Consumers: 100, Rate: 4000, WarmUp: u.plan.warmUp / 2, Duration: duration}
+	o := u.fleetOptions(duration)
 	var latencies fleet.Result
 	var used usage
 	_, err := u.onTopic(ctx, side, fleetPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
@@ -71,6 +80,10 @@ func runFleet(ctx context.Context, u *suite, side string, duration time.Duration
 	if err != nil {
 		return nil, err
 	}
+	return fleetValues(latencies, used)
+}
+
+func fleetValues(latencies fleet.Result, used usage) (values, error) {
 	n := len(latencies.Ack)
 	if n == 0 || len(latencies.EndToEnd) != n {
 		return nil, fmt.Errorf("%d batches were acknowledged and %d consumed", n, len(latencies.EndToEnd))

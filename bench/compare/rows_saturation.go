@@ -60,7 +60,7 @@ func saturationRow(l saturatingLoad) row {
 func (l saturatingLoad) saturate(ctx context.Context, u *suite, side string) (values, error) {
 	return u.onNewBroker(ctx, side, func(s *scene) (values, error) {
 		retained := s.plan.walFiles(5)
-		if _, err := s.b.load(ctx, oldTopic, l.partitions, withRetention(retained, write(l.options, retained))); err != nil {
+		if _, err := s.b.load(ctx, oldTopic, l.partitions, withRetention(retained, write(l.options, retained*5/4))); err != nil {
 			return nil, err
 		}
 		var r *bench.Result

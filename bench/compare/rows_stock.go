@@ -15,7 +15,7 @@ const (
 	consumedSec = "consumed records/s"
 	cpuConsumed = "CPU a consumed record"
 
-	// The subjects with default settings, apart from noJoinDelay and promptDeletion.
+	// The subjects with default settings, apart from noJoinDelay and, for Kafka, promptDeletion and promptRetention.
 	stockSide  = "streambus-stock"
 	stockKafka = "kafka-stock"
 
@@ -117,7 +117,7 @@ func throughputRow(cluster string, d durability, codec stockCodec) row {
 			return nil, err
 		}
 		consuming, err := u.meter.measure(ctx, "consume", t.PIDs, 0, func() (err error) {
-			consumed, err = c.consume(ctx, t, records)
+			consumed, err = c.consume(ctx, t, t.Topic, records)
 			return err
 		})
 		maps.Copy(v, consumed)
@@ -175,9 +175,7 @@ func replayRow(codec string) row {
 		sides: [columns]string{stockSide, "ceiling-decompress", stockKafka}, reference: "a process that only decompresses",
 		warmUps: 1, sharesWarmUp: true, metersItself: true,
 		round: func(ctx context.Context, u *suite, side string) (values, error) {
-			load := u.produce(bench.ProduceOptions{
-				Values: clickstream.Events(replayRecords), BatchRecords: replayRecords, Compression: codec, Connections: stockPartitions, Acks: -1,
-			})
+			load := u.produce(replayOptions(codec))
 			return valuesOf(u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (r *bench.Result, err error) {
 				used, err := u.meter.measure(ctx, "produce", t.PIDs, u.plan.idlePeriod(), func() (err error) {
 					r, err = load(ctx, t)

@@ -59,8 +59,8 @@ func (c stockClient) produce(ctx context.Context, t bench.Target, codec string, 
 	return parseSummary(producerSummary, summary, records, recordsSec, p50, p99)
 }
 
-func (c stockClient) consume(ctx context.Context, t bench.Target, records int64) (values, error) {
-	summary, err := c.call(ctx, "consume", t, records, "--group", t.Topic, "--timeout", "60000")
+func (c stockClient) consume(ctx context.Context, t bench.Target, group string, records int64) (values, error) {
+	summary, err := c.call(ctx, "consume", t, records, "--group", group, "--timeout", "60000")
 	if err != nil {
 		return nil, err
 	}

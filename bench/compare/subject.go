@@ -79,7 +79,7 @@ var measures = map[string]subject{
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka(promptDeletion),
 	},
-	stockKafka:               {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + noJoinDelay)},
+	stockKafka:               {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + promptRetention + "\n" + noJoinDelay)},
 	stockSide:                {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
 	"streambus-stock-sorted": {title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", smallWALFiles)},
 	"streambus-stock-never-sorted": {
@@ -87,6 +87,11 @@ var measures = map[string]subject{
 	},
 	"streambus-stock-never": {title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", "log.flush.policy=never")},
 	"ceiling-decompress":    {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
+
+	sustainedSide: {title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", promptRetention)},
+	sustainedSmallSide: {
+		title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", promptRetention, "--set", fmt.Sprint("log.wal.file.bytes=", smallWALFileBytes)),
+	},
 
 	withSlowSyncs:  {title: "StreamBus with slow syncs", command: withSyncDelay(streambusCommand())},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},

@@ -135,6 +135,9 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", r.name, o.err))
 			fmt.Fprintf(u.log, "%s: %v\n", r.name, o.err)
 		}
+		if u.results != "" {
+			failed = errors.Join(failed, saveResult(u.results, describeRun(u.settings), o))
+		}
 		if u.out != "-" {
 			failed = errors.Join(failed, u.writeTargets(outcomes))
 		}
@@ -144,10 +147,6 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 	}
 	if u.out == "-" {
 		failed = errors.Join(failed, u.writeTargets(outcomes))
-	}
-	if u.headline != "" && failed == nil {
-		conditions := fmt.Sprintf("Medians of %s of rounds.\n%s", count(u.plan.pairs, "pair"), describeRun(u.settings))
-		return publishHeadline(u.headline, conditions, outcomes)
 	}
 	return failed
 }
