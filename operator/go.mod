@@ -9,7 +9,7 @@ require (
 	sigs.k8s.io/controller-runtime v0.25.3
 )
 
-require sigs.k8s.io/yaml v1.6.0 // indirect
+require sigs.k8s.io/yaml v1.6.0
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
@@ -54,7 +54,7 @@ require (
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/net v0.61.0 // indirect
 	golang.org/x/oauth2 v0.38.0 // indirect
-	golang.org/x/sync v0.24.0 // indirect
+	golang.org/x/sync v0.24.0
 	golang.org/x/sys v0.49.0 // indirect
 	golang.org/x/term v0.47.0 // indirect
 	golang.org/x/text v0.43.0 // indirect

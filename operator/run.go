@@ -13,17 +13,20 @@ import (
 	"github.com/streambus/streambus/operator/internal/cluster"
 	"github.com/streambus/streambus/operator/internal/connection"
 	"github.com/streambus/streambus/operator/internal/nodes"
+	"github.com/streambus/streambus/operator/internal/resources"
 )
 
 type runOptions struct {
 	release
 	connection connection.Settings
+	resources  resources.Options
 }
 
 // run starts the controllers, and returns when ctx ends or the lease is lost.
 func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 	var o runOptions
 	o.connection.AddFlags(fs)
+	o.resources.AddFlags(fs)
 	if err := o.parse(fs, args); err != nil {
 		return err
 	}
@@ -41,6 +44,18 @@ func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 		return err
 	}
 	if err := mgr.Add(&nodes.Controller{Release: objects, Cluster: cluster.New(kafka)}); err != nil {
+		return err
+	}
+	// A second client, so that restart checks do not queue behind the requests for thousands of resources.
+	admin, err := o.connection.Open()
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	o.resources.Namespace = o.namespace
+	o.resources.Cluster = o.name
+	o.resources.User = o.connection.User
+	if err := resources.Add(mgr, admin, o.resources); err != nil {
 		return err
 	}
 	return mgr.Start(ctx)

@@ -241,6 +241,21 @@ operator:
   # Expand the volumes of the brokers, and of the dedicated controllers, to this size. storage.size cannot change.
   volumeSize: ""
   controllerVolumeSize: ""
+  # Reconcile KafkaTopic and KafkaUser resources. See docs/kubernetes-resources.md.
+  topics:
+    enabled: true
+    # Delete a topic, with its records, when the resource that owns it is deleted.
+    delete: false
+  users:
+    # The operator can then read and write all Secrets in the namespace.
+    enabled: true
+  # Also reconcile Strimzi's resources that have this value in the label strimzi.io/cluster.
+  strimzi:
+    enabled: true
+    # Empty: the name of the StatefulSet.
+    cluster: ""
+  # Install the CRDs of streambus.io, unless another release or tool has. It needs cluster-wide permissions.
+  installCRDs: true
   resources:
     requests:
       cpu: 20m

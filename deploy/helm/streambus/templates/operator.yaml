@@ -100,6 +100,12 @@ spec:
             - {{ first .Values.sasl.superUsers | required "the operator needs a user in sasl.superUsers" | replace "$" "$$" | print "--sasl-user=" | quote }}
             - --sasl-dir=/etc/streambus/users
             {{- end }}
+            - --topics={{ $operator.topics.enabled }}
+            - --delete-topics={{ $operator.topics.delete }}
+            - --users={{ $operator.users.enabled }}
+            {{- if $operator.strimzi.enabled }}
+            - --strimzi-cluster={{ $operator.strimzi.cluster | default $cluster }}
+            {{- end }}
           ports:
             - {name: metrics, containerPort: 8080}
             - {name: probes, containerPort: 8081}
