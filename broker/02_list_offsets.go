@@ -132,11 +132,8 @@ func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartiti
 	for ; len(requested) > 1; requested = requested[2:] {
 		unread := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}
 		if requested[1] != out.Offset {
-			var err error
-			if unread, err = part.FindUnread(kafkaproto.Offset(requested[0]), kafkaproto.Offset(out.Offset)); err != nil {
-				out.ErrorCode = kafkaproto.Code(err)
-				return
-			}
+			// A consumer that is stuck at an unreadable record must still show its lag, and its fetches report the error.
+			unread, _ = part.FindUnread(kafkaproto.Offset(requested[0]), kafkaproto.Offset(out.Offset))
 		}
 		result = kafkaproto.AppendInt64s(result, unread.Records, int64(unread.Since))
 	}

@@ -35,22 +35,26 @@ func (p *Partition) Status() Status {
 // Bounds holds the range of offsets that consumers can read, and the ISR size that acks=all writes require.
 type Bounds struct {
 	Start, HighWatermark kafkaproto.Offset
-	MinInSync            int   // min.insync.replicas
-	Delayed              bool  // the topic has a delivery delay
-	Waiting              int64 // offsets below HighWatermark that are not due yet
+	End                  kafkaproto.Offset // log end offset
+	MinInSync            int               // min.insync.replicas
+	Delayed              bool              // the topic has a delivery delay
+	Waiting              int64             // offsets below HighWatermark that are not due yet
+	CatchingUp           bool              // the high watermark of this new leader may still be below its predecessor's (KIP-207)
 }
 
-// Bounds returns the bounds of a partition. ok is false if this node does not lead it.
+// Bounds returns the bounds of a partition. ok is false if this node does not lead it. b is zero if this node
+// has no online replica of it.
 func (m *Manager) Bounds(id kafkaproto.TopicPartition) (b Bounds, ok bool) {
 	p, err := m.Partition(id)
-	if err != nil {
+	if err != nil || p.Dir().Failed() != nil {
 		return b, false
 	}
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	due, _ := p.Gate.due(v.high) // as in DeliveryGate.Waiting
+	ends := p.log().Ends()
 	return Bounds{
-		Start: p.log().Ends().Start, HighWatermark: v.high, MinInSync: p.topic.Load().rules.MinInSync,
-		Delayed: p.Gate.Delayed(), Waiting: int64(v.high - due.offset),
+		Start: ends.Start, End: ends.Next, HighWatermark: v.high, MinInSync: p.topic.Load().rules.MinInSync,
+		Delayed: p.Gate.Delayed(), Waiting: int64(v.high - due.offset), CatchingUp: v.err == nil && !v.caughtUp,
 	}, v.err == nil
 }
 

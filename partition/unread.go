@@ -23,7 +23,7 @@ const (
 var unreadBuffers = sync.Pool{New: func() any { return new([unreadWindow]byte) }}
 
 // FindUnread describes the records between the offset from and the high watermark high, which the caller has obtained
-// from ListOffset.
+// from ListOffset. If the log cannot be read, the result accompanies the error, and may count markers and lack a timestamp.
 func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 	u := Unread{Records: max(int64(high-from), 0), Since: kafkaproto.NoTimestamp}
 	ends := p.log().Ends()
@@ -53,7 +53,7 @@ func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
 		next = end
 	}
 	if u.Since == kafkaproto.NoTimestamp && next >= high {
-		u.Records = 0
+		u.Records = max(int64(min(ends.Start, high)-from), 0) // records that were deleted unread remain lag, as in Kafka
 	}
 	u.Since = p.topic.Load().dueTime(u.Since)
 	return u, nil

@@ -35,5 +35,11 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, testTime}) {
 			t.Errorf("from before the log start: %+v, %v", got, err)
 		}
+		if _, err := p.DeleteRecords(9); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, -1}) {
+			t.Errorf("from before the start of an empty log: %+v, %v", got, err)
+		}
 	})
 }
