@@ -16,7 +16,8 @@ import (
 func (n *Node) startSampling() func() *lag.Sample {
 	sample, last := func(context.Context) {}, func() *lag.Sample { return &lag.Sample{} }
 	if n.settings.broker {
-		s := n.lagSampler()
+		// Metrics need every group that can be sampled, whereas a health check reports a coordinator's failure.
+		s := n.lagSampler(func(o *lag.Options) { o.Coordinator = n.groups.Submit })
 		sample, last = s.Take, s.Last
 	}
 	if n.http.admin == nil {
@@ -39,11 +40,25 @@ func (n *Node) startSampling() func() *lag.Sample {
 	return last
 }
 
-func (n *Node) lagSampler() *lag.Sampler {
-	return lag.New(lag.Options{
+func (n *Node) lagSampler(options ...func(*lag.Options)) *lag.Sampler {
+	o := lag.Options{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: n.quorum.Image, Groups: n.groups.Each, Partition: n.manager.Partition,
 		Ask: func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
 			return n.peers.Do(ctx, node, peer.LagLane, req)
 		},
-	})
+	}
+	for _, set := range options {
+		set(&o)
+	}
+	return lag.New(o)
+}
+
+// brokerPing returns a function that sends another broker a request without any effect, and waits for the response.
+func brokerPing(peers *peer.Pool) func(context.Context, int32) error {
+	return func(ctx context.Context, node int32) error {
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.ReplicaID = -1
+		_, err := peers.Do(ctx, node, peer.LagLane, req)
+		return err
+	}
 }

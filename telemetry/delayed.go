@@ -11,11 +11,11 @@ var delayedRecords = family{
 }
 
 // appendDelayed writes a series for each delayed topic.
-func appendDelayed(dst []byte, led []ledPartition, own *selection) []byte {
+func appendDelayed(dst []byte, led []partitionState, own *selection) []byte {
 	sums := map[string]int64{}
 	for i := range led {
 		switch p := &led[i]; {
-		case !p.Delayed:
+		case !p.Delayed || !p.leading:
 		case own.has(p.topic):
 			sums[p.topic] += p.Waiting
 		default:

@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/controller"
@@ -10,11 +11,12 @@ import (
 )
 
 // exporterSeries serves brokers, topics and partitions under the names of kafka_exporter (danielqsj/kafka_exporter), with its labels and
-// meanings. That asks the whole cluster, and is scraped once. Here each partition is told of by its leader, and brokers and topics by the active
-// controller, so that every series is there once in the cluster.
+// meanings. That exporter queries the whole cluster, and is scraped once. Here each series comes from one node: a partition's from its
+// leader, and all others from the cluster's reporter (reporter.go). Those include the partitions without a running leader, for which
+// kafka_exporter still has everything but the leader and the offsets.
 type exporterSeries struct {
 	node   int32
-	active func() bool // whether this node is the active controller
+	duty   func() reportingDuty
 	image  func() *controller.Image
 	bounds func(kafkaproto.TopicPartition) (partition.Bounds, bool)
 }
@@ -28,36 +30,53 @@ var (
 	exporterPartitions = family{name: "kafka_topic_partitions", kind: "gauge", help: "Partitions of a topic.", labels: []string{"topic"}}
 )
 
-// ledPartition is a partition that this node leads.
-type ledPartition struct {
+// partitionState is a partition's metadata, and the offsets of this node's replica if it has one.
+type partitionState struct {
 	partition.Bounds
-	topic string
-	of    *controller.Partition
+	topic   string
+	of      *controller.Partition
+	leading bool // this node serves it
+}
+
+// noSeries is the value of a metric that a partition does not have. It equals controller.NoLeader.
+const noSeries = -1
+
+// latestOffset has no series where ListOffsets fails. A new leader's lower value would look like a counter reset to rate().
+func (p *partitionState) latestOffset() int64 {
+	if !p.leading || p.CatchingUp {
+		return noSeries
+	}
+	return int64(p.HighWatermark) - p.Waiting // dashboards derive lag from it
+}
+
+func (p *partitionState) earliestOffset() int64 {
+	if !p.leading {
+		return noSeries
+	}
+	return int64(p.Start)
 }
 
 // minISR is how many replicas must be in sync for writes with acks=all.
-func (p *ledPartition) minISR() int { return min(p.MinInSync, len(p.of.Replicas)) }
+func (p *partitionState) minISR() int { return min(p.MinInSync, len(p.of.Replicas)) }
 
 // exporterRows are the metrics of a partition. summed tells those that make sense as a sum.
 var exporterRows = []struct {
 	family
 	summed bool
-	of     func(*ledPartition) int64
+	of     func(*partitionState) int64
 }{
-	{byPartition("kafka_topic_partition_current_offset", "High watermark of a partition."), true,
-		func(p *ledPartition) int64 { return int64(p.HighWatermark) - p.Waiting }}, // dashboards derive lag from it
-	{byPartition("kafka_topic_partition_oldest_offset", "Log start offset of a partition."), true,
-		func(p *ledPartition) int64 { return int64(p.Start) }},
+	{byPartition("kafka_topic_partition_current_offset", "High watermark of a partition."), true, (*partitionState).latestOffset},
+	{byPartition("kafka_topic_partition_oldest_offset", "Log start offset of a partition."), true, (*partitionState).earliestOffset},
 	{byPartition("kafka_topic_partition_leader", "Broker that leads a partition."), false,
-		func(p *ledPartition) int64 { return int64(p.of.Leader) }},
+		func(p *partitionState) int64 { return int64(p.of.Leader) }},
 	{byPartition("kafka_topic_partition_leader_is_preferred", "1 if the preferred replica leads."), true,
-		func(p *ledPartition) int64 { return oneIf(p.of.Leader == p.of.Replicas[0]) }},
+		func(p *partitionState) int64 { return oneIf(p.of.Leader == p.of.Replicas[0]) }},
 	{byPartition("kafka_topic_partition_replicas", "Replicas of a partition."), true,
-		func(p *ledPartition) int64 { return int64(len(p.of.Replicas)) }},
+		func(p *partitionState) int64 { return int64(len(p.of.Replicas)) }},
 	{byPartition("kafka_topic_partition_in_sync_replica", "Number of in-sync replicas."), true,
-		func(p *ledPartition) int64 { return int64(len(p.of.ISR)) }},
+		func(p *partitionState) int64 { return int64(len(p.of.ISR)) }},
 	{byPartition("kafka_topic_partition_under_replicated_partition", "1 if the partition is under-replicated."), true,
-		func(p *ledPartition) int64 { return oneIf(len(p.of.ISR) < len(p.of.Replicas)) }},
+		func(p *partitionState) int64 { return oneIf(len(p.of.ISR) < len(p.of.Replicas)) }},
 }
 
 func byPartition(name, help string) family {
@@ -79,36 +98,78 @@ func (*exporterSeries) families() []*family {
 	return all
 }
 
-// exporterReading has the partitions led here, and on the active controller the whole cluster.
+// exporterReading has the partitions that this node reports.
 type exporterReading struct {
-	image  *controller.Image
-	active bool
-	led    []ledPartition
+	image      *controller.Image
+	cluster    bool // this node also reports brokers and topics
+	partitions []partitionState
 }
 
 func (s *exporterSeries) read() reading {
-	r := exporterReading{image: s.image(), active: s.active()}
-	for t := range r.image.Topics() {
+	duty := s.duty()
+	r := &exporterReading{image: s.image(), cluster: duty.cluster}
+	r.partitions = s.states(r.image, func(p *controller.Partition) bool { return p.Leader == s.node || duty.covers(p) })
+	for i := range r.partitions {
+		if p := &r.partitions[i]; s.leadsOfflineReplica(*p) {
+			offline := *p.of
+			offline.Leader = controller.NoLeader
+			offline.ISR = slices.DeleteFunc(slices.Clone(offline.ISR), func(id int32) bool { return id == s.node })
+			p.of = &offline
+		}
+	}
+	return r
+}
+
+// leadsOfflineReplica reports whether this node remains a partition's leader although its replica has failed, because no other replica
+// can take over. Kafka's controller would leave the partition without a leader. Here only this node knows that it is offline.
+func (s *exporterSeries) leadsOfflineReplica(p partitionState) bool {
+	return p.of.Leader == s.node && p.Bounds == partition.Bounds{}
+}
+
+// countOfflineLed counts the partitions for which leadsOfflineReplica is true.
+func (s *exporterSeries) countOfflineLed() (count int) {
+	for _, p := range s.states(s.image(), func(p *controller.Partition) bool { return p.Leader == s.node }) {
+		if s.leadsOfflineReplica(p) {
+			count++
+		}
+	}
+	return count
+}
+
+// led returns the partitions that this node serves as their leader.
+func (s *exporterSeries) led() []partitionState {
+	all := s.states(s.image(), func(p *controller.Partition) bool { return p.Leader == s.node })
+	return slices.DeleteFunc(all, func(p partitionState) bool { return !p.leading })
+}
+
+// hosted returns the partitions of which this node has an online replica.
+func (s *exporterSeries) hosted() []partitionState {
+	all := s.states(s.image(), func(p *controller.Partition) bool { return slices.Contains(p.Replicas, s.node) })
+	return slices.DeleteFunc(all, func(p partitionState) bool { return p.Bounds == partition.Bounds{} })
+}
+
+// states returns the selected partitions, in the order of the image.
+func (s *exporterSeries) states(image *controller.Image, selected func(*controller.Partition) bool) (all []partitionState) {
+	for t := range image.Topics() {
 		for _, p := range t.Partitions {
-			if p.Leader != s.node {
-				continue
-			}
-			if b, ok := s.bounds(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}); ok {
-				r.led = append(r.led, ledPartition{b, t.Name, p})
+			if selected(p) {
+				b, leading := s.bounds(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
+				all = append(all, partitionState{b, t.Name, p, leading && p.Leader == s.node})
 			}
 		}
 	}
-	return &r
+	return all
 }
 
 func (r *exporterReading) weigh(add func(string, int)) {
-	for i := range r.led {
-		add(r.led[i].topic, len(exporterRows))
-		if r.led[i].Delayed && (i == 0 || r.led[i-1].topic != r.led[i].topic) {
-			add(r.led[i].topic, 1)
+	for i := range r.partitions {
+		p := &r.partitions[i]
+		add(p.topic, len(exporterRows))
+		if p.Delayed && (i == 0 || r.partitions[i-1].topic != p.topic) {
+			add(p.topic, 1)
 		}
 	}
-	if r.active {
+	if r.cluster {
 		for t := range r.image.Topics() {
 			add(t.Name, 1)
 		}
@@ -116,31 +177,34 @@ func (r *exporterReading) weigh(add func(string, int)) {
 }
 
 func (r *exporterReading) write(dst []byte, own *selection) []byte {
-	if r.active {
+	if r.cluster {
 		dst = r.writeCluster(dst, own)
 	}
-	if len(r.led) == 0 {
+	if len(r.partitions) == 0 {
 		return dst
 	}
-	dst = appendDelayed(dst, r.led, own)
+	dst = appendDelayed(dst, r.partitions, own)
 	var labels rows
-	selected := make([]*ledPartition, 0, len(r.led))
-	for i := range r.led {
-		if p := &r.led[i]; own.has(p.topic) {
+	var selected, summed []*partitionState
+	for i := range r.partitions {
+		if p := &r.partitions[i]; own.has(p.topic) {
 			selected = append(selected, p)
 			labels.add(exporterRows[0].labels, p.topic, strconv.Itoa(int(p.of.ID)))
+		} else {
+			summed = append(summed, p)
 		}
 	}
 	for _, row := range exporterRows {
-		dst = labels.write(dst, &row.family, func(i int) (float64, bool) { return float64(row.of(selected[i])), true })
-		if !row.summed || len(selected) == len(r.led) {
+		dst = labels.write(dst, &row.family, func(i int) (float64, bool) {
+			value := row.of(selected[i])
+			return float64(value), value != noSeries
+		})
+		if !row.summed || len(summed) == 0 {
 			continue
 		}
 		others := int64(0)
-		for i := range r.led {
-			if !own.has(r.led[i].topic) {
-				others += row.of(&r.led[i])
-			}
+		for _, p := range summed {
+			others += max(row.of(p), 0)
 		}
 		dst = row.sample(dst, others, otherTopics, "")
 	}

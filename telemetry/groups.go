@@ -106,7 +106,7 @@ func (r *lagReading) sumOthers(most int) {
 
 func (r *lagReading) weigh(add func(string, int)) {
 	for i := range r.groups {
-		add("", 2+4) // and the sum of topics without series of their own
+		add("", 2+6) // and the sum of topics without series of their own
 		for j := range r.groups[i].topics {
 			t := &r.groups[i].topics[j]
 			add(t.topic, 4+2*len(t.partitions))
@@ -158,20 +158,43 @@ func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
 }
 
 func (r *lagReading) writePartitions(dst []byte, own *selection) []byte {
-	var of []*lag.Partition
+	var of []partitionLag
 	var labels rows
 	for i := range r.groups {
-		for j := range r.groups[i].topics {
-			t := &r.groups[i].topics[j]
-			if !own.has(t.topic) {
+		g, others, summed := &r.groups[i], topicLag{}, false
+		for j := range g.topics {
+			t := &g.topics[j]
+			if t.topic == otherTopics || !own.has(t.topic) {
+				others.add(t)
+				summed = true
 				continue
 			}
 			for k := range t.partitions {
-				of = append(of, &t.partitions[k])
-				labels.add(exporterLag.labels, r.groups[i].name, t.topic, strconv.Itoa(int(t.partitions[k].ID)))
+				of = append(of, exportedLag(&t.partitions[k]))
+				labels.add(exporterLag.labels, g.name, t.topic, strconv.Itoa(int(t.partitions[k].ID)))
 			}
 		}
+		if summed { // an alert on kafka_consumergroup_lag must see these too
+			of = append(of, partitionLag{others.committed, others.records, others.known})
+			labels.add(exporterLag.labels, g.name, otherTopics, "")
+		}
 	}
-	dst = labels.write(dst, &exporterOffset, func(i int) (float64, bool) { return float64(of[i].Committed), true })
-	return labels.write(dst, &exporterLag, func(i int) (float64, bool) { return float64(of[i].Records), of[i].Known() })
+	dst = labels.write(dst, &exporterOffset, func(i int) (float64, bool) { return float64(of[i].committed), true })
+	return labels.write(dst, &exporterLag, func(i int) (float64, bool) { return float64(of[i].records), of[i].known })
+}
+
+// partitionLag has the values of kafka_exporter's series for one group and partition.
+type partitionLag struct {
+	committed, records int64
+	known              bool
+}
+
+// exportedLag is negative if the committed offset is beyond the log's end, as in kafka_exporter. That reveals a truncation, such as that of
+// an unclean election.
+func exportedLag(p *lag.Partition) partitionLag {
+	l := partitionLag{committed: int64(p.Committed), records: p.Records, known: p.Known() || p.Stale}
+	if p.Known() && p.Committed > p.End {
+		l.records = int64(p.End - p.Committed)
+	}
+	return l
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -43,22 +44,36 @@ type mbeanView struct {
 	traffic []partition.TopicTraffic // by topic, with the sum of the others
 	whole   partition.TopicTraffic   // the sum of all, which never falls
 	stored  []partition.TopicTraffic // of topics that are tiered
-	led     []ledPartition
+	hosted  []partitionState
 	sizes   []sizedLog
 	cluster clusterCounts
 	rates   rates
-	active  bool                  // this node is the active controller, which alone tells of the cluster
+	active  bool                  // this node is the active controller
+	duty    func() reportingDuty  // the first call may ping the other brokers
 	groups  func() map[string]int // counts them by state; the first call asks the coordinators, which may take a while
 }
 
-// spelled writes all MBeans under the names of a project.
-func (m *Metrics) spelled(as spelling) []byte {
+// roles select the MBeans for one of two scrape jobs, by their names. Confluent's dashboards read brokers and controllers from separate
+// jobs, but its alerts add up all jobs, so the two must not share an MBean that an alert reads. Its dashboard reads the offline partitions
+// from the brokers' job.
+var roles = map[string]func(name string) bool{
+	"":           func(string) bool { return true },
+	"broker":     func(name string) bool { return !isControllerMBean(name) },
+	"controller": func(name string) bool { return isControllerMBean(name) || strings.HasPrefix(name, "jvm_") },
+}
+
+func isControllerMBean(name string) bool {
+	return name != offlinePartitionsMBean && (strings.HasPrefix(name, "kafka_controller_") || strings.HasPrefix(name, "kafka_server_raft"))
+}
+
+// spelled writes the selected MBeans under the names of a project.
+func (m *Metrics) spelled(as spelling, selected func(name string) bool) []byte {
 	v := m.view()
 	var text []byte
 	for i := range mbeans {
 		b := &mbeans[i]
 		name := b.names[as]
-		if name == "" {
+		if name == "" || !selected(name) {
 			continue
 		}
 		f, labels := family{name: name, kind: b.kind, help: "Equivalent of the Apache Kafka metric."}, b.labels
@@ -90,6 +105,8 @@ func confluentLabels(labels []string) []string {
 // view takes the figures for a scrape. Topics with the least traffic are summed up as on the usual page.
 func (m *Metrics) view() *mbeanView {
 	v := &mbeanView{m: m, source: &m.source, active: m.cluster.active(), cluster: m.cluster.count(), groups: sync.OnceValue(m.source.Groups)}
+	v.duty = sync.OnceValue(m.source.duty)
+	v.rates.idle = 1 // until the first measurement; 0 would report an overload after every start
 	if r := m.rates.Load(); r != nil {
 		v.rates = *r
 	}
@@ -99,7 +116,7 @@ func (m *Metrics) view() *mbeanView {
 		return v
 	}
 	v.summary = m.source.Replicas.Summary()
-	v.led = r.bounds.read().(*exporterReading).led
+	v.hosted = r.bounds.hosted()
 	v.sizes, _ = r.sizes.measure()
 	m.wholeMu.Lock()
 	defer m.wholeMu.Unlock()
@@ -116,8 +133,8 @@ func (m *Metrics) view() *mbeanView {
 			all.WaitingSegments, all.WaitingBytes = all.WaitingSegments+s.WaitingSegments, all.WaitingBytes+s.WaitingBytes
 		}
 	}
-	for i := range v.led {
-		weights[v.led[i].topic] += 5
+	for i := range v.hosted {
+		weights[v.hosted[i].topic] += 6
 	}
 	for i := range v.sizes {
 		weights[v.sizes[i].TopicName()]++
@@ -134,8 +151,13 @@ func (m *Metrics) serveSpelled(w http.ResponseWriter, r *http.Request, processes
 		http.Error(w, "names must be strimzi or confluent", http.StatusBadRequest)
 		return
 	}
-	processes.ServeHTTP(w, r)     // process_* have the same names everywhere
-	_, _ = w.Write(m.spelled(as)) // an error means that the client has gone
+	selected, ok := roles[r.URL.Query().Get("role")]
+	if !ok {
+		http.Error(w, "role must be broker or controller", http.StatusBadRequest)
+		return
+	}
+	processes.ServeHTTP(w, r)               // process_* have the same names everywhere
+	_, _ = w.Write(m.spelled(as, selected)) // an error means that the client has gone
 }
 
 // ofTopics reads a counter of each topic, and of all, which has no label, as in Kafka.
@@ -169,12 +191,22 @@ func ofAllTopics(of func(*partition.TopicTraffic) uint64) func(*mbeanView, func(
 	return ofBroker(func(v *mbeanView) float64 { return float64(of(&v.whole)) })
 }
 
-// ofLed reads a figure of each partition led here. Those of topics without series of their own are summed up.
-func ofLed(of func(*ledPartition) int64) func(*mbeanView, func(float64, ...string)) {
+// ofLed reads a value of each partition led here. As in Kafka, it is 0 on the other replicas, so an offline partition keeps its series.
+func ofLed(of func(*partitionState) int64) func(*mbeanView, func(float64, ...string)) {
+	return ofReplicas(func(p *partitionState) int64 {
+		if !p.leading {
+			return 0
+		}
+		return of(p)
+	})
+}
+
+// ofReplicas reads a value of each replica on this node. Those of topics without series of their own are summed up.
+func ofReplicas(of func(*partitionState) int64) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) {
 		others := int64(0)
-		for i := range v.led {
-			if p := &v.led[i]; v.own.has(p.topic) {
+		for i := range v.hosted {
+			if p := &v.hosted[i]; v.own.has(p.topic) {
 				add(float64(of(p)), p.topic, strconv.Itoa(int(p.of.ID)))
 			} else {
 				others += of(p)
@@ -209,12 +241,25 @@ func ofBroker(of func(*mbeanView) float64) func(*mbeanView, func(float64, ...str
 	}
 }
 
-// ofCluster reads a figure that the active controller tells.
+// ofCluster reads a value of the whole cluster, on the one node that reports it.
 func ofCluster(of func(*clusterCounts) int) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) {
-		if v.active {
+		if v.duty().cluster {
 			add(float64(of(&v.cluster)))
 		}
+	}
+}
+
+// ofOfflinePartitions adds up over the nodes: the reporter counts the leaderless partitions, and each leader those on its failed disks.
+func ofOfflinePartitions(v *mbeanView, add func(float64, ...string)) {
+	count := 0
+	if r := v.m.recorder; r != nil {
+		count = r.bounds.countOfflineLed()
+	}
+	if v.duty().cluster {
+		add(float64(count + v.cluster.offline))
+	} else if count > 0 {
+		add(float64(count))
 	}
 }
 
@@ -248,11 +293,28 @@ func (v *mbeanView) quorumLeader() float64 {
 	return -1
 }
 
+// quorumEpoch keeps the last controller's epoch while there is none.
+func (v *mbeanView) quorumEpoch() float64 {
+	_, epoch, _ := v.source.Controller()
+	return float64(max(epoch, v.m.quorum.elections.controllerEpoch.Load()))
+}
+
+// brokerState is Kafka's BrokerState. A node serves no metrics during startup, and a fenced broker of Kafka's remains RUNNING too.
+func (v *mbeanView) brokerState() float64 {
+	const running, pendingControlledShutdown = 3, 6
+	if b, ok := v.source.Image().Broker(v.source.NodeID); ok && b.ShuttingDown {
+		return pendingControlledShutdown
+	}
+	return running
+}
+
 // ofState tells this node's part in the metadata quorum as a label.
 func ofState(v *mbeanView, add func(float64, ...string)) {
 	state := "follower"
 	if v.active {
 		state = "leader"
+	} else if v.quorumLeader() < 0 {
+		state = "unattached"
 	}
 	add(1, state)
 }

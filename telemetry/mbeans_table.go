@@ -33,6 +33,8 @@ func socketServer(name string) [2]string {
 // onlyConfluent is a name that Strimzi's rules leave out.
 func onlyConfluent(name string) [2]string { return [2]string{confluent: name} }
 
+const offlinePartitionsMBean = "kafka_controller_kafkacontroller_offlinepartitionscount"
+
 // mbeans are all that are served.
 var mbeans = []mbean{
 	// BrokerTopicMetrics
@@ -62,13 +64,14 @@ var mbeans = []mbean{
 	{both("kafka_server_brokertopicmetrics_remotelogmetadatacount"), "gauge", topicLabel, ofStore(func(s *partition.StoreTraffic) uint64 { return s.Objects })},
 
 	// Partition and Log
-	{both("kafka_cluster_partition_underminisr"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return oneIf(len(p.of.ISR) < p.minISR()) })},
-	{both("kafka_cluster_partition_atminisr"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return oneIf(len(p.of.ISR) == p.minISR()) })},
-	{both("kafka_cluster_partition_replicascount"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return int64(len(p.of.Replicas)) })},
-	{both("kafka_cluster_partition_insyncreplicascount"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return int64(len(p.of.ISR)) })},
+	{both("kafka_cluster_partition_underminisr"), "gauge", partitionLabels, ofLed(func(p *partitionState) int64 { return oneIf(len(p.of.ISR) < p.minISR()) })},
+	{both("kafka_cluster_partition_atminisr"), "gauge", partitionLabels, ofLed(func(p *partitionState) int64 { return oneIf(len(p.of.ISR) == p.minISR()) })},
+	{both("kafka_cluster_partition_replicascount"), "gauge", partitionLabels, ofLed(func(p *partitionState) int64 { return int64(len(p.of.Replicas)) })},
+	{both("kafka_cluster_partition_insyncreplicascount"), "gauge", partitionLabels, ofLed(func(p *partitionState) int64 { return int64(len(p.of.ISR)) })},
 	{both("kafka_log_log_size"), "gauge", partitionLabels, ofSizes},
-	{both("kafka_log_log_logstartoffset"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return int64(p.Start) })},
-	{both("kafka_log_log_logendoffset"), "gauge", partitionLabels, ofLed(func(p *ledPartition) int64 { return int64(p.HighWatermark) })},
+	{both("kafka_log_log_logstartoffset"), "gauge", partitionLabels, ofReplicas(func(p *partitionState) int64 { return int64(p.Start) })},
+	{both("kafka_log_log_logendoffset"), "gauge", partitionLabels, ofReplicas(func(p *partitionState) int64 { return int64(p.End) })},
+	{both("kafka_log_logmanager_offlinelogdirectorycount"), "gauge", nil, ofBroker(func(v *mbeanView) float64 { return float64(v.source.Offline()) })},
 
 	// ReplicaManager
 	{both("kafka_server_replicamanager_leadercount"), "gauge", nil, ofBroker(func(v *mbeanView) float64 { return float64(v.summary.Leaders) })},
@@ -86,17 +89,18 @@ var mbeans = []mbean{
 
 	// KafkaController
 	{both("kafka_controller_kafkacontroller_activecontrollercount"), "gauge", nil, ofNode(func(v *mbeanView) float64 { return bit(v.active) })},
-	{both("kafka_controller_kafkacontroller_offlinepartitionscount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.offline })},
+	{both(offlinePartitionsMBean), "gauge", nil, ofOfflinePartitions},
 	{both("kafka_controller_kafkacontroller_preferredreplicaimbalancecount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.withoutPreferred })},
 	{both("kafka_controller_kafkacontroller_globaltopiccount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.topics })},
 	{both("kafka_controller_kafkacontroller_globalpartitioncount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.partitions })},
 	{both("kafka_controller_kafkacontroller_activebrokercount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.activeBrokers })},
 	{both("kafka_controller_kafkacontroller_fencedbrokercount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.fencedBrokers })},
+	{perSec("kafka_controller_controllerstats_uncleanleaderelections"), "counter", nil, ofNode(func(v *mbeanView) float64 { return float64(v.m.quorum.elections.unclean.Load()) })},
 	// A node that can't apply an event of the metadata ends.
 	{both("kafka_controller_kafkacontroller_metadataerrorcount"), "gauge", nil, ofNode(none)},
 
 	// The metadata quorum
-	{raft("current_epoch"), "gauge", nil, ofNode(func(v *mbeanView) float64 { _, epoch, _ := v.source.Controller(); return float64(epoch) })},
+	{raft("current_epoch"), "gauge", nil, ofNode((*mbeanView).quorumEpoch)},
 	{raft("current_leader"), "gauge", nil, ofNode((*mbeanView).quorumLeader)},
 	{raft("current_vote"), "gauge", nil, ofNode((*mbeanView).quorumLeader)},
 	{raft("current_state"), "gauge", []string{"current_state"}, ofState},
@@ -143,8 +147,8 @@ var mbeans = []mbean{
 	{onlyConfluent("kafka_coordinator_group_groupmetadatamanager_numgroupspreparingrebalance"), "gauge", nil, ofGroups("PreparingRebalance")},
 	{onlyConfluent("kafka_coordinator_group_groupmetadatamanager_numgroupscompletingrebalance"), "gauge", nil, ofGroups("CompletingRebalance")},
 
-	// KafkaServer. 3 is RUNNING.
-	{both("kafka_server_kafkaserver_brokerstate"), "gauge", nil, ofBroker(func(*mbeanView) float64 { return 3 })},
+	// KafkaServer
+	{both("kafka_server_kafkaserver_brokerstate"), "gauge", nil, ofBroker((*mbeanView).brokerState)},
 	{both("kafka_server_kafkaserver_linux_disk_read_bytes"), "gauge", nil, ofProc("/proc/self/io", "read_bytes")},
 	{both("kafka_server_kafkaserver_linux_disk_write_bytes"), "gauge", nil, ofProc("/proc/self/io", "write_bytes")},
 

@@ -17,6 +17,7 @@ type quorumMetrics struct {
 	events    prometheus.Counter
 	failures  prometheus.Counter
 	snapshots prometheus.Counter
+	elections *elections
 	image     *atomic.Pointer[func() *controller.Image] // set by ResolveTopicNames
 }
 
@@ -26,6 +27,7 @@ func newQuorumMetrics(r *prometheus.Registry) quorumMetrics {
 		events:    counter(r, "streambus_metadata_events_total", "Metadata events committed by this controller."),
 		failures:  counter(r, "streambus_metadata_failed_batches_total", "Batches of metadata events that were not committed."),
 		snapshots: counter(r, "streambus_metadata_snapshots_total", "Metadata snapshots taken."),
+		elections: newElections(r),
 		image:     new(atomic.Pointer[func() *controller.Image]),
 	}
 }
@@ -34,8 +36,11 @@ func newQuorumMetrics(r *prometheus.Registry) quorumMetrics {
 func (m *Metrics) QuorumEvents() quorum.Events {
 	q, l := &m.quorum, m.log
 	return quorum.Events{
-		Retrying:      m.Retrying,
-		LeaderChanged: func(id, epoch int32) { l.Info("active controller", "node", id, "epoch", epoch) },
+		Retrying: m.Retrying,
+		LeaderChanged: func(id, epoch int32) {
+			m.quorum.elections.controllerEpoch.Store(epoch)
+			l.Info("active controller", "node", id, "epoch", epoch)
+		},
 		BatchCommitted: func(events, _ int, took time.Duration) {
 			q.commits.Observe(took.Seconds())
 			q.events.Add(float64(events))

@@ -27,7 +27,7 @@ func (m *Metrics) Handler() http.Handler {
 		}
 		plain := r.Clone(r.Context())
 		plain.Header.Del("Accept") // the series are text, so the rest must be
-		if r.URL != nil && r.URL.Query().Has("names") {
+		if r.URL != nil && (r.URL.Query().Has("names") || r.URL.Query().Has("role")) {
 			m.serveSpelled(w, plain, processes)
 			return
 		}

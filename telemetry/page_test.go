@@ -17,7 +17,7 @@ import (
 // described is a metric as the catalog or the registry has it.
 type described struct{ kind, labels string }
 
-var update = flag.Bool("update", false, "write the tables of docs/metrics.md anew")
+var update = flag.Bool("update", false, "regenerate the tables of docs/metrics.md, and the chart's rules and dashboard")
 
 // TestThePageDescribesEveryMetric compares the catalog with what a node serves, and docs/metrics.md with the catalog.
 func TestThePageDescribesEveryMetric(t *testing.T) {
@@ -63,6 +63,23 @@ func TestThePageDescribesEveryMetric(t *testing.T) {
 		base := strings.TrimSuffix(name, "_bucket")
 		if _, ok := served[base]; !ok && name != "streambus_cluster_" {
 			t.Errorf("docs/metrics.md mentions %s, which is not served", name)
+		}
+	}
+}
+
+func TestChartHasTheCurrentRulesAndDashboard(t *testing.T) {
+	dashboard, err := catalog.Dashboard()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string][]byte{"alerts.yaml": catalog.Rules(), "dashboard.json": dashboard} {
+		path := "../deploy/helm/streambus/files/" + name
+		if *update {
+			if err := os.WriteFile(path, want, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		} else if got, err := os.ReadFile(path); err != nil || string(got) != string(want) {
+			t.Errorf("%s is older than telemetry/catalog: go test ./telemetry -update (%v)", path, err)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func (r *recorder) topics(now time.Time) map[string]*topicSample {
 			t.size += float64(l.bytes)
 		}
 	}
-	for _, p := range r.bounds.read().(*exporterReading).led {
+	for _, p := range r.bounds.led() {
 		if t := topics[p.topic]; t != nil {
 			t.end += float64(p.HighWatermark)
 		}

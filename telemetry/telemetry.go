@@ -4,7 +4,8 @@
 // This file has the registry. broker.go, log.go, tiers.go, metadata.go and shard.go handle each layer's events. cluster.go, replicas.go,
 // topics.go, sizes.go, exporter.go and groups.go collect at scrape time; clients.go and otlp.go receive client metrics. page.go serves a
 // scrape, series.go writes high-cardinality metrics, selection.go selects topics, and mbeans.go adds Kafka's metric names. requests.go logs
-// slow requests, spans.go traces them, and record.go feeds the history. docs/metrics.md lists every metric.
+// slow requests, spans.go traces them, and record.go feeds the history. reporter.go chooses the node that reports the whole cluster.
+// docs/metrics.md lists every metric.
 //
 // Subpackages:
 //   - catalog defines the metrics, from which the reference, the dashboard and the alerts are generated.
@@ -14,6 +15,7 @@
 package telemetry
 
 import (
+	"context"
 	stdlog "log"
 	"log/slog"
 	"sync"
@@ -121,6 +123,9 @@ type Source struct {
 	SlowDisks func() []partition.SlowDisk
 	// Iceberg returns the topics whose tables this broker commits to. It may be nil.
 	Iceberg func() []icebergstatus.Topic
+	// Ping returns nil if another broker responds. Brokers use it to choose which of them reports the cluster while there is no controller.
+	// It is nil on a node that is no broker.
+	Ping func(ctx context.Context, node int32) error
 	// Partitions, if set, counts the partitions on this node.
 	//
 	// Deprecated: Use Replicas.
@@ -185,7 +190,7 @@ func (m *Metrics) Watch(s Source) {
 	m.cluster = &clusterState{active: active, image: s.Image}
 	m.otherTopics, m.whole.exists = &topicTraffic{other: risingSum{exists: exists}}, exists
 	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, m.cluster)
-	exporter := &exporterSeries{node: s.NodeID, active: active, image: s.Image, bounds: noBounds}
+	exporter := &exporterSeries{node: s.NodeID, duty: m.source.duty, image: s.Image, bounds: noBounds}
 	m.series = []series{exporter}
 	if s.Iceberg != nil {
 		m.iceberg.status = s.Iceberg

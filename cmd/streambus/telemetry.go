@@ -16,7 +16,8 @@ func newTelemetry(a *app) *cobra.Command {
 	c.AddCommand(
 		a.printed("dashboard", "Print a Grafana dashboard", "Prints a dashboard as JSON: in Grafana, choose Dashboards, New, Import.", catalog.Dashboard),
 		a.printed("alerts", "Print Prometheus alerting rules",
-			"Prints a rule file to list under rule_files in prometheus.yml. The scrape job must be named streambus.",
+			"Prints a rule file to list under rule_files in prometheus.yml. The scrape job must be named streambus. "+
+				"With several clusters, give the targets of each its own value of the label cluster.",
 			func() ([]byte, error) { return catalog.Rules(), nil }),
 	)
 	group(c)

@@ -10,29 +10,45 @@ import (
 
 // Alert is a rule for Prometheus.
 type Alert struct {
-	Name    string
-	Expr    string
-	For     time.Duration // for how long the expression must hold
-	Meaning string        // and what to do
+	Name     string
+	Severity health.Severity // Critical or Warning
+	Expr     string
+	For      time.Duration // for how long the expression must hold
+	Meaning  string        // and what to do
+}
+
+// clusterLabels are the target labels that tell the clusters of one Prometheus apart. Any of them may be missing. Every aggregation must
+// keep them, or one cluster's state would hide another's.
+const clusterLabels = "cluster, namespace, job"
+
+// perCluster aggregates an expression over the nodes of each cluster.
+func perCluster(operator, expr string) string {
+	return fmt.Sprintf("%s by (%s) (%s)", operator, clusterLabels, expr)
+}
+
+// hasFindings is true for each cluster that fails a health check.
+func hasFindings(check string) string {
+	return perCluster("max", fmt.Sprintf("streambus_cluster_health_findings{check=%q}", check)) + " > 0"
 }
 
 // Alerts are the first table of docs/metrics.md.
 var Alerts = withHealthAlerts(metricAlerts)
 
-// healthAlertDelay lets warnings outlast a rolling restart. Critical findings are urgent.
-func healthAlertDelay(c *health.Check) time.Duration {
+// healthAlert returns the alert of a health check. Warnings outlast a rolling restart; critical findings are urgent.
+func healthAlert(c *health.Check) Alert {
+	a := Alert{c.Alert, health.Warning, hasFindings(c.Name), 10 * time.Minute, c.Summary + ". " + c.NextStep}
 	if c.Severity == health.Critical {
-		return time.Minute
+		a.Severity = health.Critical
+		a.For = time.Minute
 	}
-	return 10 * time.Minute
+	return a
 }
 
 // withHealthAlerts adds an alert for each health check that no alert on a node's own metrics covers.
 func withHealthAlerts(alerts []Alert) []Alert {
 	for _, c := range health.ClusterChecks {
 		if c.Alert != "" && !slices.ContainsFunc(alerts, func(a Alert) bool { return a.Name == c.Alert }) {
-			expr := fmt.Sprintf("max(streambus_cluster_health_findings{check=%q}) > 0", c.Name)
-			alerts = append(alerts, Alert{c.Alert, expr, healthAlertDelay(c), c.Summary + ". " + c.NextStep})
+			alerts = append(alerts, healthAlert(c))
 		}
 	}
 	return alerts
@@ -40,44 +56,48 @@ func withHealthAlerts(alerts []Alert) []Alert {
 
 // metricAlerts use metrics that remain available without an active controller where they can.
 var metricAlerts = []Alert{
-	{"NodeDown", `up{job="streambus"} == 0`, 1 * time.Minute,
+	{"NodeDown", health.Warning, `up{job="streambus"} == 0`, 1 * time.Minute,
 		"The node is unreachable. `streambus cluster describe` shows the impact"},
-	{"NoController", "sum(streambus_active_controller) != 1", 1 * time.Minute,
+	// Nodes that are down, or wait for the quorum at startup, have no metrics. Their cluster then has only the series "up".
+	{"NoController", health.Critical,
+		"(" + perCluster("sum", "streambus_active_controller") + " or 0 * " + perCluster("sum", `up{job="streambus"}`) + ") != 1", 1 * time.Minute,
 		"No controller is active, so metadata cannot change. A majority of the voters must be running and connected"},
-	{"PartitionsOffline", `sum(streambus_cluster_offline_partitions) > 0 or max(streambus_cluster_health_findings{check="partition_offline"}) > 0`, 1 * time.Minute,
+	{"PartitionsOffline", health.Critical, perCluster("sum", "streambus_cluster_offline_partitions") + " > 0 or " + hasFindings("partition_offline"), 1 * time.Minute,
 		"Partitions are offline. `streambus cluster health` lists them; start or repair the brokers that host their replicas"},
-	{"PartitionsBelowMinISR", "sum(streambus_under_min_isr_partitions) > 0", 1 * time.Minute,
+	{"UncleanElection", health.Critical, perCluster("max", "increase(streambus_unclean_elections_total[1h])") + " > 0", 0,
+		"A replica that was not in sync became a leader, so acknowledged records may be lost. The nodes' logs name the partitions"},
+	{"PartitionsBelowMinISR", health.Critical, perCluster("sum", "streambus_under_min_isr_partitions") + " > 0", 1 * time.Minute,
 		"Writes with acks=all are rejected. Start the brokers that host the missing replicas"},
-	{"PartitionsUnderReplicated", "sum(streambus_under_replicated_partitions) > 0", 10 * time.Minute,
+	{"PartitionsUnderReplicated", health.Warning, perCluster("sum", "streambus_under_replicated_partitions") + " > 0", 10 * time.Minute,
 		"Partitions are under-replicated. This is normal during a restart; if it persists, a broker is down or too slow"},
-	{"DiskFailed", "streambus_offline_replicas > 0 or streambus_offline_directories > 0", 0,
+	{"DiskFailed", health.Critical, "streambus_offline_replicas > 0 or streambus_offline_directories > 0", 0,
 		"A disk has failed. The node's log has the reason"},
-	{"DiskFull", "streambus_log_full == 1", 0,
+	{"DiskFull", health.Critical, "streambus_log_full == 1", 0,
 		"The disk is full and produce requests are rejected. Add disk space, or lower retention, which deletes older records"},
-	{"DiskFillsUp", "predict_linear(streambus_directory_free_bytes[6h], 24 * 3600) < 0", 30 * time.Minute,
+	{"DiskFillsUp", health.Warning, "predict_linear(streambus_directory_free_bytes[6h], 24 * 3600) < 0", 30 * time.Minute,
 		"At the current rate, the disk will be full within a day. Move partitions to other brokers, or lower retention, which deletes older records"},
-	{"StoreFails", "increase(streambus_tier_troubles_total[10m]) > 0", 15 * time.Minute,
+	{"StoreFails", health.Warning, "increase(streambus_tier_troubles_total[10m]) > 0", 15 * time.Minute,
 		"Tiered storage operations are failing, so records stay on local disk. The node's log has the object store's error"},
-	{"LinkBehind", fmt.Sprintf("streambus_link_lag_seconds > %v or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", health.MaxLinkLag.Seconds()), 5 * time.Minute,
+	{"LinkBehind", health.Warning, fmt.Sprintf("streambus_link_lag_seconds > %v or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", health.MaxLinkLag.Seconds()), 5 * time.Minute,
 		"A cluster link is lagging or stalled. Run `streambus link describe` for details"},
-	{"TieredDataUnavailable", "streambus_tier_unavailable_partitions > 0", time.Minute,
+	{"TieredDataUnavailable", health.Critical, "streambus_tier_unavailable_partitions > 0", time.Minute,
 		"The object store lacks records that were uploaded. Check its mount and `remote.log.storage.url`"},
-	{"BackupLate", "streambus_backup_age_seconds > 300", 5 * time.Minute,
+	{"BackupLate", health.Warning, "streambus_backup_age_seconds > 300", 5 * time.Minute,
 		"The backup is behind. The health report and the node's log have the cause"},
-	{"IcebergDeadLetters", "increase(streambus_iceberg_dead_letters_total[1h]) > 0", 0,
+	{"IcebergDeadLetters", health.Warning, "increase(streambus_iceberg_dead_letters_total[1h]) > 0", 0,
 		"Records could not be converted for an Iceberg table. The `reason` column of its dead-letter table has the cause"},
-	{"RecordsDamaged", "increase(streambus_log_corruptions_total[1h]) > 0", 0,
+	{"RecordsDamaged", health.Critical, "increase(streambus_log_corruptions_total[1h]) > 0", 0,
 		"Corrupt records were found on disk. They are re-replicated from other brokers; check the disk"},
-	{"BrokerFenced", `sum(streambus_cluster_brokers{state="fenced"}) > 0`, 5 * time.Minute,
+	{"BrokerFenced", health.Warning, perCluster("sum", `streambus_cluster_brokers{state="fenced"}`) + " > 0", 5 * time.Minute,
 		"A registered broker is not sending heartbeats to the controller"},
-	{"ISRShrinks", "rate(streambus_isr_shrinks_total[5m]) > 0", 15 * time.Minute,
+	{"ISRShrinks", health.Warning, "rate(streambus_isr_shrinks_total[5m]) > 0", 15 * time.Minute,
 		"The ISR shrinks repeatedly: a disk or the network is saturated"},
-	{"CertificateExpires", fmt.Sprint("streambus_certificate_days_left < ", health.MinCertificateDays), 0,
+	{"CertificateExpires", health.Warning, fmt.Sprint("streambus_certificate_days_left < ", health.MinCertificateDays), 0,
 		"The certificate of a listener expires soon. Replace the file that `ssl.keystore.location` names; no restart is needed"},
-	{"DiskSlow", "histogram_quantile(0.99, sum by (le) (rate(streambus_log_sync_seconds_bucket[5m]))) > 0.1", 10 * time.Minute,
+	{"DiskSlow", health.Warning, "histogram_quantile(0.99, rate(streambus_log_sync_seconds_bucket[5m])) > 0.1", 10 * time.Minute,
 		"The p99 fsync latency exceeds 100 ms, which delays producers"},
-	{"MetadataLost", "rate(streambus_metadata_failed_batches_total[5m]) > 0", 5 * time.Minute,
+	{"MetadataLost", health.Warning, "rate(streambus_metadata_failed_batches_total[5m]) > 0", 5 * time.Minute,
 		"Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"},
-	{"GroupBehind", fmt.Sprint("max by (group, topic) (streambus_group_lag_seconds) > ", health.MaxGroupLag.Seconds()), 10 * time.Minute,
+	{"GroupBehind", health.Warning, fmt.Sprintf("max by (%s, group, topic) (streambus_group_lag_seconds) > %v", clusterLabels, health.MaxGroupLag.Seconds()), 10 * time.Minute,
 		"Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see `streambus group describe`"},
 }

@@ -1,6 +1,7 @@
 // Package catalog is the table of all metrics that a node serves, with their meaning, and of the alerts that are worth having. Three things are made
 // from it: the tables of docs/metrics.md (Page), a dashboard for Grafana (Dashboard) and rules for Prometheus (Rules). It has only text: a
-// test of package telemetry compares the table with what is served. `go test ./telemetry -update` writes the page anew.
+// test of package telemetry compares the table with what is served. `go test ./telemetry -update` regenerates the page, and the
+// chart's copies of the dashboard and the rules.
 //
 // Read metrics.go first, which is the table.
 package catalog
@@ -56,7 +57,7 @@ func Page(old string) (string, error) {
 		if heading, ok := strings.CutPrefix(line, "## "); ok {
 			title = strings.TrimSpace(heading)
 		}
-		if strings.HasPrefix(line, "| Metric |") || strings.HasPrefix(line, "| Expression |") {
+		if strings.HasPrefix(line, "| Metric |") || strings.HasPrefix(line, "| Alert |") || strings.HasPrefix(line, "| Expression |") {
 			ours = true
 			out.WriteString(tables[title])
 			delete(tables, title)
@@ -86,9 +87,9 @@ func (s *Section) table() string {
 
 func alertTable() string {
 	var b strings.Builder
-	b.WriteString("| Expression | For | Meaning, and what to do |\n|---|---|---|\n")
+	b.WriteString("| Alert | Severity | Expression | For | Meaning, and what to do |\n|---|---|---|---|---|\n")
 	for _, a := range Alerts {
-		fmt.Fprintf(&b, "| `%s` | %d min | %s |\n", a.Expr, a.For/time.Minute, a.Meaning)
+		fmt.Fprintf(&b, "| %s | %s | `%s` | %d min | %s |\n", a.Name, a.Severity, a.Expr, a.For/time.Minute, a.Meaning)
 	}
 	return b.String()
 }

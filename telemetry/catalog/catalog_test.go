@@ -34,18 +34,27 @@ func TestAlertsAreRulesThatPrometheusTakes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-all installs promtool")
 	}
-	promtool, err := exec.LookPath("promtool")
+	promtool(t, nil, "check", "rules", "rules.yml")
+}
+
+// promtool runs in a directory that has rules.yml, and tests.yml with the given text.
+func promtool(t *testing.T, tests []byte, args ...string) {
+	t.Helper()
+	program, err := exec.LookPath("promtool")
 	if err != nil && os.Getenv("CI") == "true" {
 		t.Fatal("promtool is missing: compat-tests/setup.sh installs it")
 	}
 	if err != nil {
 		t.Skip("promtool is not installed (Debian: prometheus)")
 	}
-	file := filepath.Join(t.TempDir(), "rules.yml")
-	if err := os.WriteFile(file, Rules(), 0o600); err != nil {
-		t.Fatal(err)
+	cmd := exec.Command(program, args...)
+	cmd.Dir = t.TempDir()
+	for name, text := range map[string][]byte{"rules.yml": Rules(), "tests.yml": tests} {
+		if err := os.WriteFile(filepath.Join(cmd.Dir, name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if out, err := exec.Command(promtool, "check", "rules", file).CombinedOutput(); err != nil {
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -16,8 +16,8 @@ const (
 	panelHeight = 7
 )
 
-// Dashboard returns the metrics that are Shown as a dashboard for Grafana, with a row for each section. It asks for the data source and the
-// scrape job.
+// Dashboard returns the metrics that are Shown as a dashboard for Grafana, with a row for each section. It has variables for the data source
+// and for each of clusterLabels.
 func Dashboard() ([]byte, error) {
 	panels, y := []object{}, 0
 	for _, s := range Sections {
@@ -39,13 +39,32 @@ func Dashboard() ([]byte, error) {
 		"time": object{"from": "now-1h", "to": "now"}, "panels": panels,
 		"templating": object{"list": []object{
 			{"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Data source"},
-			{
-				"name": "job", "type": "query", "label": "Job", "datasource": dataSource, "refresh": 1,
-				"query": object{"query": "label_values(streambus_active_controller, job)", "refId": "job"},
-			},
+			labelVariable("job", "Job", ""),
+			labelVariable("cluster", "Cluster", `job="$job"`),
+			withAll(labelVariable("namespace", "Namespace", `job="$job", cluster="$cluster"`)),
 		}},
 	}, "", "  ")
 	return append(text, '\n'), err
+}
+
+// selectedCluster matches the series of the cluster that the variables select. A variable without values is empty, which matches series
+// without that label.
+const selectedCluster = `{job="$job", cluster="$cluster", namespace=~"$namespace"}`
+
+// labelVariable is a variable with the values of a target label, among the nodes that match the earlier variables.
+func labelVariable(label, title, matchers string) object {
+	return object{
+		"name": label, "type": "query", "label": title, "datasource": dataSource, "refresh": 1, "sort": 1,
+		"query": object{"query": fmt.Sprintf("label_values(streambus_active_controller{%s}, %s)", matchers, label), "refId": label},
+	}
+}
+
+// withAll gives a variable the choice All, and selects it.
+func withAll(variable object) object {
+	variable["includeAll"] = true
+	variable["allValue"] = ".*"
+	variable["current"] = object{"text": "All", "value": "$__all"}
+	return variable
 }
 
 var dataSource = object{"type": "prometheus", "uid": "${datasource}"}
@@ -67,13 +86,13 @@ func (m *Metric) panel() object {
 // expression is what a panel shows of a metric over all nodes: a rate, a sum, the 99th percentile or the largest value. Of topics and groups it shows the
 // ten largest.
 func (m *Metric) expression() string {
-	selector := m.Name + `{job="$job"}`
+	selector := m.Name + selectedCluster
 	by := strings.Join(m.Labels, ", ")
 	expr := ""
 	switch {
 	case m.Kind == histogram:
 		by := strings.Join(append([]string{"le"}, m.Labels...), ", ")
-		expr = fmt.Sprintf(`histogram_quantile(0.99, sum by (%s) (rate(%s_bucket{job="$job"}[$__rate_interval])))`, by, m.Name)
+		expr = fmt.Sprintf(`histogram_quantile(0.99, sum by (%s) (rate(%s_bucket%s[$__rate_interval])))`, by, m.Name, selectedCluster)
 	case m.Kind == counter:
 		expr = fmt.Sprintf("sum by (%s) (rate(%s[$__rate_interval]))", by, selector)
 	case strings.HasSuffix(m.Name, "_seconds"):

@@ -30,8 +30,13 @@ func (q *questions) add(image *controller.Image, g, before *Group) {
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			of := question{topic: topic, of: p, before: known.partition(p.ID)}
-			if of.before != nil && (of.before.Committed != p.Committed || !of.before.Known()) {
+			if of.before != nil && (of.before.Committed != p.Committed || !of.before.Known() && !of.before.Stale) {
 				of.before = nil
+			}
+			if of.before != nil { // stays if the leader does not respond, so that an outage does not resolve an alert
+				p.Records = of.before.Records
+				p.Since = of.before.Since
+				p.Stale = true
 			}
 			leader := topic.Partitions[p.ID].Leader
 			q.byLeader[leader] = append(q.byLeader[leader], of)
@@ -49,7 +54,10 @@ func (q *question) knownEnd() kafkaproto.Offset {
 
 // answer stores what is unread up to the end.
 func (q *question) answer(end kafkaproto.Offset, u partition.Unread) {
-	q.of.End, q.of.Records, q.of.Since = end, u.Records, u.Since
+	if u.Records > 0 && u.Since == kafkaproto.NoTimestamp && q.before != nil {
+		u.Since = q.before.Since // the first unread record is the same, but has become unreadable
+	}
+	*q.of = Partition{ID: q.of.ID, Committed: q.of.Committed, End: end, Records: u.Records, Since: u.Since}
 }
 
 // repeat stores the last answer again, because the end is the same.
@@ -69,9 +77,11 @@ func (s *Sampler) askOwn(all []question) {
 		}
 		if end.Offset == q.knownEnd() {
 			q.repeat()
-		} else if u, err := p.FindUnread(q.of.Committed, end.Offset); err == nil {
-			q.answer(end.Offset, u)
+			continue
 		}
+		// A consumer that is stuck at an unreadable record must still show its lag, and its fetches report the error.
+		u, _ := p.FindUnread(q.of.Committed, end.Offset)
+		q.answer(end.Offset, u)
 	}
 }
 
@@ -152,6 +162,7 @@ func takeAnswer(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all []q
 		q, end := &all[i], kafkaproto.Offset(p.Offset)
 		switch {
 		case len(told) != 2*n: // a node of an earlier release
+			q.before = nil // it has no timestamps, so an earlier one would never be corrected
 			q.answer(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp})
 		case told[2*i] >= 0:
 			q.answer(end, partition.Unread{Records: told[2*i], Since: kafkaproto.Timestamp(told[2*i+1])})

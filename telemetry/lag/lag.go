@@ -2,7 +2,7 @@
 // 5 s, the Sampler reads the committed offsets and the partitions' end offsets: local ones directly, and others with one ListOffsets request
 // per leader (with the tagged field kafkaproto.TagUnreadFrom). It keeps only the last Sample, which package telemetry exports.
 //
-// Read sampler.go first; ask.go sends the requests.
+// Read sampler.go first; ask.go sends the requests, and coordinators.go handles coordinators that do not respond.
 package lag
 
 import (
@@ -36,9 +36,12 @@ type Topic struct {
 type Partition struct {
 	ID        kafkaproto.PartitionID
 	Committed kafkaproto.Offset
-	End       kafkaproto.Offset    // the high watermark; -1 if its leader did not tell, and then the next two mean nothing
+	End       kafkaproto.Offset    // the high watermark; -1 if its leader did not respond, and then the next two mean nothing unless Stale is set
 	Records   int64                // that are unread; markers of transactions do not count
 	Since     kafkaproto.Timestamp // of the first unread record, -1 if there is none
+	// Stale means that Records and Since are from an earlier sample with the same committed offset. The lag can only have grown since, and
+	// is unchanged if the partition is offline.
+	Stale bool
 }
 
 // Known says whether the leader has told the partition's end.
@@ -52,13 +55,13 @@ func (p *Partition) Behind(now time.Time) time.Duration {
 	return max(now.Sub(time.UnixMilli(int64(p.Since))), 0)
 }
 
-// Sum returns the lag of a topic: all unread records, the largest age of one, and the sum of the committed offsets. known is false if no leader
-// has told an end.
+// Sum returns the lag of a topic: all unread records, the largest age of one, and the sum of the committed offsets. known is false if no
+// partition's lag is known or stale.
 func (t *Topic) Sum(now time.Time) (records int64, behind time.Duration, committed int64, known bool) {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		committed += int64(p.Committed)
-		if p.Known() {
+		if p.Known() || p.Stale {
 			records, behind, known = records+p.Records, max(behind, p.Behind(now)), true
 		}
 	}

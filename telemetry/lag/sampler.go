@@ -20,13 +20,16 @@ import (
 // timeout limits how long a sample waits for coordinators, and then for other nodes.
 const timeout = 2 * time.Second
 
-// Options are the parts of a Sampler. All are required.
+// Options are the parts of a Sampler. All but Coordinator are required.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32
 	Image  func() *controller.Image
 	// Groups gives an input to all group coordinators of this node (shard.Host.Each).
 	Groups func(input any, done func(answers []any, err error))
+	// Coordinator gives an input to the coordinator of one partition of __consumer_offsets (shard.Host.Submit). With it, a coordinator that
+	// does not respond cannot prevent a sample.
+	Coordinator func(partition int32, input any, done func(answer any, err error))
 	// Partition finds a partition of this node (partition.Manager.Partition).
 	Partition func(kafkaproto.TopicPartition) (*partition.Partition, error)
 	// Ask sends a request to another node.
@@ -49,11 +52,14 @@ func New(o Options) *Sampler {
 // Last returns the newest sample.
 func (s *Sampler) Last() *Sample { return s.last.Load() }
 
-// Take takes a sample. While coordinators are being loaded, or if they do not answer in time, the last one stays.
+// Take takes a sample. Without Options.Coordinator, the last one stays while a coordinator is loading or does not respond in time.
 func (s *Sampler) Take(ctx context.Context) {
 	answers, ok := s.askCoordinators(ctx)
 	if !ok {
-		return
+		if s.o.Coordinator == nil {
+			return
+		}
+		answers = s.queryEachCoordinator(ctx)
 	}
 	next, before := &Sample{At: s.o.Clock.Now()}, s.Last()
 	image := s.o.Image()

@@ -1,0 +1,81 @@
+package telemetry
+
+import (
+	"net/http/httptest"
+	"testing"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// node/metrics_incidents_test.go has the incidents that whole nodes can stage.
+
+func scrapeWith(m *Metrics, query string) *httptest.ResponseRecorder {
+	rec := httptest.NewRecorder()
+	m.Handler().ServeHTTP(rec, httptest.NewRequest("GET", "/metrics?"+query, nil))
+	return rec
+}
+
+func TestSummedTopicsKeepTheirIncidents(t *testing.T) {
+	m, s := New(discard), source(t)
+	s.MostSeries = fixedSeries
+	m.Watch(s)
+	expect(t, scrape(t, m),
+		`kafka_consumergroup_lag{consumergroup="billing",topic="(other)",partition=""} 7`+"\n",
+		`kafka_topic_partition_leader_is_preferred{topic="(other)",partition=""} 1`+"\n",
+		`kafka_topic_partition_replicas{topic="(other)",partition=""} 4`+"\n", // of the led and the leaderless partition
+		`kafka_topic_partition_current_offset{topic="(other)",partition=""} 25`+"\n")
+}
+
+type newLeader struct{ fakeReplicas }
+
+func (newLeader) Bounds(id kafkaproto.TopicPartition) (partition.Bounds, bool) {
+	return partition.Bounds{Start: 5, HighWatermark: 20, End: 25, CatchingUp: true}, id.Partition == 0
+}
+
+func TestNewLeaderReportsNoOffsetThatMayHaveFallen(t *testing.T) {
+	m, s := New(discard), source(t)
+	s.Replicas = newLeader{}
+	m.Watch(s)
+	expect(t, scrape(t, m), "no kafka_topic_partition_current_offset{", `kafka_topic_partition_oldest_offset{topic="orders",partition="0"} 5`)
+}
+
+func TestStartingNodeDoesNotLookOverloaded(t *testing.T) {
+	expect(t, scrapeWith(busy(t), "names=strimzi").Body.String(), "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent 1\n")
+}
+
+func TestRolesDivideTheMBeans(t *testing.T) {
+	m := busy(t)
+	expect(t, scrapeWith(m, "names=confluent&role=broker").Body.String(), "kafka_server_replicamanager_leadercount ", offlinePartitionsMBean+" 1",
+		"jvm_memory_used_bytes", "no kafka_controller_kafkacontroller_activecontrollercount", "no kafka_server_raft")
+	expect(t, scrapeWith(m, "names=confluent&role=controller").Body.String(), "kafka_controller_kafkacontroller_activecontrollercount 1",
+		"kafka_server_raft_metrics_current_leader", "jvm_memory_used_bytes", "no kafka_server_replicamanager", "no "+offlinePartitionsMBean)
+	for _, query := range []string{"names=confluent&role=other", "role=broker"} {
+		if code := scrapeWith(m, query).Code; code != 400 {
+			t.Errorf("%s: status %d", query, code)
+		}
+	}
+}
+
+func TestWhichElectionsAreUnclean(t *testing.T) {
+	type ids = []int32
+	type state = controller.Partition
+	for name, c := range map[string]struct {
+		before, after state
+		unclean       bool
+	}{
+		"from the ISR":        {state{Leader: 1, ISR: ids{1, 2}}, state{Leader: 2, ISR: ids{2}}, false},
+		"from the ELR":        {state{Leader: -1, ELR: ids{2}}, state{Leader: 2, ISR: ids{2}}, false},
+		"no leader":           {state{Leader: 1, ISR: ids{1}}, state{Leader: -1, ISR: ids{1}}, false},
+		"joined and elected":  {state{Leader: 1, ISR: ids{1}}, state{Leader: 2, ISR: ids{1, 2}}, false},
+		"reassigned":          {state{Leader: 1, ISR: ids{1}, Adding: ids{2}}, state{Leader: 2, ISR: ids{2}}, false},
+		"out of sync":         {state{Leader: 1, ISR: ids{1}}, state{Leader: 2, ISR: ids{2}}, true},
+		"last known leader":   {state{Leader: -1, LastKnownELR: ids{2}}, state{Leader: 2, ISR: ids{2}}, true},
+		"added while offline": {state{Leader: -1, Adding: ids{2}}, state{Leader: 2, ISR: ids{2}}, true},
+	} {
+		if got := electedUncleanly(&c.before, &c.after); got != c.unclean {
+			t.Errorf("%s: unclean is %v", name, got)
+		}
+	}
+}
