@@ -278,9 +278,29 @@ serviceMonitor:
   # For admin.metrics.authentication=required.
   basicAuth: {}
   labels: {}
+  # The value of the target label `cluster`. Empty: NAMESPACE/NAME.
+  cluster: ""
+  # strimzi or confluent: also scrape Kafka's metric names, with the labels that those dashboards and alerts need.
+  names: ""
+  # Applied to every endpoint, after the chart's own.
+  relabelings: []
+  metricRelabelings: []
 prometheusRule:
   enabled: false
   labels: {}
+  # Added to every alert.
+  alertLabels: {}
+  # By alert name: enabled, expr, for, labels, annotations. Example: {StreambusGroupBehind: {for: 30m, labels: {severity: info}}}
+  overrides: {}
+  # Label matchers for this release's series, such as 'cluster="orders"'. Empty: the targets of serviceMonitor, or all series without it.
+  selector: ""
+# A ConfigMap for Grafana's sidecar. The dashboard shows every cluster, so enable it in one release.
+grafanaDashboard:
+  enabled: false
+  # Empty: the release's.
+  namespace: ""
+  labels: {grafana_dashboard: "1"}
+  annotations: {}
 
 serviceAccount:
   # rack.enabled needs create or name.

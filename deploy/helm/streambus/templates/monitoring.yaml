@@ -7,27 +7,38 @@ metadata:
     {{- include "streambus.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-  # The job is then called streambus, as the alerts expect it.
-  jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
       {{- include "streambus.selector" . | nindent 6 }}
       app.kubernetes.io/component: nodes
   endpoints:
+    {{- $monitor := .Values.serviceMonitor }}
+    {{- range include "streambus.scrapeJobs" . | fromYamlArray }}
     - port: admin
       path: /metrics
-      interval: {{ .Values.serviceMonitor.interval }}
-      scheme: {{ include "streambus.adminScheme" . | lower }}
-      {{- if .Values.serviceMonitor.tlsConfig }}
-      tlsConfig: {{- toYaml .Values.serviceMonitor.tlsConfig | nindent 8 }}
-      {{- else if and .Values.admin.tls (include "streambus.tlsSecret" .) }}
-      tlsConfig:
-        serverName: {{ include "streambus.name" . }}
-        ca: {secret: {name: {{ include "streambus.tlsSecret" . }}, key: {{ .Values.tls.truststore }}}}
+      {{- with .params }}
+      params: {{ toJson . }}
       {{- end }}
-      {{- with .Values.serviceMonitor.basicAuth }}
+      interval: {{ $monitor.interval }}
+      scheme: {{ include "streambus.adminScheme" $ | lower }}
+      {{- if $monitor.tlsConfig }}
+      tlsConfig: {{- toYaml $monitor.tlsConfig | nindent 8 }}
+      {{- else if and $.Values.admin.tls (include "streambus.tlsSecret" $) }}
+      tlsConfig:
+        serverName: {{ include "streambus.name" $ }}
+        ca: {secret: {name: {{ include "streambus.tlsSecret" $ }}, key: {{ $.Values.tls.truststore }}}}
+      {{- end }}
+      {{- with $monitor.basicAuth }}
       basicAuth: {{- toYaml . | nindent 8 }}
       {{- end }}
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ .job }}}
+        - {action: replace, targetLabel: cluster, replacement: {{ include "streambus.metricsCluster" $ | quote }}}
+        {{- with concat (.relabelings | default list) ($monitor.relabelings | default list) }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- with concat (.metricRelabelings | default list) ($monitor.metricRelabelings | default list) }}
+      metricRelabelings: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 ---
@@ -39,5 +50,25 @@ metadata:
     {{- include "streambus.labels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-{{ .Files.Get "files/alerts.yaml" | indent 2 }}
+  groups:
+    - name: streambus
+      rules: {{- include "streambus.alertRules" . | nindent 8 }}
+{{- end }}
+{{- if (.Values.grafanaDashboard).enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "streambus.name" . }}-dashboard
+  {{- with .Values.grafanaDashboard.namespace }}
+  namespace: {{ quote . }}
+  {{- end }}
+  labels:
+    {{- include "streambus.labels" . | nindent 4 }}
+    {{- range $key, $value := .Values.grafanaDashboard.labels | default (dict "grafana_dashboard" "1") }}
+    {{ $key }}: {{ quote $value }}
+    {{- end }}
+  annotations: {{ toJson (.Values.grafanaDashboard.annotations | default dict) }}
+data:
+  streambus.json: {{ .Files.Get "files/dashboard.json" | fromJson | toJson | quote }}
 {{- end }}

@@ -1,0 +1,77 @@
+{{- define "streambus.metricsCluster" -}}
+{{ .Values.serviceMonitor.cluster | default (printf "%s/%s" .Release.Namespace (include "streambus.name" .)) }}
+{{- end }}
+
+{{/*
+The ServiceMonitor's scrape jobs, as a YAML list: the query parameters, and the relabelings that the job's dashboards and alerts need.
+Each has its own label `job`, because all of them have the series `up` and `process_*`.
+*/}}
+{{- define "streambus.scrapeJobs" -}}
+{{- $cluster := include "streambus.metricsCluster" . }}
+{{- $names := .Values.serviceMonitor.names | default "" }}
+{{- /* Strimzi names the pods of the cluster NAME NAME-kafka-N. */}}
+{{- $strimziCluster := include "streambus.name" . | trimSuffix "-kafka" }}
+- job: streambus
+  {{- if eq $names "strimzi" }}
+  relabelings:
+    - {action: replace, targetLabel: strimzi_io_cluster, replacement: {{ quote $strimziCluster }}}
+  {{- end }}
+  # kafka_exporter's series move between nodes. Without the node's labels they stay the same series, as they do in kafka_exporter.
+  # Those of "(other)" exist on several nodes at once.
+  metricRelabelings:
+    - {action: replace, sourceLabels: [__name__, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: instance, replacement: {{ quote $cluster }}}
+    {{- range list "pod" "service" }}
+    - {action: replace, sourceLabels: [__name__, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: {{ . }}, replacement: ""}
+    {{- end }}
+{{- if eq $names "strimzi" }}
+- job: kafka
+  params: {names: [strimzi]}
+  relabelings:
+    - {action: replace, targetLabel: strimzi_io_cluster, replacement: {{ quote $strimziCluster }}}
+    - {action: replace, targetLabel: strimzi_io_name, replacement: {{ printf "%s-kafka" $strimziCluster | quote }}}
+    - {action: replace, targetLabel: container, replacement: kafka}
+    - {action: replace, targetLabel: kubernetes_pod_name, sourceLabels: [__meta_kubernetes_pod_name]}
+    - {action: replace, targetLabel: node_name, sourceLabels: [__meta_kubernetes_pod_node_name]}
+    - {action: replace, targetLabel: node_ip, sourceLabels: [__meta_kubernetes_pod_host_ip]}
+{{- else if eq $names "confluent" }}
+{{- range list "broker" "controller" }}
+- job: kafka-{{ . }}
+  params: {names: [confluent], role: [{{ . }}]}
+  relabelings:
+    - {action: replace, targetLabel: env, replacement: {{ quote $cluster }}}
+    - {action: replace, targetLabel: hostname, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The label matchers that limit the alerts to this release. Empty if the chart does not know how it is scraped. */}}
+{{- define "streambus.alertSelector" -}}
+{{- if .Values.prometheusRule.selector }}
+{{- .Values.prometheusRule.selector }}
+{{- else if .Values.serviceMonitor.enabled }}
+{{- printf "namespace=%q, service=~\"%s-(nodes|controllers)\"" .Release.Namespace (include "streambus.name" .) }}
+{{- end }}
+{{- end }}
+
+{{/* The rules of files/alerts.yaml with the overrides, labels and selector of prometheusRule, as a YAML list. */}}
+{{- define "streambus.alertRules" -}}
+{{- $selector := include "streambus.alertSelector" . | replace "$" "$$" }}
+{{- $unused := deepCopy (.Values.prometheusRule.overrides | default dict) }}
+{{- $rules := list }}
+{{- range $rule := (first (.Files.Get "files/alerts.yaml" | fromYaml).groups).rules }}
+{{- $override := get $unused $rule.alert | default dict }}
+{{- $_ := unset $unused $rule.alert }}
+{{- if $selector }}{{ $_ = set $rule.labels "release" $.Release.Name }}{{ end }}
+{{- $rule = mergeOverwrite $rule (dict "labels" (deepCopy ($.Values.prometheusRule.alertLabels | default dict))) (omit $override "enabled") }}
+{{- if $selector }}
+{{- /* First the metrics that have matchers, then the others. */}}
+{{- $expr := regexReplaceAll `\b(up|streambus_\w+)\{` $rule.expr (printf "${1}{%s, " $selector) }}
+{{- $_ = set $rule "expr" (regexReplaceAll `(^|[\s(,*/+-])(up|streambus_\w+)([^\w{]|$)` $expr (printf "${1}${2}{%s}${3}" $selector)) }}
+{{- end }}
+{{- if dig "enabled" true $override }}{{ $rules = append $rules $rule }}{{ end }}
+{{- end }}
+{{- with keys $unused }}
+{{- fail (printf "prometheusRule.overrides names alerts that do not exist: %s. `streambus telemetry alerts` lists the names" (sortAlpha . | join ", ")) }}
+{{- end }}
+{{- toYaml $rules }}
+{{- end }}
