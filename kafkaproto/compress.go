@@ -120,6 +120,9 @@ func newDecompressor(codec Codec, src []byte, max int, w *workspace) (io.ReadClo
 	case CodecSnappy:
 		return newSnappyReader(src, max, w)
 	case CodecLZ4:
+		if blocks, ok := plainLZ4Blocks(src); ok {
+			return &lz4BlockReader{src: blocks}, nil
+		}
 		w.reserve(lz4BufferBytes(src))
 		return newLZ4Reader(src), nil
 	case CodecZstd:
@@ -162,7 +165,7 @@ func getScratch(n int) []byte {
 
 func putScratch(b []byte) {
 	if cap(b) > 0 && cap(b) <= maxScratch {
-		scratches.Put(&b)
+		scratches.Put(new(b)) // &b would allocate for an empty buffer too
 	}
 }
 

@@ -37,6 +37,64 @@ func (r *lz4Reader) Close() error {
 	return nil
 }
 
+// plainLZ4Header begins the frames of Java's producer and librdkafka: independent blocks of at most lz4BlockLen, without checksums.
+var plainLZ4Header = []byte{0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82}
+
+const lz4BlockLen = 64 << 10
+
+// plainLZ4Blocks returns the blocks of src, each after its length, if src is exactly one such frame and all its blocks are compressed. If
+// it returns false, src may still be valid.
+func plainLZ4Blocks(src []byte) ([]byte, bool) {
+	blocks, ok := bytes.CutPrefix(src, plainLZ4Header)
+	for rest := blocks; ok && len(rest) >= 4; {
+		n := binary.LittleEndian.Uint32(rest)
+		if rest = rest[4:]; n == 0 { // the end mark
+			return blocks[:len(blocks)-4], len(rest) == 0
+		}
+		if n > lz4BlockLen || int(n) > len(rest) {
+			break
+		}
+		rest = rest[n:]
+	}
+	return nil, false
+}
+
+// lz4BlockReader decompresses the result of plainLZ4Blocks. Unlike lz4Reader, it does not copy its input and needs no setup.
+type lz4BlockReader struct {
+	src          []byte
+	memoryReader // holds a block that was too large for the caller's buffer
+}
+
+func (r *lz4BlockReader) Read(p []byte) (int, error) {
+	for len(r.left) == 0 && len(r.src) > 0 {
+		if len(p) >= lz4BlockLen {
+			if block, err := r.next(p); len(block) > 0 || err != nil {
+				return len(block), err
+			}
+			continue
+		}
+		if r.buf == nil {
+			r.buf = getScratch(lz4BlockLen)
+		}
+		var err error
+		if r.left, err = r.next(r.buf); err != nil {
+			return 0, err
+		}
+	}
+	return r.memoryReader.Read(p)
+}
+
+// next decompresses a block into buf, which has a capacity of at least lz4BlockLen.
+func (r *lz4BlockReader) next(buf []byte) ([]byte, error) {
+	end := 4 + binary.LittleEndian.Uint32(r.src)
+	n, err := lz4.UncompressBlock(r.src[4:end], buf[:lz4BlockLen])
+	if err != nil {
+		return nil, err
+	}
+	r.src = r.src[end:]
+	return buf[:n], nil
+}
+
 func compressLZ4(dst, src []byte) ([]byte, error) {
 	w := lz4Writers.Get().(*lz4.Writer)
 	defer lz4Writers.Put(w)

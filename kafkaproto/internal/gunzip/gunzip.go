@@ -137,15 +137,56 @@ func (d *decoder) readCodes() bool {
 		d.literals.build(lengths[:literals], literalSymbols) && d.distances.build(lengths[literals:], distanceSymbols)
 }
 
-// symbols decodes literals and matches up to the end of the block. One peek covers five short literals, or a match of at most 48 bits.
+// symbols decodes literals and matches up to the end of the block.
 func (d *decoder) symbols(literals, distances *code) bool {
-	src, dst := d.src, d.dst
+	for {
+		d.commonSymbols(literals, distances)
+		if d.out > len(d.dst)-Slack {
+			return false
+		}
+		e, length := d.symbol(literals)
+		switch {
+		case e&isLiteral != 0:
+			d.dst[d.out] = byte(e.base())
+			d.out++
+		case e&isMatch != 0:
+			e, distance := d.symbol(distances)
+			from, end := d.out-distance, d.out+length
+			if e&isMatch == 0 || from < 0 || end > len(d.dst)-Slack {
+				return false
+			}
+			for d.out < end {
+				d.out += copy(d.dst[d.out:end], d.dst[from:d.out])
+			}
+		default:
+			return e&isEnd != 0
+		}
+	}
+}
+
+// symbol decodes one symbol and its extra bits.
+func (d *decoder) symbol(c *code) (e entry, value int) {
+	window := peek(d.src, d.bit)
+	if e = c.table[window%tableSize]; e == 0 {
+		e = c.decodeLong(window)
+	}
+	d.bit += e.bits()
+	return e, e.value(window)
+}
+
+// commonSymbols advances over literals and valid matches, and stops before anything else: a long codeword, a match that overlaps its
+// copy, or the end of the block or of dst. One peek covers four literals or one match, and the codeword after them.
+//
+// The loop calls no function, so its variables stay in registers. It takes each next entry from the bits that remain in the window,
+// so that the processor need not wait for the next peek.
+func (d *decoder) commonSymbols(literals, distances *code) {
+	src, dst := d.src, d.dst[:len(d.dst):len(d.dst)]
 	bit, out := d.bit, d.out
+	e := literals.table[peek(src, bit)%tableSize]
 	for out <= len(dst)-Slack {
 		window := peek(src, bit)
-		e := literals.table[window%tableSize]
 		if e&isLiteral != 0 {
-			for end := out + 5; e&isLiteral != 0 && out < end; out++ {
+			for end := out + 4; e&isLiteral != 0 && out < end; out++ {
 				dst[out] = byte(e.base())
 				bit += e.bits()
 				window >>= e.bits()
@@ -153,35 +194,15 @@ func (d *decoder) symbols(literals, distances *code) bool {
 			}
 			continue
 		}
-		if e == 0 {
-			e = literals.decodeLong(window)
-		}
-		bit += e.bits()
-		if e&isMatch == 0 {
-			if e&isLiteral == 0 {
-				d.bit, d.out = bit, out
-				return e&isEnd != 0
-			}
-			dst[out] = byte(e.base())
-			out++
-			continue
-		}
 		end := out + e.value(window)
 		window >>= e.bits()
-		if e = distances.table[window%tableSize]; e == 0 {
-			e = distances.decodeLong(window)
+		distance := distances.table[window%tableSize]
+		from := out - distance.value(window)
+		if e&distance&isMatch == 0 || from < 0 || out-from < 16 || end > len(dst)-Slack {
+			break
 		}
-		bit += e.bits()
-		from := out - e.value(window)
-		if e&isMatch == 0 || from < 0 || end > len(dst)-Slack {
-			return false
-		}
-		if out-from < Slack {
-			for out < end {
-				out += copy(dst[out:end], dst[from:out])
-			}
-			continue
-		}
+		bit += e.bits() + distance.bits()
+		e = literals.table[window>>distance.bits()%tableSize]
 		for ; out < end; out, from = out+Slack, from+Slack { // moves of 16 bytes compile to single instructions
 			to, match := (*[Slack]byte)(dst[out:out+Slack]), (*[Slack]byte)(dst[from:from+Slack])
 			*(*[16]byte)(to[:]) = [16]byte(match[:])
@@ -189,5 +210,5 @@ func (d *decoder) symbols(literals, distances *code) bool {
 		}
 		out = end
 	}
-	return false
+	d.bit, d.out = bit, out
 }

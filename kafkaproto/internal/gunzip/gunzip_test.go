@@ -102,6 +102,26 @@ func TestEveryBitFlipAgreesWithFlate(t *testing.T) {
 	}
 }
 
+// Declining a valid block would go unnoticed, because the general decoder takes over.
+func TestRandomMatchesRoundTrip(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for i := range 200 {
+		var data []byte
+		for size := 1000 + r.IntN(4000); len(data) < size; {
+			for range 1 + r.IntN(8) {
+				data = append(data, byte(r.ExpFloat64()*12))
+			}
+			distance := 1 + r.IntN(min(len(data), 1<<r.IntN(13)))
+			for range 3 + r.IntN(1<<r.IntN(9)) {
+				data = append(data, data[len(data)-distance])
+			}
+		}
+		if got, ok := decode(compress(data, gzip.BestCompression)); !ok || !bytes.Equal(got, data) {
+			t.Errorf("input %d: accepted %v, equal %v", i, ok, bytes.Equal(got, data))
+		}
+	}
+}
+
 func FuzzAgreesWithFlate(f *testing.F) {
 	for _, blocks := range sampleBlocks() {
 		f.Add(blocks)
