@@ -118,7 +118,7 @@ func currentQuorum(ctx context.Context, client *kgo.Client) (*QuorumDescription,
 // RemoveNode removes a node that has ended and has no replicas: its vote, its registration as a broker, and what the quorum knows of it.
 // If only its vote was removed, it returns that change together with the error.
 func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) {
-	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
+	d, err := describeAfterStop(ctx, t, node)
 	if err == nil && d.Quorum == nil {
 		err = fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerNotAvailable, "no broker returned the state of the metadata quorum"})
 	}
@@ -133,7 +133,7 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 	case n.State == nodeSilent:
 		return nil, fmt.Errorf("remove node: node %d does not respond, but is not fenced yet: if it has stopped, repeat the command after broker.session.timeout.ms", node)
 	case n.State == nodeUp || d.Quorum.hears(node):
-		return nil, fmt.Errorf("remove node: node %d is alive: stop it first, and wait %v", node, aliveFor)
+		return nil, fmt.Errorf("remove node: node %d is alive: stop it first", node)
 	case n.Replicas > 0:
 		return nil, fmt.Errorf("remove node: node %d still has replicas (%d): move them to other nodes first", node, n.Replicas)
 	}
@@ -159,6 +159,21 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 		return demoted, err
 	}
 	return removed, nil
+}
+
+// describeAfterStop describes the cluster. A node that has just stopped still counts as alive, so in that case it waits
+// for aliveFor and describes the cluster again.
+func describeAfterStop(ctx context.Context, t Target, node int32) (*ClusterDescription, error) {
+	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
+	if d == nil || d.Quorum == nil || !d.Quorum.hears(node) {
+		return d, err
+	}
+	select {
+	case <-time.After(aliveFor):
+		return DescribeCluster(ctx, t, DescribeClusterOptions{})
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // removePause is the time between two attempts to remove an observer.
