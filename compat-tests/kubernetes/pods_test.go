@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // apiProxy is the `kubectl proxy` of cluster.sh. Polling through it costs far less CPU than starting kubectl.
@@ -90,6 +91,15 @@ func (r *release) list(resource, selector string) []object {
 	return list.Items
 }
 
+// pod returns a node's pod, or the zero value if it does not exist.
+func (r *release) pod(name string) object {
+	r.t.Helper()
+	if pods := r.list("pods", "statefulset.kubernetes.io/pod-name="+name); len(pods) > 0 {
+		return pods[0]
+	}
+	return object{}
+}
+
 // awaitRollout waits until the StatefulSets have all their pods, each ready and of the newest revision. Unlike
 // `kubectl rollout status`, it also works if the operator replaces the pods.
 func (r *release) awaitRollout() {
@@ -118,9 +128,9 @@ func (r *release) awaitRollout() {
 }
 
 // signal sends a signal to the processes of a pod's containers, which it recognizes by their /etc/hosts.
-func (r *release) signal(pod string, signal syscall.Signal) {
+func (r *release) signal(pod object, signal syscall.Signal) {
 	r.t.Helper()
-	hosts := []byte(r.kubectl("get", "pod", pod, "--output=jsonpath={.metadata.uid}") + "/etc-hosts /etc/hosts ")
+	hosts := []byte(pod.Metadata.UID + "/etc-hosts /etc/hosts ")
 	files, _ := filepath.Glob("/proc/[0-9]*/mountinfo") // the pattern is valid
 	signalled := false
 	for _, file := range files {
@@ -130,7 +140,7 @@ func (r *release) signal(pod string, signal syscall.Signal) {
 		}
 	}
 	if !signalled {
-		r.t.Fatalf("%s has no process", pod)
+		r.t.Fatalf("%s has no process", pod.Metadata.Name)
 	}
 }
 
@@ -227,6 +237,19 @@ func (r *release) awaitWatch(w *podWatch) {
 		}
 		if len(pods) != len(w.pods) {
 			return fmt.Errorf("it has %d pods instead of %d", len(w.pods), len(pods))
+		}
+		return nil
+	})
+}
+
+// await waits until the disruptions since takeDisruptions meet a condition.
+func (w *podWatch) await(t *testing.T, what string, done func(disruptions) bool) {
+	t.Helper()
+	eventually(t, what, func() error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if !done(w.seen) {
+			return fmt.Errorf("the watch has seen %+v (error: %v)", w.seen, w.err)
 		}
 		return nil
 	})

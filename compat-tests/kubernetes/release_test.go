@@ -93,6 +93,7 @@ func (r *release) logState() {
 	for _, args := range []string{
 		"get pods,statefulsets,jobs,persistentvolumeclaims --output=wide",
 		"events",
+		"get service streambus-operator --ignore-not-found --output=jsonpath={.status.conditions}",
 		"logs --selector=app.kubernetes.io/instance --prefix --all-containers --tail=60 --ignore-errors",
 		"logs --selector=app.kubernetes.io/instance --prefix --tail=20 --ignore-errors --previous",
 	} {
@@ -144,7 +145,7 @@ func (r *release) helm(command, values string) (string, error) {
 	images := "image.repository=example.test/streambus"
 	if r.chart != currentChart {
 		images += ",image.tag=last-release"
-	} else if os.Getenv("OPERATOR_BIN") != "" {
+	} else {
 		images += ",operator.image.repository=example.test/streambus-operator"
 	}
 	args := []string{command, "streambus", r.chart, "--namespace", r.namespace, "--timeout", waitTimeout.String(), "--set", images}
