@@ -65,7 +65,7 @@ func TestScalingAndLostVolume(t *testing.T) {
 		s.wantNodes(4)
 		scaleDown := s.scaleDownAndKillOperator
 		if !operator {
-			s.safeStep("scale down without a drain", nil, func() { s.wantRefusal(noBrokers, "drain") })
+			s.safeStep("scale down without a drain", nil, func() { s.wantRejection(noBrokers, "drain") })
 			scaleDown = s.scaleDownByHand
 		}
 		s.safeStep("scale down", []string{"streambus-3"}, scaleDown)

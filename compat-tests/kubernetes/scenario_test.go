@@ -88,8 +88,8 @@ func (r *release) replaceVolumes(pods ...string) {
 	r.kubectl(append([]string{"delete", "pod", "--grace-period=1"}, pods...)...)
 }
 
-// wantRefusal checks that the preflight hook refuses an upgrade, for a reason that contains the given text.
-func (r *release) wantRefusal(values, reason string) {
+// wantRejection checks that the preflight hook rejects an upgrade, for a reason that contains the given text.
+func (r *release) wantRejection(values, reason string) {
 	r.t.Helper()
 	if _, err := r.tryUpgrade(values); err == nil {
 		r.t.Fatalf("the upgrade to %s was accepted", values)

@@ -30,12 +30,12 @@ func TestUpgrades(t *testing.T) {
 		r.chart = currentChart
 		s := startScenario(r, operator)
 		s.upgradeFromLastRelease()
-		s.safeStep("invalid upgrade", nil, func() { s.wantRefusal("config: {log.retention.hours: 7d}", "log.retention.hours") })
+		s.safeStep("invalid upgrade", nil, func() { s.wantRejection("config: {log.retention.hours: 7d}", "log.retention.hours") })
 		s.rollBackFailedRollout()
 		if operator {
 			s.replaceDeadPodFirst()
 		} else {
-			s.refuseUpgradeBesideDeadPod()
+			s.rejectUpgradeBesideDeadPod()
 		}
 		s.load.verify()
 	})
@@ -67,7 +67,7 @@ func (s *scenario) rollBackFailedRollout() {
 			})
 		}
 		s.load.awaitProgress()
-		// Revision 2 is the upgrade from the last release. Helm also counts the one that the preflight has refused.
+		// Revision 2 is the upgrade from the last release. Helm also counts the one that the preflight has rejected.
 		s.must(execute("", "helm", "rollback", "streambus", "2", "--namespace", s.namespace, "--timeout", waitTimeout.String()))
 		s.valueFlags = accepted
 	})
@@ -91,10 +91,10 @@ func (s *scenario) freeze(name string) {
 const moreMemory = "resources: {limits: {memory: 3Gi}}"
 
 // Kubernetes would stop streambus-2 first, and so the second of three voters.
-func (s *scenario) refuseUpgradeBesideDeadPod() {
+func (s *scenario) rejectUpgradeBesideDeadPod() {
 	seen := s.step("upgrade beside a dead pod", func() {
 		s.freeze("streambus-0")
-		s.wantRefusal(moreMemory, "streambus-0")
+		s.wantRejection(moreMemory, "streambus-0")
 		s.load.awaitProgress()
 		s.signal(s.pod("streambus-0"), syscall.SIGCONT)
 	})
