@@ -33,7 +33,7 @@ func (a *app) checkConfig(load func() (*config.Config, []config.Warning, error),
 	}
 	cfg, warnings, err := load()
 	for _, w := range warnings {
-		a.say("warning: " + w.String())
+		a.say("warning: node " + os.Getenv("KAFKA_NODE_ID") + ": " + w.String())
 	}
 	if usage, ok := errors.AsType[*cli.UsageError](err); ok {
 		err = usage.Err

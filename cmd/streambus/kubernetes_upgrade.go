@@ -63,6 +63,11 @@ func (a *app) checkUpgrade(ctx context.Context, client *kube.Client, skip []stri
 	if brokers.Serving() {
 		a.warnOfIgnoredValues(ctx, client, target, brokers.Deployed)
 	}
+	for _, u := range upgrades {
+		if err := client.PrepareOnDelete(ctx, u); err != nil {
+			return err
+		}
+	}
 	if name := brokers.LegacyConfigMap(); name != "" {
 		return client.KeepConfigMap(ctx, name)
 	}

@@ -50,6 +50,16 @@ func (c *Client) KeepConfigMap(ctx context.Context, name string) error {
 	return err
 }
 
+// PrepareOnDelete removes the default of rollingUpdate from a StatefulSet that changes to OnDelete. Kubernetes rejects the two together, and
+// server-side apply cannot remove a field that it has never set. The strategy itself is left to Helm, which must remain its owner.
+func (c *Client) PrepareOnDelete(ctx context.Context, u *Upgrade) error {
+	if u.Wanted.Spec.UpdateStrategy.Type != onDelete || u.Deployed.Spec.UpdateStrategy.Type == onDelete {
+		return nil
+	}
+	patch := map[string]any{"spec": map[string]any{"updateStrategy": map[string]any{"rollingUpdate": nil}}}
+	return c.do(ctx, http.MethodPatch, c.path("/apis/apps/v1", "statefulsets/"+url.PathEscape(u.Wanted.Metadata.Name)), patch, &struct{}{})
+}
+
 // Warn records a warning event on a deployed StatefulSet.
 func (c *Client) Warn(ctx context.Context, set *StatefulSet, reason, message string) error {
 	now := time.Now().UTC().Format(time.RFC3339)

@@ -17,7 +17,7 @@ import (
 //   - A node that is down stays down while higher ones are stopped, so they must pass the restart check now.
 func (u *Upgrade) CheckRollout(restartCheck func(node int32) (*health.Restart, error)) error {
 	wanted := &u.Wanted.Spec
-	if wanted.UpdateStrategy.Type == "OnDelete" || wanted.Template.inMaintenance() {
+	if wanted.UpdateStrategy.Type == onDelete || wanted.Template.inMaintenance() {
 		return nil
 	}
 	if strings.HasPrefix(wanted.Template.variable(votersVariable), "0@") && u.Deployed.Spec.Replicas == 1 {

@@ -15,6 +15,9 @@ const (
 	votersVariable        = "KAFKA_CONTROLLER_QUORUM_VOTERS"
 )
 
+// onDelete is the update strategy under which Kubernetes replaces no pod by itself.
+const onDelete = "OnDelete"
+
 // Metadata has the fields of an object's metadata that the hooks read.
 type Metadata struct {
 	Name, UID           string

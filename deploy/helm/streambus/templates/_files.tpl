@@ -39,10 +39,7 @@ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users={{ range $i, $user := .Values.sasl.superUsers }}{{ if $i }};{{ end }}User:{{ $user }}{{ end }}{{ range .Values.sasl.superGroups }};Group:{{ . }}{{ end }}
 {{- end }}
 {{- with include "streambus.loginProperties" . | trim }}{{ nindent 0 . }}{{ end }}
-{{- with include "streambus.listenerProperties" . | trim }}{{ nindent 0 . }}{{ end }}
-{{- if .Values.external.gateway.enabled }}
-listener.name.gateway.gateway=true
-{{- end }}
+{{- with include "streambus.httpLoginProperties" . | trim }}{{ nindent 0 . }}{{ end }}
 {{- if .Values.rack.enabled }}
 replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
 {{- end }}
@@ -86,6 +83,7 @@ if [ "$KAFKA_NODE_ID" -ge {{ $firstBrokerOnly }} ]; then
   export KAFKA_CLUSTER_LISTENER=0.0.0.0:9093
   export KAFKA_CLUSTER_ADVERTISED_LISTENER="$POD_NAME.{{ include "streambus.domain" . }}:9093"
 fi
+{{- include "streambus.listenerVariables" . }}
 {{- with .Values.external.brokers }}{{ if .enabled }}
 host="{{ .host | replace "{id}" "${KAFKA_NODE_ID}" | default "$HOST_IP" }}"
 case "$host" in *:*) host="[$host]" ;; esac

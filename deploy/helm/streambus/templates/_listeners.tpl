@@ -55,17 +55,23 @@ and added if it is not one of the chart's own.
 SCRAM-SHA-512{{ if (.Values.ldap).urls }},PLAIN{{ end }}{{ if (.Values.oidc).audience }},OAUTHBEARER{{ end }}
 {{- end }}
 
-{{/* The properties that follow from the value listeners. */}}
-{{- define "streambus.listenerProperties" -}}
-{{- $others := include "streambus.listeners" . | fromYamlArray | rest }}
+{{/* The settings of single Kafka listeners, for start.sh. In server.properties, dedicated controllers would warn that they have no effect. */}}
+{{- define "streambus.listenerVariables" }}
 {{- range $name, $listener := .Values.listeners }}
 {{- if eq ($listener.authentication | default "") "mtls" }}
-listener.name.{{ $name }}.ssl.client.auth=required
+export KAFKA_LISTENER_NAME_{{ upper $name }}_SSL_CLIENT_AUTH=required
 {{- else if and (eq ($listener.authentication | default "") "none") (hasKey $.Values.config "ssl.client.auth") }}
-listener.name.{{ $name }}.ssl.client.auth=none
+export KAFKA_LISTENER_NAME_{{ upper $name }}_SSL_CLIENT_AUTH=none
 {{- end }}
 {{- end }}
-{{- /* HTTP takes its users from the listeners that brokers do not use. Without a SASL listener among those, nobody could log in. */}}
+{{- if .Values.external.gateway.enabled }}
+export KAFKA_LISTENER_NAME_GATEWAY_GATEWAY=true
+{{- end }}
+{{- end }}
+
+{{/* HTTP takes its users from the listeners that brokers do not use. Without a SASL listener among those, nobody could log in. */}}
+{{- define "streambus.httpLoginProperties" -}}
+{{- $others := include "streambus.listeners" . | fromYamlArray | rest }}
 {{- if and $others (include "streambus.clientSASL" .) }}
 {{- $noUsers := true }}
 {{- range $others }}{{ if eq .authentication "sasl" }}{{ $noUsers = false }}{{ end }}{{ end }}

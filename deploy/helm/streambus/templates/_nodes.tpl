@@ -220,8 +220,8 @@ spec:
   # Bootstrap needs all voters running. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   {{- if or (.Values.operator).enabled (eq ((.Values.updateStrategy).type | default "") "OnDelete") }}
-  # null removes the default of a rolling update, which Kubernetes rejects beside OnDelete.
-  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  # The preflight removes the default of rollingUpdate, which Kubernetes rejects beside OnDelete.
+  updateStrategy: {type: OnDelete}
   {{- else if .Values.updateStrategy }}
   updateStrategy: {{ toJson .Values.updateStrategy }}
   {{- end }}

@@ -107,6 +107,9 @@ kind: Role
 {{ include "streambus.preflightMetadata" . }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list]}
+  {{- if eq (((first $sets).spec.updateStrategy).type | default "") "OnDelete" }}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ range $sets }}{{ .metadata.name }}, {{ end }}], verbs: [patch]}
+  {{- end }}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [patch]}
