@@ -23,12 +23,27 @@ func CheckConfig(o Options) error {
 	_, usersErr := bootstrapUsers(&n.o)
 	_, keyErr := n.readBackupKey()
 	errs = append(errs, usersErr, keyErr, iceberg.CheckConfig(o.Config))
-	return errors.Join(append(errs, n.checkStoreURLs(), n.checkListenerSecurity())...)
+	errs = append(errs, checkStoreURLs(o))
+
+	e := &n.listenerSecurity
+	if err := e.prepare(n, false); err != nil {
+		return errors.Join(append(errs, err)...)
+	}
+	defer e.close()
+	for _, l := range set.listeners {
+		errs = append(errs, e.open(n, l))
+	}
+	if set.admin != "" {
+		errs = append(errs, e.buildHTTP(n))
+		_, err := e.saslBuilder.ConsoleClient(config.HTTPListeners(o.Config)[0], &net.TCPAddr{Port: 1}) // the admin listener is the first
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
-func (n *Node) checkStoreURLs() error {
+func checkStoreURLs(o Options) error {
 	const remote = "remote.log.storage.url"
-	c := n.o.Config
+	c := o.Config
 	if c.Bool("backup.enable") && c.String(remote) == "" {
 		return errors.New("backup.enable requires " + remote)
 	}
@@ -40,34 +55,8 @@ func (n *Node) checkStoreURLs() error {
 		if c.String(property) == "" {
 			continue
 		}
-		if _, err := objstore.Open(c.String(property), objstore.Options{Env: n.o.Env}); err != nil {
+		if _, err := objstore.Open(c.String(property), objstore.Options{Env: o.Env}); err != nil {
 			return fmt.Errorf("%s: %w", property, err)
-		}
-	}
-	return nil
-}
-
-func (n *Node) checkListenerSecurity() error {
-	e := &n.listenerSecurity
-	if err := e.prepare(n, false); err != nil {
-		return err
-	}
-	defer e.close()
-	for _, l := range n.settings.listeners {
-		if err := e.open(n, l); err != nil {
-			return err
-		}
-	}
-	if n.settings.admin == "" {
-		return nil
-	}
-	if err := e.buildHTTP(n); err != nil {
-		return err
-	}
-	for _, l := range config.HTTPListeners(n.o.Config) {
-		if l.Name == config.AdminHTTP {
-			_, err := e.saslBuilder.ConsoleClient(l, &net.TCPAddr{Port: 1})
-			return err
 		}
 	}
 	return nil

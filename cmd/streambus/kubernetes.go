@@ -56,7 +56,7 @@ func newKubernetes(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.checkConfig(func() (*config.Config, []config.Warning, error) { return src.load(checkConfigCommand) }, mounts, deployed != nil)
+			return checkConfig(func() (*config.Config, []config.Warning, error) { return src.load(checkConfigCommand) }, mounts, deployed != nil, a.say)
 		})
 	src.add(checkConfigCommand)
 	checkConfigCommand.Flags().StringArrayVar(&mounts.required, "required-mount", nil, "mount path of a Secret or ConfigMap that must exist before an upgrade; repeatable")
@@ -66,7 +66,7 @@ func newKubernetes(a *app) *cobra.Command {
 	upgrade := add(&cobra.Command{Use: "check-upgrade", Short: "Fail if the StatefulSets in RELEASE_STATEFULSETS cannot be rolled out safely", Args: takes(0, 0),
 		Example: "  streambus kubernetes check-upgrade --skip health"},
 		func(ctx context.Context, client *kube.Client, _ []string) error {
-			return a.checkUpgrade(ctx, client, skip)
+			return checkUpgrade(ctx, client, a.target(), skip, a.say)
 		})
 	choices(upgrade, &skip, "skip", "checks to skip", []string{compatibilityCheck, healthCheck})
 	a.cluster(upgrade)

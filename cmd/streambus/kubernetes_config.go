@@ -23,7 +23,7 @@ type configMounts struct {
 }
 
 // checkConfig fails if a node could not start with a configuration. A problem with a file that only the pods will have is a warning.
-func (a *app) checkConfig(load func() (*config.Config, []config.Warning, error), mounts configMounts, installed bool) error {
+func checkConfig(load func() (*config.Config, []config.Warning, error), mounts configMounts, installed bool, say func(string)) error {
 	missing := emptyMounts(mounts.required)
 	var errs []error
 	for _, path := range missing {
@@ -33,7 +33,7 @@ func (a *app) checkConfig(load func() (*config.Config, []config.Warning, error),
 	}
 	cfg, warnings, err := load()
 	for _, w := range warnings {
-		a.say("warning: node " + os.Getenv("KAFKA_NODE_ID") + ": " + w.String())
+		say("warning: node " + os.Getenv("KAFKA_NODE_ID") + ": " + w.String())
 	}
 	if usage, ok := errors.AsType[*cli.UsageError](err); ok {
 		err = usage.Err
@@ -58,7 +58,7 @@ func (a *app) checkConfig(load func() (*config.Config, []config.Warning, error),
 			"that the hook does not, set preflight.skipChecks={config}"))...)
 	}
 	if err != nil || len(missing) > 0 {
-		a.say("checked the configuration without the files and variables that only the pods will have")
+		say("checked the configuration without the files and variables that only the pods will have")
 	}
 	return nil
 }

@@ -25,20 +25,20 @@ type declaredTopic struct {
 
 // warnOfIgnoredValues reports the declared topics and users that the upgrade will not apply, because the chart only creates them. It also
 // records an event, because Argo CD and Flux do not show the output of a hook that succeeds. It never stops the upgrade.
-func (a *app) warnOfIgnoredValues(ctx context.Context, client *kube.Client, target cli.Target, set *kube.StatefulSet) {
+func warnOfIgnoredValues(ctx context.Context, client *kube.Client, target cli.Target, set *kube.StatefulSet, say func(string)) {
 	const maxEventBytes = 1024
 	ctx, cancel := context.WithTimeout(ctx, 2*preflightRequestTimeout)
 	defer cancel()
 	warnings, err := ignoredValues(ctx, target, os.Getenv("RELEASE_TOPICS"), os.Getenv("RELEASE_USERS_FILE"))
 	if err != nil {
-		a.say("warning: cannot compare the declared topics and users with the cluster: " + cli.Explain(err))
+		say("warning: cannot compare the declared topics and users with the cluster: " + cli.Explain(err))
 	}
 	for _, w := range warnings {
-		a.say("warning: " + w)
+		say("warning: " + w)
 	}
 	if message := strings.Join(warnings, ". "); message != "" {
 		if err := client.Warn(ctx, set, "ValuesNotApplied", strings.ToValidUTF8(message[:min(len(message), maxEventBytes)], "")); err != nil {
-			a.say("warning: cannot record an event: " + cli.Explain(err))
+			say("warning: cannot record an event: " + cli.Explain(err))
 		}
 	}
 }

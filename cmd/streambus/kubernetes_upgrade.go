@@ -28,7 +28,7 @@ const (
 )
 
 // checkUpgrade compares the StatefulSets that the chart has rendered, that of the brokers first, with the deployed ones.
-func (a *app) checkUpgrade(ctx context.Context, client *kube.Client, skip []string) error {
+func checkUpgrade(ctx context.Context, client *kube.Client, target cli.Target, skip []string, say func(string)) error {
 	var wanted []*kube.StatefulSet
 	if err := json.Unmarshal([]byte(os.Getenv("RELEASE_STATEFULSETS")), &wanted); err != nil || len(wanted) == 0 {
 		return errors.Join(errors.New("RELEASE_STATEFULSETS must be a JSON list of StatefulSets"), err)
@@ -41,7 +41,7 @@ func (a *app) checkUpgrade(ctx context.Context, client *kube.Client, skip []stri
 		return err
 	}
 	brokers := upgrades[0]
-	if err := checkSize(ctx, a.target(), brokers); err != nil {
+	if err := checkSize(ctx, target, brokers); err != nil {
 		return err
 	}
 	if !slices.Contains(skip, compatibilityCheck) {
@@ -53,7 +53,6 @@ func (a *app) checkUpgrade(ctx context.Context, client *kube.Client, skip []stri
 			return err
 		}
 	}
-	target := a.target()
 	target.Timeout = min(target.Timeout, preflightRequestTimeout)
 	if !slices.Contains(skip, healthCheck) {
 		if err := awaitSafeRollout(ctx, client, target, wanted); err != nil {
@@ -61,7 +60,7 @@ func (a *app) checkUpgrade(ctx context.Context, client *kube.Client, skip []stri
 		}
 	}
 	if brokers.Serving() {
-		a.warnOfIgnoredValues(ctx, client, target, brokers.Deployed)
+		warnOfIgnoredValues(ctx, client, target, brokers.Deployed, say)
 	}
 	for _, u := range upgrades {
 		if err := client.PrepareOnDelete(ctx, u); err != nil {

@@ -36,17 +36,17 @@ func TestOnlyTheChangeToOnDeletePatchesTheStatefulSet(t *testing.T) {
 	}
 }
 
-func TestRenameIsRefusedButOtherChartsOfTheReleaseAreIgnored(t *testing.T) {
+func TestRenameIsRejectedButOtherChartsOfTheReleaseAreIgnored(t *testing.T) {
 	wanted := statefulSet(t, 3, `"name": "bus"`, `"name": "bus", "labels": {"helm.sh/chart": "streambus-0.5.0-dev"}`)
-	for deployed, refusal := range map[string]string{
+	for deployed, rejection := range map[string]string{
 		`{"metadata": {"name": "bus", "labels": {"helm.sh/chart": "streambus-0.4.0"}}}`:                                                    "",
 		`{"metadata": {"name": "other", "labels": {"helm.sh/chart": "streambus-edge-0.4.0"}}}`:                                             "",
 		`{"metadata": {"name": "old", "labels": {"helm.sh/chart": "streambus-0.4.0"}}}`:                                                    "abandon the StatefulSet old",
 		`{"metadata": {"name": "bus", "labels": {"helm.sh/chart": "streambus-0.4.0"}}, "spec": {"selector": {"matchLabels": {"a": "b"}}}}`: "nameOverride",
 	} {
 		client, _ := mockAPI(t, `{"items": [`+deployed+`]}`)
-		if err := client.CheckNames(t.Context(), []*StatefulSet{wanted}); !refuses(err, refusal) {
-			t.Errorf("%s: error %v, want %q", deployed, err, refusal)
+		if err := client.CheckNames(t.Context(), []*StatefulSet{wanted}); !rejects(err, rejection) {
+			t.Errorf("%s: error %v, want %q", deployed, err, rejection)
 		}
 	}
 }

@@ -60,17 +60,17 @@ func TestRolloutChecksTheNodesThatItWouldStop(t *testing.T) {
 		wanted         []string
 		unsafe, behind []int32
 		checked        []int32
-		refusal        string
+		rejection      string
 	}{
 		{name: "healthy", pods: "old old old", checked: []int32{2, 1, 0}},
-		{name: "lower pod down", pods: "old-down old old", unsafe: []int32{1, 2}, checked: []int32{2}, refusal: "kubectl delete pod bus-0"},
-		{name: "lower pod missing", pods: "old missing old", unsafe: []int32{0, 2}, checked: []int32{2}, refusal: "stop bus-2 while bus-1 is not ready"},
-		{name: "lower pod terminating", pods: "old-terminating old old", unsafe: []int32{1, 2}, checked: []int32{2}, refusal: "bus-0 is not ready"},
+		{name: "lower pod down", pods: "old-down old old", unsafe: []int32{1, 2}, checked: []int32{2}, rejection: "kubectl delete pod bus-0"},
+		{name: "lower pod missing", pods: "old missing old", unsafe: []int32{0, 2}, checked: []int32{2}, rejection: "stop bus-2 while bus-1 is not ready"},
+		{name: "lower pod terminating", pods: "old-terminating old old", unsafe: []int32{1, 2}, checked: []int32{2}, rejection: "bus-0 is not ready"},
 		{name: "lower pod down, but not needed", pods: "old-down old old old old", checked: []int32{4, 3, 2, 1}},
-		{name: "ready but degraded", pods: "old old old", unsafe: []int32{1}, checked: []int32{2, 1}, refusal: "restart-check 1` reports would_lose_quorum"},
+		{name: "ready but degraded", pods: "old old old", unsafe: []int32{1}, checked: []int32{2, 1}, rejection: "restart-check 1` reports would_lose_quorum"},
 		{name: "highest pod is repaired first", pods: "old old old-down", unsafe: []int32{0, 1}},
 		{name: "highest pod is behind", pods: "old old old", behind: []int32{2}, unsafe: []int32{0, 1}, checked: []int32{2}},
-		{name: "highest and lowest pods down", pods: "old-down old old-down", unsafe: []int32{1}, checked: []int32{1}, refusal: "stop bus-1"},
+		{name: "highest and lowest pods down", pods: "old-down old old-down", unsafe: []int32{1}, checked: []int32{1}, rejection: "stop bus-1"},
 		{name: "nothing rolls", pods: "new-down new new", unsafe: []int32{1, 2}},
 		{name: "only the broken pod rolls", pods: "old-down new new", unsafe: []int32{1, 2}},
 		{name: "rollback of a stuck rollout", pods: "new new old-down", unsafe: []int32{0, 1}},
@@ -91,23 +91,23 @@ func TestRolloutChecksTheNodesThatItWouldStop(t *testing.T) {
 			return &health.Restart{SafeToStop: !slices.Contains(c.unsafe, node), CaughtUp: !slices.Contains(c.behind, node),
 				Findings: []health.Finding{{Check: "would_lose_quorum"}}}, nil
 		})
-		if !slices.Equal(checked, c.checked) || !refuses(err, c.refusal) {
-			t.Errorf("%s: checked %v, want %v; error %v, want %q", c.name, checked, c.checked, err, c.refusal)
+		if !slices.Equal(checked, c.checked) || !rejects(err, c.rejection) {
+			t.Errorf("%s: checked %v, want %v; error %v, want %q", c.name, checked, c.checked, err, c.rejection)
 		}
 	}
 }
 
-// refuses reports whether err contains the text, or is nil for an empty one.
-func refuses(err error, text string) bool {
+// rejects reports whether err contains the text, or is nil for an empty one.
+func rejects(err error, text string) bool {
 	if text == "" {
 		return err == nil
 	}
 	return err != nil && strings.Contains(err.Error(), text)
 }
 
-func TestRolloutIsRefusedIfTheClusterDoesNotRespond(t *testing.T) {
+func TestRolloutIsRejectedIfTheClusterDoesNotRespond(t *testing.T) {
 	u := newUpgrade(statefulSet(t, 3), statefulSet(t, 3), pods(t, "old old old"))
-	if err := u.CheckRollout(func(int32) (*health.Restart, error) { return nil, errors.New("timeout") }); !refuses(err, "skipChecks={health}") {
+	if err := u.CheckRollout(func(int32) (*health.Restart, error) { return nil, errors.New("timeout") }); !rejects(err, "skipChecks={health}") {
 		t.Error(err)
 	}
 }
@@ -126,26 +126,26 @@ func TestChangesThatCannotRoll(t *testing.T) {
 	for _, c := range []struct {
 		name, pods       string
 		deployed, wanted []string
-		refusal          string
+		rejection        string
 	}{
-		{name: "protocol", pods: "old old old", wanted: tls, refusal: "from PLAINTEXT to SSL"},
+		{name: "protocol", pods: "old old old", wanted: tls, rejection: "from PLAINTEXT to SSL"},
 		{name: "rollback of a forced protocol", pods: "new new old-down", deployed: tls},
 		{name: "protocol at the start of maintenance", pods: "old old old", wanted: slices.Concat(tls, maintenance)},
 		{name: "protocol at the end of maintenance", pods: "old-idle old-idle old-idle", wanted: tls},
 		{name: "TLS on a single node", pods: "old", wanted: tls},
-		{name: "SASL on a single node", pods: "old", wanted: []string{"CLIENTS:PLAINTEXT", "CLIENTS:SASL_SSL"}, refusal: "user add"},
+		{name: "SASL on a single node", pods: "old", wanted: []string{"CLIENTS:PLAINTEXT", "CLIENTS:SASL_SSL"}, rejection: "user add"},
 		{name: "another listener", pods: "old old old", wanted: []string{"CLIENTS:PLAINTEXT", "APPS:SSL,CLIENTS:PLAINTEXT"}},
-		{name: "cluster secret", pods: "old old old", wanted: []string{"generated", "mine"}, refusal: "clusterSecret.secretName"},
-		{name: "size", pods: "old", wanted: []string{"1Gi", "1G"}, refusal: "--cascade=orphan"},
+		{name: "cluster secret", pods: "old old old", wanted: []string{"generated", "mine"}, rejection: "clusterSecret.secretName"},
+		{name: "size", pods: "old", wanted: []string{"1Gi", "1G"}, rejection: "--cascade=orphan"},
 		{name: "same size in mebibytes", pods: "old", wanted: []string{"1Gi", "1024Mi"}},
 		{name: "same size as a number", pods: "old", wanted: []string{`"1Gi"`, "1073741824"}},
 		{name: "same size as a fraction", pods: "old", deployed: []string{"1Gi", "1181116006400m"}, wanted: []string{"1Gi", "1.1Gi"}},
-		{name: "claim labels", pods: "old", wanted: []string{`"name": "data"`, `"labels": {"a": "b"}`}, refusal: "immutable"},
+		{name: "claim labels", pods: "old", wanted: []string{`"name": "data"`, `"labels": {"a": "b"}`}, rejection: "immutable"},
 	} {
 		replicas := len(strings.Fields(c.pods))
 		u := newUpgrade(statefulSet(t, replicas, c.wanted...), statefulSet(t, replicas, c.deployed...), pods(t, c.pods))
-		if err := errors.Join(u.CheckPeers(), u.CheckStorage()); !refuses(err, c.refusal) {
-			t.Errorf("%s: error %v, want %q", c.name, err, c.refusal)
+		if err := errors.Join(u.CheckPeers(), u.CheckStorage()); !rejects(err, c.rejection) {
+			t.Errorf("%s: error %v, want %q", c.name, err, c.rejection)
 		}
 	}
 }
