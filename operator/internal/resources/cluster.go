@@ -16,15 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	connectTimeout  = 10 * time.Second
-	requestTimeout  = 30 * time.Second
-	sessionLifetime = time.Minute
-)
+const sessionLifetime = time.Minute
 
 // cluster provides the session that all reconciliations share.
 type cluster struct {
-	client *kgo.Client
+	client         *kgo.Client
+	connectTimeout time.Duration
+	requestTimeout time.Duration
 	// backoff is how long a failed connection is remembered, so that thousands of resources do not each wait for a timeout.
 	backoff time.Duration
 
@@ -38,6 +36,7 @@ type cluster struct {
 // broker could still return the previous ACLs, and a revocation would then be skipped.
 type session struct {
 	broker    *kgo.Broker
+	timeout   time.Duration // of a request
 	nodeID    int32
 	clusterID string
 	config    map[string]string // of the broker
@@ -83,7 +82,7 @@ func (c *cluster) open(ctx context.Context) (*session, error) {
 func (c *cluster) connect(ctx context.Context, previous *session) (*session, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
-	limited, cancel := context.WithTimeout(ctx, connectTimeout)
+	limited, cancel := context.WithTimeout(ctx, c.connectTimeout)
 	defer cancel()
 	metadata, err := req.RequestWith(limited, c.client)
 	if err != nil {
@@ -99,8 +98,8 @@ func (c *cluster) connect(ctx context.Context, previous *session) (*session, err
 	}
 	err = errors.New("the cluster has no brokers")
 	for _, b := range brokers {
-		s := &session{broker: c.client.Broker(int(b.NodeID)), nodeID: b.NodeID, clusterID: *metadata.ClusterID}
-		limited, cancel := context.WithTimeout(ctx, connectTimeout)
+		s := &session{broker: c.client.Broker(int(b.NodeID)), timeout: c.requestTimeout, nodeID: b.NodeID, clusterID: *metadata.ClusterID}
+		limited, cancel := context.WithTimeout(ctx, c.connectTimeout)
 		s.config, err = s.describeConfigs(limited, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)))
 		cancel()
 		if err == nil {
@@ -112,7 +111,7 @@ func (c *cluster) connect(ctx context.Context, previous *session) (*session, err
 
 // Request implements kmsg.Requestor.
 func (s *session) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	resp, err := s.broker.Request(ctx, req)
 	if err != nil {

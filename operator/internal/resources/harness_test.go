@@ -3,6 +3,7 @@ package resources
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -32,7 +33,11 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const adminPassword = "admin-secret"
+const (
+	adminPassword = "admin-secret"
+	// testTimeout only ends a test that has failed. It is generous, because the machine may be busy.
+	testTimeout = 5 * time.Minute
+)
 
 var (
 	ownTopic     = groupVersions[0].WithKind(topicKind)
@@ -72,7 +77,7 @@ func startBroker(t *testing.T, secured bool, properties ...string) broker {
 
 func (b broker) start(t *testing.T, binary string, properties []string) (log string, started bool) {
 	dir := t.TempDir()
-	file, id := filepath.Join(dir, "server.properties"), formatTopicID([16]byte([]byte(fmt.Sprintf("%16s", b.address))))
+	file, id := filepath.Join(dir, "server.properties"), formatTopicID([16]byte([]byte(rand.Text())))
 	lines := []string{"log.dirs=" + filepath.Join(dir, "data"), "admin.listener=127.0.0.1:0", "cluster.listener=127.0.0.1:0", "cluster.id=" + id}
 	args := []string{"serve", "--config", file}
 	if b.secured {
@@ -115,7 +120,7 @@ func (b broker) start(t *testing.T, binary string, properties []string) (log str
 }
 
 func (b broker) connect(t *testing.T, user, password string, options ...kgo.Opt) *kgo.Client {
-	options = append(options, kgo.SeedBrokers(b.address), kgo.MetadataMinAge(10*time.Millisecond))
+	options = append(options, kgo.SeedBrokers(b.address), kgo.MetadataMinAge(10*time.Millisecond), kgo.RequestTimeoutOverhead(testTimeout))
 	if b.secured {
 		options = append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 	}
@@ -133,6 +138,7 @@ type fixture struct {
 	admin       *kadm.Client
 	reconcilers map[string]*reconciler
 	created     int64
+	terminating map[string]bool // kinds whose CRD is being deleted
 	// writes counts the operator's requests that change Kubernetes or Kafka. All from number killAt on fail, unless it is 0.
 	writes, killAt atomic.Int64
 	scramWrite     atomic.Pointer[string] // the last AlterUserScramCredentials request, after its correlation ID
@@ -140,6 +146,8 @@ type fixture struct {
 
 func newFixture(t *testing.T, b broker) *fixture {
 	f := &fixture{T: t, broker: b, admin: kadm.NewClient(b.connect(t, "admin", adminPassword))}
+	f.admin.SetTimeoutMillis(int32(testTimeout.Milliseconds()))
+	f.terminating = map[string]bool{}
 	f.options = Options{Namespace: "kafka", Cluster: "streambus", StrimziCluster: "my-cluster", DeleteTopics: true}
 	scheme := runtime.NewScheme()
 	check(corev1.AddToScheme(scheme))
@@ -182,9 +190,11 @@ func (f *fixture) restart() {
 		},
 	})
 	kafka := &cluster{client: f.connect(f.T, "admin", adminPassword, kgo.RequestRetries(0), kgo.Dialer(f.dial))}
+	kafka.connectTimeout, kafka.requestTimeout = testTimeout, testTimeout
+	served := servedVersions{versions: map[string]bool{groupVersions[0].String(): true, groupVersions[1].String(): true}, terminating: f.terminating}
 	f.reconcilers = map[string]*reconciler{}
 	for _, name := range []string{topicKind, userKind} {
-		c := &reconciler{Options: f.options, cache: f.api, api: api, kafka: kafka, events: &events.FakeRecorder{}}
+		c := &reconciler{Options: f.options, cache: f.api, api: api, discovery: served, kafka: kafka, events: &events.FakeRecorder{}}
 		c.setKind(name, allKinds)
 		f.reconcilers[name] = c
 	}
@@ -332,7 +342,7 @@ func (f *fixture) killedAt(n int64, req request) bool {
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}

@@ -12,11 +12,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/tools/events"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -41,6 +43,8 @@ type handler interface {
 	remove(ctx context.Context, s *session, r *resource) error
 	// retainReason explains why the topic or user outlives r. It is empty if remove applies.
 	retainReason(r *resource) string
+	// retain runs if the topic or user must survive the deletion of r.
+	retain(ctx context.Context, r *resource) error
 	// handOver runs instead of remove if another resource has the same target.
 	handOver(ctx context.Context, from, to *resource) error
 }
@@ -54,12 +58,13 @@ type request struct {
 // reconciler serves one kind in all installed API groups.
 type reconciler struct {
 	Options
-	kinds   []schema.GroupVersionKind
-	cache   client.Reader
-	api     client.Client // uncached
-	kafka   *cluster
-	events  events.EventRecorder
-	handler handler
+	kinds     []schema.GroupVersionKind
+	cache     client.Reader
+	api       client.Client // uncached
+	discovery discovery.ServerResourcesInterface
+	kafka     *cluster
+	events    events.EventRecorder
+	handler   handler
 
 	mu   sync.Mutex
 	last map[types.UID]bool // resources in deletion for which the API server had no successor
@@ -122,6 +127,9 @@ func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration,
 		}
 		return 0, c.release(ctx, r, strimziFinalizer)
 	case r.unmanaged():
+		if err := c.handler.retain(ctx, r); err != nil {
+			return c.report(ctx, r, err)
+		}
 		if err := c.release(ctx, r); err != nil {
 			return 0, err
 		}
@@ -158,7 +166,10 @@ func (c *reconciler) apply(ctx context.Context, r *resource) error {
 
 // finalize does the work that must precede the removal of the finalizer.
 func (c *reconciler) finalize(ctx context.Context, r *resource) error {
-	if !c.owns(r) || r.unmanaged() {
+	if r.unmanaged() {
+		return c.handler.retain(ctx, r)
+	}
+	if !c.owns(r) {
 		return nil
 	}
 	if reason := c.handler.retainReason(r); reason != "" {
@@ -176,11 +187,28 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 		c.event(r, corev1.EventTypeNormal, "Retained", "%s was not deleted, because %s also names it.", c.handler.target(r), next.describe())
 		return nil
 	}
+	if terminating, err := c.crdTerminating(r); err != nil {
+		return err
+	} else if terminating {
+		c.event(r, corev1.EventTypeWarning, "Retained", "%s was not deleted, because the resource was deleted with its CRD.", c.handler.target(r))
+		return c.handler.retain(ctx, r)
+	}
 	if r.paused() {
 		return notReady(reasonDeletionPaused, "Reconciliation is paused. Remove that annotation to delete %s, or add streambus.io/managed=false to keep it.",
 			c.handler.target(r))
 	}
 	return c.kafka.do(ctx, func(s *session) error { return c.handler.remove(ctx, s, r) })
+}
+
+// crdTerminating reports whether the CRD of r is being deleted, which deletes all its resources. Uninstalling Strimzi does that, and must not
+// remove every topic and user. Reading a CRD needs cluster-wide permissions, but API discovery shows it too, by omitting the verb create.
+func (c *reconciler) crdTerminating(r *resource) (bool, error) {
+	served, err := c.discovery.ServerResourcesForGroupVersion(r.GetAPIVersion())
+	if err != nil {
+		return false, err
+	}
+	creatable := func(a metav1.APIResource) bool { return a.Kind == r.GetKind() && slices.Contains(a.Verbs, "create") }
+	return !slices.ContainsFunc(served.APIResources, creatable), nil
 }
 
 // claim adds the finalizer. A topic ID from another operator is removed first: a migrated topic can have the same ID, and must still pass

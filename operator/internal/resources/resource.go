@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -92,7 +93,7 @@ func (r *resource) unmanaged() bool { return r.annotated("managed", "false") }
 
 func (r *resource) annotated(name, value string) bool {
 	annotations := r.GetAnnotations()
-	return annotations["streambus.io/"+name] == value || annotations["strimzi.io/"+name] == value
+	return strings.EqualFold(annotations["streambus.io/"+name], value) || strings.EqualFold(annotations["strimzi.io/"+name], value)
 }
 
 // describe names the resource as kubectl does.

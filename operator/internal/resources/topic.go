@@ -208,6 +208,8 @@ func (t topics) remove(ctx context.Context, s *session, r *resource) error {
 	return nil
 }
 
+func (topics) retain(context.Context, *resource) error { return nil }
+
 // handOver transfers nothing: the next resource must adopt the topic.
 func (topics) handOver(context.Context, *resource, *resource) error { return nil }
 

@@ -142,6 +142,19 @@ func topicDeletion(f *fixture) {
 	f.delete(f.apply(ownTopic, "old-name", `{topicName: new-name}`, reasonNotSupported))
 	f.expectTopic("old-name", "2")
 
+	req = f.apply(strimziTopic, "capitalized", `{}`, "Ready")
+	f.annotate(req, "strimzi.io/managed", "False")
+	f.delete(req)
+	f.expectTopic("capitalized", "2")
+
+	for kind, want := range map[string]string{topicKind: "2", userKind: "missing"} {
+		req = f.apply(strimziTopic, "uninstalled", `{}`, "Ready")
+		f.terminating[kind] = true
+		f.delete(req)
+		f.expectTopic("uninstalled", want)
+		clear(f.terminating)
+	}
+
 	f.options.DeleteTopics = false
 	f.restart()
 	f.delete(f.apply(ownTopic, "retained", `{}`, "Ready"))

@@ -49,7 +49,7 @@ type aclRule struct {
 		Name        string `json:"name"`
 		PatternType string `json:"patternType"`
 	} `json:"resource"`
-	Host       string   `json:"host"`
+	Host       *string  `json:"host"`      // nil: any host
 	Operation  string   `json:"operation"` // deprecated by Strimzi
 	Operations []string `json:"operations"`
 }
@@ -68,7 +68,10 @@ func parseACLs(rules []aclRule) (acls []acl, warnings []string, err error) {
 	for i, rule := range rules {
 		a := acl{
 			permission: aclPermissions[rule.Type], resource: aclResources[rule.Resource.Type], pattern: aclPatterns[rule.Resource.PatternType],
-			name: rule.Resource.Name, host: cmp.Or(rule.Host, "*"),
+			name: rule.Resource.Name, host: "*",
+		}
+		if rule.Host != nil {
+			a.host = *rule.Host
 		}
 		if a.resource == kmsg.ACLResourceTypeCluster {
 			a.name, a.pattern = "kafka-cluster", literal
@@ -87,8 +90,10 @@ func parseACLs(rules []aclRule) (acls []acl, warnings []string, err error) {
 			return nil, nil, invalid("has the unknown patternType %q", rule.Resource.PatternType)
 		case a.name == "":
 			return nil, nil, invalid("needs resource.name")
-		case (rule.Operation == "") == (len(rule.Operations) == 0):
+		case (rule.Operation == "") == (rule.Operations == nil):
 			return nil, nil, invalid("needs either operations or operation")
+		case a.host == "":
+			return nil, nil, invalid(`has an empty host. Use "*" for any host`)
 		case strings.Contains(a.host, "/") && rangeErr != nil:
 			return nil, nil, invalid("has the invalid CIDR range %q", a.host)
 		case a.host != "*" && addressErr != nil && rangeErr != nil:

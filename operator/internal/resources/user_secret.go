@@ -64,7 +64,7 @@ func (h *users) ownsSecret(r *resource, secret *corev1.Secret) bool {
 	if slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == r.GetUID() }) {
 		return true
 	}
-	if slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind != userKind }) {
+	if slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind != userKind || o.Name != r.GetName() }) {
 		return false
 	}
 	labels := secret.Labels
@@ -179,6 +179,20 @@ func (h *users) transferSecret(ctx context.Context, to *resource) error {
 		return err
 	}
 	setOwner(secret, to)
+	return h.api.Update(ctx, secret)
+}
+
+// retain detaches the Secret from r. Otherwise the garbage collector would delete the only copy of a password that stays valid.
+func (h *users) retain(ctx context.Context, r *resource) error {
+	secret, err := h.readSecret(ctx, r.GetName())
+	if secret == nil {
+		return err
+	}
+	owners := len(secret.OwnerReferences)
+	secret.OwnerReferences = slices.DeleteFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == r.GetUID() })
+	if len(secret.OwnerReferences) == owners {
+		return nil
+	}
 	return h.api.Update(ctx, secret)
 }
 

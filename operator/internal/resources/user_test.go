@@ -94,7 +94,7 @@ func TestUsers(t *testing.T) {
 	for name, test := range map[string]func(*fixture){
 		"life cycle": userLifeCycle, "drift": userDrift, "restart": userRestart, "password from a Secret": userPasswordFrom,
 		"foreign Secret": userForeignSecret, "template": userTemplate, "left by Strimzi": userLeftByStrimzi, "types": userTypes,
-		"reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled,
+		"reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
 	} {
 		t.Run(name, func(t *testing.T) { test(newFixture(t, b)) })
 	}
@@ -201,6 +201,10 @@ func userForeignSecret(f *fixture) {
 		"database":      {},
 		"other-cluster": {Labels: map[string]string{kindLabel: userKind, clusterLabel: "other"}},
 		"other-strimzi": {Labels: map[string]string{strimziKindLabel: userKind, strimziClusterLabel: "other"}},
+		"prefixed-app": {
+			Labels:          map[string]string{strimziKindLabel: userKind, strimziClusterLabel: "my-cluster"},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "kafka.strimzi.io/v1beta2", Kind: userKind, Name: "app", UID: "x"}},
+		},
 		"sealed": {
 			Labels:          map[string]string{kindLabel: userKind, clusterLabel: "streambus"},
 			OwnerReferences: []metav1.OwnerReference{{APIVersion: "example.com/v1", Kind: "SealedSecret", Name: "sealed", UID: "x"}},
@@ -296,6 +300,7 @@ func userInvalid(f *fixture) {
 		rule(`{resource: {type: topic, name: a}, operations: [Read], host: 1.2.3.4/99}`): reasonInvalidSpec,
 		rule(`{resource: {type: topic, name: a, patternType: regex}, operation: Read}`):  reasonInvalidSpec,
 		rule(`{resource: {type: queue, name: a}, operations: [Read]}`):                   reasonInvalidSpec,
+		rule(`{resource: {type: topic, name: a}, operations: [Read], host: ""}`):         reasonInvalidSpec,
 		rule(`{resource: {type: topic}, operations: [Read]}`):                            reasonInvalidSpec,
 	} {
 		f.apply(ownUser, "invalid", spec, reason)
@@ -303,6 +308,35 @@ func userInvalid(f *fixture) {
 	}
 	req := f.apply(ownUser, "invalid", rule(`{resource: {type: topic, name: a}, operations: [Read], host: app.example.com}`), "Ready")
 	equal(f, "second condition", f.get(req).status.Conditions[1].Type, "Warning")
+
+	f.expectNoWrites(f.apply(ownUser, "invalid", rule(`{resource: {type: topic, name: a}, operations: [Read], host: "2001:DB8:0::1"}`), "Ready"))
+	f.apply(ownUser, "invalid", userWith("type: scram-sha-512", readOrders+`, {resource: {type: topic, name: a}, operations: []}`), "Ready")
+	equal(f, "state with a rule without operations", f.state("invalid"), readerState)
+}
+
+// A user that outlives its resource keeps its Secret, from which a later resource takes the password.
+func userRetained(f *fixture) {
+	spec := userWith("type: scram-sha-512", readOrders)
+	for name, prepare := range map[string]func(request){
+		"released": func(req request) {
+			f.annotate(req, "streambus.io/managed", "false")
+			f.expect(req, "Unmanaged")
+			f.expectNoWrites(req)
+		},
+		"released-while-stopped": func(req request) { f.annotate(req, "streambus.io/managed", "false") },
+		"uninstalled":            func(request) { f.terminating[userKind] = true },
+	} {
+		req := f.apply(strimziUser, name, spec, "Ready")
+		password := f.password(name)
+		prepare(req)
+		f.delete(req)
+		clear(f.terminating)
+		equal(f, name+": state", f.state(name), readerState)
+		equal(f, name+": owners of the Secret", len(f.secret(name).OwnerReferences), 0)
+		equal(f, name+": login", f.logsIn(name, password), true)
+		f.apply(ownUser, name, spec, "Ready")
+		equal(f, name+": password", f.password(name), password)
+	}
 }
 
 func userHandover(f *fixture) {

@@ -77,7 +77,7 @@ func Add(mgr manager.Manager, kafka *kgo.Client, o Options) error {
 	if err != nil {
 		return err
 	}
-	return mgr.Add(&watcher{o, mgr, d, &cluster{client: kafka, backoff: 5 * time.Second}})
+	return mgr.Add(&watcher{o, mgr, d, &cluster{client: kafka, connectTimeout: 10 * time.Second, requestTimeout: 30 * time.Second, backoff: 5 * time.Second}})
 }
 
 // Start implements manager.Runnable.
@@ -149,7 +149,8 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 	runnables := []manager.Runnable{objects, manager.RunnableFunc(func(ctx context.Context) error { return w.awaitChange(ctx, kinds) })}
 	for _, name := range []string{topicKind, userKind} {
-		c := &reconciler{Options: w.Options, cache: objects, api: api, kafka: w.kafka, events: w.mgr.GetEventRecorder("streambus-operator")}
+		c := &reconciler{Options: w.Options, cache: objects, api: api, discovery: w.discovery, kafka: w.kafka}
+		c.events = w.mgr.GetEventRecorder("streambus-operator")
 		c.setKind(name, kinds)
 		if len(c.kinds) == 0 {
 			continue

@@ -13,14 +13,24 @@ import (
 // servedVersions has both kinds in each of its versions.
 type servedVersions struct {
 	discovery.ServerResourcesInterface
-	versions map[string]bool
+	versions    map[string]bool
+	terminating map[string]bool // by kind
 }
 
 func (s servedVersions) ServerResourcesForGroupVersion(version string) (*metav1.APIResourceList, error) {
 	if !s.versions[version] {
 		return nil, apierrors.NewNotFound(schema.GroupResource{}, version)
 	}
-	return &metav1.APIResourceList{APIResources: []metav1.APIResource{{Kind: topicKind}, {Kind: userKind}}}, nil
+	list := &metav1.APIResourceList{}
+	for _, kind := range []string{topicKind, userKind} {
+		verbs := []string{"delete", "deletecollection", "get", "list", "watch"}
+		if !s.terminating[kind] {
+			verbs = append(verbs, "patch", "create", "update")
+		}
+		status := metav1.APIResource{Kind: kind, Verbs: []string{"get", "patch", "update"}}
+		list.APIResources = append(list.APIResources, metav1.APIResource{Kind: kind, Verbs: verbs}, status)
+	}
+	return list, nil
 }
 
 func TestOneVersionOfEachInstalledKindIsWatched(t *testing.T) {

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   name: kafkatopics.streambus.io
   annotations:
-    # Deleting a CRD deletes its resources in all namespaces, and thereby their topics and users.
+    # Deleting a CRD deletes its resources in all namespaces.
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:

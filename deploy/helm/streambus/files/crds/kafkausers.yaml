@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   name: kafkausers.streambus.io
   annotations:
-    # Deleting a CRD deletes its resources in all namespaces, and thereby their topics and users.
+    # Deleting a CRD deletes its resources in all namespaces.
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
@@ -71,6 +71,7 @@ spec:
                           resource:
                             type: object
                             required: [type]
+                            x-kubernetes-preserve-unknown-fields: true
                             properties:
                               type: {type: string, enum: [topic, group, cluster, transactionalId]}
                               name: {type: string, description: The literal name * matches all.}
