@@ -61,7 +61,7 @@ const (
 	nodeFenced  = "fenced"
 	nodeSilent  = "silent"
 	nodeMissing = "missing"
-	nodeUnknown = "unknown" // a node that is only a controller is not asked
+	nodeUnknown = "unknown" // a node that is only a controller, unless AddDetails finds it up
 )
 
 // ClusterTotals counts all partitions, those of internal topics included.

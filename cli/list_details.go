@@ -159,15 +159,21 @@ func (d *GroupDescription) uncounted() (n int) {
 	return n
 }
 
-// AddDetails fills in the version and disk space of the nodes.
+// AddDetails fills in the version and disk space of the nodes, and the state of the dedicated controllers that respond.
 func (c *ClusterDescription) AddDetails(ctx context.Context, t Target) {
 	t.Timeout = min(detailsTimeout, t.timeout())
 	report, err := requestHealth[health.Report](ctx, t, health.Request{}, nil)
-	if err != nil {
-		return
+	if err == nil {
+		c.addReport(report)
 	}
+}
+
+func (c *ClusterDescription) addReport(report *health.Report) {
 	for _, n := range report.Nodes {
 		if i := c.node(n.ID); i >= 0 {
+			if c.Nodes[i].State == nodeUnknown && n.State == health.NodeUp {
+				c.Nodes[i].State = nodeUp
+			}
 			disk, free := n.WorstDisk()
 			c.Nodes[i].Version = n.Version
 			c.Nodes[i].Disk = string(disk)
