@@ -47,7 +47,7 @@ func checkUpgrade(ctx context.Context, client *kube.Client, target cli.Target, s
 	if !slices.Contains(skip, compatibilityCheck) {
 		errs := []error{brokers.CheckPeers()}
 		for _, u := range upgrades {
-			errs = append(errs, u.CheckStorage())
+			errs = append(errs, u.CheckStorage(), u.CheckLogDirs())
 		}
 		if err := errors.Join(errs...); err != nil {
 			return err

@@ -256,6 +256,8 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		"{sasl: {secretName: u}, listeners: {clients: {authentication: none}}}": "ANONYMOUS",
 
 		"{sasl: {secretName: u}, external: {gateway: {enabled: true, host: k}}, listeners: {gateway: {authentication: none}}}": "needs authentication",
+		"{sasl: {secretName: u}, service: {type: LoadBalancer}, listeners: {old: {port: 9096, authentication: none}}}":         "expose listeners.old",
+		"{maintenance: {enabled: true}, updateStrategy: {rollingUpdate: {partition: 1}}}":                                      "must replace all pods",
 
 		"external: {allowUnauthenticated: true, brokers: {enabled: true, type: NodePort}}": "external.brokers.port",
 		"{service: {type: NodePort}, external: {loadBalancerSourceRanges: [127.0.0.0/8]}}": "cannot restrict",

@@ -102,6 +102,18 @@ func produceAndConsume(t *testing.T, bootstrap string, flags ...string) {
 	}
 }
 
+// awaitWarning runs the preflight until it passes with a warning. It also passes if its comparison with the cluster times out.
+func (k *kubelet) awaitWarning(objects map[string]object, warning string) string {
+	k.t.Helper()
+	return eventually(k.t, func() (string, error) {
+		out, err := k.runHook(objects, "preflight")
+		if err == nil && !strings.Contains(out, warning) {
+			err = errors.New("the preflight did not print " + warning)
+		}
+		return out, err
+	})
+}
+
 func TestDefaultCluster(t *testing.T) {
 	k, objects := install(t, variants["default"])
 	k.cli(objects, "topic create orders --if-not-exists", "orders")
@@ -110,14 +122,12 @@ func TestDefaultCluster(t *testing.T) {
 
 	// These upgrades replace the pods, so the preflight runs the restart check.
 	eventually(t, func() (string, error) { return k.runHook(render(t, "config: {num.partitions: 3}"), "preflight") })
-	out := eventually(t, func() (string, error) {
-		return k.runHook(render(t, "{config: {log.retention.hour: 1}, topics: [{name: orders, partitions: 7, config: {retention.ms: 5000}}, {name: new}]}"), "preflight")
-	})
+	const ignored = "topic orders has 1 partitions instead of 7, retention.ms=604800000 instead of 5000"
+	out := k.awaitWarning(render(t, "{config: {log.retention.hour: 1}, topics: [{name: orders, partitions: 7, config: {retention.ms: 5000}}, {name: new}]}"), ignored)
 	k.mu.Lock()
 	events := strings.Join(k.events, "")
 	k.mu.Unlock()
-	const ignored = "topic orders has 1 partitions instead of 7, retention.ms=604800000 instead of 5000"
-	if !strings.Contains(out, "did you mean log.retention.hours") || !strings.Contains(out, ignored) || !strings.Contains(events, ignored) || strings.Contains(out, "topic new") {
+	if !strings.Contains(out, "did you mean log.retention.hours") || !strings.Contains(events, ignored) || strings.Contains(out, "topic new") {
 		t.Errorf("the preflight printed %s and recorded %s", out, events)
 	}
 
@@ -178,7 +188,7 @@ func TestDedicatedControllerAndSeveralListeners(t *testing.T) {
 	k.mu.Lock()
 	k.secrets["users"]["users"] += "SCRAM-SHA-512=[name=late,password=made-up]\n"
 	k.mu.Unlock()
-	if out := eventually(t, func() (string, error) { return k.runHook(objects, "preflight") }); !strings.Contains(out, "user late does not exist") || strings.Contains(out, "user admin") {
+	if out := k.awaitWarning(objects, "user late does not exist"); strings.Contains(out, "user admin") {
 		t.Errorf("with a user added to the Secret, the preflight printed %s", out)
 	}
 }

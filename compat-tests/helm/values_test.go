@@ -155,3 +155,43 @@ func TestMaintenanceRunsNoNodeAndNoProvisioning(t *testing.T) {
 		t.Errorf("offline commands would not see the node's settings: %v", c)
 	}
 }
+
+// Without a partition, Kubernetes recreates the pods that a rollout has not reached with the old revision.
+func TestRollingUpdateAlwaysHasAPartition(t *testing.T) {
+	for strategy, want := range map[string]float64{"{type: RollingUpdate}": 0, "{rollingUpdate: {partition: 2}}": 2} {
+		set := render(t, "updateStrategy: "+strategy)["StatefulSet/streambus"]
+		if got := get[float64](t, set, "spec", "updateStrategy", "rollingUpdate", "partition"); got != want {
+			t.Errorf("%s: the partition is %v", strategy, got)
+		}
+	}
+}
+
+func TestNotes(t *testing.T) {
+	const exposed = "anyone who can read pods"
+	for _, c := range []struct {
+		values, text string
+		want         bool
+	}{
+		{"config: {ssl.key.password: made-up}", exposed, true},
+		{`config: {listener.name.apps.plain.sasl.jaas.config: 'PlainLoginModule required user_a="made-up";'}`, exposed, true},
+		{"config: {ssl.key.password: '${directory:/mnt/keys:password}', admin.password.login.enable: true}", exposed, false},
+		{"operator: {enabled: true}", "streambus-operator wait", true},
+		{"", "streambus-operator wait", false},
+	} {
+		files, err := tryRender(t, c.values)
+		if notes := files["streambus/templates/NOTES.txt"]; err != nil || strings.Contains(notes, c.text) != c.want || strings.Contains(notes, "made-up") {
+			t.Errorf("%s: %v: %s", c.values, err, notes)
+		}
+	}
+}
+
+// The preflight compares this annotation.
+func TestPodsNameTheirLogDirectories(t *testing.T) {
+	for values, want := range map[string]string{"": "/var/lib/kafka/data/streambus", "config: {log.dirs: '/a,/b'}": "/a,/b"} {
+		objects := render(t, values)
+		got := get[string](t, objects["StatefulSet/streambus"], "spec", "template", "metadata", "annotations", "streambus.io/log-dirs")
+		if got != want || !strings.Contains(properties(t, objects), "log.dirs="+want+"\n") {
+			t.Errorf("%s: the annotation is %s", values, got)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,7 +14,7 @@ func mockAPI(t *testing.T, response string) (*Client, chan string) {
 	requests := make(chan string, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		requests <- r.Method + " " + r.URL.Path + " " + strings.TrimSpace(string(body))
+		requests <- r.Method + " " + r.URL.RequestURI() + " " + strings.TrimSpace(string(body))
 		_, _ = io.WriteString(w, response)
 	}))
 	t.Cleanup(server.Close)
@@ -36,17 +37,24 @@ func TestOnlyTheChangeToOnDeletePatchesTheStatefulSet(t *testing.T) {
 	}
 }
 
-func TestRenameIsRejectedButOtherChartsOfTheReleaseAreIgnored(t *testing.T) {
-	wanted := statefulSet(t, 3, `"name": "bus"`, `"name": "bus", "labels": {"helm.sh/chart": "streambus-0.5.0-dev"}`)
-	for deployed, rejection := range map[string]string{
-		`{"metadata": {"name": "bus", "labels": {"helm.sh/chart": "streambus-0.4.0"}}}`:                                                    "",
-		`{"metadata": {"name": "other", "labels": {"helm.sh/chart": "streambus-edge-0.4.0"}}}`:                                             "",
-		`{"metadata": {"name": "old", "labels": {"helm.sh/chart": "streambus-0.4.0"}}}`:                                                    "abandon the StatefulSet old",
-		`{"metadata": {"name": "bus", "labels": {"helm.sh/chart": "streambus-0.4.0"}}, "spec": {"selector": {"matchLabels": {"a": "b"}}}}`: "nameOverride",
+func TestRenameIsRejectedButOtherChartsAndReleasesAreIgnored(t *testing.T) {
+	wanted := statefulSet(t, 3, `"name": "bus"`, `"name": "bus", "labels": {"helm.sh/chart": "streambus-0.5.0-dev", "app.kubernetes.io/instance": "prod"}`,
+		`"updateStrategy": {}`, `"selector": {"matchLabels": {"app.kubernetes.io/name": "streambus", "app.kubernetes.io/instance": "prod"}}`)
+	for _, c := range []struct{ name, chart, app, release, rejection string }{
+		{"bus", "streambus-0.4.0", "streambus", "prod", ""},
+		{"other", "streambus-edge-0.4.0", "edge", "prod", ""},
+		{"other", "streambus-0.4.0", "streambus", "staging", ""},
+		{"old", "streambus-0.4.0", "streambus", "prod", "abandon the StatefulSet old"},
+		{"bus", "streambus-0.4.0", "kafka", "prod", "nameOverride"},
 	} {
-		client, _ := mockAPI(t, `{"items": [`+deployed+`]}`)
-		if err := client.CheckNames(t.Context(), []*StatefulSet{wanted}); !rejects(err, rejection) {
-			t.Errorf("%s: error %v, want %q", deployed, err, rejection)
+		// As under Argo CD, only the selector names the release.
+		client, requests := mockAPI(t, fmt.Sprintf(`{"items": [{"metadata": {"name": %q, "labels": {"helm.sh/chart": %q, "app.kubernetes.io/instance": "application"}},
+			"spec": {"selector": {"matchLabels": {"app.kubernetes.io/name": %q, "app.kubernetes.io/instance": %q}}}}]}`, c.name, c.chart, c.app, c.release))
+		if err := client.CheckNames(t.Context(), []*StatefulSet{wanted}); !rejects(err, c.rejection) {
+			t.Errorf("%+v: error %v", c, err)
+		}
+		if request := <-requests; strings.Contains(request, "instance") {
+			t.Errorf("%s would not list the StatefulSet", request)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func rolloutError(stopped *Pod, down []string, cause error) error {
 		return fmt.Errorf("the rollout would stop %s, but %w. Retry when `cli.sh cluster health` passes. %s", stopped.Metadata.Name, cause, override)
 	}
 	return fmt.Errorf("the rollout would stop %s while %s is not ready, and %w. Retry when all pods are ready. If this upgrade is the repair, apply it with "+
-		"updateStrategy.type=OnDelete, run `kubectl delete pod %s`, and upgrade again without that value. %s",
+		"updateStrategy.type=OnDelete, run `kubectl delete pod %s`, and upgrade again with updateStrategy.type=RollingUpdate. %s",
 		stopped.Metadata.Name, strings.Join(down, " and "), cause, strings.Join(down, " "), override)
 }
 

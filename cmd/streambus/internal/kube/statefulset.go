@@ -2,6 +2,7 @@ package kube
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,7 @@ const (
 	instanceLabel         = "app.kubernetes.io/instance"
 	chartLabel            = "helm.sh/chart"
 	checksumAnnotation    = "streambus.io/template-checksum"
+	logDirsAnnotation     = "streambus.io/log-dirs"
 	maintenanceAnnotation = "streambus.io/maintenance"
 	votersVariable        = "KAFKA_CONTROLLER_QUORUM_VOTERS"
 )
@@ -115,6 +117,16 @@ func (p *Pod) volume(name string) volume {
 		}
 	}
 	return volume{}
+}
+
+// logDirs returns nothing for a pod of the chart 0.4.0 or earlier.
+func (p *Pod) logDirs() (dirs []string) {
+	for dir := range strings.SplitSeq(p.Metadata.Annotations[logDirsAnnotation], ",") {
+		if dir = strings.TrimSpace(dir); dir != "" {
+			dirs = append(dirs, path.Clean(dir))
+		}
+	}
+	return dirs
 }
 
 func (p *Pod) inMaintenance() bool { return p.Metadata.Annotations[maintenanceAnnotation] == "true" }

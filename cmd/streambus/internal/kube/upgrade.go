@@ -57,11 +57,15 @@ var chartVersion = regexp.MustCompile(`-\d+\.\d+\.\d+.*`)
 // CheckNames fails if the release has a StatefulSet of this chart that the upgrade would replace with one of another name, and so of empty volumes.
 func (c *Client) CheckNames(ctx context.Context, wanted []*StatefulSet) error {
 	labels := wanted[0].Metadata.Labels
-	deployed, err := list[StatefulSet](ctx, c, c.path("/apis/apps/v1", "statefulsets"), map[string]string{instanceLabel: labels[instanceLabel]})
+	deployed, err := list[StatefulSet](ctx, c, c.path("/apis/apps/v1", "statefulsets"), nil)
 	if err != nil {
 		return err
 	}
 	for _, set := range deployed {
+		// Argo CD may overwrite the StatefulSet's own instance label with the application's name.
+		if set.Spec.Selector.MatchLabels[instanceLabel] != labels[instanceLabel] {
+			continue
+		}
 		// A parent chart's other dependencies, and other aliases of this chart, have other chart names.
 		sameChart := chartVersion.ReplaceAllString(set.Metadata.Labels[chartLabel], "") == chartVersion.ReplaceAllString(labels[chartLabel], "")
 		kept := slices.ContainsFunc(wanted, func(w *StatefulSet) bool {
@@ -125,6 +129,21 @@ func (u *Upgrade) CheckPeers() error {
 		}
 		if len(errs) > 0 {
 			return errors.Join(errs...)
+		}
+	}
+	return nil
+}
+
+// CheckLogDirs fails if a new pod would lack a log directory of one that is serving, and so start without that data.
+func (u *Upgrade) CheckLogDirs() error {
+	next := u.Wanted.Spec.Template.logDirs()
+	for _, ordinal := range slices.Sorted(maps.Keys(u.Pods)) {
+		pod := u.Pods[ordinal]
+		for _, dir := range pod.logDirs() {
+			if pod.serving() && !slices.Contains(next, dir) {
+				return fmt.Errorf("the nodes would start without their data in %s: restore log.dirs in config, or, if you have moved the data, "+
+					"set preflight.skipChecks={compatibility}", dir)
+			}
 		}
 	}
 	return nil

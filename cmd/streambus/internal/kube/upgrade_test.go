@@ -15,7 +15,7 @@ import (
 func statefulSet(t *testing.T, replicas int, replacements ...string) *StatefulSet {
 	t.Helper()
 	text := fmt.Sprintf(`{"metadata": {"name": "bus"}, "spec": {"replicas": %d, "updateStrategy": {},
-		"template": {"metadata": {"annotations": {"streambus.io/template-checksum": "new"}}, "spec": {
+		"template": {"metadata": {"annotations": {"streambus.io/template-checksum": "new", "streambus.io/log-dirs": "/data/a"}}, "spec": {
 			"volumes": [{"name": "cluster", "secret": {"secretName": "generated"}}],
 			"containers": [{"name": "streambus", "env": [{"name": "KAFKA_CONTROLLER_QUORUM_VOTERS", "value": "0@bus-0:9093"},
 				{"name": "KAFKA_INTER_BROKER_LISTENER_NAME", "value": "CLIENTS"}, {"name": "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "value": "CLIENTS:PLAINTEXT"}]}]}},
@@ -136,6 +136,9 @@ func TestChangesThatCannotRoll(t *testing.T) {
 		{name: "SASL on a single node", pods: "old", wanted: []string{"CLIENTS:PLAINTEXT", "CLIENTS:SASL_SSL"}, rejection: "user add"},
 		{name: "another listener", pods: "old old old", wanted: []string{"CLIENTS:PLAINTEXT", "APPS:SSL,CLIENTS:PLAINTEXT"}},
 		{name: "cluster secret", pods: "old old old", wanted: []string{"generated", "mine"}, rejection: "clusterSecret.secretName"},
+		{name: "another log directory", pods: "old", wanted: []string{"/data/a", "/data/b"}, rejection: "without their data in /data/a"},
+		{name: "an added log directory", pods: "old", wanted: []string{"/data/a", "/data/b, /data/a/"}},
+		{name: "repair of a log directory", pods: "old-down", wanted: []string{"/data/a", "/data/b"}},
 		{name: "size", pods: "old", wanted: []string{"1Gi", "1G"}, rejection: "--cascade=orphan"},
 		{name: "same size in mebibytes", pods: "old", wanted: []string{"1Gi", "1024Mi"}},
 		{name: "same size as a number", pods: "old", wanted: []string{`"1Gi"`, "1073741824"}},
@@ -144,7 +147,7 @@ func TestChangesThatCannotRoll(t *testing.T) {
 	} {
 		replicas := len(strings.Fields(c.pods))
 		u := newUpgrade(statefulSet(t, replicas, c.wanted...), statefulSet(t, replicas, c.deployed...), pods(t, c.pods))
-		if err := errors.Join(u.CheckPeers(), u.CheckStorage()); !rejects(err, c.rejection) {
+		if err := errors.Join(u.CheckPeers(), u.CheckStorage(), u.CheckLogDirs()); !rejects(err, c.rejection) {
 			t.Errorf("%s: error %v, want %q", c.name, err, c.rejection)
 		}
 	}

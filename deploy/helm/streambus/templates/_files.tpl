@@ -1,9 +1,13 @@
 {{/* The files in /etc/streambus. None may depend on brokers.replicas, because any change restarts all nodes. */}}
 
+{{- define "streambus.defaultLogDir" -}}
+/var/lib/kafka/data/streambus
+{{- end }}
+
 {{/* server.properties has the properties that all nodes share. The pod template and start.sh set the rest in the environment. */}}
 {{- define "streambus.properties" -}}
 {{- $tls := include "streambus.tlsSecret" . -}}
-log.dirs=/var/lib/kafka/data/streambus
+log.dirs={{ include "streambus.defaultLogDir" . }}
 admin.listener=0.0.0.0:8080
 admin.hosts={{ concat (include "streambus.serviceHosts" . | fromYamlArray) .Values.admin.hosts | join "," }}
 cluster.secret.file=/etc/streambus/cluster/secret

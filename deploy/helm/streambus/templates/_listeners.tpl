@@ -100,7 +100,8 @@ listener.name.registry.sasl.enabled.mechanisms={{ include "streambus.mechanisms"
 {{- fail (printf "listeners.%s.networkPolicyPeers needs networkPolicy.enabled=true" $name) }}
 {{- else }}{{ $ports = append $ports (int .port) }}{{ end }}
 {{- end }}
-{{- $open := and (ne $v.admin.service.type "ClusterIP") (not (or $v.sasl.secretName (include "streambus.anyMutualTLS" .))) }}
+{{- $secured := or $v.sasl.secretName (include "streambus.anyMutualTLS" .) }}
+{{- $open := and (ne $v.admin.service.type "ClusterIP") (not $secured) }}
 {{- range include "streambus.listeners" . | fromYamlArray }}
 {{- if and .tls (not (include "streambus.tlsSecret" $)) }}{{ fail (printf "listeners.%s.tls needs tls.secretName or tls.certManager.enabled" .name) }}{{ end }}
 {{- if and (eq .authentication "mtls") (not .tls) }}{{ fail (printf "listeners.%s: mtls needs TLS" .name) }}{{ end }}
@@ -108,7 +109,10 @@ listener.name.registry.sasl.enabled.mechanisms={{ include "streambus.mechanisms"
 {{- if not $v.sasl.secretName }}{{ fail (printf "listeners.%s: sasl needs sasl.secretName" .name) }}{{ end }}
 {{- if and (not .tls) (or ($v.oidc).issuerUrl ($v.ldap).urls) }}{{ fail (printf "listeners.%s: with oidc or ldap, SASL needs TLS" .name) }}{{ end }}
 {{- end }}
-{{- if and (eq .authentication "none") (has .name (list "gateway" "external")) }}{{ $open = true }}{{ end }}
+{{- if and (eq .authentication "none") (has .name (list "gateway" "external")) }}{{ $open = true }}
+{{- else if and (eq .authentication "none") $secured (ne $v.service.type "ClusterIP") (not $v.external.allowUnauthenticated) }}
+{{- fail (printf "service.type=%s would expose listeners.%s without authentication: use external.gateway or external.brokers, or accept the risk with external.allowUnauthenticated=true" $v.service.type .name) }}
+{{- end }}
 {{- if and (eq .authentication "none") (eq .name "clients") $v.sasl.secretName (not (has "ANONYMOUS" $v.sasl.superUsers)) }}
 {{- fail "hooks and cli.sh use listeners.clients: keep its authentication and add another listener, or list ANONYMOUS in sasl.superUsers" }}
 {{- end }}

@@ -199,6 +199,7 @@ volumes:
 {{- $maintenance := ternary (dict "streambus.io/maintenance" "true") dict ((.Values.maintenance).enabled | default false) }}
 {{- $labels := merge dict $selector (include "streambus.labels" . | fromYaml) .Values.podLabels }}
 {{- $annotations := merge dict $maintenance .Values.podAnnotations (dict "kubectl.kubernetes.io/default-container" "streambus") }}
+{{- $_ := set $annotations "streambus.io/log-dirs" (get .Values.config "log.dirs" | default (include "streambus.defaultLogDir" .) | toString) }}
 {{- $pod := include "streambus.nodePod" (dict "root" . "selector" $selector "controller" $controller) }}
 {{- $storage := .Values.storage }}
 {{- if $controller }}{{ $storage = merge dict (.Values.controllers.storage | default dict) (dict "size" "10Gi") $storage }}{{ end -}}
@@ -223,7 +224,8 @@ spec:
   # The preflight removes the default of rollingUpdate, which Kubernetes rejects beside OnDelete.
   updateStrategy: {type: OnDelete}
   {{- else if .Values.updateStrategy }}
-  updateStrategy: {{ toJson .Values.updateStrategy }}
+  # Without a partition, Kubernetes would recreate deleted pods with the old revision, so maintenance could neither start nor end.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: {{ (.Values.updateStrategy.rollingUpdate).partition | int }}}}
   {{- end }}
   {{- with .Values.minReadySeconds }}
   minReadySeconds: {{ . }}

@@ -12,6 +12,9 @@
 {{- if and $v.updateStrategy ($v.operator).enabled }}
 {{- fail "remove updateStrategy: with operator.enabled, the operator restarts the pods" }}
 {{- end }}
+{{- if (($v.updateStrategy).rollingUpdate).partition }}
+{{- if ($v.maintenance).enabled }}{{ fail "remove updateStrategy.rollingUpdate.partition: maintenance must replace all pods" }}{{ end }}
+{{- end }}
 {{- if and (eq ($v.podAntiAffinity | default "") "required") (or $v.affinity ($v.controllers).affinity) }}
 {{- fail "affinity replaces podAntiAffinity=required: put the rule into affinity" }}
 {{- end }}
