@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"errors"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -40,22 +42,29 @@ type Bounds struct {
 	Delayed              bool              // the topic has a delivery delay
 	Waiting              int64             // offsets below HighWatermark that are not due yet
 	CatchingUp           bool              // the high watermark of this new leader may still be below its predecessor's (KIP-207)
+	Offline              bool              // the replica has failed, and all other fields are zero
 }
 
 // Bounds returns the bounds of a partition. ok is false if this node does not lead it. b is zero if this node
-// has no online replica of it.
+// has no replica of it, and only a leader has Waiting.
 func (m *Manager) Bounds(id kafkaproto.TopicPartition) (b Bounds, ok bool) {
 	p, err := m.Partition(id)
-	if err != nil || p.Dir().Failed() != nil {
-		return b, false
+	if err == nil {
+		err = p.Dir().Failed()
+	}
+	if err != nil {
+		return Bounds{Offline: errors.Is(err, kafkaproto.ErrKafkaStorageError)}, false
 	}
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
-	due, _ := p.Gate.due(v.high) // as in DeliveryGate.Waiting
 	ends := p.log().Ends()
-	return Bounds{
-		Start: ends.Start, End: ends.Next, HighWatermark: v.high, MinInSync: p.topic.Load().rules.MinInSync,
-		Delayed: p.Gate.Delayed(), Waiting: int64(v.high - due.offset), CatchingUp: v.err == nil && !v.caughtUp,
-	}, v.err == nil
+	b = Bounds{Start: ends.Start, End: ends.Next, HighWatermark: v.high, MinInSync: p.topic.Load().rules.MinInSync, Delayed: p.Gate.Delayed()}
+	if v.err != nil {
+		return b, false // finding the due offset would read the log
+	}
+	due, _ := p.Gate.due(v.high) // as in DeliveryGate.Waiting
+	b.Waiting = int64(v.high - due.offset)
+	b.CatchingUp = !v.caughtUp
+	return b, true
 }
 
 // newPartition returns a partition with its log. It neither leads nor follows yet.

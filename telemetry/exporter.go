@@ -56,6 +56,10 @@ func (p *partitionState) earliestOffset() int64 {
 	return int64(p.Start)
 }
 
+// offlineOn reports whether this node remains the leader although its replica has failed, because no other replica can take over. Kafka's
+// controller would leave the partition without a leader. Here only this node knows that it is offline.
+func (p *partitionState) offlineOn(node int32) bool { return p.Offline && p.of.Leader == node }
+
 // minISR is how many replicas must be in sync for writes with acks=all.
 func (p *partitionState) minISR() int { return min(p.MinInSync, len(p.of.Replicas)) }
 
@@ -110,7 +114,7 @@ func (s *exporterSeries) read() reading {
 	r := &exporterReading{image: s.image(), cluster: duty.cluster}
 	r.partitions = s.states(r.image, func(p *controller.Partition) bool { return p.Leader == s.node || duty.covers(p) })
 	for i := range r.partitions {
-		if p := &r.partitions[i]; s.leadsOfflineReplica(*p) {
+		if p := &r.partitions[i]; p.offlineOn(s.node) {
 			offline := *p.of
 			offline.Leader = controller.NoLeader
 			offline.ISR = slices.DeleteFunc(slices.Clone(offline.ISR), func(id int32) bool { return id == s.node })
@@ -120,32 +124,22 @@ func (s *exporterSeries) read() reading {
 	return r
 }
 
-// leadsOfflineReplica reports whether this node remains a partition's leader although its replica has failed, because no other replica
-// can take over. Kafka's controller would leave the partition without a leader. Here only this node knows that it is offline.
-func (s *exporterSeries) leadsOfflineReplica(p partitionState) bool {
-	return p.of.Leader == s.node && p.Bounds == partition.Bounds{}
-}
-
-// countOfflineLed counts the partitions for which leadsOfflineReplica is true.
-func (s *exporterSeries) countOfflineLed() (count int) {
-	for _, p := range s.states(s.image(), func(p *controller.Partition) bool { return p.Leader == s.node }) {
-		if s.leadsOfflineReplica(p) {
-			count++
-		}
-	}
-	return count
-}
-
 // led returns the partitions that this node serves as their leader.
 func (s *exporterSeries) led() []partitionState {
 	all := s.states(s.image(), func(p *controller.Partition) bool { return p.Leader == s.node })
 	return slices.DeleteFunc(all, func(p partitionState) bool { return !p.leading })
 }
 
-// hosted returns the partitions of which this node has an online replica.
-func (s *exporterSeries) hosted() []partitionState {
+// hosted returns the partitions of which this node has an online replica, and the number of those that are offline on it. The image can
+// still have a replica that has just been deleted, which is neither.
+func (s *exporterSeries) hosted() (online []partitionState, offline int) {
 	all := s.states(s.image(), func(p *controller.Partition) bool { return slices.Contains(p.Replicas, s.node) })
-	return slices.DeleteFunc(all, func(p partitionState) bool { return p.Bounds == partition.Bounds{} })
+	for i := range all {
+		if all[i].offlineOn(s.node) {
+			offline++
+		}
+	}
+	return slices.DeleteFunc(all, func(p partitionState) bool { return p.Offline || p.Bounds == partition.Bounds{} }), offline
 }
 
 // states returns the selected partitions, in the order of the image.

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"testing"
 
@@ -39,6 +40,44 @@ func TestNewLeaderReportsNoOffsetThatMayHaveFallen(t *testing.T) {
 	s.Replicas = newLeader{}
 	m.Watch(s)
 	expect(t, scrape(t, m), "no kafka_topic_partition_current_offset{", `kafka_topic_partition_oldest_offset{topic="orders",partition="0"} 5`)
+}
+
+// fixedBounds leads no partition, and counts the calls.
+type fixedBounds struct {
+	fakeReplicas
+	bounds partition.Bounds
+	calls  int
+}
+
+func (f *fixedBounds) Bounds(kafkaproto.TopicPartition) (partition.Bounds, bool) {
+	f.calls++
+	return f.bounds, false
+}
+
+// A node deletes a topic's replicas before the image that the metrics read has lost the topic.
+func TestDeletedReplicaIsNotOffline(t *testing.T) {
+	for _, failed := range []bool{false, true} {
+		m, s := New(discard), source(t)
+		s.Replicas = &fixedBounds{bounds: partition.Bounds{Offline: failed}}
+		m.Watch(s)
+		expect(t, scrapeWith(m, "names=strimzi").Body.String(), fmt.Sprintln(offlinePartitionsMBean, 1+oneIf(failed))) // partition 2 is leaderless
+		expect(t, scrape(t, m), fmt.Sprintln(`kafka_topic_partition_under_replicated_partition{topic="orders",partition="0"}`, oneIf(failed)))
+	}
+}
+
+func TestControllersJobReadsNoReplica(t *testing.T) {
+	m, s, replicas := New(discard), source(t), &fixedBounds{}
+	s.Replicas = replicas
+	m.Watch(s)
+	for _, job := range []struct {
+		role  string
+		calls int
+	}{{"controller", 0}, {"broker", 3}} {
+		scrapeWith(m, "names=confluent&role="+job.role)
+		if replicas.calls != job.calls {
+			t.Errorf("role=%s read %d replicas, want %d", job.role, replicas.calls, job.calls)
+		}
+	}
 }
 
 func TestStartingNodeDoesNotLookOverloaded(t *testing.T) {

@@ -45,6 +45,7 @@ type mbeanView struct {
 	whole   partition.TopicTraffic   // the sum of all, which never falls
 	stored  []partition.TopicTraffic // of topics that are tiered
 	hosted  []partitionState
+	offline int // partitions that this node leads, but whose replica has failed
 	sizes   []sizedLog
 	cluster clusterCounts
 	rates   rates
@@ -68,7 +69,7 @@ func isControllerMBean(name string) bool {
 
 // spelled writes the selected MBeans under the names of a project.
 func (m *Metrics) spelled(as spelling, selected func(name string) bool) []byte {
-	v := m.view()
+	v := m.view(selected(offlinePartitionsMBean)) // it is in the same job as all other MBeans that read replicas
 	var text []byte
 	for i := range mbeans {
 		b := &mbeans[i]
@@ -102,8 +103,9 @@ func confluentLabels(labels []string) []string {
 	return out
 }
 
-// view takes the figures for a scrape. Topics with the least traffic are summed up as on the usual page.
-func (m *Metrics) view() *mbeanView {
+// view takes the figures for a scrape. Topics with the least traffic are summed up as on the usual page. The controllers' job
+// needs no replicas, and must not double the cost of reading them.
+func (m *Metrics) view(withReplicas bool) *mbeanView {
 	v := &mbeanView{m: m, source: &m.source, active: m.cluster.active(), cluster: m.cluster.count(), groups: sync.OnceValue(m.source.Groups)}
 	v.duty = sync.OnceValue(m.source.duty)
 	v.rates.idle = 1 // until the first measurement; 0 would report an overload after every start
@@ -111,12 +113,12 @@ func (m *Metrics) view() *mbeanView {
 		v.rates = *r
 	}
 	r := m.recorder
-	if r == nil {
+	if r == nil || !withReplicas {
 		v.own = &selection{}
 		return v
 	}
 	v.summary = m.source.Replicas.Summary()
-	v.hosted = r.bounds.hosted()
+	v.hosted, v.offline = r.bounds.hosted()
 	v.sizes, _ = r.sizes.measure()
 	m.wholeMu.Lock()
 	defer m.wholeMu.Unlock()
@@ -252,14 +254,10 @@ func ofCluster(of func(*clusterCounts) int) func(*mbeanView, func(float64, ...st
 
 // ofOfflinePartitions adds up over the nodes: the reporter counts the leaderless partitions, and each leader those on its failed disks.
 func ofOfflinePartitions(v *mbeanView, add func(float64, ...string)) {
-	count := 0
-	if r := v.m.recorder; r != nil {
-		count = r.bounds.countOfflineLed()
-	}
 	if v.duty().cluster {
-		add(float64(count + v.cluster.offline))
-	} else if count > 0 {
-		add(float64(count))
+		add(float64(v.offline + v.cluster.offline))
+	} else if v.offline > 0 {
+		add(float64(v.offline))
 	}
 }
 
