@@ -42,6 +42,24 @@ func TestAlertsAreLimitedToTheRelease(t *testing.T) {
 	}
 }
 
+func TestSelectorIsAddedOnlyToMetrics(t *testing.T) {
+	rules := alertRules(t, `
+prometheusRule:
+  enabled: true
+  selector: 'namespace="start-up"'
+  overrides:
+    StreambusGroupBehind: {expr: 'streambus_group_lag_seconds {group="catch-up"} >streambus_lag:limit*up*up'}
+`)
+	for name, want := range map[string]string{
+		"StreambusNodeDown":    `up{namespace="start-up", job="streambus"} == 0`,
+		"StreambusGroupBehind": `streambus_group_lag_seconds {namespace="start-up", group="catch-up"} >streambus_lag:limit*up{namespace="start-up"}*up{namespace="start-up"}`,
+	} {
+		if got := get[string](t, rules[name], "expr"); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
 func TestAlertsCanBeLabelledAndOverridden(t *testing.T) {
 	rules := alertRules(t, `
 prometheusRule:

@@ -19,9 +19,9 @@ Each has its own label `job`, because all of them have the series `up` and `proc
   # kafka_exporter's series move between nodes. Without the node's labels they stay the same series, as they do in kafka_exporter.
   # Those of "(other)" exist on several nodes at once.
   metricRelabelings:
-    - {action: replace, sourceLabels: [__name__, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: instance, replacement: {{ quote $cluster }}}
+    - {action: replace, sourceLabels: [__name__, consumergroup, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: instance, replacement: {{ quote $cluster }}}
     {{- range list "pod" "service" }}
-    - {action: replace, sourceLabels: [__name__, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: {{ . }}, replacement: ""}
+    - {action: replace, sourceLabels: [__name__, consumergroup, topic], regex: 'kafka_[a-z_]+;[^(]*', targetLabel: {{ . }}, replacement: ""}
     {{- end }}
 {{- if eq $names "strimzi" }}
 - job: kafka
@@ -53,9 +53,18 @@ Each has its own label `job`, because all of them have the series `up` and `proc
 {{- end }}
 {{- end }}
 
+{{/* Given a PromQL expression and label matchers, adds them to each StreamBus metric. A quoted string is one token, so it stays as it is. */}}
+{{- define "streambus.withSelector" -}}
+{{- range regexFindAll `(?s)"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|[\w:]+(\s*\{)?|.` (first .) -1 }}
+{{- if regexMatch `^(up|streambus_\w+)$` . }}{{ printf "%s{%s}" . (last $) }}
+{{- else if regexMatch `^(up|streambus_\w+)\s*\{$` . }}{{ printf "%s%s, " . (last $) }}
+{{- else }}{{ . }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The rules of files/alerts.yaml with the overrides, labels and selector of prometheusRule, as a YAML list. */}}
 {{- define "streambus.alertRules" -}}
-{{- $selector := include "streambus.alertSelector" . | replace "$" "$$" }}
+{{- $selector := include "streambus.alertSelector" . }}
 {{- $unused := deepCopy (.Values.prometheusRule.overrides | default dict) }}
 {{- $rules := list }}
 {{- range $rule := (first (.Files.Get "files/alerts.yaml" | fromYaml).groups).rules }}
@@ -63,11 +72,7 @@ Each has its own label `job`, because all of them have the series `up` and `proc
 {{- $_ := unset $unused $rule.alert }}
 {{- if $selector }}{{ $_ = set $rule.labels "release" $.Release.Name }}{{ end }}
 {{- $rule = mergeOverwrite $rule (dict "labels" (deepCopy ($.Values.prometheusRule.alertLabels | default dict))) (omit $override "enabled") }}
-{{- if $selector }}
-{{- /* First the metrics that have matchers, then the others. */}}
-{{- $expr := regexReplaceAll `\b(up|streambus_\w+)\{` $rule.expr (printf "${1}{%s, " $selector) }}
-{{- $_ = set $rule "expr" (regexReplaceAll `(^|[\s(,*/+-])(up|streambus_\w+)([^\w{]|$)` $expr (printf "${1}${2}{%s}${3}" $selector)) }}
-{{- end }}
+{{- if $selector }}{{ $_ = set $rule "expr" (include "streambus.withSelector" (list $rule.expr $selector)) }}{{ end }}
 {{- if dig "enabled" true $override }}{{ $rules = append $rules $rule }}{{ end }}
 {{- end }}
 {{- with keys $unused }}
