@@ -149,15 +149,19 @@ func configure(pairs ...string) func(*scene, context.Context) error {
 	}
 }
 
-// almostFillFile leaves so little of the active WAL file that the steady producer fills it within a second.
+// almostFillFile leaves so little of the active WAL file that the steady producer fills it within three seconds.
 func (s *scene) almostFillFile(ctx context.Context) error {
-	const rest = 1 << 20
-	for {
+	const rest = 2 << 20
+	for before := 0.0; ; {
 		unsealed, err := s.b.metric(ctx, "streambus_log_unsealed_bytes")
 		gap := s.plan.walFileBytes() - int64(unsealed) - rest
-		if err != nil || gap <= 0 {
+		if err != nil || gap <= rest/2 {
 			return err
 		}
+		if unsealed < before {
+			return fmt.Errorf("the WAL file was sealed too early, after %.0f bytes", before)
+		}
+		before = unsealed
 		o := bench.ProduceOptions{BatchRecords: 16, RecordSize: 1000, Acks: -1}
 		if _, err := s.b.load(ctx, oldTopic, 0, write(o, max(gap*9/10, 1))); err != nil {
 			return err

@@ -121,8 +121,12 @@ func runOnDisk(ctx context.Context, kind disk.Kind, parent string) error {
 	if err != nil {
 		return err
 	}
+	command := []string{self}
+	if kind == disk.Cloud {
+		command = append(command, "-size=560000000") // unless given; the disk is too small for WAL files of the default size
+	}
 	return kind.Run(ctx, parent, func(mountPoint string) []string {
-		return slices.Concat([]string{self}, os.Args[1:], []string{"-disk=", "-dir=" + mountPoint, "-device=" + kind.Description()})
+		return slices.Concat(command, os.Args[1:], []string{"-disk=", "-dir=" + mountPoint, "-device=" + kind.Description()})
 	})
 }
 

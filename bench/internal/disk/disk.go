@@ -46,7 +46,9 @@ exec 3>&-
 `
 	mountExt4 = `mkfs.ext4 -q -F -b 4096 -O has_journal -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 "$1"
 mount -o loop,noinit_itable "$1" "$2"
-losetup --direct-io=on "$(findmnt --noheadings --output=SOURCE "$2")"
+device="$(findmnt --noheadings --output=SOURCE "$2")"
+losetup --direct-io=on "$device"
+blockdev --setra 256 "$device" # 128 KiB, the default for NVMe devices; that of loop devices is 20 times as much
 shift 2
 exec "$@"
 `
