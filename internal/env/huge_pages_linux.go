@@ -21,11 +21,14 @@ import (
 
 const (
 	hugePage = 2 << 20
-	// Pages are joined every joinEvery in which the process has used busyCPU, for longestJoin at most, and joinAtOnce bytes with one call.
-	joinEvery   = 5 * time.Second
-	busyCPU     = joinEvery / 10
-	longestJoin = 100 * time.Millisecond
-	joinAtOnce  = 8 * hugePage
+	// Pages are joined for up to joinEvery, after each such period in which the process has used busyCPU.
+	joinEvery = 5 * time.Second
+	busyCPU   = joinEvery / 10
+	// Joining one huge page takes up to milliseconds, and stalls every thread that touches it or has a page fault. A pause of
+	// joinPauseFactor times that long follows, so that fewer than 1% of the requests are affected.
+	joinPauseFactor = 200
+	// A call that is faster than minJoinTime has found a huge page in place.
+	minJoinTime = 50 * time.Microsecond
 )
 
 // UseHugePages joins the pages of the process into huge ones whenever it is busy, until ctx ends. It returns at once where the system does that
@@ -43,7 +46,7 @@ func UseHugePages(ctx context.Context) {
 		case <-tick.C:
 		}
 		if UsedCPU()-before >= busyCPU {
-			joinAllPages(time.Now().Add(longestJoin))
+			joinAllPages(time.Now().Add(joinEvery))
 		}
 	}
 }
@@ -76,19 +79,19 @@ func joinAllPages(until time.Time) {
 // joinPages makes a huge page of each aligned 2 MiB between two addresses of which three quarters are in memory. It returns the last error.
 func joinPages(from, to uintptr, until time.Time) (err error) {
 	present := make([]byte, hugePage/os.Getpagesize())
-	for at := (from + hugePage - 1) &^ (hugePage - 1); at+hugePage <= to && time.Now().Before(until); {
-		end := at
-		for end+hugePage <= to && end-at < joinAtOnce && mostlyPresent(end, present) {
-			end += hugePage
+	for at := (from + hugePage - 1) &^ (hugePage - 1); at+hugePage <= to && time.Now().Before(until); at += hugePage {
+		if !mostlyPresent(at, present) {
+			continue
 		}
-		if end > at {
-			if _, _, errno := unix.Syscall(unix.SYS_MADVISE, at, end-at, unix.MADV_COLLAPSE); errno != 0 {
-				if err = errno; errno == unix.ENOMEM {
-					return err
-				}
+		began := time.Now()
+		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, at, hugePage, unix.MADV_COLLAPSE); errno != 0 {
+			if err = errno; errno == unix.ENOMEM {
+				return err
 			}
 		}
-		at = max(end, at+hugePage)
+		if took := time.Since(began); took > minJoinTime {
+			time.Sleep(min(joinPauseFactor*took, time.Second))
+		}
 	}
 	return err
 }
