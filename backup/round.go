@@ -246,6 +246,7 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 	if err != nil {
 		return err
 	}
+	read.Background()
 	data, err := read.AppendVerified(r.chunk.data)
 	read.Release()
 	if err != nil {

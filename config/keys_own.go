@@ -61,7 +61,7 @@ var ownKeys = []Key{
 	{Name: "log.dirs.reserve.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "Reserved disk space that produce requests may not use. -1: the smaller of 1 GiB and 5%, at least 64 MiB."},
 	{Name: "log.flush.pacing.enable", Type: Boolean, Default: "true", Meaning: Own,
-		Doc: "Under a steady load of small requests, delay each sync by up to 1 ms, which saves CPU."},
+		Doc: "While the processors or the disk are near their limit, delay frequent small syncs by up to 1 ms, so that more requests share each."},
 	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "interval", "never"}, Meaning: Own,
 		Doc: "When records are flushed to disk: before the acknowledgement, every log.flush.interval.ms, or by the operating system."},
 	{Name: "log.format", Type: String, Default: "text", Valid: oneOf{"text", "json"}, Meaning: Own,

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // When each small write is synced, zeros are written ahead, so the next writes do not change the file size.
@@ -79,7 +80,7 @@ func TestNoZerosWhileSyncsAreLarge(t *testing.T) {
 		}
 		const large = maxWriteWithZeros - 1000
 		writtenFor(large)
-		if extra := writtenFor(large) - 20*large; extra >= zerosAhead/2 {
+		if extra := writtenFor(large) - 20*large; extra >= iosched.MinPieceBytes {
 			t.Errorf("%d bytes were written besides large batches", extra)
 		}
 		if written := writtenFor(100); written < 20*1000 {

@@ -56,6 +56,7 @@ func (c *cleaner) work() {
 
 // Clean compacts by key all logs that are due. The engine also does this in the background, at every CleanInterval.
 func (e *Engine) Clean() error {
+	defer e.background.hurry()()
 	c := &e.compact.cleaner
 	c.iterations.Lock()
 	defer c.iterations.Unlock()
@@ -84,6 +85,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 		backlog += due[i].dirty
 	}
 	c.backlog.Store(backlog)
+	c.e.background.cleanGrowth.observe(backlog)
 	if len(due) == 0 {
 		return false, skipped
 	}

@@ -97,6 +97,7 @@ func (c *compactor) report(operation string, err error) {
 // Compact runs all reclamation and sorting that is due, without throttling. The engine also does this in the background. If work remains
 // because the disk is full, the error wraps ErrFull.
 func (e *Engine) Compact() error {
+	defer e.background.hurry()()
 	for more := true; more; {
 		var err error
 		if more, err = e.compact.step(false); err != nil {
@@ -137,7 +138,10 @@ func (c *compactor) pick() (s step, backlog int64) {
 	defer c.e.seal.mu.Unlock()
 	p.catalog.resume(now)
 	reclaim, sort := p.backlogs()
-	return p.pick(), reclaim + sort
+	s = p.pick()
+	deadlineNear := p.catalog.deleted.countUpTo(now.Add(-c.e.opts.DeletionDeadline/4*3)) > 0
+	c.e.background.deadlineNear.Store(deadlineNear && s.kind != jobNone)
+	return s, reclaim + sort
 }
 
 // step performs one step of copying. more is false if there was nothing to do.
@@ -150,8 +154,10 @@ func (c *compactor) step(background bool) (more bool, err error) {
 	c.report("compact the index", c.e.index.dropGarbage(c.picker().reclaimSpace, c.stop))
 	s, backlog := c.pick()
 	if s.kind == jobNone {
+		c.e.background.copyGrowth.observe(0)
 		return false, nil
 	}
+	c.e.background.copyGrowth.observe(backlog)
 	c.stepCount++
 	tasks, err := c.plan(s)
 	if err != nil {

@@ -485,7 +485,7 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 	})
 }
 
-func TestCompactionPausesLongerThanItWorks(t *testing.T) {
+func TestJobsKeepToTheirByteRate(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name           string
@@ -493,10 +493,9 @@ func TestCompactionPausesLongerThanItWorks(t *testing.T) {
 		bytes, backlog int64
 		took, want     time.Duration
 	}{
-		{name: "large frames keep to the rate", bytes: 1e6, took: ms, want: 10 * ms},
-		{name: "small ones to a share of the time", bytes: 25e3, took: ms, want: 5 * ms},
-		{name: "a backlog shortens that", bytes: 25e3, backlog: 4 << 30, took: ms, want: ms},
-		{name: "a stall does not stop it for long", bytes: 25e3, took: time.Minute, want: 16 * ms},
+		{name: "the work counts towards the rate", bytes: 1e6, took: ms, want: 9 * ms},
+		{name: "a backlog raises it", bytes: 1e6, backlog: 4 << 30, took: ms, want: ms},
+		{name: "but only eightfold", bytes: 8e6, backlog: 1 << 40, took: ms, want: 9 * ms},
 		{name: "compaction by key has no limit by default", byKey: true, bytes: 25e3, took: ms},
 	} {
 		j := &job{e: &Engine{opts: Options{CompactBytesPerSecond: 1e8}}, kind: jobSort, backlog: c.backlog}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
@@ -17,6 +18,7 @@ type job struct {
 	kind       jobKind
 	background bool  // it is throttled
 	backlog    int64 // bytes that waited to be copied when it began
+	worker     *iosched.Worker
 	burst      burst
 	window     readWindow
 	loader     frameLoader
@@ -26,9 +28,12 @@ func newJob(e *Engine, kind jobKind, background bool) *job {
 	j := &job{e: e, kind: kind, background: background}
 	j.window.limit = e.opts.CopyBufferBytes
 	j.loader.gapBudget = initialGapBudget
+	task := e.background.copying
 	if kind == jobClean {
 		j.window.limit /= 4
+		task = e.background.cleaning
 	}
+	j.worker = task.NewWorker()
 	j.beginBurst()
 	return j
 }
@@ -130,7 +135,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 	for i := range tasks {
 		table[i] = tasks[i].sortedRun
 	}
-	w, err := createSorted(j.e, table, floor)
+	w, err := createSorted(j.e, j.worker, table, floor)
 	if w == nil {
 		return nil, err
 	}
@@ -145,7 +150,6 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 		return nil, errors.Join(err, w.remove())
 	}
 	f.tasks = tasks
-	j.e.counts.compacted.Add(f.bytes())
 	return f, nil
 }
 
@@ -165,6 +169,7 @@ func (j *job) fill(w *sortedWriter, tasks []copyTask) error {
 			return fmt.Errorf("%s is too large", w.out.file.path)
 		}
 		m.kept += int64(len(b))
+		j.e.counts.compacted.Add(int64(len(b)))
 		return w.add(b, from)
 	})
 	if err != nil {
@@ -183,6 +188,7 @@ func (j *job) install(files []*sortedFile) error {
 	if len(files) == 0 {
 		return nil
 	}
+	defer j.worker.Resume()
 	err := j.e.sealActive()
 	valid := false
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // How the frames of a window (copy_read.go) are loaded from their files.
@@ -104,9 +105,9 @@ func (j *job) loadFile(locations []frameLocation, gapLimit position) error {
 		r := j.window.nextRead(locations, gapLimit)
 		locations = locations[len(r.locations):]
 		if scattered {
-			j.loader.prefetch(source.handle, &r)
+			j.loader.prefetch(source.handle, &r, j.worker)
 		}
-		j.loader.read(source.handle, &r, &j.window)
+		j.loader.read(iosched.File{File: source.handle, Runner: j.worker}, &r, &j.window)
 		if err := j.pace(r.bytes / 2); err != nil {
 			return err
 		}
@@ -156,11 +157,16 @@ func (w *readWindow) nextRead(locations []frameLocation, gapLimit position) fram
 
 func (w *readWindow) end(p frameLocation) position { return p.at + position(w.frames[p.index].size()) }
 
-func (l *frameLoader) prefetch(file env.File, r *frameRead) {
+// prefetch loads the blocks of a read into the page cache, piece by piece.
+func (l *frameLoader) prefetch(file env.File, r *frameRead, w *iosched.Worker) {
 	for block := r.begin &^ (prefetchBytes - 1); block < r.end; block += prefetchBytes {
-		if !l.prefetched[block] {
-			l.prefetched[block] = true
-			env.Prefetch(file, block.off(), prefetchBytes)
+		if l.prefetched[block] {
+			continue
+		}
+		l.prefetched[block] = true
+		piece := int64(min(w.PieceBytes(), prefetchBytes))
+		for off := block.off(); off < block.off()+prefetchBytes; off += piece {
+			w.Do(func() { env.Prefetch(file, off, piece) })
 		}
 	}
 }

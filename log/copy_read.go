@@ -58,6 +58,9 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 		var failed error
 		err := j.e.index.entries(m.log, max(m.first, m.skipBelow), m.last+1, func(e *entry) (bool, error) {
 			failed = j.addEntry(m, e, each)
+			if len(w.frames)%entriesPerYield == 0 {
+				j.worker.Yield()
+			}
 			return failed == nil, nil
 		})
 		if err != nil || failed != nil {

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// Background jobs work in short bursts with a pause after each, to leave the disk and the processors to clients. They do not use a
-// ratelimit.Limiter, whose debt is fixed once charged: a pause depends on the backlog, free space and CPU time, and is recomputed while it lasts.
+// The byte rates of jobs, which apply in addition to the scheduler's pauses (background.go). They do not use a ratelimit.Limiter, whose
+// debt is fixed once charged: a pause depends on the backlog and the free space, and is recomputed while it lasts.
 
 const (
 	burstBytes = 256 << 10
@@ -13,10 +13,6 @@ const (
 	minPause = 2 * time.Millisecond
 	// maxBacklogSpeed is the largest factor by which a backlog raises the rate.
 	maxBacklogSpeed = 8
-	// sortPauseFactor is the ratio of pause to work for sorting while clients append. Small frames cost CPU rather than bandwidth.
-	sortPauseFactor = 5
-	// maxSlowdown is how far that may take sorting below its byte rate.
-	maxSlowdown = 64
 )
 
 // burst is the work since the last pause.
@@ -30,11 +26,12 @@ func (j *job) beginBurst() {
 	j.burst = burst{began: j.e.env.Clock.Now(), appends: j.e.counts.appends.Load()}
 }
 
-// pace accounts for processed bytes, and pauses at the end of a burst. It fails if the engine is closed or has failed.
+// pace accounts for processed bytes, and pauses at the end of a slice or a burst. It fails if the engine is closed or has failed.
 func (j *job) pace(bytes int64) error {
 	if err := j.e.usable(); err != nil {
 		return err
 	}
+	j.worker.Yield()
 	j.burst.bytes += bytes
 	if !j.background || j.burst.bytes < burstBytes {
 		return nil
@@ -58,6 +55,7 @@ func (j *job) pace(bytes int64) error {
 			return errStop
 		}
 	}
+	j.worker.Resume()
 	j.beginBurst()
 	return nil
 }
@@ -80,9 +78,5 @@ func (j *job) pause(bytes int64, took time.Duration) time.Duration {
 		return atRate(float64(e.opts.CompactBytesPerSecond)*maxBacklogSpeed) - took
 	}
 	speed := min(1+float64(j.backlog)/(1<<30), maxBacklogSpeed)
-	forBytes := atRate(float64(e.opts.CompactBytesPerSecond) * speed)
-	if j.kind != jobSort {
-		return forBytes - took
-	}
-	return min(max(forBytes, time.Duration(sortPauseFactor*float64(took)/speed)), maxSlowdown*forBytes)
+	return atRate(float64(e.opts.CompactBytesPerSecond)*speed) - took
 }

@@ -69,6 +69,7 @@
 //	Log state       state, epochs, producers*, transactions, repair*
 //	Files           frame, control, position (formats), scan, file_table, file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
+//	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
@@ -77,7 +78,7 @@
 //	Kafka import    import, linked* (segments that are served in place)
 //
 // Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered
-// files.
+// files. A third, internal/iosched, schedules background work between the WAL's syncs.
 //
 // # Tests of the whole engine
 //

@@ -13,10 +13,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Engine is the storage engine of one data directory. It has six goroutines, whatever the number of logs: the writer
-// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go), the read checker
-// (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key (cleaner.go)
-// run only while there is work.
+// Engine is the storage engine of one data directory. It has seven goroutines, whatever the number of logs: the writer
+// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
+// checker (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key
+// (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
 // and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
@@ -37,10 +37,11 @@ type Engine struct {
 	seal        sealer
 	maintenance maintenance
 
-	compact compactor
-	unlink  unlinker
-	disk    diskMonitor
-	linked  linkedFiles
+	background background
+	compact    compactor
+	unlink     unlinker
+	disk       diskMonitor
+	linked     linkedFiles
 
 	admin  sync.Mutex // held while logs are created, deleted or quarantined
 	mu     sync.RWMutex
@@ -129,6 +130,8 @@ func Open(o Options) (*Engine, error) {
 		failedNow: make(chan struct{}),
 	}
 	e.files = newFileTable(e.fs, filepath.Join(e.dir, walDir), o.Directory.ID())
+	e.background.init(e)
+	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.flow.init(o.UnsealedMaxBytes)
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.compact.e = e, e, e, e, e
@@ -175,6 +178,7 @@ func (e *Engine) Close() error {
 	if e.closed.Swap(true) {
 		return nil
 	}
+	e.background.scheduler.Close()
 	e.compact.close()
 	e.maintenance.close()
 	e.pushHighWatermarks()
@@ -388,6 +392,7 @@ func (e *Engine) Stats() Stats {
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
+	s.BackgroundPaused = e.background.scheduler.Paused()
 	s.SortedFiles = e.files.count(fileSorted)
 	s.Syncs, s.Seals, s.Unlinks = c.syncs.Load(), c.seals.Load(), c.unlinks.Load()
 	return s

@@ -68,10 +68,11 @@ type fileTable struct {
 	spares    spares
 	leftovers []string // paths that are no longer in the table, and could not be removed
 
-	pinned  atomic.Int32 // files that unreleased Reads keep open
-	lists   fileLists
-	checker *readChecker // nil unless an engine runs
-	recent  *recentData  // likewise
+	pinned     atomic.Int32 // files that unreleased Reads keep open
+	lists      fileLists
+	checker    *readChecker // nil unless an engine runs
+	recent     *recentData  // likewise
+	background *background  // likewise
 }
 
 // errUnlinked means that a file was unlinked after one of its entries was looked up. Its records are dead, or
@@ -210,12 +211,17 @@ func (t *fileTable) release(f *file) {
 	if !closes {
 		return
 	}
+	var last env.File
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	if f.unlinked && f.refs.Load() == 0 {
-		t.close(f)
+		last, f.handle = f.handle, nil
+		delete(t.open, f.id)
 	} else if len(t.open) > maxIdleFiles {
 		t.closeIdlest()
+	}
+	t.mu.Unlock()
+	if last != nil {
+		_ = last.Close() // frees the file's blocks, which takes too long for the lock
 	}
 }
 
@@ -241,19 +247,26 @@ func (t *fileTable) closeIdlest() {
 
 // unlink removes the file's name. Its bytes stay until the last reference is released.
 func (t *fileTable) unlink(id uint32) error {
+	if f, _ := t.detach(id); f != nil {
+		return t.removePaths(f.path)
+	}
+	return nil
+}
+
+// detach removes a file from the table, and returns it, or nil if it is not there. unused reports that it has no references.
+func (t *fileTable) detach(id uint32) (f *file, unused bool) {
 	t.mu.Lock()
-	f := t.byID[id]
-	if f == nil {
-		t.mu.Unlock()
-		return nil
+	defer t.mu.Unlock()
+	if f = t.byID[id]; f == nil {
+		return nil, false
 	}
 	t.remove(f)
 	f.unlinked = true
-	if f.refs.Load() == 0 {
-		t.close(f)
+	if f.refs.Load() > 0 {
+		return f, false
 	}
-	t.mu.Unlock()
-	return t.removePaths(f.path)
+	t.close(f)
+	return f, true
 }
 
 // removePaths removes files that are not in the table, if they exist. It keeps failed removals for removeLeftovers,

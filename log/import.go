@@ -270,7 +270,7 @@ func (e *Engine) CheckLinked(progress func(bytes int64)) error {
 	}
 	var found []error
 	for _, id := range e.linked.inState(linkCorrupt, linkUnchecked) {
-		corrupt, err := linkCheck{e, pace}.firstCheck(id)
+		corrupt, err := linkCheck{e, readPace{after: pace}}.firstCheck(id)
 		if err != nil {
 			return err
 		}

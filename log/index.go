@@ -195,6 +195,15 @@ func (x *index) unlessFatal(call func() error) error {
 	}
 }
 
+// sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind.
+func (x *index) sublevels() (n int32) {
+	metrics := make(chan int32, 1)
+	if x.unlessFatal(func() error { metrics <- pebbledb.DB(x.db).Metrics().Levels[0].Sublevels; return nil }) == nil {
+		n = <-metrics
+	}
+	return n
+}
+
 // get returns a copy of the value, nil if there is none.
 func (x *index) get(key []byte) ([]byte, error) {
 	if err := x.readers.enter(); err != nil {

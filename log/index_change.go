@@ -145,6 +145,7 @@ func (b *indexChange) setFiles() {
 
 // addCapture converts the file's changes to one log into index keys.
 func (b *indexChange) addCapture(c *capture) error {
+	b.s.worker.Yield()
 	id := c.log.id
 	if err := b.removeObsoleteKeys(c); err != nil {
 		return err

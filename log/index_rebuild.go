@@ -65,7 +65,7 @@ func (r *replay) unmarkIncomplete() error {
 		return nil
 	}
 	for s := &r.e.seal; len(s.full) > 0; {
-		if err := s.trimAndSeal(s.full[0], nil); err != nil {
+		if err := s.trimAndSeal(s.full[0]); err != nil {
 			return err
 		}
 	}

@@ -15,10 +15,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
-// keysPerPause is how many keys are written between two pauses: about a quarter of a millisecond of work.
-const keysPerPause = 1024
+// entriesPerYield is how many keys of the index background work reads or writes between two calls of Worker.Yield.
+const entriesPerYield = 256
 
 // maxTableDeletions is the maximum number of range deletions in an ingested table. Pebble stores them in one block,
 // which every lookup in the table needs. If that block is too large for the cache, it is read again each time.
@@ -31,8 +32,8 @@ type indexWrite struct {
 	sets []keyValue
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
 	entries []logEntries
-	growth  map[tp]int64 // by how much the runs of each log grow
-	pause   func()       // if not nil, it is called after each keysPerPause keys
+	growth  map[tp]int64    // by how much the runs of each log grow
+	worker  *iosched.Worker // nil if the change is not scheduled
 }
 
 // logEntries are entries of one log, in the order of their offsets.
@@ -95,6 +96,9 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 		if err != nil {
 			return err
 		}
+		if w.worker != nil {
+			f = &scheduledTable{File: f, worker: w.worker}
+		}
 		o := pebbledb.Options(x.db).MakeWriterOptions(0, pebbledb.DB(x.db).TableFormat())
 		t = sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)
 		n := min(len(dels), maxTableDeletions)
@@ -110,7 +114,6 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 	if err := nextTable(); err != nil {
 		return err
 	}
-	written := 0
 	for key, value := range w.keys() {
 		for len(dels) > 0 && bytes.Compare(key, dels[0].start) >= 0 {
 			if err := nextTable(); err != nil {
@@ -124,9 +127,6 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 		}
 		if err != nil {
 			return err
-		}
-		if written++; written%keysPerPause == 0 && w.pause != nil {
-			w.pause()
 		}
 	}
 	for len(dels) > 0 && err == nil {

@@ -9,13 +9,32 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
-// linkCheck checks linked files. pace is called with the bytes that were read, and its error ends the check.
+// linkCheck checks linked files.
 type linkCheck struct {
 	e    *Engine
-	pace func(int64) error
+	pace readPace
+}
+
+// readPace controls the speed at which a linked file is read.
+type readPace struct {
+	after  func(bytes int64) error // called after each read; its error ends the reading
+	worker *iosched.Worker         // nil unless the reads are background work
+}
+
+var unpaced = readPace{after: func(int64) error { return nil }}
+
+// openUncached is env.FS.OpenDisk. With a worker, the file is read in pieces.
+func openUncached(f env.FS, path string, w *iosched.Worker) (env.File, error) {
+	h, err := f.OpenDisk(path)
+	if err != nil || w == nil {
+		return h, err
+	}
+	return iosched.File{File: h, Runner: w}, nil
 }
 
 // firstCheck performs the first check of a file. It reports corruption of records that are still part of the log, turns
@@ -81,11 +100,11 @@ func (c linkCheck) recheck(id uint32, from offset, bytes int) ([]*CorruptionErro
 		bytes -= int(chunks[n].length)
 	}
 	var corrupted []linkedChunk
-	err = c.e.linked.readChunks(chunks[:n], func(p *linkedChunk, _ []byte) error {
+	err = c.e.linked.readChunks(chunks[:n], c.pace.worker, func(p *linkedChunk, _ []byte) error {
 		if p.corruption != corruptionNone {
 			corrupted = append(corrupted, *p)
 		}
-		return c.pace(int64(p.length))
+		return c.pace.after(int64(p.length))
 	})
 	if err != nil {
 		return nil, err
@@ -97,11 +116,11 @@ func (c linkCheck) recheck(id uint32, from offset, bytes int) ([]*CorruptionErro
 
 // readChunks reads checked chunks of one file from the disk. It calls each with every chunk and, unless that is
 // corrupt, its batches, which are valid only during the call.
-func (k *linkedFiles) readChunks(chunks []linkedChunk, each func(p *linkedChunk, batches []byte) error) (err error) {
+func (k *linkedFiles) readChunks(chunks []linkedChunk, w *iosched.Worker, each func(p *linkedChunk, batches []byte) error) (err error) {
 	if len(chunks) == 0 {
 		return nil
 	}
-	h, err := k.fs.OpenDisk(k.path(chunks[0].file))
+	h, err := openUncached(k.fs, k.path(chunks[0].file), w)
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err == nil:
@@ -256,12 +275,12 @@ func (s *scrubber) firstChecks() (read map[uint32]bool, more bool) {
 
 // linkedFile is scrubber.file for a linked file.
 func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
-	c := linkCheck{s.e, func(n int64) error {
+	c := linkCheck{s.e, readPace{worker: s.worker, after: func(n int64) error {
 		if !s.keepPace(n) {
 			return errStop
 		}
 		return nil
-	}}
+	}}}
 	var corrupt []*CorruptionError
 	switch s.e.linked.state(id) {
 	case linkDead:
@@ -283,7 +302,7 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 
 // checkLinkedAt is Log.CheckAt within one linked file. It also returns how many bytes count as checked.
 func (e *Engine) checkLinkedAt(id uint32, from offset, bytes int) (int, error) {
-	corrupt, err := linkCheck{e, func(int64) error { return e.usable() }}.recheck(id, from, bytes)
+	corrupt, err := linkCheck{e, readPace{after: func(int64) error { return e.usable() }}}.recheck(id, from, bytes)
 	if err != nil {
 		return 0, err
 	}

@@ -136,10 +136,10 @@ func (w *segmentWalk) addLinked(e *entry) error {
 
 // linkedEntry reads the batches of a task from a linked file. It performs the file's first check if necessary.
 func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
-	check := linkCheck{j.e, j.pace}
+	check := linkCheck{j.e, readPace{j.pace, j.worker}}
 	chunks, err := check.checkedChunks(ent.file)
 	if err == nil {
-		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.last, m.last)), func(p *linkedChunk, batches []byte) error {
+		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.last, m.last)), j.worker, func(p *linkedChunk, batches []byte) error {
 			if p.corruption == corruptionNone {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err

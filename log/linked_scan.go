@@ -37,8 +37,6 @@ func (f corruptionKind) String() string {
 	return "batches have changed since their first check"
 }
 
-func unpaced(int64) error { return nil }
-
 // linkScan reads a whole linked file from the disk and divides it into checked chunks. Corrupt batches get chunks of
 // their own.
 //
@@ -63,10 +61,10 @@ type scannedBatch struct {
 
 func (b *scannedBatch) header() kafkaproto.Batch { return b.raw[:] }
 
-// scan returns the checked chunks of a file. pace is called with the bytes that were read, and its error ends the scan.
-func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkedChunk, err error) {
+// scan returns the checked chunks of a file.
+func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err error) {
 	s := &linkScan{f: f, epochs: k.origins[f.log].epochs, next: f.base}
-	h, err := k.fs.OpenDisk(k.path(f.file))
+	h, err := openUncached(k.fs, k.path(f.file), pace.worker)
 	switch {
 	case err == nil:
 		defer closeInto(h, &err)
@@ -83,7 +81,7 @@ func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkedChu
 	for pos := int64(0); pos < s.in.size; {
 		next, err := s.step(pos)
 		if err == nil {
-			err = pace(next - pos)
+			err = pace.after(next - pos)
 		}
 		if err != nil {
 			return nil, err

@@ -54,6 +54,9 @@ func (s *spanFile) ReadAt(p []byte, off int64) (int, error) {
 // ReportSpan makes the engine verify a span of an unreleased Read. Call it if the span's batches are invalid, or if reading through the
 // file descriptor has failed; a failed ReadAt reports itself. A false report does no harm, and spans of other files are ignored.
 func ReportSpan(span env.Span, cause error) {
+	if b, ok := span.File.(backgroundSpan); ok {
+		span.File = b.source
+	}
 	if s, ok := span.File.(*spanFile); ok {
 		s.owner.readFailed(span.Pos, int64(span.Len), cause)
 	}

@@ -148,6 +148,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 		e.fail(err)
 		once.Do(func() { close(fatal) })
 	})
+	o.FS = scheduledFS{o.FS, e.background.index}
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
 	x, err := openIndexWith(e.dir, o)

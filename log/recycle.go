@@ -52,18 +52,15 @@ type spares struct {
 //   - It has no outstanding Loan, and was never lent permanently.
 //   - It is not oversized, the disk has space for spares, and their limit is not reached.
 func (t *fileTable) retire(id uint32) error {
-	t.mu.Lock()
-	f := t.byID[id]
-	keep := f != nil && f.kind == fileWAL && f.createdByProcess && f.refs.Load() == 0 && f.lent.Load() == 0 && !f.lentForever.Load() &&
-		f.end <= t.spares.maxSize && !t.spares.noSpace && len(t.spares.ready)+len(t.spares.renamed) < t.spares.max
-	if !keep {
-		t.mu.Unlock()
-		return t.unlink(id)
+	f, unused := t.detach(id)
+	switch {
+	case f == nil:
+		return nil
+	case !unused || f.kind == fileLinked:
+		return t.removePaths(f.path)
+	case !t.wantsSpare(f):
+		return t.removeGradually(f.path)
 	}
-	t.remove(f)
-	f.unlinked = true
-	t.close(f)
-	t.mu.Unlock()
 	name := f.path + spareSuffix
 	if t.fs.Rename(f.path, name) != nil {
 		return t.removePaths(f.path)
@@ -72,6 +69,14 @@ func (t *fileTable) retire(id uint32) error {
 	defer t.mu.Unlock()
 	t.spares.renamed = append(t.spares.renamed, name)
 	return nil
+}
+
+func (t *fileTable) wantsSpare(f *file) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := &t.spares
+	return f.kind == fileWAL && f.createdByProcess && f.lent.Load() == 0 && !f.lentForever.Load() &&
+		f.end <= s.maxSize && !s.noSpace && len(s.ready)+len(s.renamed) < s.max
 }
 
 // syncRetired makes the spares of earlier calls of retire ready for reuse. It syncs the directory first, or a power
@@ -150,14 +155,27 @@ func (t *fileTable) findSpares() error {
 // allowSpares sets whether spares may be kept, which depends on the free disk space. If not, it removes those that are
 // ready and returns their number.
 func (t *fileTable) allowSpares(allowed bool) (removed int, err error) {
+	paths := t.setSparesAllowed(allowed)
+	return len(paths), t.removePaths(paths...)
+}
+
+// removeSpares is allowSpares(false) as background work.
+func (t *fileTable) removeSpares() (err error) {
+	for _, path := range t.setSparesAllowed(false) {
+		err = errors.Join(err, t.removeGradually(path))
+	}
+	return err
+}
+
+// setSparesAllowed returns the spares that the caller must remove.
+func (t *fileTable) setSparesAllowed(allowed bool) (paths []string) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.spares.noSpace = !allowed
-	var paths []string
 	if !allowed {
 		paths, t.spares.ready = t.spares.ready, nil
 	}
-	t.mu.Unlock()
-	return len(paths), t.removePaths(paths...)
+	return paths
 }
 
 func (t *fileTable) spareCount() int {
@@ -210,14 +228,4 @@ func (f *file) paddingToBlock(pos int64) int64 {
 		return 0
 	}
 	return env.BlockSize - pos%env.BlockSize
-}
-
-// trim frees the space after the last frame of a WAL file that was sealed before it was full: preallocated blocks, and
-// the stale contents of a recycled file. No reader has ever had access to those bytes.
-func (t *fileTable) trim(f *file) error {
-	size, err := t.fs.Size(f.path)
-	if err != nil {
-		return err
-	}
-	return env.Truncate(t.fs, f.path, min(size, alignUp(f.end)))
 }

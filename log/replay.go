@@ -596,7 +596,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	r.loss.storeHoles(f.id)
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {
-		return e.seal.seal(f, nil)
+		return e.seal.seal(f)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"math"
+	"sync"
 	"time"
 )
 
@@ -16,14 +17,15 @@ const (
 	highWatermarkInterval = 5 * time.Second
 )
 
-// maintenance is the goroutine for periodic work: retention, expiry of producers and quarantined logs, unlinking of files, and checks
-// of the disk's free space.
+// maintenance is the goroutine for periodic work: retention, expiry of producers and quarantined logs, and checks of the disk's free
+// space and the CPU load. After each tick a second goroutine unlinks files, which may take long.
 type maintenance struct {
 	e        *Engine
 	stop     chan struct{}
 	done     chan struct{}
 	retained time.Time
 	pushed   time.Time // when the high watermarks were last queued
+	appends  int64     // the engine's count at the last tick
 	checks   storeChecks
 	reads    readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
@@ -40,6 +42,15 @@ func (m *maintenance) close() {
 
 func (m *maintenance) run() {
 	defer close(m.done)
+	unlinkDue := make(chan struct{}, 1)
+	var unlinking sync.WaitGroup
+	defer unlinking.Wait()
+	defer close(unlinkDue)
+	unlinking.Go(func() {
+		for range unlinkDue {
+			m.unlinkFiles()
+		}
+	})
 	timer := m.e.env.Clock.NewTimer(m.e.opts.MaintenanceInterval)
 	defer timer.Stop()
 	for {
@@ -50,6 +61,10 @@ func (m *maintenance) run() {
 		}
 		if m.e.Failed() == nil {
 			m.tick()
+			select {
+			case unlinkDue <- struct{}{}:
+			default:
+			}
 		}
 		timer.Reset(m.e.opts.MaintenanceInterval)
 	}
@@ -57,6 +72,7 @@ func (m *maintenance) run() {
 
 func (m *maintenance) tick() {
 	m.e.disk.check()
+	m.checkCPU()
 	m.e.files.recent.expire()
 	m.e.seal.retry()
 	now := m.e.env.Clock.Now()
@@ -69,6 +85,19 @@ func (m *maintenance) tick() {
 		m.retained = now
 		m.retain(now)
 	}
+}
+
+// checkCPU measures nothing while the directory is idle.
+func (m *maintenance) checkCPU() {
+	before, busy := m.appends, m.e.opts.CPUBusy
+	m.appends = m.e.counts.appends.Load()
+	m.e.background.scheduler.SetCPUBusy(m.appends != before && busy != nil && busy())
+}
+
+func (m *maintenance) unlinkFiles() {
+	if m.e.usable() != nil {
+		return
+	}
 	if err := m.e.unlink.runThrottled(); err != nil && m.e.Failed() == nil {
 		m.e.reportRetriable("unlink files", err)
 	}
@@ -77,6 +106,7 @@ func (m *maintenance) tick() {
 // Retain applies retention, expires producers and quarantined logs, and unlinks files without live records. The engine does the same by
 // itself at every RetentionInterval.
 func (e *Engine) Retain() error {
+	defer e.background.hurry()()
 	now := e.env.Clock.Now()
 	e.maintenance.retainChecked(now)
 	e.maintenance.retain(now)

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // ScrubOptions are the options of Engine.Scrub.
@@ -27,8 +29,9 @@ const scrubChunk = 256 << 10
 // scrubber periodically reads all sealed files from the disk, bypassing the page cache, and verifies every frame.
 // Otherwise corruption of rarely read records could stay unnoticed until no other replica has them.
 type scrubber struct {
-	e *Engine
-	o ScrubOptions
+	e      *Engine
+	o      ScrubOptions
+	worker *iosched.Worker
 
 	files   int
 	bytes   int64
@@ -37,7 +40,7 @@ type scrubber struct {
 
 // Scrub starts a scrubber, which runs until the engine is closed. It may be called once.
 func (e *Engine) Scrub(o ScrubOptions) {
-	s := &scrubber{e: e, o: o}
+	s := &scrubber{e: e, o: o, worker: e.background.unhurried.NewWorker()}
 	e.wg.Add(1)
 	go func() {
 		defer e.wg.Done()
@@ -68,6 +71,7 @@ func (s *scrubber) run() {
 func (s *scrubber) wait(d time.Duration) bool {
 	t := s.e.env.Clock.NewTimer(d)
 	defer t.Stop()
+	defer s.worker.Resume()
 	select {
 	case <-t.C():
 		return s.e.Failed() == nil
@@ -113,7 +117,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		return true, s.reportUnreadable(info.id, 0, info.end, err)
 	}
 	defer s.e.files.release(f)
-	r, err := openScanner(s.e.fs.OpenDisk, s.e.filePath(info.kind, info.id), s.e.opts.Directory.ID())
+	r, err := openScanner(s.open, s.e.filePath(info.kind, info.id), s.e.opts.Directory.ID())
 	if err != nil {
 		return true, s.reportUnreadable(info.id, 0, info.end, err)
 	}
@@ -154,6 +158,8 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 	return true, nil
 }
 
+func (s *scrubber) open(path string) (env.File, error) { return openUncached(s.e.fs, path, s.worker) }
+
 // reportUnreadable passes the remainder of a file to the readChecker if err indicates data loss, and returns err.
 func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error {
 	if isDataLoss(err) {
@@ -167,6 +173,7 @@ func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error
 //
 // It pauses for the full cost of the bytes. A ratelimit.Limiter would deduct the duration of the read, and so leave a slow disk no idle time.
 func (s *scrubber) keepPace(read int64) bool {
+	s.worker.Yield()
 	s.bytes += read
 	s.e.counts.scrubbed.Add(read)
 	if s.unpaced += read; s.unpaced < scrubChunk {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // Sealing: how full WAL files get into the index.
@@ -48,7 +50,7 @@ type sealer struct {
 	stopped      chan struct{}
 	failed       error // why the last attempt failed
 	jobs         []func()
-	waiting      int // callers of wait
+	worker       *iosched.Worker // used by the sealer's goroutine or recovery, and by Pebble while they write a table
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending    []*sortedFile
 	hasPending atomic.Bool // for other goroutines
@@ -82,6 +84,7 @@ type logHole struct {
 
 func (s *sealer) init() {
 	s.cond.L = &s.mu
+	s.worker = s.e.background.sealing.NewWorker()
 	s.stopped = make(chan struct{})
 	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
 	s.deletes, s.skipped = map[uint32]bool{}, map[uint32]bool{}
@@ -211,7 +214,7 @@ func (s *sealer) run() {
 			err = s.commitPending()
 		}
 		if err == nil {
-			err = s.trimAndSeal(f, s.throttle())
+			err = s.trimAndSeal(f)
 		}
 		if err == nil && f.last {
 			err = s.mergeDeltas()
@@ -268,9 +271,6 @@ func (s *sealer) runJob(job func() error) error {
 func (s *sealer) wait(id uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting++
-	defer func() { s.waiting-- }()
-	s.cond.Broadcast() // ends a pause
 	for s.sealed < id {
 		if err := s.e.Failed(); err != nil {
 			return err
@@ -287,21 +287,20 @@ func (s *sealer) wait(id uint32) error {
 }
 
 // trimAndSeal is seal for a file whose end is final, because the next file is durable or the engine is closed.
-func (s *sealer) trimAndSeal(f *file, pause func()) error {
-	if err := s.e.files.trim(f); err != nil {
+func (s *sealer) trimAndSeal(f *file) error {
+	s.worker.Resume()
+	if err := s.e.files.trim(f, s.worker); err != nil {
 		s.e.reportRetriable("trim "+f.path, err)
 	}
-	return s.seal(f, pause)
+	return s.seal(f)
 }
 
-// seal adds a file to the index and removes its entries from memory. The file is durable. pause may be nil; see indexWrite.
-func (s *sealer) seal(f *file, pause func()) error {
+// seal adds a file to the index and removes its entries from memory. The file is durable.
+func (s *sealer) seal(f *file) error {
 	captures := s.takeCaptures(f.id)
 	b, err := s.buildChange(f, captures)
 	if err == nil {
-		w := b.write()
-		w.pause = pause
-		err = s.e.index.ingest(w)
+		err = s.ingest(b)
 	}
 	if err != nil {
 		s.mu.Lock()
@@ -323,6 +322,17 @@ func (s *sealer) seal(f *file, pause func()) error {
 		s.e.opts.Events.Sealed(f.id, f.end, entries)
 	}
 	return nil
+}
+
+// ingest applies a change to the index.
+func (s *sealer) ingest(b *indexChange) error {
+	w := b.write()
+	w.worker = s.worker
+	err := s.e.index.ingest(w)
+	if err == nil {
+		s.e.background.indexSublevels.Store(s.e.index.sublevels())
+	}
+	return err
 }
 
 // takeCaptures returns the captures of all logs that a file changed. It makes those that were not made early.

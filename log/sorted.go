@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // A sorted file holds records that compaction has copied from several files. The records of each log are contiguous, in
@@ -19,10 +20,8 @@ import (
 const (
 	// sortedFrameBytes is the largest size to which batches are joined into one frame, which has one entry in the index.
 	sortedFrameBytes = 64 << 10
-	// sortedWriteBytes is how much is written at a time.
-	sortedWriteBytes = 1 << 20
-	// sortedSyncBytes is how much is written between two syncs, so that the last one is short. The disk's free space is checked as
-	// often.
+	// sortedSyncBytes is how much is written between two syncs, so that the last one is short even where env.WriteOut does nothing.
+	// The disk's free space is checked as often.
 	sortedSyncBytes = 16 << 20
 )
 
@@ -105,6 +104,7 @@ func (f *sortedFile) sourceWAL() (newest uint32) {
 // endRun after each run.
 type sortedWriter struct {
 	e        *Engine
+	worker   *iosched.Worker
 	out      sortedFile
 	handle   env.File
 	salt     uint64
@@ -118,17 +118,18 @@ type sortedWriter struct {
 }
 
 // createSorted creates the file and writes its table.
-func createSorted(e *Engine, table []sortedRun, floor int64) (*sortedWriter, error) {
+func createSorted(e *Engine, worker *iosched.Worker, table []sortedRun, floor int64) (*sortedWriter, error) {
 	id, err := e.write.nextFileNumber()
 	if err != nil {
 		return nil, err
 	}
 	directory := e.opts.Directory.ID()
 	w := &sortedWriter{
-		e:     e,
-		floor: floor,
-		out:   sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
-		salt:  saltOf(directory, id),
+		e:      e,
+		worker: worker,
+		floor:  floor,
+		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
+		salt:   saltOf(directory, id),
 	}
 	if w.handle, err = e.fs.Create(w.out.file.path); err != nil {
 		e.files.forget(id)
@@ -213,10 +214,26 @@ func (w *sortedWriter) closeFrame() error {
 	w.buf = append(w.buf, w.raw...)
 	w.buf = append(w.buf, zeros[:alignUp(int64(len(w.buf)))-int64(len(w.buf))]...)
 	*h, w.raw = frameHeader{}, w.raw[:0]
-	if len(w.buf) < sortedWriteBytes {
-		return nil
+	return w.writePieces()
+}
+
+// writePieces writes as many whole pieces as buf holds.
+func (w *sortedWriter) writePieces() error {
+	rest := w.buf
+	for len(rest) >= iosched.MinPieceBytes {
+		piece := w.worker.PieceBytes()
+		if len(rest) < piece {
+			break
+		}
+		if err := w.write(rest[:piece]); err != nil {
+			return err
+		}
+		rest = rest[piece:]
 	}
-	return w.flush()
+	if len(rest) < len(w.buf) {
+		w.buf = w.buf[:copy(w.buf, rest)]
+	}
+	return nil
 }
 
 // entryOf returns the index entry of a data frame.
@@ -227,17 +244,22 @@ func entryOf(h *frameHeader) entry {
 	}
 }
 
-func (w *sortedWriter) flush() error {
-	if len(w.buf) == 0 {
+// write writes the next piece of the file to the device. If it stayed in the page cache, the next sync would write many
+// pieces at once, and the WAL's syncs would wait behind them.
+func (w *sortedWriter) write(piece []byte) (err error) {
+	if len(piece) == 0 {
 		return nil
 	}
-	n, err := w.handle.WriteVAt([][]byte{w.buf}, w.pos)
-	w.pos += int64(n)
+	w.worker.Do(func() {
+		if _, err = w.handle.WriteVAt([][]byte{piece}, w.pos); err == nil {
+			err = env.WriteOut(w.handle)
+		}
+	})
 	if err != nil {
 		return w.writeError("write", err)
 	}
-	w.unsynced += int64(n)
-	w.buf = w.buf[:0]
+	w.pos += int64(len(piece))
+	w.unsynced += int64(len(piece))
 	if w.unsynced < sortedSyncBytes {
 		return nil
 	}
@@ -247,9 +269,9 @@ func (w *sortedWriter) flush() error {
 	return w.sync()
 }
 
-func (w *sortedWriter) sync() error {
+func (w *sortedWriter) sync() (err error) {
 	w.unsynced = 0
-	if err := w.handle.SyncData(); err != nil {
+	if w.worker.Do(func() { err = w.handle.SyncData() }); err != nil {
 		return w.writeError("sync", err)
 	}
 	return nil
@@ -267,7 +289,7 @@ func (w *sortedWriter) writeError(operation string, err error) error {
 
 // finish makes the file and its directory entry durable.
 func (w *sortedWriter) finish() (*sortedFile, error) {
-	err := w.flush()
+	err := w.write(w.buf)
 	if err == nil {
 		err = w.sync()
 	}

@@ -82,6 +82,7 @@ func (s *sealer) retryPending() error {
 // commit replaces the originals of a sorted file's runs in the index with those runs. only selects runs by their index
 // in the table; nil means all. The top of this file explains rebuilding.
 func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
+	s.worker.Resume()
 	b := s.newChange()
 	if b.info(f.id) == nil {
 		var contents []byte
@@ -105,10 +106,11 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 			return err
 		}
 		only = only[n:]
+		s.worker.Yield()
 	}
 	b.markSkipped(f.id)
 	b.setFiles()
-	if err := s.e.index.ingest(b.write()); err != nil {
+	if err := s.ingest(b); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -234,8 +236,11 @@ func (p *replacement) removeReplaced() error {
 			b.addRun(p.id, &left)
 			left = run{}
 		}
-		last := offset(-1)
+		last, seen := offset(-1), 0
 		err := b.s.e.index.entries(p.id, o.base, o.last+1, func(e *entry) (bool, error) {
+			if seen++; seen%entriesPerYield == 0 {
+				b.s.worker.Yield()
+			}
 			switch {
 			case e.file != o.file:
 			case p.replaces(o, e):

@@ -101,8 +101,12 @@ type Options struct {
 	Refetch bool
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	MaxReadFiles int
-	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them.
+	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them, while the disk or the
+	// processors are near their limit.
 	PaceSyncs bool
+	// CPUBusy reports whether the processors are near their limit. Background work then yields more. It is called at each
+	// MaintenanceInterval, and may be nil.
+	CPUBusy func() bool
 	// WALIO selects direct or buffered writes.
 	WALIO WALIO
 	// RecentBytes limits the recent WAL data that is served from this process's memory. Zero means none, or 256 MiB with WALDirect.
@@ -315,10 +319,11 @@ type Stats struct {
 	Compacted                                    int64 // bytes of batches that compaction copied
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
 	Backlog                                      Backlog
-	Recycled                                     int64 // WAL files that were written over a spare
-	Spares                                       int   // dead WAL files that are kept for reuse
-	Cleaned                                      int64 // bytes of batches that compaction by key read
-	CleanedAway                                  int64 // bytes that it removed
+	BackgroundPaused                             time.Duration // total pauses of background work in favour of producers
+	Recycled                                     int64         // WAL files that were written over a spare
+	Spares                                       int           // dead WAL files that are kept for reuse
+	Cleaned                                      int64         // bytes of batches that compaction by key read
+	CleanedAway                                  int64         // bytes that it removed
 	SortedFiles                                  int
 	Linked                                       LinkedStats
 	MemoryEntries                                int
@@ -345,6 +350,7 @@ func (s *Stats) Add(o Stats) {
 	s.Scrubbed, s.MemoryEntries = s.Scrubbed+o.Scrubbed, s.MemoryEntries+o.MemoryEntries
 	s.Compacted, s.CompactionBacklog, s.SortedFiles = s.Compacted+o.Compacted, s.CompactionBacklog+o.CompactionBacklog, s.SortedFiles+o.SortedFiles
 	s.ProducerBytes += o.ProducerBytes
+	s.BackgroundPaused += o.BackgroundPaused
 	s.Backlog.Reclaim += o.Backlog.Reclaim
 	s.Backlog.Sort += o.Backlog.Sort
 	s.Backlog.Clean += o.Backlog.Clean

@@ -121,7 +121,7 @@ func (u *unlinker) sweep(now time.Time) error {
 	if now.Sub(u.swept) < u.sweepInterval() {
 		return nil
 	}
-	_, err := u.e.files.allowSpares(false) // until the next check of the disk
+	err := u.e.files.removeSpares() // until the next check of the disk
 	if err == nil && (u.newest != 0 || u.e.write.recycled.Load()) {
 		err = u.e.sealActive()
 	}
@@ -245,7 +245,8 @@ func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	if err := u.checkpoint(files, roster); err != nil {
 		return err
 	}
-	for _, id := range dead {
+	for i, id := range dead {
+		e.background.removalBacklog.Store(int64(len(dead)-i-1) * e.opts.FileBytes)
 		if err := e.files.retire(id); err != nil {
 			return err
 		}

@@ -412,7 +412,7 @@ func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
 		return err
 	}
 	v.report.Files++
-	return k.readChunks(overlapping(chunks, start, e.last), func(p *linkedChunk, batches []byte) error {
+	return k.readChunks(overlapping(chunks, start, e.last), nil, func(p *linkedChunk, batches []byte) error {
 		if !p.within(e) {
 			return nil
 		}

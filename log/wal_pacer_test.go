@@ -9,12 +9,20 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// simulateSyncs runs a pacer for a minute (less under -short) against a disk that syncs in 400 µs. Appends arrive at random at a rate
-// per second, and from producers that each wait for the acknowledgement of their last one.
+// simulateSyncs is simulateMachine with busy processors and a disk that syncs in 400 µs.
 func simulateSyncs(pacing bool, rate float64, producers int) (appends, syncs int, waited time.Duration) {
-	const took, roundTrip = 400 * time.Microsecond, 300 * time.Microsecond
+	return simulateMachine(pacing, rate, producers, func(time.Duration) (time.Duration, bool) { return 400 * time.Microsecond, true })
+}
+
+// simulateMachine runs a pacer for a minute (less under -short). Appends arrive at random at a rate per second, and from producers
+// that each wait for the acknowledgement of their last one.
+func simulateMachine(
+	pacing bool, rate float64, producers int, machine func(now time.Duration) (syncTime time.Duration, cpuBusy bool),
+) (appends, syncs int, waited time.Duration) {
+	const roundTrip = 300 * time.Microsecond
 	duration := time.Duration(scaled(60)) * time.Second
 	var p pacer
+	var took time.Duration
 	rng := rand.New(rand.NewPCG(1, 2))
 	arrivals := make([]time.Duration, producers)
 	for at := time.Duration(0); rate > 0 && at < duration+time.Second; arrivals = append(arrivals, at) {
@@ -30,6 +38,7 @@ func simulateSyncs(pacing bool, rate float64, producers int) (appends, syncs int
 		waited += max(delay, 0)
 		now += max(delay, 0)
 		n := arrivedBy(now)
+		took, p.cpuBusy = machine(now)
 		arrivals, appends, now = arrivals[n:], appends+n, now+took
 		if pacing {
 			p.observe(testTime.Add(now), took, int64(n), int64(n), int64(arrivedBy(now)))
@@ -51,6 +60,54 @@ func TestPacerCombinesIndependentAppends(t *testing.T) {
 	}
 	if _, _, waited := simulateSyncs(true, 200, 0); waited > 0 {
 		t.Errorf("a light load has waited for %v", waited)
+	}
+}
+
+func TestPacerWaitsOnlyNearALimit(t *testing.T) {
+	const us = time.Microsecond
+	for name, c := range map[string]struct {
+		machine func(now time.Duration) (time.Duration, bool)
+		paced   bool
+	}{
+		"idle processors":    {machine: func(time.Duration) (time.Duration, bool) { return 400 * us, false }},
+		"a steady slow disk": {machine: func(time.Duration) (time.Duration, bool) { return 900 * us, false }},
+		"short slowdowns": {machine: func(now time.Duration) (time.Duration, bool) {
+			if now%time.Second > 800*time.Millisecond {
+				return 900 * us, false
+			}
+			return 300 * us, false
+		}},
+		"busy processors": {paced: true, machine: func(time.Duration) (time.Duration, bool) { return 400 * us, true }},
+		"a throttled disk": {paced: true, machine: func(now time.Duration) (time.Duration, bool) {
+			if now > time.Second {
+				return 900 * us, false
+			}
+			return 300 * us, false
+		}},
+	} {
+		if _, _, waited := simulateMachine(true, 4000, 0, c.machine); waited > 0 != c.paced {
+			t.Errorf("%s: waited for %v", name, waited)
+		}
+	}
+}
+
+func TestPacingEndsAfterTheLimit(t *testing.T) {
+	p, now := pacer{cpuBusy: true}, testTime
+	run := func(d time.Duration) {
+		for end := now.Add(d); now.Before(end); {
+			now = now.Add(max(p.delay(now), 0) + 400*time.Microsecond)
+			p.observe(now, 400*time.Microsecond, 1, 500, 500)
+		}
+	}
+	if run(time.Second); !p.paced {
+		t.Fatal("not paced with busy processors")
+	}
+	p.cpuBusy = false
+	if run(limitHold / 2); !p.paced {
+		t.Error("pacing has ended at once")
+	}
+	if run(limitHold); p.paced {
+		t.Error("pacing continues")
 	}
 }
 

@@ -361,6 +361,7 @@ func (s *syncer) sync(files []*file) error {
 		s.e.counts.syncs.Add(1)
 	}
 	s.lastTook = s.e.env.Clock.Now().Sub(began)
+	s.e.background.scheduler.ObserveSync(s.lastTook)
 	if s.e.opts.Events.Synced != nil {
 		s.e.opts.Events.Synced(s.lastTook)
 	}
@@ -380,6 +381,7 @@ func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes i
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
 	if s.e.opts.PaceSyncs {
+		s.pacer.cpuBusy = s.e.background.scheduler.CPUBusy()
 		s.pacer.observe(s.e.env.Clock.Now(), s.lastTook, appends, bytes, s.unsynced+int64(s.e.queue.inlineBytes()))
 	}
 	s.e.flow.setUnsynced(s.unsynced)

@@ -452,8 +452,6 @@ func (w *writer) writeVectors(end, zeroed int64, writeThrough bool) (int64, erro
 }
 
 const (
-	// zerosAhead is how many zeros are written ahead at once, which is enough for many small writes.
-	zerosAhead = 512 << 10
 	// maxWriteWithZeros is the largest write to which zeros are added. The sync time of a larger one is dominated by
 	// its data.
 	maxWriteWithZeros = 256 << 10
@@ -470,6 +468,9 @@ var zeros [64 << 10]byte
 // If producers wait for the sync of each small write, zeros allocate the blocks of the next writes. A sync that has to allocate blocks or
 // extend the file also waits for the file system's journal: 0.5 instead of 0.23 ms for 78 KB on ext4. Large writes get no zeros, nor do
 // small control frames between them. In a recycled file (recycle.go) the blocks exist, and zeros only fill the last one.
+//
+// The next sync waits for the zeros, so they have the size of one piece of background work. Another goroutine could not write them
+// unnoticed either, because a sync covers the whole file.
 func (w *writer) zeroTarget(end int64) int64 {
 	switch {
 	case end <= w.zeroed:
@@ -479,6 +480,7 @@ func (w *writer) zeroTarget(end int64) int64 {
 	case !w.smallSyncs || end-w.pos > maxWriteWithZeros:
 		return end
 	}
+	zerosAhead := int64(w.e.background.unhurried.PieceBytes())
 	return max(min(end+zerosAhead, w.preallocated, w.e.opts.FileBytes), end)
 }
 

@@ -129,7 +129,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
+	err = copyToFile(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
 	if err == nil && d.groupReadable {
 		err = f.Chmod(0o640)
 	}
@@ -141,6 +141,25 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 		return "", err
 	}
 	return f.Name(), nil
+}
+
+// writeOutBytes is how much of an object is written to a local disk at a time.
+const writeOutBytes = 256 << 10
+
+// copyToFile copies r to f. A local disk may also hold a log directory, whose syncs would wait while a whole object is written
+// back at once, so it gets the object in pieces. On a network file system, waiting for each piece would only slow the upload.
+func copyToFile(f *os.File, r io.Reader) error {
+	local := env.SuitsDirectWrites(env.NewOSFS(), filepath.Dir(f.Name()))
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r, writeOutBytes), buf) // File.ReadFrom would allocate its own buffer
+		if err == nil && local && n == writeOutBytes {
+			err = env.WriteOutDescriptor(f)
+		}
+		if err != nil || n < writeOutBytes {
+			return err
+		}
+	}
 }
 
 // removeOld removes the temporary files of crashed processes.

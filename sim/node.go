@@ -217,6 +217,7 @@ func (l *process) open(e env.Env) (err error) {
 	l.engine, err = log.Open(log.Options{
 		Directory: l.dir, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
 		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
+		CPUBusy:      func() bool { return true },
 		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
 			Recovered:  func(r log.Recovery) { l.clean = r.Clean },
 			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },

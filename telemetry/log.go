@@ -107,6 +107,7 @@ var engineRows = []struct {
 	row("streambus_log_compacted_bytes_total", "Bytes of record batches that compaction has copied.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Compacted) }),
 	row("streambus_log_cleaned_bytes_total", "Bytes of record batches read by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),
 	row("streambus_log_cleaned_away_bytes_total", "Bytes of record batches removed by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.CleanedAway) }),
+	row("streambus_log_background_paused_seconds_total", "Time that background tasks have paused in favour of producers.", prometheus.CounterValue, func(s log.Stats) float64 { return s.BackgroundPaused.Seconds() }),
 	row("streambus_log_syncs_total", "Syncs.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Syncs) }),
 }
 

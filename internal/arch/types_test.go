@@ -48,8 +48,10 @@ var (
 	fieldExceptions = map[string]int{
 		"broker.Server":     47,
 		"broker.conn":       53,
+		"log.Engine":        31,
 		"log.Log":           38,
-		"log.Options":       33,
+		"log.Options":       34,
+		"log.Stats":         31,
 		"partition.Manager": 34,
 		"sim.Sim":           35,
 		"sim.process":       43,

@@ -78,13 +78,32 @@ type Prefetcher interface {
 	Prefetch(off, length int64)
 }
 
-// Prefetch asks the kernel to read a part of a file into the page cache. It is only a hint: it does not wait, and reports no error.
+// Prefetch asks the kernel to read a part of a file into the page cache. It waits for the end of that part, so that the caller controls how
+// much the device has queued. It is only a hint, and reports no error.
 func Prefetch(f File, off, length int64) {
 	if p, ok := f.(Prefetcher); ok {
 		p.Prefetch(off, length)
 	} else if fd, ok := f.Fd(); ok {
 		prefetch(fd, off, length)
 	}
+}
+
+// WriteOut writes a file's dirty pages to the device and waits for that, where the system can. Unlike SyncData, it flushes
+// neither the file system's journal nor the device's cache, so it makes nothing durable. An error must be treated like
+// one of SyncData, because a later sync will not report it again.
+func WriteOut(f File) error {
+	if fd, ok := f.Fd(); ok {
+		return writeOut(fd)
+	}
+	return f.WriteBack()
+}
+
+// WriteOutDescriptor is WriteOut for a file of Pebble or of package os.
+func WriteOutDescriptor(f interface{ Fd() uintptr }) error {
+	if fd := f.Fd(); fd != vfs.InvalidFd {
+		return writeOut(fd)
+	}
+	return nil
 }
 
 // Span is a part of a file. A fetch is answered with spans instead of bytes. The file stays open until the reader releases its reference.

@@ -3,6 +3,7 @@ package env
 import (
 	"errors"
 	"os"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -30,6 +31,17 @@ func Truncate(f FS, name string, size int64) error {
 		}
 	}
 	return &os.PathError{Op: "truncate", Path: name, Err: errors.ErrUnsupported}
+}
+
+// TruncateUnlinked shortens an open file whose names have all been removed. If it still has a name, or no descriptor, the
+// file stays unchanged and the error is errors.ErrUnsupported.
+func TruncateUnlinked(f File, size int64) error {
+	fd, ok := f.Fd()
+	var st syscall.Stat_t
+	if !ok || syscall.Fstat(int(fd), &st) != nil || st.Nlink > 0 {
+		return errors.ErrUnsupported
+	}
+	return syscall.Ftruncate(int(fd), size)
 }
 
 func (osFS) Truncate(name string, size int64) error { return os.Truncate(name, size) }

@@ -174,6 +174,20 @@ func writeBack(f *os.File) error {
 	return unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 }
 
+func writeOut(fd uintptr) error {
+	for {
+		err := unix.SyncFileRange(int(fd), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+		if err == unix.EINTR {
+			continue
+		}
+		// Failed write-back may report any errno. If a call that does nothing fails in the same way, a sandbox lacks or forbids it.
+		if err != nil && unix.SyncFileRange(int(fd), 0, 0, 0) == err {
+			return nil
+		}
+		return err
+	}
+}
+
 func dropCache(f *os.File) error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
@@ -183,6 +197,10 @@ func prefetch(fd uintptr, off, length int64) {
 	const part = 128 << 10
 	for end := off + length; off < end; off += part {
 		_ = unix.Fadvise(int(fd), off, min(part, end-off), unix.FADV_WILLNEED)
+		if off+part >= end {
+			var last [1]byte
+			_, _ = unix.Pread(int(fd), last[:], end-1)
+		}
 	}
 }
 

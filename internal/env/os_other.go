@@ -21,6 +21,10 @@ func openDisk(name string) (File, error) { return openOS(name, os.O_RDONLY) }
 
 func writeBack(*os.File) error { return nil }
 
+func writeOut(uintptr) error { return nil }
+
+func machineTicks() (busy, total uint64) { return 0, 0 }
+
 func dropCache(*os.File) error { return nil }
 
 func prefetch(uintptr, int64, int64) {}

@@ -219,6 +219,8 @@ var Sections = []Section{
 			Meaning: "Latency of fdatasync on the write-ahead log"},
 		{Name: "streambus_log_syncs_total", Kind: counter,
 			Meaning: "Syncs of the write-ahead log"},
+		{Name: "streambus_log_background_paused_seconds_total", Kind: counter,
+			Meaning: "Time that background tasks have paused in favour of producers"},
 		{Name: "streambus_log_corruptions_total", Kind: counter,
 			Meaning: "Corrupt regions found in data files"},
 		{Name: "streambus_log_troubles_total", Kind: counter,

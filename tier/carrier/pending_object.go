@@ -74,6 +74,7 @@ func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err 
 		if err != nil {
 			return reads, err
 		}
+		r.Background()
 		reads = append(reads, r)
 		if r.Next <= from {
 			break // the remaining offsets have no records

@@ -4,74 +4,14 @@ import (
 	"bytes"
 	"runtime"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
 )
 
 // The engine's background work must not block appends, or take the processors from them.
-
-// slowClock is a clock on which all work takes time, and no timer is ever due. It reports each AfterFunc.
-type slowClock struct {
-	*env.FakeClock
-	looks     atomic.Int64
-	requested chan time.Duration
-}
-
-func (c *slowClock) Now() time.Time {
-	return c.FakeClock.Now().Add(time.Duration(c.looks.Add(1)) * time.Microsecond)
-}
-
-func (c *slowClock) AfterFunc(d time.Duration, f func()) env.Timer {
-	select {
-	case c.requested <- d:
-	default:
-	}
-	return c.FakeClock.AfterFunc(d, f)
-}
-
-func TestSealIsThrottledUntilUrgent(t *testing.T) {
-	for name, need := range map[string]func(e *Engine, l *Log, full uint32){
-		"somebody waits for it": func(e *Engine, _ *Log, full uint32) { go e.seal.wait(full) },
-		"a job waits":           func(e *Engine, _ *Log, _ uint32) { go e.seal.runJob(func() error { return nil }) },
-		"the next file is full": func(_ *Engine, l *Log, _ uint32) {
-			for range 3 {
-				mustAppend(t, l, spec{size: 200 << 10})
-			}
-		},
-	} {
-		testwait.Run(t, name, func(t *testing.T) {
-			w := newWorld(t)
-			clock := &slowClock{FakeClock: w.clock, requested: make(chan time.Duration, 1)}
-			sealed := make(chan uint32, 8)
-			e := w.open(func(o *Options) {
-				o.Env.Clock, o.FileBytes = clock, 512<<10
-				o.Events.Sealed = func(id uint32, _ int64, _ int) { sealed <- id }
-			})
-			l := mustLog(t, e, topic(1, 0))
-			full := position(e.write.publishedEnd.Load()).file()
-			for position(e.write.publishedEnd.Load()).file() == full {
-				mustAppend(t, l, spec{size: 1})
-			}
-			select {
-			case <-sealed:
-				t.Fatal("sealed without a rest")
-			case d := <-clock.requested:
-				if d > maxSealPause {
-					t.Errorf("a rest of %v", d)
-				}
-			}
-			need(e, l, full)
-			if id := <-sealed; id != full {
-				t.Errorf("file %d is sealed, not %d", id, full)
-			}
-		})
-	}
-}
 
 func TestASealTakesNoMemoryForAFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

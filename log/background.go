@@ -1,0 +1,170 @@
+package log
+
+// Background work
+//
+// Everything that reads, writes or frees much data apart from appends and fetches is a task of the directory's
+// iosched.Scheduler, which keeps it from delaying the WAL's syncs. A task yields to producers until it falls behind. This
+// file defines what that means for each task:
+//
+//	task        work                                        full speed when
+//	copying     sorting, reclamation, merging               it is behind (backlogGrowth), or a deletion deadline is near
+//	cleaning    compaction by key                           it is behind
+//	sealing     seals, commits of sorted files              the next WAL file is a quarter full
+//	index       Pebble's compactions                        L0 has maxIndexSublevels
+//	removal     unlinking files                             maxRemovalBacklog waits to be freed
+//	reading     Read.Background: tiers, backup, checks      it reads slower than producers write
+//	unhurried   scrubbing, the size of zeros ahead          never
+//
+// All but the last also run at full speed when the disk is nearly full, and while a caller waits for Engine.Compact,
+// Clean or Retain.
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/iosched"
+)
+
+const (
+	// maxBacklogGrowth is small enough that sorting still finds its input in memory. From the disk it would be slower.
+	maxBacklogGrowth = 1 << 30
+	// maxBacklogJump is the most that one observation adds to a backlog's growth. A single event, such as the deletion of
+	// a large topic, causes much work but no hurry.
+	maxBacklogJump = maxBacklogGrowth / 4
+	maxBacklog     = 256 << 30
+	// A step that takes longer than usualStepTime delays other steps, for example the compaction of an internal topic.
+	usualStepTime     = time.Minute
+	maxStepTime       = 10 * time.Minute
+	minIndexSublevels = 4
+	maxIndexSublevels = 12
+	maxRemovalBacklog = 64 << 30
+	maxReadDeficit    = 64 << 20
+	// readsPerByte is how often background readers may need each appended byte. An upload reads it three times.
+	readsPerByte = 4
+)
+
+// background holds the tasks of an engine.
+type background struct {
+	e         *Engine
+	scheduler *iosched.Scheduler
+
+	copying, cleaning, sealing, index, removal, reading, unhurried *iosched.Task
+
+	waiters                 atomic.Int32 // callers of Engine.Compact, Clean and Retain
+	copyGrowth, cleanGrowth backlogGrowth
+	deadlineNear            atomic.Bool  // deleted records are close to Options.DeletionDeadline
+	indexSublevels          atomic.Int32 // as of the last change of the index
+	removalBacklog          atomic.Int64
+	readDeficit             atomic.Int64 // see backgroundReader
+}
+
+func (b *background) init(e *Engine) {
+	b.e = e
+	b.scheduler = iosched.New(e.counts.appends.Load)
+	b.copying = b.newTask(b.copyPressure)
+	b.cleaning = b.newTask(b.cleanGrowth.pressure)
+	b.sealing = b.newTask(b.sealPressure)
+	b.index = b.newTask(func() float64 {
+		return max(float64(b.indexSublevels.Load()-minIndexSublevels)/(maxIndexSublevels-minIndexSublevels), b.jobPressure())
+	})
+	b.removal = b.newTask(func() float64 {
+		return max(float64(b.removalBacklog.Load())/maxRemovalBacklog, b.jobPressure())
+	})
+	b.reading = b.newTask(func() float64 { return float64(b.readDeficit.Load()) / maxReadDeficit })
+	b.unhurried = b.scheduler.NewTask(func() float64 { return 0 })
+}
+
+func (b *background) newTask(pressure func() float64) *iosched.Task {
+	return b.scheduler.NewTask(func() float64 {
+		if b.waiters.Load() > 0 || b.e.disk.low.Load() {
+			return 1
+		}
+		return pressure()
+	})
+}
+
+// hurry runs the tasks at full speed until done is called.
+func (b *background) hurry() (done func()) {
+	b.waiters.Add(1)
+	return func() { b.waiters.Add(-1) }
+}
+
+func (b *background) copyPressure() float64 {
+	if b.deadlineNear.Load() {
+		return 1
+	}
+	return b.copyGrowth.pressure()
+}
+
+// jobPressure is inherited by the tasks that jobs wait for.
+func (b *background) jobPressure() float64 {
+	return max(b.copyPressure(), b.cleanGrowth.pressure())
+}
+
+// sealPressure rises as the next WAL file fills, because appends block when that is full (flow).
+func (b *background) sealPressure() float64 {
+	fileBytes := float64(b.e.opts.FileBytes)
+	return max((float64(b.e.flow.unsealed.Load())-fileBytes)/(fileBytes/4), b.jobPressure())
+}
+
+// backlogGrowth tracks by how much a backlog has grown while its job was working. That shows sooner than the backlog's
+// size whether the job keeps up.
+type backlogGrowth struct {
+	mu       sync.Mutex
+	backlog  int64
+	growth   int64
+	observed time.Time // real time, like that of the scheduler
+}
+
+// observe records the backlog at the start of a step, or 0 if there is nothing to do.
+func (g *backlogGrowth) observe(backlog int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change := min(backlog-g.backlog, maxBacklogJump)
+	if g.backlog == 0 {
+		change = 0 // the work has just become due
+	}
+	g.backlog, g.observed = backlog, time.Now()
+	g.growth = min(max(g.growth+change, 0), backlog, maxBacklogGrowth)
+}
+
+// pressure reaches 1 at maxBacklogGrowth, maxBacklog or maxStepTime.
+func (g *backlogGrowth) pressure() float64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.backlog == 0 {
+		return 0
+	}
+	overtime := float64(time.Since(g.observed)-usualStepTime) / float64(maxStepTime-usualStepTime)
+	return max(float64(g.growth)/maxBacklogGrowth, float64(g.backlog)/maxBacklog, overtime)
+}
+
+// Background marks the read as bulk work that no client waits for, such as an upload. ReadAt of its spans, and so Append
+// and AppendVerified, then proceed in pieces and may pause, so that they do not delay producers. They remain faster than
+// the producers if the disk allows that.
+func (r *Read) Background() {
+	for i := range r.Spans {
+		if s, ok := r.Spans[i].File.(*spanFile); ok {
+			r.Spans[i].File = backgroundSpan{s, s}
+		}
+	}
+}
+
+// backgroundSpan is the file of a span after Read.Background.
+type backgroundSpan struct {
+	env.File
+	source *spanFile
+}
+
+// ReadAt also maintains the deficit of the directory's background readers: how much more they should have read, given
+// the bytes that were appended while they were reading or pausing.
+func (s backgroundSpan) ReadAt(p []byte, off int64) (int, error) {
+	b := s.source.owner.table.background
+	before := b.e.counts.appendedBytes.Load()
+	n, err := iosched.File{File: s.source, Runner: b.reading}.ReadAt(p, off)
+	change := readsPerByte*(b.e.counts.appendedBytes.Load()-before) - int64(n)
+	b.readDeficit.Store(min(max(b.readDeficit.Load()+change, 0), maxReadDeficit)) // a lost update does no harm
+	return n, err
+}

@@ -1,0 +1,86 @@
+package iosched
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// Task is a kind of background work. Its methods may be called concurrently.
+type Task struct {
+	s        *Scheduler
+	pressure func() float64
+	level    atomic.Int32 // as of the last call of PieceBytes, or the last slice
+	worked   atomic.Int64 // time since the last pause
+}
+
+// NewTask returns a task. pressure reports how far it has fallen behind: from 0, if it may yield to producers, to 1, if
+// it must run at full speed. It is called often, and must not block.
+func (s *Scheduler) NewTask(pressure func() float64) *Task {
+	return &Task{s: s, pressure: pressure}
+}
+
+func (t *Task) updateLevel() level {
+	l := t.s.level(t.pressure())
+	t.level.Store(int32(l))
+	return l
+}
+
+// PieceBytes returns the size of the task's next read or write. It is a power of two, and at least MinPieceBytes.
+func (t *Task) PieceBytes() int { return levels[t.updateLevel()].piece }
+
+// MinPieceBytes is the smallest result of PieceBytes.
+const MinPieceBytes = 64 << 10
+
+// Do performs one piece of I/O, and then pauses if that has completed a slice.
+func (t *Task) Do(piece func()) {
+	began := time.Now()
+	t.run(piece)
+	t.charge(time.Since(began))
+}
+
+func (t *Task) run(piece func()) {
+	t.s.feedback.started.Add(1)
+	defer t.s.feedback.finished.Add(1)
+	piece()
+}
+
+// charge accounts for work, and reports whether it has completed a slice and paused.
+func (t *Task) charge(d time.Duration) bool {
+	if time.Duration(t.worked.Add(int64(d))) < levels[t.level.Load()].slice {
+		return false
+	}
+	t.s.pause(time.Duration(t.worked.Swap(0)), t.updateLevel())
+	return true
+}
+
+// Worker runs a task on one goroutine. Unlike Task.Do, it also accounts for the CPU time between its pieces of I/O.
+type Worker struct {
+	task  *Task
+	since time.Time // the time before it is accounted for
+}
+
+// NewWorker returns a worker whose work begins now.
+func (t *Task) NewWorker() *Worker { return &Worker{task: t, since: time.Now()} }
+
+// Resume excludes the time since the last Yield or Do, during which the goroutine has waited instead of working.
+func (w *Worker) Resume() { w.since = time.Now() }
+
+// Yield pauses if the current slice is over. Long computations call it at least every 100 µs, without holding a lock
+// that appends or reads need.
+func (w *Worker) Yield() {
+	worked := time.Since(w.since)
+	if w.task.charge(worked) {
+		w.Resume()
+	} else {
+		w.since = w.since.Add(worked)
+	}
+}
+
+// PieceBytes is Task.PieceBytes.
+func (w *Worker) PieceBytes() int { return w.task.PieceBytes() }
+
+// Do performs one piece of I/O, and then yields.
+func (w *Worker) Do(piece func()) {
+	w.task.run(piece)
+	w.Yield()
+}
