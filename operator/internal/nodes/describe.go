@@ -17,7 +17,26 @@ const (
 	minSettleTime = 5 * time.Second
 	// lostAfter is how long a pod may outlive its grace period.
 	lostAfter = time.Minute
+	// transientFor is how long an unready pod may need to recover by itself, as after a restart of its container.
+	transientFor = 2 * time.Minute
+	// startTimeout is how long a pod may wait for its volumes and images. A container that has run for as long has overcome its last crash.
+	startTimeout = 5 * time.Minute
 )
+
+// unreadyFor returns how long a pod has been unready, if Kubernetes reports that it is.
+func unreadyFor(pod *corev1.Pod, now time.Time) (_ time.Duration, unready bool) {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
+			return now.Sub(c.LastTransitionTime.Time), true
+		}
+	}
+	return 0, false
+}
+
+func transient(pod *corev1.Pod, now time.Time) bool {
+	d, unready := unreadyFor(pod, now)
+	return unready && d < transientFor
+}
 
 func describePod(pod *corev1.Pod, minReady time.Duration, now time.Time) (_ plan.Phase, failure string) {
 	if deadline := pod.DeletionTimestamp; deadline != nil {
@@ -42,7 +61,7 @@ func describePod(pod *corev1.Pod, minReady time.Duration, now time.Time) (_ plan
 	}
 	phase := plan.Down
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		failure = cmp.Or(failure, containerFailure(pod, c))
+		failure = cmp.Or(failure, containerFailure(pod, c, now))
 		if c.Name == containerName && c.State.Running != nil {
 			phase = plan.Starting
 			if c.Started != nil && *c.Started {
@@ -50,12 +69,15 @@ func describePod(pod *corev1.Pod, minReady time.Duration, now time.Time) (_ plan
 			}
 		}
 	}
+	if d, _ := unreadyFor(pod, now); phase == plan.Down && d > startTimeout {
+		failure = cmp.Or(failure, fmt.Sprintf("it does not start; see `kubectl describe pod %s`", pod.Name))
+	}
 	return phase, failure
 }
 
 // containerFailure stays the same while a container alternates between running, exiting and backing off.
-func containerFailure(pod *corev1.Pod, c corev1.ContainerStatus) string {
-	if c.Ready {
+func containerFailure(pod *corev1.Pod, c corev1.ContainerStatus, now time.Time) string {
+	if c.Ready || c.State.Running != nil && now.Sub(c.State.Running.StartedAt.Time) > startTimeout {
 		return ""
 	}
 	if w := c.State.Waiting; w != nil && !slices.Contains([]string{"", "ContainerCreating", "PodInitializing", "CrashLoopBackOff"}, w.Reason) {

@@ -103,7 +103,10 @@ func (r Release) checkRequest(ctx context.Context, request *plan.Request) (waiti
 		}
 	}
 	if c := meta.FindStatusCondition(s.service.Status.Conditions, scaled); c != nil && c.Reason != string(plan.Done) {
+		if c.Reason == string(plan.ClusterUnavailable) {
+			return "the drain needs the cluster, so first repair it with an upgrade that keeps brokers.replicas: " + c.Message, nil
+		}
 		return c.Reason + ": " + c.Message, nil
 	}
-	return "waiting for the operator to start the drain", nil
+	return fmt.Sprintf("waiting for the operator to start the drain; see `kubectl logs deploy/%s`", s.service.Name), nil
 }

@@ -163,6 +163,35 @@ func TestFailedPodIsReportedOnce(t *testing.T) {
 	}
 }
 
+func unreadySince(since time.Time) corev1.PodStatus {
+	return corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse, LastTransitionTime: metav1.NewTime(since)}}}
+}
+
+type unavailableCluster struct{ Cluster }
+
+func (unavailableCluster) Observe(context.Context, *plan.Snapshot, []string) error {
+	return errors.New("there is no active controller")
+}
+
+func TestUpgradeRepairsALostQuorum(t *testing.T) {
+	f := newFixture(t, `{"voters":3}`, statefulSet("sb", 0, 4, "old")...)
+	f.Cluster = unavailableCluster{}
+	hangVoters := func(since time.Time) {
+		for node := range int32(2) {
+			var pod corev1.Pod
+			f.must(f.get(t.Context(), fmt.Sprint("sb-", node), &pod))
+			pod.Status = unreadySince(since)
+			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: containerName, State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
+			f.must(f.Client.Status().Update(t.Context(), &pod))
+		}
+	}
+	hangVoters(time.Now().Add(time.Hour)) // recent, however slow the test is
+	f.expect(rolledOut, plan.ClusterUnavailable, "no active controller")
+	f.must(f.Prepare(t.Context(), 4, "", io.Discard))
+	hangVoters(time.Now().Add(-time.Hour))
+	f.expect(rolledOut, plan.Restarting, "sb-1")
+}
+
 func TestWaitIgnoresConditionsOfThePreviousRevision(t *testing.T) {
 	f := newFixture(t, "{}", statefulSet("sb", 0, 4, "new")...)
 	f.expect(rolledOut, plan.Done, "")
@@ -243,15 +272,23 @@ func TestPodPhases(t *testing.T) {
 		return func(p *corev1.Pod) { p.Status = corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{c}} }
 	}
 	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	crashedAgo := func(d time.Duration) func(*corev1.Pod) {
+		return container(corev1.ContainerStatus{RestartCount: 1, Started: new(true),
+			State:                corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.NewTime(now.Add(-d))}},
+			LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}})
+	}
 	for name, c := range map[string]struct {
 		change func(*corev1.Pod)
 		phase  plan.Phase
 		failed bool
 	}{
-		"just ready":  {func(*corev1.Pod) {}, plan.Settling, false},
-		"maintenance": {func(p *corev1.Pod) { p.Annotations = map[string]string{maintenanceAnnotation: "true"} }, plan.Down, false},
-		"deleted":     {func(p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{Time: now} }, plan.Terminating, false},
-		"overdue":     {func(p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{Time: now.Add(-time.Hour)} }, plan.Lost, true},
+		"recent crash": {crashedAgo(time.Second), plan.Unready, true},
+		"old crash":    {crashedAgo(time.Hour), plan.Unready, false},
+		"never starts": {func(p *corev1.Pod) { p.Status = unreadySince(now.Add(-time.Hour)) }, plan.Down, true},
+		"just ready":   {func(*corev1.Pod) {}, plan.Settling, false},
+		"maintenance":  {func(p *corev1.Pod) { p.Annotations = map[string]string{maintenanceAnnotation: "true"} }, plan.Down, false},
+		"deleted":      {func(p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{Time: now} }, plan.Terminating, false},
+		"overdue":      {func(p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{Time: now.Add(-time.Hour)} }, plan.Lost, true},
 		"unschedulable": {func(p *corev1.Pod) {
 			p.Status.Conditions[0] = corev1.PodCondition{Type: corev1.PodScheduled, Reason: corev1.PodReasonUnschedulable}
 		}, plan.Down, true},

@@ -34,6 +34,7 @@ const (
 // settings come from the chart's values.
 type settings struct {
 	Controllers          string            `json:"controllers"` // the StatefulSet of dedicated controllers
+	Voters               int32             `json:"voters"`
 	AcceptDowntime       bool              `json:"acceptDowntime"`
 	VolumeSize           resource.Quantity `json:"volumeSize"`
 	ControllerVolumeSize resource.Quantity `json:"controllerVolumeSize"`
@@ -144,7 +145,9 @@ func (r Release) addStatefulSet(ctx context.Context, s *snapshot, name string, v
 	}
 	for node := nodes.First; node < nodes.End; node++ {
 		p := plan.Pod{Name: fmt.Sprintf("%s-%d", name, node), StatefulSet: name, Node: node}
+		p.Voter = name == s.settings.Controllers || s.settings.Controllers == "" && node < s.settings.Voters
 		if pod := s.pods[p.Name]; pod != nil {
+			p.Transient = transient(pod, s.Now)
 			p.Outdated = pod.Labels[appsv1.ControllerRevisionHashLabelKey] != set.Status.UpdateRevision
 			p.Phase, p.Failure = describePod(pod, time.Duration(set.Spec.MinReadySeconds)*time.Second, s.Now)
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -25,13 +26,15 @@ func (s *Snapshot) drain(leaving []int32) (Step, Queue) {
 	replicas := 0
 	for _, node := range leaving {
 		if !slices.Contains(s.Cluster.Drained, node) {
-			return step(Draining, "draining nodes %v", leaving).with(Drain{node}), Queue{}
+			return step(Draining, "draining nodes %v", leaving).with(Save{s.State.changing([]int32{node})}, Drain{node}), Queue{}
 		}
 		replicas += s.Cluster.Replicas[node]
 	}
-	draining := step(Draining, "draining nodes %v: %d replicas left", leaving, replicas)
+	draining := step(Draining, "draining nodes %v: %d replicas left%s", leaving, replicas, s.Cluster.describeMoves())
 	goal := fmt.Sprint("drain ", leaving)
 	switch {
+	case replicas > 0 && s.State.Outcome == OutcomeDrained: // a repeated upgrade must wait again
+		return draining.with(Save{s.State.responding(s.Request, OutcomeAccepted, "")}), Queue{}
 	case s.Queue.goal == goal && len(s.Queue.moves) > 0:
 		return s.start(draining, s.Queue)
 	case s.Queue.Planned():
@@ -48,6 +51,10 @@ func (s *Snapshot) drain(leaving []int32) (Step, Queue) {
 	moves, obstacle := s.planDrain(leaving)
 	if len(moves) == 0 && obstacle != "" {
 		return step(DrainBlocked, "cannot drain nodes %v: %s", leaving, obstacle), Queue{}
+	}
+	if len(moves) == 0 {
+		draining.Message += "; they are in log directories but not in the metadata, so they are being deleted, or ACLs hide their topics"
+		return draining, Queue{}
 	}
 	return s.start(draining, Queue{goal: goal, moves: moves})
 }
@@ -86,13 +93,13 @@ func (s *Snapshot) balance() (Step, Queue) {
 	moving := s.Cluster.moving()
 	switch {
 	case q.goal != goal && (q.Planned() || moving > 0):
-		return step(Balancing, "balancing waits for %d reassignments", moving), Queue{}
+		return step(Balancing, "balancing waits for %d reassignments%s", moving, s.Cluster.describeMoves()), Queue{}
 	case q.goal != goal:
 		q.goal = goal
 		q.moves, _ = balance.Plan(s.Cluster.Placement, balance.Even) // replicas that cannot move stay, and harm no other move
 	}
 	if len(q.moves)+moving > 0 {
-		return s.start(step(Balancing, "balancing: %d partitions left", len(q.moves)+moving), q)
+		return s.start(step(Balancing, "balancing: %d partitions left%s", len(q.moves)+moving, s.Cluster.describeMoves()), q)
 	}
 	st := s.State
 	st.Balance = false
@@ -137,6 +144,26 @@ func (s *Snapshot) start(next Step, q Queue) (Step, Queue) {
 func (c *Cluster) ineligible(node int32) bool {
 	broker, registered := c.broker(node)
 	return !registered || broker.Down || broker.Drained
+}
+
+// describeMoves returns the end of a message that names a running reassignment, if possible one that cannot finish. It may be anyone's.
+func (c *Cluster) describeMoves() (text string) {
+	for _, p := range c.Placement.Partitions {
+		if !p.Moving {
+			continue
+		}
+		move := fmt.Sprintf("; %s:%d is moving to %v", p.Topic, p.Number, p.Replicas)
+		if p.Leaderless {
+			return move + ", but has no leader"
+		}
+		for _, node := range p.Replicas {
+			if broker, registered := c.broker(node); !registered || broker.Down {
+				return fmt.Sprintf("%s, but node %d is down: start it, or cancel the reassignment", move, node)
+			}
+		}
+		text = cmp.Or(text, move)
+	}
+	return text
 }
 
 func (c *Cluster) moving() (count int) {

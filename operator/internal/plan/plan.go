@@ -64,7 +64,7 @@ func (s *Snapshot) NeedsCluster() bool {
 
 // NeedsPlacement reports whether the decision depends on the placement of replicas.
 func (s *Snapshot) NeedsPlacement() bool {
-	return len(s.State.Changing) > 0 || s.State.Balance || s.Request != nil && s.Request.ID != s.State.Request
+	return len(s.State.Changing) > 0 || s.State.Balance || s.State.Open(s.Request) || s.Request != nil && s.Request.ID != s.State.Request
 }
 
 // Action is one change: a Restart, Save, Drain, Undrain, Reassign, ElectLeaders, Unregister or Expand.

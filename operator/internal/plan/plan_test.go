@@ -9,13 +9,14 @@ import (
 	"github.com/streambus/streambus/balance"
 )
 
-// parsePods reads pods such as "old:ready new:down:failed". The position is the node ID.
+// parsePods reads pods such as "old:ready new:down:failed old:unready:transient". The position is the node ID, and the first three are voters.
 func parsePods(text string) (pods []Pod) {
 	phases := map[string]Phase{"missing": Missing, "terminating": Terminating, "lost": Lost, "down": Down, "starting": Starting,
 		"unready": Unready, "settling": Settling, "ready": Ready}
 	for i, field := range strings.Fields(text) {
 		parts := append(strings.Split(field, ":"), "")
-		pods = append(pods, Pod{Name: fmt.Sprint(i), Node: int32(i), Outdated: parts[0] == "old", Phase: phases[parts[1]], Failure: parts[2]})
+		pods = append(pods, Pod{Name: fmt.Sprint(i), Node: int32(i), Voter: i < 3, Outdated: parts[0] == "old", Phase: phases[parts[1]],
+			Transient: parts[2] == "transient", Failure: strings.TrimPrefix(parts[2], "transient")})
 	}
 	return pods
 }
@@ -40,6 +41,14 @@ func TestRollout(t *testing.T) {
 		{"an unready pod waits for a stopping one", "old:unready new:ready old:terminating", safe, WaitingForPod, ""},
 		{"an unready pod beside ready ones needs a check", "old:unready old:ready old:ready", nil, ClusterUnavailable, ""},
 		{"no pod is ready", "old:unready old:unready new:unready", nil, Restarting, "1"},
+		{"no pod is ready for a moment", "old:unready:transient old:unready:transient old:unready:transient", nil, ClusterUnavailable, ""},
+		{"brokers stay ready without a quorum", "old:unready old:unready old:ready old:ready", nil, Restarting, "1"},
+		{"the repair of a quorum continues", "old:unready new:unready old:ready old:ready", nil, Restarting, "0"},
+		{"a broker cannot repair the quorum", "new:unready new:unready old:ready old:unready", nil, ClusterUnavailable, ""},
+		{"an unready revision spares a restarting container", "old:down:transient new:unready old:ready", safe, WaitingForPod, ""},
+		{"an unready revision spares a briefly unready pod", "old:unready:transient new:unready old:ready", safe, WaitingForPod, ""},
+		{"a proven revision spares no pod", "old:down:transient new:unready new:ready", safe, Restarting, "0"},
+		{"a rollback replaces the failed pod at once", "new:ready old:down:transient new:ready", nil, Restarting, "1"},
 		{"the last pod has only just become ready", "old:ready new:settling old:ready", safe, WaitingForPod, ""},
 		{"the last pod is missing", "old:ready new:missing old:ready", safe, WaitingForPod, ""},
 		{"the last pod failed", "old:ready new:down:failed old:ready", safe, PodFailed, ""},
@@ -63,6 +72,35 @@ func TestRollout(t *testing.T) {
 		if got.Reason != c.want || restart != c.restart {
 			t.Errorf("%s: got %+v, want %s and a restart of %q", c.name, got, c.want, c.restart)
 		}
+	}
+}
+
+func TestRolloutWaitsForPodsThatWereScaledAway(t *testing.T) {
+	s := &Snapshot{Pods: parsePods("old:ready"), Surplus: []int32{1}, Cluster: &Cluster{}, Checks: map[int32]Check{0: {CaughtUp: true, SafeToStop: true}}}
+	if got := s.rollout(); got.Reason != WaitingForPod {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestDrainSaysWhatItWaitsFor(t *testing.T) {
+	for want, partitions := range map[string][]balance.Partition{
+		"other:0 is moving to [0]":                {{Topic: "other", Replicas: []int32{0}, Moving: true}},
+		"other:0 is moving to [1], but node 1 is": {{Topic: "t", Replicas: []int32{0}, Moving: true}, {Topic: "other", Replicas: []int32{1}, Moving: true}},
+		"not in the metadata":                     nil,
+	} {
+		s := &Snapshot{Cluster: &Cluster{Drained: []int32{2}, Replicas: map[int32]int{2: 1},
+			Placement: balance.Cluster{Brokers: []balance.Broker{{ID: 0}, {ID: 1, Down: true}, {ID: 2}}, Partitions: partitions}}}
+		if got, _ := s.drain([]int32{2}); !strings.Contains(got.Message, want) {
+			t.Errorf("got %+v, want %s", got, want)
+		}
+	}
+}
+
+func TestDrainedNodeThatGetsAReplicaHoldsBackTheUpgrade(t *testing.T) {
+	s := &Snapshot{Brokers: Range{0, 2}, Request: &Request{"a", 2, 1}, State: State{End: 2, Request: "a", Outcome: OutcomeDrained},
+		Cluster: &Cluster{Drained: []int32{1}, Replicas: map[int32]int{1: 1}}}
+	if got, _ := s.scale(); !reflect.DeepEqual(got.Actions, []Action{Save{State{End: 2, Request: "a", Outcome: OutcomeAccepted}}}) {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -88,6 +88,19 @@ func TestOperatorCanBeKilledAfterAnyAction(t *testing.T) {
 	}
 }
 
+func TestAbandonedScaleDownKeepsAnAdministratorsDrain(t *testing.T) {
+	w := newWorld(t, 0)
+	w.resize(6)
+	w.settle(-1)
+	w.drained[5] = true
+	w.resize(4)
+	w.run(100)
+	w.require(w.last.Scale.Reason == Drained, "the drain has not finished")
+	w.resize(6)
+	w.run(100)
+	w.require(w.last.Scale.Reason == Done && !w.drained[4] && w.drained[5], "drained: %v", w.drained)
+}
+
 // Upgrades, crashes and kills of the operator overlap at random. No action is unsafe, and a last valid upgrade always finishes.
 func TestRandomHistoriesAreSafeAndFinish(t *testing.T) {
 	for seed := range uint64(300) {

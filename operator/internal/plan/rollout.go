@@ -25,7 +25,9 @@ type Pod struct {
 	Name        string
 	StatefulSet string
 	Node        int32
+	Voter       bool
 	Phase       Phase
+	Transient   bool   // it has been unready for so short a time that it may recover by itself
 	Outdated    bool   // it does not have its StatefulSet's newest revision
 	Failure     string // why it is not ready, if it has crashed or cannot start
 }
@@ -62,23 +64,23 @@ func (s *Snapshot) candidates() []Pod {
 	if len(s.pods(func(p Pod) bool { return p.Phase != Ready })) == 0 {
 		return pods[:min(1, len(pods))]
 	}
-	return slices.DeleteFunc(pods, func(p Pod) bool { return p.Phase > Unready || s.unproven(p.StatefulSet) })
+	return slices.DeleteFunc(pods, func(p Pod) bool { return p.Phase > Unready || s.spared(p) })
 }
 
-// unproven reports whether a pod is trying the newest revision of a StatefulSet, or has failed with it, while no pod is ready with it.
-// A pod that is only briefly down must not get that revision, or it would stay down.
+// spared reports whether an unready pod keeps its revision because another is trying the newest one, or has failed with it, while no pod is
+// ready with it. A pod that is only briefly down must not get that revision, or it would stay down.
 //
-// The pod on trial need only start. It cannot become ready while a majority of the voters waits for its correction.
-func (s *Snapshot) unproven(statefulSet string) (onTrial bool) {
+// For a pod that stays down, the pod on trial need only start. It cannot become ready while a majority of the voters waits for its correction.
+func (s *Snapshot) spared(unready Pod) (onTrial bool) {
 	for _, p := range s.Pods {
 		switch {
-		case p.StatefulSet != statefulSet || p.Phase == Lost:
+		case p.StatefulSet != unready.StatefulSet || p.Phase == Lost:
 		case p.Phase < Down:
 			onTrial = true
 		case p.Outdated:
 		case p.Phase == Ready:
 			return false
-		case p.Phase < Unready || p.Failure != "":
+		case p.Phase < Unready || p.Failure != "" || unready.Transient:
 			onTrial = true
 		}
 	}
@@ -113,9 +115,31 @@ func (s *Snapshot) rollout() Step {
 		return blocked[0]
 	}
 	if waiting := s.pods(func(p Pod) bool { return p.Phase != Ready }); len(waiting) > 0 {
-		return step(WaitingForPod, "waiting for pod %s to be ready", waiting[0].Name)
+		return awaitPod(waiting[0])
 	}
 	return step(Done, "all %d pods are up to date and ready", len(s.Pods))
+}
+
+func awaitPod(p Pod) Step {
+	switch p.Phase {
+	case Missing:
+		return step(WaitingForPod, "waiting for pod %s to be created; see `kubectl describe statefulset %s`", p.Name, p.StatefulSet)
+	case Terminating:
+		return step(WaitingForPod, "waiting for pod %s to stop", p.Name)
+	}
+	return step(WaitingForPod, "waiting for pod %s to be ready; see `kubectl describe pod %[1]s`", p.Name)
+}
+
+// explainsOutage reports whether a pod is one of those that keep the cluster unavailable. Otherwise only the operator's connection may be
+// broken. Ready pods do not disprove an outage, because brokers stay ready without a controller.
+func (s *Snapshot) explainsOutage(p Pod) bool {
+	if p.Phase > Unready || p.Transient {
+		return false
+	}
+	voters := s.pods(func(other Pod) bool { return other.Voter })
+	readyVoters := s.pods(func(other Pod) bool { return other.Voter && other.Phase > Unready })
+	readyPeers := s.pods(func(other Pod) bool { return other.StatefulSet == p.StatefulSet && other.Phase > Unready })
+	return len(readyPeers) == 0 || p.Voter && len(readyVoters) <= len(voters)/2
 }
 
 func (s *Snapshot) restart(p Pod) Step {
@@ -127,14 +151,17 @@ func (s *Snapshot) restart(p Pod) Step {
 	}
 	// The restart check would still count on a node that is about to stop.
 	if stopping := s.pods(func(other Pod) bool { return other.Phase == Terminating }); len(stopping) > 0 {
-		return step(WaitingForPod, "waiting for pod %s to stop", stopping[0].Name)
+		return awaitPod(stopping[0])
+	}
+	if len(s.Surplus) > 0 && p.Phase == Ready {
+		return step(WaitingForPod, "waiting for the pod of node %d to stop", s.Surplus[0])
 	}
 	if s.Cluster == nil {
 		// No check can pass without a controller. Waiting for one would keep a correction from ever reaching the pods.
-		if len(s.pods(func(other Pod) bool { return other.StatefulSet == p.StatefulSet && other.Phase > Unready })) == 0 {
-			return restart("it is outdated, no pod is ready, and the cluster is unavailable")
+		if s.explainsOutage(p) {
+			return restart("it is outdated and unready, and the cluster is unavailable")
 		}
-		return s.unavailable()
+		return step(ClusterUnavailable, "cannot check pod %s; to restart it regardless, delete it: %s", p.Name, s.ClusterError)
 	}
 	// An unready node need not catch up first: the new revision may be what it needs for that.
 	if check := s.Checks[p.Node]; !check.SafeToStop || p.Phase == Ready && !check.CaughtUp {

@@ -29,7 +29,8 @@ const (
 type State struct {
 	// End is the last observed Brokers.End. It is 0 before the first observation.
 	End int32 `json:"end"`
-	// Changing has the nodes that are joining or leaving. The operator drains, undrains and unregisters no others.
+	// Changing has the nodes that are joining, that the operator drains, or that were scaled away. It undrains and unregisters no others, so
+	// an administrator's drain outlasts an abandoned scale-down.
 	Changing []int32 `json:"changing,omitempty"`
 	// Balance is set from when a node joins until replicas have been moved to it.
 	Balance bool `json:"balance,omitempty"`
@@ -150,7 +151,7 @@ func (s *Snapshot) respond() Step {
 		rejected := step(DrainRejected, "cannot drain nodes %v: %s", leaving, obstacle)
 		return rejected.with(Save{s.State.responding(s.Request, OutcomeRejected, rejected.Message)})
 	}
-	return step(Draining, "draining nodes %v", leaving).with(Save{s.State.changing(leaving).responding(s.Request, OutcomeAccepted, "")})
+	return step(Draining, "draining nodes %v", leaving).with(Save{s.State.responding(s.Request, OutcomeAccepted, "")})
 }
 
 // remove unregisters a node that was scaled away. It stays drained until then, so that it gets no replicas while it stops.
@@ -163,7 +164,7 @@ func (s *Snapshot) remove(node int32) Step {
 	case c.Replicas[node] > 0:
 		return step(NodeInUse, "node %d was scaled away, but has %d replicas: scale up again, or run `cluster drain %d`", node, c.Replicas[node], node)
 	case slices.Contains(s.Surplus, node) || registered && !broker.Down:
-		return step(Removing, "waiting for node %d to stop", node)
+		return step(Removing, "waiting for node %d to stop, and for its pod to be deleted", node)
 	case registered || slices.Contains(c.Observers, node):
 		return step(Removing, "unregistering node %d", node).with(Unregister{node, registered})
 	}

@@ -162,7 +162,7 @@ func members(set map[int32]bool) []int32 {
 func (w *world) snapshot() *Snapshot {
 	s := &Snapshot{Now: w.now, Brokers: Range{0, w.size}, State: w.state, Request: w.request, Queue: w.queue, Checks: map[int32]Check{}}
 	for _, node := range w.nodes() {
-		pod := Pod{Name: fmt.Sprint(node), StatefulSet: fmt.Sprint(node / 1000), Node: node}
+		pod := Pod{Name: fmt.Sprint(node), StatefulSet: fmt.Sprint(node / 1000), Node: node, Voter: slices.Contains(w.voters, node)}
 		if p := w.pods[node]; p != nil {
 			pod.Phase = p.phase
 			pod.Outdated = p.revision != w.revision

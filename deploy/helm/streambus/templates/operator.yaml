@@ -59,7 +59,7 @@ metadata:
   labels: {{- include "streambus.labels" . | nindent 4 }}
   annotations:
     {{- /* With one voter, every restart is downtime. */}}
-    streambus.io/settings: {{ dict "controllers" $controllers "acceptDowntime" (or $operator.acceptDowntime (eq (int .Values.replicas) 1))
+    streambus.io/settings: {{ dict "controllers" $controllers "voters" (int .Values.replicas) "acceptDowntime" (or $operator.acceptDowntime (eq (int .Values.replicas) 1))
       "volumeSize" ($operator.volumeSize | default "0") "controllerVolumeSize" ($operator.controllerVolumeSize | default "0") | toJson | quote }}
 spec:
   clusterIP: None
