@@ -172,6 +172,12 @@ func TestTopicAndUserResources(t *testing.T) {
 		r.awaitAccess(admin, name, kerr.UnknownTopicOrPartition)
 		r.kubectl("wait", "--for=delete", "secret/"+name, "--timeout="+waitTimeout.String())
 	}
+
+	// An uninstall of Strimzi deletes its CRDs, which must remove neither the topic nor the user.
+	r.apply(strimziResources.manifests("kept", 2, "Read"))
+	strimziResources.run(r, "kept", "wait", "--for=condition=Ready")
+	r.kubectl("delete", "crd", "kafkatopics.kafka.strimzi.io", "kafkausers.kafka.strimzi.io", "--timeout="+waitTimeout.String())
+	r.awaitAccess(scramLogin("kept", r.password("kept")), "kept", "2 [READ DESCRIBE]")
 	r.checkOperatorPermissions()
 }
 
