@@ -62,7 +62,9 @@ type background struct {
 
 func (b *background) init(e *Engine) {
 	b.e = e
-	b.scheduler = iosched.New(e.counts.appends.Load)
+	clock := env.RunningClock(e.env.Clock)
+	b.copyGrowth.clock, b.cleanGrowth.clock = clock, clock
+	b.scheduler = iosched.New(clock, e.counts.appends.Load)
 	b.copying = b.newTask(b.copyPressure)
 	b.cleaning = b.newTask(b.cleanGrowth.pressure)
 	b.sealing = b.newTask(b.sealPressure)
@@ -112,10 +114,11 @@ func (b *background) sealPressure() float64 {
 // backlogGrowth tracks by how much a backlog has grown while its job was working. That shows sooner than the backlog's
 // size whether the job keeps up.
 type backlogGrowth struct {
+	clock    env.Clock
 	mu       sync.Mutex
 	backlog  int64
 	growth   int64
-	observed time.Time // real time, like that of the scheduler
+	observed time.Time
 }
 
 // observe records the backlog at the start of a step, or 0 if there is nothing to do.
@@ -126,7 +129,7 @@ func (g *backlogGrowth) observe(backlog int64) {
 	if g.backlog == 0 {
 		change = 0 // the work has just become due
 	}
-	g.backlog, g.observed = backlog, time.Now()
+	g.backlog, g.observed = backlog, g.clock.Now()
 	g.growth = min(max(g.growth+change, 0), backlog, maxBacklogGrowth)
 }
 
@@ -137,7 +140,7 @@ func (g *backlogGrowth) pressure() float64 {
 	if g.backlog == 0 {
 		return 0
 	}
-	overtime := float64(time.Since(g.observed)-usualStepTime) / float64(maxStepTime-usualStepTime)
+	overtime := float64(g.clock.Now().Sub(g.observed)-usualStepTime) / float64(maxStepTime-usualStepTime)
 	return max(float64(g.growth)/maxBacklogGrowth, float64(g.backlog)/maxBacklog, overtime)
 }
 

@@ -115,7 +115,7 @@ func TestSealYieldsUntilItIsUrgent(t *testing.T) {
 }
 
 func TestBacklogPressureFollowsGrowthMoreThanSize(t *testing.T) {
-	var g backlogGrowth
+	g := backlogGrowth{clock: env.System().Clock}
 	observe := func(gigabytes ...int64) float64 {
 		for _, n := range gigabytes {
 			g.observe(n << 30)
@@ -142,7 +142,7 @@ func TestBacklogPressureFollowsGrowthMoreThanSize(t *testing.T) {
 
 func TestLongStepCreatesPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g backlogGrowth
+		g := backlogGrowth{clock: env.System().Clock}
 		g.observe(1)
 		if time.Sleep(usualStepTime); g.pressure() > 0.01 {
 			t.Errorf("pressure %v after the usual time", g.pressure())
@@ -230,7 +230,7 @@ func TestBackgroundReadsReportCorruption(t *testing.T) {
 func removalFixture(t *testing.T) (table *fileTable, f *file, size func() int64) {
 	table = newFileTable(env.NewOSFS(), t.TempDir(), [16]byte{})
 	var appended atomic.Int64
-	table.background = &background{removal: iosched.New(func() int64 { return appended.Add(1) }).NewTask(func() float64 { return 0 })}
+	table.background = &background{removal: iosched.New(env.System().Clock, func() int64 { return appended.Add(1) }).NewTask(func() float64 { return 0 })}
 	f = table.add(1, fileSorted)
 	observer, err := os.Create(f.path)
 	must(t, err)

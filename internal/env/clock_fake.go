@@ -17,6 +17,17 @@ type FakeClock struct {
 // NewFakeClock makes a clock that shows t.
 func NewFakeClock(t time.Time) *FakeClock { return &FakeClock{now: t} }
 
+func (*FakeClock) manual() {}
+
+// RunningClock returns c, or the system's clock if c is or embeds a FakeClock. It is for short pauses that must end by
+// themselves even if a test has stopped the time. A simulator's clock runs, and is kept.
+func RunningClock(c Clock) Clock {
+	if _, ok := c.(interface{ manual() }); ok {
+		return System().Clock
+	}
+	return c
+}
+
 // Now is the time that the test has set.
 func (c *FakeClock) Now() time.Time {
 	c.mu.Lock()

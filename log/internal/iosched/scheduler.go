@@ -11,15 +11,14 @@
 //
 // Tasks take turns by reserving time in a shared timetable, not by holding a lock. Their slices may therefore overlap a
 // little, but a task that blocks, for example on a bad sector, delays no other.
-//
-// The package uses real time and not env.Clock. It measures work that really happens, and its pauses must end even if a
-// test has stopped the engine's clock.
 package iosched
 
 import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 const (
@@ -33,6 +32,7 @@ const (
 
 // Scheduler schedules the background tasks of one directory. Its methods may be called concurrently.
 type Scheduler struct {
+	clock    env.Clock
 	appended func() int64
 	closed   chan struct{}
 	cpuBusy  atomic.Bool
@@ -46,8 +46,8 @@ type Scheduler struct {
 }
 
 // New returns a Scheduler. appended returns a counter that grows with each append to the WAL.
-func New(appended func() int64) *Scheduler {
-	s := &Scheduler{appended: appended, closed: make(chan struct{})}
+func New(clock env.Clock, appended func() int64) *Scheduler {
+	s := &Scheduler{clock: clock, appended: appended, closed: make(chan struct{})}
 	s.feedback.level.Store(int32(initialLevel))
 	return s
 }
@@ -79,7 +79,7 @@ func (s *Scheduler) level(pressure float64) level {
 }
 
 func (s *Scheduler) isIdle() bool {
-	appended, now := s.appended(), time.Now()
+	appended, now := s.appended(), s.clock.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if appended != s.lastAppended {
@@ -95,15 +95,15 @@ func (s *Scheduler) pause(worked time.Duration, l level) {
 	if rest == 0 {
 		return
 	}
-	now := time.Now()
+	now := s.clock.Now()
 	s.mu.Lock()
 	wait := min(max(rest, s.next.Sub(now)), maxWait)
 	s.next = now.Add(wait + worked + rest)
 	s.mu.Unlock()
-	timer := time.NewTimer(wait)
+	timer := s.clock.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-timer.C():
 		s.paused.Add(int64(wait))
 	case <-s.closed:
 	}

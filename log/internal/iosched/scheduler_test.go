@@ -18,7 +18,7 @@ import (
 
 func newBusyScheduler() *Scheduler {
 	var appended atomic.Int64
-	return New(func() int64 { return appended.Add(1) })
+	return New(env.System().Clock, func() int64 { return appended.Add(1) })
 }
 
 func pressure(p float64) func() float64 { return func() float64 { return p } }
@@ -48,7 +48,7 @@ func TestShareFollowsLoadAndPressure(t *testing.T) {
 		s.SetCPUBusy(true)
 		wantShare(t, "busy processors", work(s.NewTask(pressure(0))), 1.0/6)
 		wantShare(t, "busy processors, far behind", work(s.NewTask(pressure(1))), 1)
-		wantShare(t, "no producers", work(New(func() int64 { return 0 }).NewTask(pressure(0))), 1)
+		wantShare(t, "no producers", work(New(env.System().Clock, func() int64 { return 0 }).NewTask(pressure(0))), 1)
 		s.Close()
 		wantShare(t, "closed", work(s.NewTask(pressure(0))), 1)
 	})

@@ -33,9 +33,9 @@ const MinPieceBytes = 64 << 10
 
 // Do performs one piece of I/O, and then pauses if that has completed a slice.
 func (t *Task) Do(piece func()) {
-	began := time.Now()
+	began := t.s.clock.Now()
 	t.run(piece)
-	t.charge(time.Since(began))
+	t.charge(t.s.clock.Now().Sub(began))
 }
 
 func (t *Task) run(piece func()) {
@@ -60,19 +60,17 @@ type Worker struct {
 }
 
 // NewWorker returns a worker whose work begins now.
-func (t *Task) NewWorker() *Worker { return &Worker{task: t, since: time.Now()} }
+func (t *Task) NewWorker() *Worker { return &Worker{task: t, since: t.s.clock.Now()} }
 
 // Resume excludes the time since the last Yield or Do, during which the goroutine has waited instead of working.
-func (w *Worker) Resume() { w.since = time.Now() }
+func (w *Worker) Resume() { w.since = w.task.s.clock.Now() }
 
 // Yield pauses if the current slice is over. Long computations call it at least every 100 µs, without holding a lock
 // that appends or reads need.
 func (w *Worker) Yield() {
-	worked := time.Since(w.since)
-	if w.task.charge(worked) {
+	before := w.since
+	if w.Resume(); w.task.charge(w.since.Sub(before)) {
 		w.Resume()
-	} else {
-		w.since = w.since.Add(worked)
 	}
 }
 
