@@ -125,6 +125,7 @@ var otherChanges = map[string]string{
 	"debug request": "ElectLeaders {}", "entrypoint": "", "serve": "",
 	"feature downgrade": "name=0", "feature upgrade": "name",
 	"import": "file", "import back": "", "import finish": "file", "kubernetes ensure-secret": "name",
+	"kubernetes check-config": "name", "kubernetes check-upgrade": "",
 	"link create": "name", "link delete": "name", "link promote": "name", "link switch": "name", "link users": "file",
 	"profile add": "name", "profile remove": "name", "profile use": "name", "login": "", "logout": "",
 	"schema adopt": "", "schema config": "subject", "schema copy": "", "schema delete": "subject", "schema mode": "subject",
