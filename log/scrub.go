@@ -31,7 +31,7 @@ const scrubChunk = 256 << 10
 type scrubber struct {
 	e      *Engine
 	o      ScrubOptions
-	worker *iosched.Worker
+	worker *iosched.Worker // belongs to run
 
 	files   int
 	bytes   int64
@@ -55,6 +55,7 @@ func (s *scrubber) run() {
 	for {
 		began := s.e.env.Clock.Now()
 		s.files, s.bytes = 0, 0
+		s.worker.Resume()
 		if !s.pass() {
 			return
 		}
@@ -71,7 +72,6 @@ func (s *scrubber) run() {
 func (s *scrubber) wait(d time.Duration) bool {
 	t := s.e.env.Clock.NewTimer(d)
 	defer t.Stop()
-	defer s.worker.Resume()
 	select {
 	case <-t.C():
 		return s.e.Failed() == nil
@@ -181,6 +181,7 @@ func (s *scrubber) keepPace(read int64) bool {
 	}
 	d := ratelimit.Cost(s.unpaced, s.o.BytesPerSecond)
 	s.unpaced = 0
+	defer s.worker.Resume()
 	return s.wait(d)
 }
 
