@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -11,6 +12,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -33,7 +35,7 @@ import (
 // again, and then resumes reading.
 
 // sentFS is the operating system's file system. It records the files that were sent with sendfile, which is the only
-// reason why the broker requests a descriptor.
+// reason why package broker requests a descriptor.
 type sentFS struct {
 	env.FS
 	mu   sync.Mutex
@@ -66,9 +68,11 @@ func (s *sentFS) Create(name string) (env.File, error) {
 }
 
 func (f *sentFile) Fd() (uintptr, bool) {
-	f.fs.mu.Lock()
-	f.fs.sent[f.Name()] = true
-	f.fs.mu.Unlock()
+	if bytes.Contains(debug.Stack(), []byte("streambus/broker.")) { // the engine's background work needs descriptors too
+		f.fs.mu.Lock()
+		f.fs.sent[f.Name()] = true
+		f.fs.mu.Unlock()
+	}
 	return f.File.Fd()
 }
 
