@@ -191,7 +191,10 @@ func (k *kubelet) command(pod corev1.PodSpec, c corev1.Container, id int, root s
 		if v.ValueFrom != nil {
 			v.Value = fields[v.ValueFrom.FieldRef.FieldPath]
 		}
-		cmd.Env = append(cmd.Env, v.Name+"="+local.Replace(expand.Replace(v.Value)))
+		if v.Value = expand.Replace(v.Value); v.Name != "RELEASE_STATEFULSETS" { // it is compared with the deployed one
+			v.Value = local.Replace(v.Value)
+		}
+		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
 	}
 	return cmd
 }

@@ -47,7 +47,8 @@ func TestLostQuorumAndRestore(t *testing.T) {
 func (r *release) setMaintenance(enabled bool) {
 	r.t.Helper()
 	r.must(r.tryUpgrade(fmt.Sprintf("maintenance: {enabled: %v}", enabled)))
-	r.kubectl("delete", "pod", "--selector", "app.kubernetes.io/instance=streambus,"+nodeSelector)
+	// kubectl can wait for ever if a pod is replaced before it starts to watch. The old pods are outdated, so awaitRollout waits for them.
+	r.kubectl("delete", "pod", "--wait=false", "--selector", "app.kubernetes.io/instance=streambus,"+nodeSelector)
 	r.awaitRollout()
 }
 
