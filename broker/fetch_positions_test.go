@@ -35,9 +35,13 @@ func TestRelaxedLeaderCountsTheFollowersPositionInTheFile(t *testing.T) {
 	f.setFlushInterval(t, kmsg.StringPtr("3600000"))
 	f.copyOne(7)
 	for inFile := range int64(2) {
-		p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.reporting(inFile, true, 1)))
-		if p.HighWatermark != inFile || kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
-			t.Errorf("in the file up to %d: got %+v", inFile, p)
+		if resp := roundTrip[*kmsg.FetchResponse](f.c, f.reporting(inFile, true, 1)); resp.ErrorCode != 0 || len(resp.Topics) > 0 { // it may be parked
+			if p := fetched(t, resp); p.HighWatermark != inFile || kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
+				t.Errorf("in the file up to %d: got %+v", inFile, p)
+			}
+		}
+		if high := f.b.partition("t", 7).Status().HighWatermark; int64(high) != inFile {
+			t.Errorf("in the file up to %d: the high watermark is %d", inFile, high)
 		}
 	}
 }
@@ -45,12 +49,16 @@ func TestRelaxedLeaderCountsTheFollowersPositionInTheFile(t *testing.T) {
 func TestDurableLeaderRequiresSyncsOnlyOfRelaxedFollowers(t *testing.T) {
 	f := openParkedFollower(t)
 	f.copyOne(7)
+	known := false // as at a follower, a response that omits the partition changes nothing
 	required := func(req *kmsg.FetchRequest) bool {
-		p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, req))
-		if p.HighWatermark != 0 {
-			t.Errorf("the high watermark is %d", p.HighWatermark)
+		if resp := roundTrip[*kmsg.FetchResponse](f.c, req); resp.ErrorCode != 0 || len(resp.Topics) > 0 {
+			p := fetched(t, resp)
+			known = kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired)
 		}
-		return kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired)
+		if high := f.b.partition("t", 7).Status().HighWatermark; high != 0 {
+			t.Errorf("the high watermark is %d", high)
+		}
+		return known
 	}
 	if required(f.reporting(1, false, 1)) {
 		t.Error("a follower of an earlier release is told to sync")
