@@ -194,7 +194,7 @@ func TestWaitingRecordsInToolsAndLinks(t *testing.T) {
 			return strings.Contains(strings.Join(strings.Fields(out), " "), want)
 		})
 	}
-	expect(b, "topic create jobs --config delivery.delay.ms=1000", false, "requires message.timestamp.type=LogAppendTime")
+	expect(b, "topic create jobs --config delivery.delay.ms=1000 --config message.timestamp.type=CreateTime", false, "requires message.timestamp.type=LogAppendTime")
 	createTopic(t, b, "jobs", 1, delayConfigs(time.Hour)...)
 	expect(b, "config set topic jobs retention.ms=3600000", false, "before they are due")
 	expect(b, "config set topic jobs message.timestamp.type=CreateTime", false, "requires message.timestamp.type=LogAppendTime")

@@ -12,6 +12,8 @@ const (
 	backoffKey    = "share.redelivery.backoff.ms"
 	maxBackoffKey = "share.redelivery.backoff.max.ms"
 
+	timestampTypeKey = "message.timestamp.type"
+
 	maxDeliveryDelayMillis = 3650 * 24 * 60 * 60 * 1000
 )
 
@@ -28,13 +30,20 @@ func DeliveryDelay(set map[string]string) time.Duration {
 	return ownMillis(TopicScope, set, DeliveryDelayKey)
 }
 
+// impliesAppendTime reports whether a topic's delay replaces the broker's default timestamp type. Tools such as MirrorMaker copy the delay
+// without the type.
+func impliesAppendTime(set map[string]string) bool {
+	_, explicit := set[timestampTypeKey]
+	return !explicit && DeliveryDelay(set) > 0
+}
+
 // CheckDeliveryDelay checks a requested delay against the topic's effective configs. Config.Topic does not apply these rules, because a
 // change of the broker's defaults must not invalidate a topic: partitions enforce append times and retention themselves.
 func CheckDeliveryDelay(delay time.Duration, c *TopicConfig) error {
 	switch {
 	case delay == 0:
 	case !c.LogAppendTime:
-		return &Error{Key: DeliveryDelayKey, Text: DeliveryDelayKey + " requires message.timestamp.type=LogAppendTime: set both on the topic."}
+		return &Error{Key: DeliveryDelayKey, Text: DeliveryDelayKey + " requires message.timestamp.type=LogAppendTime: remove message.timestamp.type from the topic, or change it."}
 	case c.CleanupDelete && c.Retention >= 0 && c.Retention <= delay:
 		return &Error{Key: DeliveryDelayKey, Text: fmt.Sprintf("retention.ms (%d) must be greater than %s (%d), or records would expire before they are due.",
 			c.Retention.Milliseconds(), DeliveryDelayKey, delay.Milliseconds())}

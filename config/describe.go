@@ -50,7 +50,9 @@ func (c *Config) DescribeTopic(set map[string]string, names ...string) []Describ
 		}
 		parsed, _, _ := c.topicDefault(k)
 		var synonyms []Synonym
-		if len(k.Synonyms) > 0 {
+		if k.Name == timestampTypeKey && impliesAppendTime(set) {
+			parsed = LogAppendTime // reported as a default, so that tools that manage a topic's own configs see no drift
+		} else if len(k.Synonyms) > 0 {
 			synonyms = c.synonyms(k.Synonyms[0], namesOf(k.Synonyms[0]), false)
 		}
 		out = append(out, k.describe(set, parsed, SourceTopic, synonyms))

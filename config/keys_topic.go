@@ -23,7 +23,7 @@ var topicKeys = []Key{
 	{Name: "delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Meaning: Served,
 		Doc: "How long tombstones stay readable after compaction."},
 	{Name: "delivery.delay.ms", Type: Long, Default: "0", Valid: between{0, maxDeliveryDelayMillis}, Meaning: Own,
-		Doc: "Consumers receive a batch only this long after it was appended. Needs message.timestamp.type=LogAppendTime."},
+		Doc: "Consumers receive a batch only this long after it was appended. Implies message.timestamp.type=LogAppendTime."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Meaning: Served,
 		Doc: "Allow share groups to use this topic as a dead-letter queue."},
 	{Name: "file.delete.delay.ms", Type: Long, Default: "60000", Valid: atLeast(0), Meaning: Accepted,

@@ -57,6 +57,9 @@ func (c *Config) Topic(overrides map[string]string) (TopicConfig, error) {
 		}
 		values[name] = parsed
 	}
+	if impliesAppendTime(overrides) {
+		values[timestampTypeKey] = LogAppendTime
+	}
 	return typedTopic(values), c.checkTogether(values)
 }
 
@@ -107,6 +110,9 @@ func (c *Config) TopicEntries(overrides map[string]string) []TopicEntry {
 		e := TopicEntry{Key: k, Source: FromTopic}
 		if text, ok := overrides[k.Name]; ok {
 			e.Value = text
+		} else if k.Name == timestampTypeKey && impliesAppendTime(overrides) {
+			e.Value = LogAppendTime
+			e.Source = FromDefault
 		} else {
 			parsed, origin, _ := c.topicDefault(k)
 			e.Value, e.Source = format(parsed), sourceOf(origin)
