@@ -20,6 +20,8 @@ var ownDefaults = map[string]string{
 
 	"initial.broker.registration.timeout.ms": "an exit does not bring the quorum back",
 	"controller.quorum.request.timeout.ms":   "a request includes up to three syncs of the receiver",
+
+	"sasl.oauthbearer.jwks.endpoint.refresh.ms": "a leaked signing key must stop working soon after it is withdrawn",
 }
 
 // ownRefusals are values that Kafka takes and StreamBus does not.
