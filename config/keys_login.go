@@ -22,6 +22,8 @@ var loginKeys = []Key{
 		Doc: "PEM file with the CA certificates of the directory servers. Unset: the system trust store."},
 	{Name: "sasl.ldap.cache.ms", Type: Long, Default: "60000", Valid: between{100, 3600000}, Meaning: Own,
 		Doc: "How long a verified password and its groups are used before the directory is queried again."},
+	{Name: "sasl.ldap.group.lookup", Type: String, Default: "direct", Valid: oneOf{"direct", "nested", "tokenGroups"}, Meaning: Own,
+		Doc: "How a user's groups are found. direct: by sasl.ldap.group.search.filter. nested: also the groups of those groups. tokenGroups: all security groups in Active Directory."},
 	{Name: "sasl.ldap.group.name.attribute", Type: String, Default: "cn", Meaning: Own,
 		Doc: "Attribute with the NAME of Group:NAME."},
 	{Name: "sasl.ldap.group.search.base", Type: String, NoDefault: true, Meaning: Own,
@@ -50,6 +52,8 @@ var loginKeys = []Key{
 		Doc: "Entries CLAIM=VALUE, such as groups=kafka-users, of which every token must match at least one. Empty: every user of the issuer can log in."},
 	{Name: "sasl.oauthbearer.required.scope", Type: List, Default: "", Meaning: Own,
 		Doc: "Scopes that every bearer token must have."},
+	{Name: "sasl.provider.outage.grace.ms", Type: Long, Default: "3600000", Valid: between{0, 31536000000}, Meaning: Own,
+		Doc: "How long open connections continue after their credential was due for a check that an unavailable directory or token issuer prevents."},
 	{Name: "sasl.shared.user.names", Type: List, Default: "", Meaning: Own,
 		Doc: "Names of local users and super users that users of LDAP or OpenID Connect may have too. Other such logins are rejected."},
 }

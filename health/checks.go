@@ -155,10 +155,10 @@ const (
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
-	tieredDataUnavailable, timelineConflict, certificateExpired,
+	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
-	clockSkew,
+	clockSkew, identityProviderDegraded,
 	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
 	syncsSlow, recordsLost, groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,

@@ -134,12 +134,13 @@ type NodeStatus struct {
 	Stalls        []Stall       `json:"stalls,omitempty"`
 	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`
 
-	StalledReplicas     []PartitionIssue `json:"stalledReplicas,omitempty"`
-	HangingTransactions []PartitionIssue `json:"hangingTransactions,omitempty"`
-	TieredTopics        []TieredTopic    `json:"tieredTopics,omitempty"`
-	OverdueDeletions    map[string]int   `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
-	Groups              []GroupLag       `json:"groups,omitempty"`
-	Links               []Link           `json:"links,omitempty"`
+	StalledReplicas     []PartitionIssue   `json:"stalledReplicas,omitempty"`
+	HangingTransactions []PartitionIssue   `json:"hangingTransactions,omitempty"`
+	TieredTopics        []TieredTopic      `json:"tieredTopics,omitempty"`
+	OverdueDeletions    map[string]int     `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
+	Groups              []GroupLag         `json:"groups,omitempty"`
+	Links               []Link             `json:"links,omitempty"`
+	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
 	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.
 	SchemaRegistry SchemaRegistry `json:"-"`
 	ObjectStores   ObjectStores   `json:"-"`

@@ -18,6 +18,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkDisks(n)
 		fs.checkSlowDisks(n)
 		fs.checkCertificates(n, c.Now)
+		fs.checkIdentityProviders(n)
 		fs.checkLag(n)
 		fs.addIssues(recordsCorrupt, n, n.ReplicaFaults.Corrupt)
 		fs.addIssues(recordsLost, n, n.ReplicaFaults.Lost)

@@ -18,6 +18,10 @@ var (
 	ErrCredentialExpired = errors.New("credential has expired")
 )
 
+// ErrProviderUnavailable means that a credential is neither accepted nor rejected, because the directory or token issuer that decides is
+// unavailable. Mechanism.Step and Credential.Check wrap it with the cause, which is for the log only. Clients are told to retry.
+var ErrProviderUnavailable = errors.New("cannot verify the credential: the directory or token issuer is unavailable, try again later")
+
 // Check implements Credential: it checks both the expiry of the login and its credential.
 func (l *Login) Check(now time.Time) error {
 	if !l.Expires.IsZero() && !now.Before(l.Expires) {

@@ -9,7 +9,7 @@ import (
 // Mechanism is the server's side of one login by SASL.
 type Mechanism interface {
 	// Step takes the client's next message and returns the answer to it. The login goes on until it returns a Login, which the answer
-	// goes along with, or an error, which is a *LoginError and has no answer.
+	// goes along with, or an error, which is a *LoginError or wraps ErrProviderUnavailable, and has no answer.
 	// A nil answer with a Login means that the mechanism has no last message.
 	Step(now time.Time, message []byte) (answer []byte, login *Login, err error)
 }
