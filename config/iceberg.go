@@ -16,6 +16,7 @@ type IcebergMode string
 const (
 	IcebergKeyValue IcebergMode = "key_value"
 	IcebergSchema   IcebergMode = "schema"
+	IcebergColumns  IcebergMode = "columns"
 )
 
 // TopicIceberg is a topic's iceberg.* configs.
@@ -33,7 +34,7 @@ func IsIcebergKey(name string) bool { return strings.HasPrefix(name, "iceberg.")
 // IcebergModeOf returns the mode among a topic's own configs. It has no broker default.
 func IcebergModeOf(set map[string]string) IcebergMode {
 	switch mode := IcebergMode(strings.TrimSpace(set[IcebergModeKey])); mode {
-	case IcebergKeyValue, IcebergSchema:
+	case IcebergKeyValue, IcebergSchema, IcebergColumns:
 		return mode
 	}
 	return ""
@@ -60,8 +61,8 @@ func (mode IcebergMode) Check(broker *Config) error {
 	case mode == "":
 	case broker.String("iceberg.warehouse.url") == "":
 		return &Error{Key: IcebergModeKey, Text: "iceberg.mode requires iceberg.warehouse.url on every broker."}
-	case mode == IcebergSchema && broker.String("schema.registry.listener") == "" && len(broker.List("schema.registry.url")) == 0:
-		return &Error{Key: IcebergModeKey, Text: "iceberg.mode=schema requires schema.registry.listener or schema.registry.url on every broker."}
+	case (mode == IcebergSchema || mode == IcebergColumns) && broker.String("schema.registry.listener") == "" && len(broker.List("schema.registry.url")) == 0:
+		return &Error{Key: IcebergModeKey, Text: "iceberg.mode=" + string(mode) + " requires schema.registry.listener or schema.registry.url on every broker."}
 	}
 	return nil
 }

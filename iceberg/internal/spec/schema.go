@@ -36,6 +36,9 @@ type Type struct {
 	Fields []Field
 }
 
+// MetadataColumn is the required struct with a record's partition, offset and timestamp, in a table whose other columns are the value's fields.
+const MetadataColumn = "_kafka"
+
 // Field is a column. Its id is unique in the table, and never reused.
 type Field struct {
 	ID       int    `json:"id"`
