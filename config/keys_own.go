@@ -48,6 +48,8 @@ var ownKeys = []Key{
 		Doc: "Also work with unauthenticated nodes, during the rolling restart that introduces a secret or certificates."},
 	{Name: "gateway", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "Set as listener.name.NAME.gateway. The listener advertises one address for all nodes, and each node forwards requests to the others."},
+	{Name: "group.share.partition.max.backoff.records", Type: Int, Default: "250000", Valid: between{100, 1000000}, Meaning: Own,
+		Doc: "Maximum number of records of one share partition that wait for a redelivery. At the limit, only retries are delivered."},
 	{Name: "import.back.step", Type: String, NoDefault: true, Valid: oneOf{"hold", "stage", "place", "stop"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Makes a cluster imported from Kafka reject writes. `streambus import back` sets it; in a file it has no effect."},
 	{Name: "log.deletion.deadline.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Meaning: Own,
