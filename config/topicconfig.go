@@ -60,6 +60,9 @@ func (c *Config) Topic(overrides map[string]string) (TopicConfig, error) {
 	if impliesAppendTime(overrides) {
 		values[timestampTypeKey] = LogAppendTime
 	}
+	if err := checkIcebergJSON(overrides); err != nil {
+		return typedTopic(values), err
+	}
 	return typedTopic(values), c.checkTogether(values)
 }
 
