@@ -34,6 +34,8 @@ func (mode IcebergMode) TopLevel() bool {
 // TopicIceberg is a topic's iceberg.* configs.
 type TopicIceberg struct {
 	Mode              IcebergMode
+	TableName         string // empty: derived from the topic's name
+	Namespace         string // empty: the catalog's default
 	PartitionBy       string
 	CommitInterval    time.Duration // 0: the broker's
 	SnapshotRetention time.Duration
@@ -60,6 +62,8 @@ func IcebergOf(set map[string]string) TopicIceberg {
 	if c.Mode == "" {
 		return c
 	}
+	c.TableName, _ = ownValue(TopicScope, set, "iceberg.table.name").(string)
+	c.Namespace, _ = ownValue(TopicScope, set, "iceberg.table.namespace").(string)
 	c.PartitionBy, _ = ownValue(TopicScope, set, "iceberg.partition.by").(string)
 	c.RetentionBytes, _ = ownValue(TopicScope, set, "iceberg.retention.bytes").(int64)
 	c.SnapshotRetention = ownMillis(TopicScope, set, "iceberg.snapshot.retention.ms")

@@ -17,6 +17,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // awsChain loads AWS credentials from the first source that is configured: the environment, the shared profile, or the role of the pod, container
@@ -173,6 +175,19 @@ func readProfile(name string) (map[string]string, error) {
 		return nil, errors.New("not found in the shared config and credentials files")
 	}
 	return profile, nil
+}
+
+// AWSCredentials returns a function that supplies current credentials from the sources of s3:// stores, for requests to other AWS
+// services. It loads nothing before its first call. region selects the STS endpoint.
+func AWSCredentials(clock env.Clock, region string) func(context.Context) (accessKeyID, secret, sessionToken string, err error) {
+	cache := newCredentialCache(clock, awsChain{client: &http.Client{Transport: newTransport()}, region: region}.load)
+	return func(ctx context.Context) (string, string, string, error) {
+		if err := cache.await(ctx); err != nil {
+			return "", "", "", err
+		}
+		v := cache.current()
+		return v.AccessKeyID, v.SecretAccessKey, v.SessionToken, nil
+	}
 }
 
 // cachedProvider hands minio the cached credentials. It never blocks, because minio calls it under a lock that every request needs.
