@@ -16,8 +16,9 @@ type IdentityProvider struct {
 	Name string `json:"name"` // the URLs, without credentials
 	// Unavailable is set if the node can verify no new login.
 	Unavailable bool `json:"unavailable,omitempty"`
-	// Cause says what fails, or is empty. It names no user.
-	Cause string `json:"cause,omitempty"`
+	// Cause says what fails, or is empty. Reason is its class, for metrics.
+	Cause  string `json:"cause,omitempty"`
+	Reason string `json:"reason,omitempty"`
 }
 
 func (fs *findings) checkIdentityProviders(n *NodeStatus) {
