@@ -161,7 +161,7 @@ var ClusterChecks = []*Check{
 	clockSkew, identityProviderDegraded,
 	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
-	syncsSlow, recordsLost, groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	syncsSlow, recordsLost, groupInactive, upgradeUnfinished, identityRulesDiffer, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -34,6 +34,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 	fs.checkReplicationFactors(c)
 	fs.checkRestorePoints(c)
 	fs.checkClocks(c)
+	fs.checkIdentityRules(c)
 	fs.checkUpgrade(c)
 
 	r := &Report{Status: Healthy, ClusterID: c.ID, Controller: c.Controller, CheckedAt: c.Now, Findings: fs.list(ClusterChecks), Nodes: c.countReplicas()}

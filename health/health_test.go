@@ -39,6 +39,12 @@ func TestFindings(t *testing.T) {
 		"healthy":        {func(*Cluster, *NodeStatus, *Partition) {}, "healthy", "", ""},
 		"older release":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.State = NodeUnknown }, "unknown", "not_checked", ""},
 		"mixed versions": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Version = "v2" }, "healthy", "upgrade_unfinished", ""},
+		"different claims": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			for i := range c.Nodes {
+				c.Nodes[i].IdentityProviders = []IdentityProvider{{Name: "issuer", Rule: "sub"}}
+			}
+			n.IdentityProviders[0].Rule = "email"
+		}, "healthy", "identity_rules_differ", ""},
 		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
 		"fenced":         {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Fenced = true }, "warning", "node_not_ready", "would_lose_min_isr"},
 		"lagging voter":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.VoterLagging = true }, "warning", "quorum_degraded", "would_lose_quorum"},

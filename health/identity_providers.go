@@ -8,6 +8,9 @@ var (
 		repairIdentityProvider, "IdentityProviderUnavailable"}
 	identityProviderDegraded = &Check{"identity_provider_degraded", Warning, "Requests to an LDAP directory or a token issuer fail, but some logins still work",
 		repairIdentityProvider, "IdentityProviderDegraded"}
+	// It is no warning, which would stop the rolling restart that changes a rule.
+	identityRulesDiffer = &Check{"identity_rules_differ", Info, "Nodes derive different principals or groups from one issuer's tokens, so an ACL may not apply on all of them",
+		"Finish the rolling restart, or give all nodes the same `sasl.oauthbearer.*` properties", ""}
 )
 
 // IdentityProvider is the state of an LDAP directory or a token issuer, as one node sees it.
@@ -19,6 +22,8 @@ type IdentityProvider struct {
 	// Cause says what fails, or is empty. Reason is its class, for metrics.
 	Cause  string `json:"cause,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	// Rule describes how the node derives principals and groups from an issuer's tokens.
+	Rule string `json:"rule,omitempty"`
 }
 
 func (fs *findings) checkIdentityProviders(n *NodeStatus) {
@@ -28,6 +33,26 @@ func (fs *findings) checkIdentityProviders(n *NodeStatus) {
 			fs.add(identityProviderUnavailable, n.object(), "%s %s: %s", p.Kind, p.Name, p.Cause)
 		case p.Cause != "":
 			fs.add(identityProviderDegraded, n.object(), "%s %s: %s", p.Kind, p.Name, p.Cause)
+		}
+	}
+}
+
+func (fs *findings) checkIdentityRules(c *Cluster) {
+	type use struct {
+		node int32
+		rule string
+	}
+	first := map[string]use{}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		for _, p := range n.IdentityProviders {
+			switch other, seen := first[p.Name]; {
+			case p.Rule == "":
+			case !seen:
+				first[p.Name] = use{n.ID, p.Rule}
+			case other.rule != p.Rule:
+				fs.add(identityRulesDiffer, n.object(), "for %s it has %s, but node %d has %s", p.Name, p.Rule, other.node, other.rule)
+			}
 		}
 	}
 }
