@@ -35,7 +35,7 @@ func (status icebergStatus) serve(s *Server, r *request, body []byte, _ func(kms
 	found := status(r.ctx, topics, req.Partitions)
 	for i, topic := range named {
 		if i >= len(found) || found[i].Topic != topic {
-			return nil, kafkaproto.ErrResourceNotFound.With("topic %s has no Iceberg table: set its iceberg.mode to key_value or schema", topic)
+			return nil, kafkaproto.ErrResourceNotFound.With("topic %s has no Iceberg table: set its iceberg.mode to columns or another mode", topic)
 		}
 	}
 	return json.Marshal(icebergstatus.Response{Topics: found})

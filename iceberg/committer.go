@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
@@ -176,7 +175,7 @@ func (c *committer) create(ctx context.Context, t *topic) error {
 	case !errors.Is(err, table.ErrNotFound):
 		return err
 	}
-	err := c.rows.create(ctx, w, t.table, translate.BaseSchema(t.config.Mode == config.IcebergSchema), spec.Transform(t.config.PartitionBy))
+	err := c.rows.create(ctx, w, t.table, translate.NewLayout(t.config.Mode).Schema, spec.Transform(t.config.PartitionBy))
 	if err == nil {
 		c.s.o.Logger.Info("created an Iceberg table", "topic", t.Name, "table", c.rows.Name(), "location", w.Location(t.table))
 	}

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
@@ -50,8 +49,9 @@ func (r *round) run(ctx context.Context) error {
 		// The retry is the whole round. A catalog that limits the rate of commits would refuse a second one, in every round from now on.
 		return r.retryFailedCommit(ctx)
 	}
+	empty := translate.NewLayout(r.topic.config.Mode)
 	r.layout = translate.Layout{
-		Typed: r.topic.config.Mode == config.IcebergSchema, Transform: spec.Transform(r.topic.config.PartitionBy),
+		Typed: empty.Typed, Flat: empty.Flat, Transform: spec.Transform(r.topic.config.PartitionBy),
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
 	}
 	r.runTasks(ctx)
@@ -166,7 +166,7 @@ func (r *round) add(result taskResult) {
 		}
 	}
 	for _, change := range result.SchemaChanges {
-		// A change can conflict with another one of this round. The next round then sends its record to the dead-letter table.
+		// With the other changes of this round, a change can exceed the table's limits. The next round then sends its record to the dead-letter table.
 		if next, err := translate.Evolve(r.layout, change); err == nil {
 			r.layout = next
 		}

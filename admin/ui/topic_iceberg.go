@@ -22,7 +22,7 @@ func topicIceberg(v *visit) error {
 		v.add("").Notice = &notice{
 			Title: "No Iceberg table",
 			Text: "Brokers can copy this topic to an Apache Iceberg table for SQL queries. Set `iceberg.warehouse.url` on every broker. " +
-				"Then set the topic's `iceberg.mode` to `key_value` for bytes, or to `schema` for typed columns.",
+				"Then set the topic's `iceberg.mode` to `key_value` for bytes, or to `columns` for typed columns.",
 			Code: v.shell.withBootstrap(command("topic", "alter", given(name), "--config", "iceberg.mode=key_value")),
 		}
 		return nil

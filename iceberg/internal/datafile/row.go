@@ -35,6 +35,12 @@ func (r *Row) Available() int { return r.limit - r.bytes }
 
 // Null writes a null of any type.
 func (r *Row) Null(n *Node, level Level) {
+	if n.group {
+		for _, column := range n.Children {
+			r.Null(column, level)
+		}
+		return
+	}
 	if n.Required {
 		r.err = fmt.Errorf("the required column %q has no value", n.Name)
 		return

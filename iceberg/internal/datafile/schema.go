@@ -30,6 +30,7 @@ type Node struct {
 	Repeat   Level   // the number of lists and maps from the root to this node, inclusive
 
 	parent     *Node
+	group      bool // see Group
 	path       []string
 	defined    uint8 // the definition level at which the field is not null
 	first, end int   // the range of Schema.leaves below this node

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/kafkaproto"
@@ -12,15 +13,41 @@ import (
 
 const (
 	valueColumn        = "value"
+	wholeValueColumn   = "_value" // in a flat table, a value that is not a struct
+	typedKeyColumn     = "_key"
+	tombstoneField     = "tombstone"
 	maxTimestampMillis = 253402300799999 // the end of the year 9999
 )
 
-// BaseSchema returns the columns of a new table. A typed table gets its value column from the first evolution.
+// NewLayout returns the layout of a new, unpartitioned table.
+func NewLayout(mode config.IcebergMode) Layout {
+	l := Layout{Typed: mode == config.IcebergSchema || mode == config.IcebergColumns, Flat: mode.TopLevel()}
+	l.Schema = l.baseSchema()
+	l.LastColumnID = countFields(l.Schema.Fields)
+	return l
+}
+
+func (l Layout) baseSchema() spec.Schema {
+	if l.Flat {
+		return flatSchema()
+	}
+	return BaseSchema(l.Typed)
+}
+
+// BaseSchema returns the columns of a new table that is not flat. A typed table gets its value column from the first evolution.
 func BaseSchema(typed bool) spec.Schema {
 	if typed {
 		return schemaWith()
 	}
 	return schemaWith(optional(valueColumn, spec.Binary))
+}
+
+// flatSchema returns the only column of a new flat table. It never changes, because several query engines fail on a struct that has.
+func flatSchema() spec.Schema {
+	metadata := schemaWith(spec.Field{Name: tombstoneField, Required: true, Type: spec.Type{Kind: spec.Boolean}})
+	fields := []spec.Field{{Name: spec.MetadataColumn, Required: true, Type: spec.Type{Kind: spec.Struct, Fields: metadata.Fields}}}
+	assignIDs(fields, 0)
+	return spec.Schema{Fields: fields}
 }
 
 // DeadLetterSchema returns the columns of a dead-letter table.
@@ -58,11 +85,12 @@ func assignIDs(fields []spec.Field, last int) int {
 
 // columns locates the parts of a record in a table, whose columns another engine may have reordered or added to.
 type columns struct {
-	schema                            *datafile.Schema
-	partition, offset, timestamp, key *datafile.Node
-	headers, headerKey, headerValue   *datafile.Node
-	value, reason                     *datafile.Node // may be nil
-	unknown, unknownInHeader          []*datafile.Node
+	schema                             *datafile.Schema
+	partition, offset, timestamp, key  *datafile.Node
+	headers, headerKey, headerValue    *datafile.Node
+	tombstone, value, reason           *datafile.Node // nil unless the base schema has them
+	unknownInMetadata, unknownInHeader []*datafile.Node
+	fields                             []*datafile.Node // all other top-level columns
 }
 
 func findColumns(table, base spec.Schema) (*columns, error) {
@@ -73,15 +101,23 @@ func findColumns(table, base spec.Schema) (*columns, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &columns{schema: schema, unknown: slices.Clone(schema.Columns)}
-	c.partition = take(&c.unknown, "partition")
-	c.offset = take(&c.unknown, "offset")
-	c.timestamp = take(&c.unknown, spec.TimestampColumn)
-	c.key = take(&c.unknown, "key")
-	c.headers = take(&c.unknown, "headers")
-	c.value = take(&c.unknown, valueColumn)
+	c := &columns{schema: schema, fields: slices.Clone(schema.Columns)}
+	metadata := &c.fields
+	if indexOf(base.Fields, spec.MetadataColumn) >= 0 {
+		c.unknownInMetadata = slices.Clone(take(&c.fields, spec.MetadataColumn).Children)
+		metadata = &c.unknownInMetadata
+		c.tombstone = take(metadata, tombstoneField)
+	}
+	c.partition = take(metadata, "partition")
+	c.offset = take(metadata, "offset")
+	c.timestamp = take(metadata, spec.TimestampColumn)
+	c.key = take(metadata, "key")
+	c.headers = take(metadata, "headers")
+	if indexOf(base.Fields, valueColumn) >= 0 {
+		c.value = take(&c.fields, valueColumn)
+	}
 	if indexOf(base.Fields, "reason") >= 0 {
-		c.reason = take(&c.unknown, "reason")
+		c.reason = take(&c.fields, "reason")
 	}
 	c.unknownInHeader = slices.Clone(c.headers.Children[0].Children)
 	c.headerKey = take(&c.unknownInHeader, "key")
@@ -126,7 +162,7 @@ func timestampMicros(r *kafkaproto.Record) (micros int64, valid bool) {
 	return int64(r.Timestamp) * 1000, r.Timestamp >= 0 && r.Timestamp <= maxTimestampMillis
 }
 
-// write writes all columns but value and reason.
+// write writes the record's metadata. The caller writes value, reason and fields.
 func (c *columns) write(row *datafile.Row, partition int32, r *kafkaproto.Record) {
 	row.Int(c.partition, 0, int64(partition))
 	row.Int(c.offset, 0, int64(r.Offset))
@@ -148,7 +184,18 @@ func (c *columns) write(row *datafile.Row, partition int32, r *kafkaproto.Record
 		}
 		level = c.headers.Repeat
 	}
-	for _, n := range c.unknown {
+	if c.tombstone != nil {
+		var isTombstone int64
+		if r.Value == nil {
+			isTombstone = 1
+		}
+		row.Int(c.tombstone, 0, isTombstone)
+	}
+	writeNulls(row, c.unknownInMetadata)
+}
+
+func writeNulls(row *datafile.Row, columns []*datafile.Node) {
+	for _, n := range columns {
 		row.Null(n, 0)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
@@ -50,9 +49,9 @@ func TestEvolutionInEitherOrder(t *testing.T) {
 		},
 		{
 			"swapped and reused names", client.Protobuf,
-			message("int32 a = 1; int32 b = 2; int32 c = 3;"), `{"a":1,"b":2,"c":3}`, `{"a":1,"b":2,"d":3}`,
-			message("int32 b = 1; int32 a = 2; int32 d = 3; string c = 4;"), `{"b":1,"c":"x"}`, `{"a":0,"b":1,"c":"x","d":0}`,
-			"struct<a int, b int, d int, c string>",
+			message("int32 a = 1; int32 b = 2; int32 c = 3;"), `{"a":1,"b":2,"c":3}`, `{"a":1,"b":2,"c":3}`,
+			message("int32 b = 1; int32 a = 2; int32 d = 3; int32 c = 4;"), `{"b":1,"c":4}`, `{"a":0,"b":1,"c":4,"d":0}`,
+			"struct<a int, b int, c int, d int>",
 		},
 		{
 			"renumbered after a drop", client.Protobuf,
@@ -99,13 +98,16 @@ func TestEvolutionInEitherOrder(t *testing.T) {
 	}
 }
 
-func TestConflictingChangeBecomesDeadLetter(t *testing.T) {
-	f := newFixture(t, true)
-	loser := framed(f.register(client.Avro, record("R", "a", decimal(9, 3))), "\x02a")
-	e, _ := errors.AsType[*EvolveError](f.open().Add(0, loser))
-	f.add(framed(f.register(client.Avro, record("R", "a", decimal(9, 2))), "\x02a"), loser)
-	f.expectReasons(`column "value.a" has type decimal(9, 2), which cannot change to decimal(9, 3)`)
-	for _, change := range []string{string(e.Change), "", "{}", `{"value":{"kind":15,"fields":[null]}}`} {
+func TestConcurrentChangesBothApply(t *testing.T) {
+	f := newFlatFixture(t)
+	late := framed(f.register(client.Avro, record("R", "a", decimal(9, 3))), "\x02a")
+	e, _ := errors.AsType[*EvolveError](f.open().Add(0, late))
+	f.add(framed(f.register(client.Avro, record("R", "a", decimal(9, 2))), "\x02b"))
+	f.Layout = must(Evolve(f.Layout, e.Change))
+	f.add(late)
+	expect(t, f.evolutions, 1)
+	f.expectTable("a decimal(9, 2), a__decimal_9_3 decimal(9, 3)", `{"a":98} {"a__decimal_9_3":97}`)
+	for _, change := range []string{"", "{}", `{"value":{"kind":15,"fields":[null]}}`} {
 		if _, err := Evolve(f.Layout, []byte(change)); err == nil {
 			t.Errorf("applied %s", change)
 		}
@@ -117,15 +119,16 @@ func TestRandomRenamesConverge(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		f := newFixture(t, true)
 		var records []*kafkaproto.Record
-		for range 5 {
+		for i := range 5 {
+			subject := []string{"orders-value", fmt.Sprint("type", i%2), []string{"orders-value", "other"}[i%2]}[seed%3]
 			names := random.Perm(6)
 			n := random.Perm(6)
 			if seed%2 == 0 {
 				text := fmt.Sprintf(`syntax = "proto3"; message M { int32 f%d = %d; int32 f%d = %d; }`, names[0], n[0]+1, names[1], n[1]+1)
-				records = append(records, f.encode(f.register(client.Protobuf, text), fmt.Sprintf(`{"f%d":7,"f%d":8}`, names[0], names[1])))
+				records = append(records, f.encode(f.registerAs(subject, client.Protobuf, text), fmt.Sprintf(`{"f%d":7,"f%d":8}`, names[0], names[1])))
 			} else {
 				text := record("R", "f%d", `"int","aliases":["f%d"]`, "f%d", `"int","aliases":["f%d"]`)
-				records = append(records, framed(f.register(client.Avro, fmt.Sprintf(text, names[0], n[0], names[1], n[1])), longs(7, 8)))
+				records = append(records, framed(f.registerAs(subject, client.Avro, fmt.Sprintf(text, names[0], n[0], names[1], n[1])), longs(7, 8)))
 			}
 		}
 		random.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
@@ -136,13 +139,9 @@ func TestRandomRenamesConverge(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			f.t = t
 			expect(t, f.evolutions, 0)
-			clashes := 0
-			if seed%2 == 0 { // a new Protobuf field may want the name of a column that another number holds
-				clashes = len(f.read(DeadLetterSchema(), f.deadLetters))
-			}
-			f.expectReasons(slices.Repeat([]string{"two columns would have the path"}, clashes)...)
+			f.expectReasons()
 			values := f.values()
-			expect(t, strings.Count(values, ":7")+strings.Count(values, ":8"), 2*(20-clashes))
+			expect(t, strings.Count(values, ":7")+strings.Count(values, ":8"), 2*20)
 		})
 	}
 }

@@ -2,21 +2,17 @@ package translate
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math/big"
 	"net/http"
 	"path"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/parquet-go/parquet-go"
-
-	"github.com/streambus/streambus/iceberg/internal/datafile"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/iceberg/internal/parquettest"
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -43,19 +39,27 @@ func expect[T comparable](t testing.TB, got, want T) {
 type fixture struct {
 	t testing.TB
 	Options
-	schemas           []client.Schema // by id - 1; the version of a reference and the end of a GUID are ids too
-	status, requests  int             // of the registry; status 0 is normal service
+	schemas           []client.Schema     // by id - 1; the version of a reference and the end of a GUID are ids too
+	subjects          map[string][]uint32 // the ids of their versions; 0 for a permanently deleted one
+	status, requests  int                 // of the registry; status 0 is normal service
 	rows, deadLetters []objstore.Content
 	evolutions        int
 }
 
 func newFixture(t testing.TB, typed bool) *fixture {
-	f := &fixture{t: t}
+	f := &fixture{t: t, subjects: map[string][]uint32{}}
 	schema := BaseSchema(typed)
 	f.Options = Options{
 		Topic: "orders", Registry: client.InProcess(f), MemoryBytes: minMemoryBytes, Put: f.put,
 		Layout: Layout{Typed: typed, Schema: schema, LastColumnID: assignIDs(schema.Fields, 0), Transform: spec.Day},
 	}
+	return f
+}
+
+func newFlatFixture(t testing.TB) *fixture {
+	f := newFixture(t, true)
+	f.Layout = NewLayout(config.IcebergColumns)
+	f.Layout.Transform = spec.Unpartitioned
 	return f
 }
 
@@ -71,9 +75,16 @@ func (f *fixture) put(deadLetters bool, content objstore.Content) (string, error
 func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests++
 	id, _ := strconv.Atoi(strings.ReplaceAll(path.Base(r.URL.Path), "-", ""))
+	segments := strings.Split(r.URL.Path, "/")
+	versions := f.subjects[segments[2]]
+	if id > 0 && id <= len(versions) {
+		id = int(versions[id-1])
+	}
 	switch {
 	case f.status != 0:
 		w.WriteHeader(f.status)
+	case path.Base(r.URL.Path) == "versions":
+		fmt.Fprint(w, toJSON(f.listVersions(segments)))
 	case id < 1 || id > len(f.schemas):
 		http.Error(w, `{"error_code":40403,"message":"Schema not found"}`, http.StatusNotFound)
 	default:
@@ -81,8 +92,27 @@ func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// listVersions serves /subjects/NAME/versions and /schemas/ids/ID/versions.
+func (f *fixture) listVersions(segments []string) (list []any) {
+	for subject, ids := range f.subjects {
+		for i, id := range ids {
+			if segments[2] == subject && id != 0 {
+				list = append(list, i+1)
+			} else if segments[3] == fmt.Sprint(id) {
+				list = append(list, registration{subject, int32(i + 1)})
+			}
+		}
+	}
+	return list
+}
+
 func (f *fixture) register(typ client.Type, text string, references ...client.Reference) uint32 {
+	return f.registerAs("orders-value", typ, text, references...)
+}
+
+func (f *fixture) registerAs(subject string, typ client.Type, text string, references ...client.Reference) uint32 {
 	f.schemas = append(f.schemas, client.Schema{Type: typ, Text: text, References: references})
+	f.subjects[subject] = append(f.subjects[subject], uint32(len(f.schemas)))
 	return uint32(len(f.schemas))
 }
 
@@ -112,7 +142,11 @@ func (f *fixture) add(records ...*kafkaproto.Record) {
 	tr := f.open()
 	for _, r := range records {
 		err := tr.Add(0, r)
-		if e, ok := errors.AsType[*EvolveError](err); ok {
+		for range 2 { // the value, then the key
+			e, ok := errors.AsType[*EvolveError](err)
+			if !ok {
+				break
+			}
 			f.close(tr)
 			f.evolutions++
 			before := toJSON(f.Layout)
@@ -136,6 +170,27 @@ func (f *fixture) values() string {
 		lines = append(lines, toJSON(row["value"]))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// topLevel returns the type and the rows of a table without the record's metadata.
+func (f *fixture) topLevel() (typ, rows string) {
+	base := f.Layout.baseSchema().Fields
+	var lines []string
+	for _, row := range f.read(f.Layout.Schema, f.rows) {
+		for _, column := range base {
+			delete(row, column.Name)
+		}
+		lines = append(lines, toJSON(row))
+	}
+	return describe(spec.Type{Kind: spec.Struct, Fields: f.Layout.Schema.Fields[len(base):]}), strings.Join(lines, " ")
+}
+
+func (f *fixture) expectTable(wantType, wantRows string) {
+	f.t.Helper()
+	f.expectReasons()
+	typ, rows := f.topLevel()
+	expect(f.t, typ, "struct<"+wantType+">")
+	expect(f.t, rows, wantRows)
 }
 
 func (f *fixture) expectReasons(want ...string) {
@@ -167,113 +222,6 @@ func describe(t spec.Type) string {
 	return t.String() + "<" + strings.Join(fields, ", ") + ">"
 }
 
-// read merges files, and reads the result with parquet-go's reader.
-func (f *fixture) read(schema spec.Schema, files []objstore.Content) (rows []map[string]any) {
-	var file *parquet.File
-	must(datafile.Merge(f.t.Context(), schema, files, func(c objstore.Content) (err error) {
-		file, err = parquet.OpenFile(c, c.Size())
-		return err
-	}))
-	for _, group := range file.RowGroups() {
-		reader := group.Rows()
-		defer reader.Close()
-		for range group.NumRows() {
-			row := make([]parquet.Row, 1)
-			if n, err := reader.ReadRows(row); n != 1 || err != nil && err != io.EOF {
-				f.t.Fatalf("read %d rows: %v", n, err)
-			}
-			a := assembler{}
-			for _, v := range row[0] {
-				a[v.Column()] = append(a[v.Column()], v)
-			}
-			rows = append(rows, a.value(file.Root(), spec.Type{Kind: spec.Struct, Fields: schema.Fields}).(map[string]any))
-			for _, left := range a {
-				expect(f.t, len(left), 0)
-			}
-		}
-	}
-	return rows
-}
-
-// assembler has the unread values of a row, by leaf.
-type assembler map[int][]parquet.Value
-
-func (a assembler) unread(c *parquet.Column) []parquet.Value {
-	for !c.Leaf() {
-		c = c.Columns()[0]
-	}
-	return a[c.Index()]
-}
-
-func (a assembler) skip(c *parquet.Column, like parquet.Value) {
-	for _, child := range c.Columns() {
-		a.skip(child, like)
-	}
-	if c.Leaf() {
-		if v := a[c.Index()][0]; v.DefinitionLevel() != like.DefinitionLevel() || v.RepetitionLevel() != like.RepetitionLevel() {
-			panic("leaves disagree about their parent")
-		}
-		a[c.Index()] = a[c.Index()][1:]
-	}
-}
-
-func (a assembler) value(c *parquet.Column, t spec.Type) any {
-	v := a.unread(c)[0]
-	object := map[string]any{}
-	switch {
-	case v.DefinitionLevel() < c.MaxDefinitionLevel()-1:
-		panic("a leaf says that its parent is null")
-	case v.DefinitionLevel() < c.MaxDefinitionLevel():
-		a.skip(c, v)
-		return nil
-	case c.Leaf():
-		a.skip(c, v)
-		return scalar(v, t)
-	case t.Kind == spec.Struct:
-		for i, child := range c.Columns() {
-			if value := a.value(child, t.Fields[i].Type); value != nil {
-				object[child.Name()] = value
-			}
-		}
-		return object
-	}
-	list := []any{}
-	entry := c.Columns()[0]
-	more := v.DefinitionLevel() >= entry.MaxDefinitionLevel()
-	if !more {
-		a.skip(c, v)
-	}
-	for ; more; more = len(a.unread(c)) > 0 && a.unread(c)[0].RepetitionLevel() == entry.MaxRepetitionLevel() {
-		first := a.value(entry.Columns()[0], t.Fields[0].Type)
-		if list = append(list, first); t.Kind == spec.Map {
-			object[fmt.Sprint(first)] = a.value(entry.Columns()[1], t.Fields[1].Type)
-		}
-	}
-	if t.Kind == spec.Map && len(object) == len(list) { // duplicate keys show as a list
-		return object
-	}
-	return list
-}
-
-// scalar returns decimals unscaled, and bytes in hexadecimal.
-func scalar(v parquet.Value, t spec.Type) any {
-	switch {
-	case t.Kind == spec.Boolean:
-		return v.Boolean()
-	case v.Kind() == parquet.Int32:
-		return v.Int32()
-	case v.Kind() == parquet.Int64:
-		return v.Int64()
-	case t.Kind == spec.Float:
-		return v.Float()
-	case t.Kind == spec.Double:
-		return v.Double()
-	case t.Kind == spec.String:
-		return string(v.ByteArray())
-	case t.Kind == spec.Decimal:
-		b := v.ByteArray()
-		n := new(big.Int).SetBytes(b)
-		return n.Sub(n, new(big.Int).Lsh(big.NewInt(int64(b[0]>>7)), uint(8*len(b))))
-	}
-	return hex.EncodeToString(v.ByteArray())
+func (f *fixture) read(schema spec.Schema, files []objstore.Content) []map[string]any {
+	return parquettest.Read(f.t, schema, files)
 }

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"strconv"
 
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
@@ -23,26 +25,46 @@ const (
 	sharedFactor = 16
 )
 
+var (
+	keyIDHeader   = client.Key.IDHeader()
+	valueIDHeader = client.Value.IDHeader()
+)
+
 // plan says what happens to the records of one schema: they are rejected, need a change, or are decoded into the table's columns.
 type plan struct {
 	id        client.ID
 	rejection error
-	decoder   *decode.Decoder
+	decoder   *decode.Decoder  // nil for tombstones
+	absent    []*datafile.Node // the top-level columns of the key or value that the decoder does not write
 	change    json.RawMessage
-	evolved   *datafile.Schema // the value column after the change, to which the decoder is then bound
+	evolved   *datafile.Schema // the table after the change, to which the decoder is then bound
 }
 
 func (p *plan) decode(row *datafile.Row, payload []byte) error {
 	// A few bytes can stand for billions of nulls. The limit depends only on the value, so all brokers reject the same records.
 	row.Limit(min(1<<20+64*len(payload), 32<<20+len(payload)))
-	if err := cmp.Or(p.decoder.Decode(row, payload), row.Err()); err != nil {
-		return fmt.Errorf("schema %s: %w", p.id, err)
+	if p.decoder != nil {
+		if err := cmp.Or(p.decoder.Decode(row, payload), row.Err()); err != nil {
+			return fmt.Errorf("schema %s: %w", p.id, err)
+		}
 	}
+	writeNulls(row, p.absent)
 	return nil
+}
+
+// validate decodes a payload that needs a change. Garbage that happens to start with a schema id must not change the table.
+func (p *plan) validate(payload []byte) error {
+	return p.decode(datafile.NewWriter(p.evolved).Begin(), payload)
+}
+
+type sourceKey struct {
+	part client.Part
+	id   client.ID
 }
 
 // source is the registry's definite response for a schema id.
 type source struct {
+	sourceKey
 	schema    *client.ParsedSchema
 	number    uint32 // 0 if unknown
 	rejection error
@@ -51,65 +73,102 @@ type source struct {
 
 // plans loads and caches plans. The cache empties when it is full, and ends with the Translator.
 type plans struct {
-	ctx          context.Context
-	options      Options
-	value        *datafile.Node
-	sources      map[client.ID]*source
-	bytes, limit int64
+	ctx                context.Context
+	options            Options
+	fields, keyColumns []*datafile.Node // columns.fields, and those of them that hold keys
+	tombstone          *plan
+	sources            map[sourceKey]*source
+	history            *subjectHistory // the last one that was needed
+	unknownKeyIDs      int
+	bytes, limit       int64
 }
 
-func newPlans(ctx context.Context, o Options, value *datafile.Node) (*plans, error) {
+func newPlans(ctx context.Context, o Options, fields []*datafile.Node) (*plans, error) {
 	if o.Registry == nil {
-		return nil, errors.New("iceberg.mode=schema needs a schema registry")
+		return nil, errors.New("this iceberg.mode needs a schema registry")
 	}
-	_, err := parseMapping(o.Layout.Mapping) // a damaged table must fail, not turn every record into a dead letter
-	return &plans{ctx: ctx, options: o, value: value, sources: map[client.ID]*source{}, limit: o.MemoryBytes / 4}, err
+	m, err := parseMapping(o.Layout.Mapping) // a damaged table must fail, not turn every record into a dead letter
+	return &plans{
+		ctx: ctx, options: o, fields: fields, keyColumns: m.columnsOf(client.Key, fields), tombstone: &plan{absent: m.columnsOf(client.Value, fields)},
+		sources: map[sourceKey]*source{}, limit: o.MemoryBytes / 4,
+	}, err
 }
 
-// find returns the plan for a value that is not null, and the bytes to decode. An error means that the registry gave no definite response.
-func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
-	var header, indexes []byte
+func idHeader(r *kafkaproto.Record, name string) (value []byte) {
 	for _, h := range r.Headers {
-		if h.Key == client.Value.IDHeader() {
-			header = h.Value
+		if h.Key == name {
+			value = h.Value
 		}
 	}
-	id, payload, ok := client.SplitID(header, r.Value)
+	return value
+}
+
+// find returns the plan for a record's value, and the bytes to decode. An error means that the registry gave no definite response.
+func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
+	if r.Value == nil {
+		return ps.tombstone, nil, nil
+	}
+	id, payload, ok := client.SplitID(idHeader(r, valueIDHeader), r.Value)
 	if !ok {
 		return &plan{rejection: client.ErrNoID}, nil, nil
 	}
-	s := ps.sources[id]
+	return ps.planFor(client.Value, id, payload)
+}
+
+// planFor is find for the bytes after a schema id.
+func (ps *plans) planFor(part client.Part, id client.ID, payload []byte) (p *plan, rest []byte, err error) {
+	s := ps.sources[sourceKey{part, id}]
 	if s == nil {
-		var err error
-		if s, err = ps.load(id); err != nil {
+		if s, err = ps.load(sourceKey{part, id}); err != nil {
 			return nil, nil, fmt.Errorf("load schema %s: %w", id, err)
 		}
 	}
+	var indexes []byte
 	if s.rejection == nil && s.schema.Type() == client.Protobuf {
 		indexes, payload = decode.CutIndexes(payload)
 	}
-	if s.plans[string(indexes)] == nil {
-		ps.add(id, s, indexes)
+	if p = s.plans[string(indexes)]; p == nil {
+		if p, err = ps.add(s, indexes); err != nil {
+			return nil, nil, fmt.Errorf("load schema %s: %w", id, err)
+		}
 	}
-	return s.plans[string(indexes)], payload, nil
+	return p, payload, nil
 }
 
-func (ps *plans) load(id client.ID) (*source, error) {
-	s := &source{plans: map[string]*plan{}}
-	id.Subject = client.Value.Subject(ps.options.Topic)
+func (ps *plans) load(key sourceKey) (*source, error) {
+	s := &source{sourceKey: key, plans: map[string]*plan{}}
+	id := key.id
+	id.Subject = key.part.Subject(ps.options.Topic)
 	registered, err := ps.options.Registry.ByID(ps.ctx, id)
 	if err == nil {
 		s.number = registered.ID
 		s.schema, err = ps.options.Registry.Parse(ps.ctx, registered)
 	}
-	if isNotFound(err) && ps.options.AwaitSchemas {
-		return nil, ErrUnknownSchema
+	if isNotFound(err) {
+		if err := ps.noteUnknown(key.part); err != nil {
+			return nil, err
+		}
 	}
 	if isNotFound(err) || errors.Is(err, client.ErrInvalidSchema) {
 		s.rejection = err
 		return s, nil
 	}
 	return s, err
+}
+
+// noteUnknown returns an error if translation should wait for a schema that the registry lacks.
+func (ps *plans) noteUnknown(part client.Part) (err error) {
+	wait := ps.options.AwaitSchemas
+	if part == client.Key {
+		ps.unknownKeyIDs++
+		if wait {
+			wait, err = ps.hasSubject(part)
+		}
+	}
+	if wait {
+		return ErrUnknownSchema
+	}
+	return err
 }
 
 // isNotFound requires the registry's own codes, because a plain 404 may come from a proxy or a wrong URL.
@@ -119,7 +178,7 @@ func isNotFound(err error) bool {
 	return ok && (e.Code == subjectNotFound || e.Code == versionNotFound || e.Code == schemaNotFound)
 }
 
-func (ps *plans) add(id client.ID, s *source, indexes []byte) {
+func (ps *plans) add(s *source, indexes []byte) (*plan, error) {
 	if ps.bytes > ps.limit {
 		clear(ps.sources)
 		clear(s.plans)
@@ -130,52 +189,108 @@ func (ps *plans) add(id client.ID, s *source, indexes []byte) {
 	}
 	p, err := ps.compile(s, indexes)
 	if err != nil {
-		p = &plan{rejection: fmt.Errorf("schema %s: %w", id, err)}
+		return nil, err
+	}
+	if p.rejection != nil {
+		p = &plan{rejection: fmt.Errorf("schema %s: %w", s.id, p.rejection)}
 		ps.bytes += int64(len(p.rejection.Error()))
 	}
-	p.id = id
+	p.id = s.id
 	s.plans[string(indexes)] = p
-	ps.sources[id] = s
+	ps.sources[s.sourceKey] = s
 	ps.bytes += int64(entryBytes + len(indexes) + len(p.change))
-}
-
-func (ps *plans) compile(s *source, indexes []byte) (*plan, error) {
-	if s.rejection != nil {
-		return nil, s.rejection
-	}
-	decoder, err := decode.Compile(s.schema, indexes)
-	if err != nil {
-		return nil, err
-	}
-	c := change{SchemaID: s.number, Value: decoder.Shape}
-	e, err := evolve(ps.options.Layout, c)
-	if err != nil {
-		return nil, err
-	}
-	p := &plan{decoder: decoder}
-	value := ps.value
-	if e.changes > 0 {
-		if p.change, err = json.Marshal(c); err != nil {
-			return nil, err
-		}
-		fields := e.layout.Schema.Fields
-		if p.evolved, err = datafile.NewSchema(spec.Schema{Fields: []spec.Field{fields[indexOf(fields, valueColumn)]}}); err != nil {
-			return nil, err
-		}
-		value = p.evolved.Columns[0]
-		ps.bytes += fieldBytes * int64(e.layout.LastColumnID)
-	}
-	ps.bind(decoder.Shape, value, e.positions)
 	return p, nil
 }
 
-func (ps *plans) bind(s *decode.Shape, column *datafile.Node, positions map[*decode.Shape]int) {
-	s.Column = column
-	unbound := slices.Clone(column.Children)
-	for _, field := range s.Fields {
-		ps.bind(field, column.Children[positions[field]], positions)
-		unbound[positions[field]] = nil
+func (ps *plans) newDecoder(schema *client.ParsedSchema, indexes []byte) (*decode.Decoder, error) {
+	return decode.Compile(schema, indexes)
+}
+
+// compile returns only errors of the registry. It asks about the schema's subject only as long as the table would have to change.
+func (ps *plans) compile(s *source, indexes []byte) (*plan, error) {
+	if s.rejection != nil {
+		return &plan{rejection: s.rejection}, nil
 	}
-	s.Absent = slices.DeleteFunc(unbound, func(n *datafile.Node) bool { return n == nil })
-	ps.bytes += fieldBytes + 8*int64(len(unbound))
+	decoder, err := ps.newDecoder(s.schema, indexes)
+	if err != nil {
+		return &plan{rejection: err}, nil
+	}
+	c := change{Value: decoder.Shape, Key: s.part == client.Key, Source: sourceOf(s.schema, indexes)}
+	if e, err := evolve(ps.options.Layout, c); err == nil && e.changes == 0 {
+		return ps.newPlan(decoder, e), nil
+	}
+	var at registration
+	if at, c.Origin, err = ps.locate(s); err != nil {
+		return nil, err
+	}
+	if c.Key && c.Origin != originOwn && c.Value.Kind != spec.Struct { // probably a number, whose first bytes resemble a schema id
+		return &plan{rejection: errUntypedKey}, nil
+	}
+	if err := ps.traceRenames(&c, at, indexes); err != nil {
+		return nil, err
+	}
+	e, err := evolve(ps.options.Layout, c)
+	if err != nil {
+		return &plan{rejection: err}, nil
+	}
+	return ps.newPlan(decoder, e), nil
+}
+
+// sourceOf returns a short hash of the name of a schema's record or message.
+func sourceOf(schema *client.ParsedSchema, indexes []byte) string {
+	name := string(schema.Type())
+	switch parsed := schema.Parsed.(type) {
+	case *client.AvroSchema:
+		name += parsed.Root().FullName
+	case *client.ProtobufSchema:
+		if message, _, err := parsed.Message(indexes); err == nil {
+			name += string(message.FullName())
+		}
+	}
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(name))), 36)
+}
+
+// newPlan binds a decoder to the columns that an evolution has chosen.
+func (ps *plans) newPlan(decoder *decode.Decoder, e *evolution) *plan {
+	p := &plan{decoder: decoder}
+	fields := ps.fields
+	if e.changes > 0 {
+		evolved, err := findColumns(e.layout.Schema, e.layout.baseSchema())
+		if err == nil {
+			p.change, err = json.Marshal(e.change)
+		}
+		if err != nil {
+			return &plan{rejection: err}
+		}
+		p.evolved = evolved.schema
+		fields = evolved.fields
+		ps.bytes += fieldBytes * int64(e.layout.LastColumnID)
+	}
+	part := client.Value
+	if e.Key {
+		part = client.Key
+	}
+	columns := e.mapping.columnsOf(part, fields)
+	if e.spreads() {
+		ps.bind(decoder.Shape, datafile.Group(columns), e.columnIDs)
+		return p
+	}
+	top := &decode.Shape{Fields: []*decode.Shape{decoder.Shape}}
+	ps.bind(top, datafile.Group(columns), e.columnIDs)
+	p.absent = top.Absent
+	return p
+}
+
+func (ps *plans) bind(s *decode.Shape, column *datafile.Node, columnIDs map[*decode.Shape]int) {
+	s.Column = column
+	unbound := make(map[int]*datafile.Node, len(column.Children))
+	for _, child := range column.Children {
+		unbound[child.ID] = child
+	}
+	for _, field := range s.Fields {
+		ps.bind(field, unbound[columnIDs[field]], columnIDs)
+		delete(unbound, columnIDs[field])
+	}
+	s.Absent = slices.DeleteFunc(slices.Clone(column.Children), func(n *datafile.Node) bool { return unbound[n.ID] == nil })
+	ps.bytes += fieldBytes + 8*int64(len(column.Children))
 }

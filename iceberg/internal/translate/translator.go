@@ -26,6 +26,7 @@ const (
 // Layout is what a Translator must know about a table.
 type Layout struct {
 	Typed        bool           `json:"typed"`
+	Flat         bool           `json:"flat,omitempty"` // the value's fields are top-level columns, beside spec.MetadataColumn
 	Schema       spec.Schema    `json:"schema"`
 	LastColumnID int            `json:"last_column_id"`
 	Transform    spec.Transform `json:"transform"`
@@ -67,7 +68,7 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 	if o.MemoryBytes < minMemoryBytes {
 		return nil, fmt.Errorf("translation needs %d bytes of memory, but has %d", minMemoryBytes, o.MemoryBytes)
 	}
-	rows, err := findColumns(o.Layout.Schema, BaseSchema(o.Layout.Typed))
+	rows, err := findColumns(o.Layout.Schema, o.Layout.baseSchema())
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters}
 	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes}
 	if o.Layout.Typed {
-		if t.plans, err = newPlans(ctx, o, rows.value); err != nil {
+		if t.plans, err = newPlans(ctx, o, rows.fields); err != nil {
 			return nil, err
 		}
 		t.files.limit -= t.plans.limit
@@ -92,28 +93,47 @@ func (t *Translator) Add(partition int32, r *kafkaproto.Record) error {
 	if err := t.files.makeRoom(); err != nil {
 		return err
 	}
-	if t.plans == nil || r.Value == nil {
-		return t.addRow(partition, r, func(row *datafile.Row) error {
-			if t.rows.value != nil {
-				writeNullable(row, t.rows.value, 0, r.Value)
-			}
-			return nil
-		})
+	if t.plans != nil {
+		return t.addTyped(partition, r)
 	}
-	p, payload, err := t.plans.find(r)
+	return t.addRow(partition, r, func(row *datafile.Row) error {
+		writeNullable(row, t.rows.value, 0, r.Value)
+		writeNulls(row, t.rows.fields)
+		return nil
+	})
+}
+
+func (t *Translator) addTyped(partition int32, r *kafkaproto.Record) error {
+	value, payload, err := t.plans.find(r)
 	switch {
 	case err != nil:
 		return err
-	case p.rejection != nil:
-		return t.Reject(partition, r, p.rejection.Error())
-	case p.change != nil:
-		// Garbage that happens to start with a schema id must not change the table.
-		if err := p.decode(datafile.NewWriter(p.evolved).Begin(), payload); err != nil {
+	case value.rejection != nil:
+		return t.Reject(partition, r, value.rejection.Error())
+	case value.change != nil:
+		if err := value.validate(payload); err != nil {
 			return t.Reject(partition, r, err.Error())
 		}
-		return &EvolveError{p.change}
+		return &EvolveError{value.change}
 	}
-	return t.addRow(partition, r, func(row *datafile.Row) error { return p.decode(row, payload) })
+	key, keyPayload, err := t.plans.findKey(r)
+	switch {
+	case err != nil:
+		return err
+	case key != nil && key.change != nil:
+		return &EvolveError{key.change}
+	}
+	write := func(row *datafile.Row) error {
+		if err := t.plans.writeKey(row, key, keyPayload); err != nil {
+			return err
+		}
+		return value.decode(row, payload)
+	}
+	if err = t.addRow(partition, r, write); errors.Is(err, errUntypedKey) {
+		key = nil
+		return t.addRow(partition, r, write)
+	}
+	return err
 }
 
 func (t *Translator) addRow(partition int32, r *kafkaproto.Record, writeValue func(*datafile.Row) error) error {
@@ -129,6 +149,9 @@ func (t *Translator) addRow(partition int32, r *kafkaproto.Record, writeValue fu
 	t.rows.write(row, partition, r)
 	if err := cmp.Or(writeValue(row), row.Err()); err != nil {
 		t.files.rollback(f)
+		if errors.Is(err, errUntypedKey) {
+			return err
+		}
 		return t.Reject(partition, r, err.Error())
 	}
 	t.files.commit(f)

@@ -159,15 +159,11 @@ func TestUnusableSchemasAreDeadLetters(t *testing.T) {
 		{record("R", "a", `"int","aliases":["`+strings.Repeat("x", 200<<10)+`"]`), "bytes of aliases"},
 		{deep, "levels of nesting"},
 		{`{"type":`, "invalid schema"},
-		{record("R", "a.b", `"int"`, "a", record("S", "b", `"int"`)), `the path "value.a.b"`},
-		{record("R", "a.element", `"int"`, "a", array(`"int"`)), `the path "value.a.element"`},
-		{record("R", "a", `"int"`, "a", `"int"`), `the path "value.a"`},
-		{record("R", "id", `"int"`, "ID", `"int"`), "differ only in case"},
-		{array(record("R", "Element", `"int"`)), "differ only in case"},
+		{record("R", strings.Repeat("a", 1015), record("S", "long", `"int"`)), "more than 1024 bytes"},
 	} {
 		f := newFixture(t, true)
-		f.add(framed(f.register(client.Avro, c[0]), "\x00\x00"), framed(f.register(client.JSON, `{"properties":{"":{}}}`), "{}"))
-		f.expectReasons(c[1], "is empty")
+		f.add(framed(f.register(client.Avro, c[0]), "\x00\x00"))
+		f.expectReasons(c[1])
 		expect(t, f.evolutions, 0)
 	}
 }

@@ -123,7 +123,7 @@ func (x *GetIcebergStatusResponse) GetTopics() []*IcebergTopic {
 type IcebergTopic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// key_value or schema.
+	// The topic's iceberg.mode.
 	Mode string `protobuf:"bytes,2,opt,name=mode,proto3" json:"mode,omitempty"`
 	// starting, running, failing, or unknown if the committer does not respond.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`

@@ -30,6 +30,9 @@ type Shape struct {
 	Length    int       `json:"length,omitempty"`
 	Fields    []*Shape  `json:"fields,omitempty"` // as in spec.Type; a struct may have none
 
+	// LaterNames are the field's names in later versions of its subject. Package translate sets them, and replaces Aliases with the former ones.
+	LaterNames []string `json:"later_names,omitempty"`
+
 	// Column receives the values. It has the shape's type or a promotion of it, and must be set before decoding.
 	Column *datafile.Node `json:"-"`
 	// Absent are the children of Column that no field is bound to.

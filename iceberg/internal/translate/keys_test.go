@@ -1,0 +1,65 @@
+package translate
+
+import (
+	"encoding/binary"
+	"errors"
+	"testing"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/client"
+)
+
+func TestMetadataColumnNeverChanges(t *testing.T) {
+	f := newFlatFixture(t)
+	before := toJSON(f.Layout.Schema.Fields[0])
+	r := f.encode(f.register(client.Avro, record("R", "offset", `["null","int"]`)), `{"offset":null}`)
+	r.Offset = 1
+	r.Timestamp = 2
+	r.Key = f.encode(f.registerAs("orders-key", client.Avro, avroInt), "3").Value
+	r.Headers = []kafkaproto.Header{{Key: "h"}}
+	f.add(&kafkaproto.Record{Timestamp: -1}, r)
+	expect(t, toJSON(f.Layout.Schema.Fields[0]), before)
+	expect(t, toJSON(f.read(f.Layout.Schema, f.rows)), `[{"_kafka":{"headers":[],"offset":0,"partition":0,"tombstone":true}},`+
+		`{"_kafka":{"headers":[{"key":"h"}],"key":"000000000206","offset":1,"partition":0,"timestamp":2000,"tombstone":false},"_key":3}]`)
+}
+
+func TestTypedKeys(t *testing.T) {
+	f := newFlatFixture(t)
+	value := f.encode(f.register(client.Avro, record("R", "_key", avroString)), `{"_key":"v"}`).Value
+	key := func(subject, schema, text string) []byte {
+		return f.encode(f.registerAs(subject, client.Avro, schema), text).Value
+	}
+	id := key("orders-key", record("K", "id", avroInt, "n", avroInt), `{"id":1,"n":2}`)
+	f.add(
+		&kafkaproto.Record{Key: id[:len(id)-1], Value: value},
+		&kafkaproto.Record{Key: id},
+		&kafkaproto.Record{Key: id[:len(id)-1], Value: value},
+		&kafkaproto.Record{Key: id[5:], Value: value, Headers: []kafkaproto.Header{{Key: "__key_schema_id", Value: id[:5]}}},
+		&kafkaproto.Record{Key: key("orders-key", avroString, `"k"`), Value: value},
+		&kafkaproto.Record{Key: key("other", avroInt, "3"), Value: value},
+		&kafkaproto.Record{Key: []byte("plain"), Value: value},
+	)
+	f.expectTable("_key__string string, _key struct<id int, n int>, _key__string_2 string",
+		`{"_key__string":"v"} {"_key":{"id":1,"n":2}} {"_key__string":"v"} {"_key":{"id":1,"n":2},"_key__string":"v"} `+
+			`{"_key__string":"v","_key__string_2":"k"} {"_key__string":"v"} {"_key__string":"v"}`)
+}
+
+func TestSchemaModeKeepsBinaryKeys(t *testing.T) {
+	f := newFixture(t, true)
+	r := f.encode(f.register(client.Avro, avroInt), "1")
+	r.Key = f.encode(f.registerAs("orders-key", client.Avro, avroInt), "2").Value
+	f.add(r)
+	f.expectTable("value int", `{"value":1}`)
+}
+
+func TestNumericKeysCauseFewRequestsAndNoWait(t *testing.T) {
+	f := newFlatFixture(t)
+	f.AwaitSchemas = true
+	tr := f.open()
+	for n := range uint64(1000) {
+		expect(t, tr.Add(0, &kafkaproto.Record{Key: binary.BigEndian.AppendUint64(nil, n<<24)}), nil)
+	}
+	expect(t, f.requests, 3*maxUnknownKeyIDs)
+	f.registerAs("orders-key", client.Avro, avroInt)
+	expect(t, errors.Is(f.open().Add(0, &kafkaproto.Record{Key: framed(9, "").Value}), ErrUnknownSchema), true)
+}
