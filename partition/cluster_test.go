@@ -34,6 +34,7 @@ type testCluster struct {
 	timeout time.Duration // of appends
 	bucket  *objstore.Mem // nil: there is no object store
 	net     fakeNet
+	cpuBusy atomic.Bool
 	nodes   [4]*clusterNode // indexed by ID; 0 is unused
 
 	mu      sync.Mutex // the controller; taken before any node's
@@ -208,7 +209,7 @@ func (n *clusterNode) start() {
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
 		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
-		Lease: n.lease, Stopped: n.c.net.isDead,
+		Lease: n.lease, Stopped: n.c.net.isDead, CPUBusy: n.c.cpuBusy.Load,
 		Events: Events{
 			Offline:  func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) },
 			Retrying: func(operation string, _ error, _ ...any) { n.retried.Store(operation, true) },

@@ -20,6 +20,9 @@ package partition
 // response arrives or the sync ends (awaitsSync). An immediate fetch would occupy the last free slot, and the report of
 // the sync would wait for up to a round trip.
 //
+// While request 2 would rarely return records, or the processors are near their limit, the follower omits it and sends
+// only request 3 (fetch_deferral.go).
+//
 // Pipelining requires a fetch session, and a leader that supports the tag. Otherwise the fetcher waits for the sync
 // before it fetches again (awaitFlushed).
 
@@ -61,7 +64,7 @@ type fetchCycle struct {
 	sessionless         bool  // the leader has declined to create a session
 	allFlushed          bool  // the leader of this session supports kafkaproto.TagAllFlushed
 	pipelined           bool  // it supports kafkaproto.TagPipelined
-	awaitsSync          bool  // the last free slot is reserved for the report of a sync
+	awaitsSync          bool  // the next request is to report a sync: it has the last free slot, or is deferred
 	partitionsInSession int
 	sessionGeneration   int // incremented when a session ends, to recognize stale responses
 	requests            int64
@@ -71,6 +74,7 @@ type fetchCycle struct {
 	unhandled           atomic.Int32 // responses that were handed to the fetcher's goroutine and that it has not picked up
 	retryAt             time.Time    // end of the backoff after a failure of the whole fetcher
 	failures            int
+	deferral            fetchDeferral
 }
 
 // fetchResult is the response to one request, or its error.
@@ -79,6 +83,7 @@ type fetchResult struct {
 	request           int64
 	sessionGeneration int // fetchCycle.sessionGeneration when the request was sent
 	full              bool
+	early             bool // the request has reported unsynced records
 }
 
 // maxInFlight limits the outstanding requests of one session. The leader delays its response to the first until there
@@ -344,16 +349,22 @@ func (fc *fetchCycle) backOff(err error) {
 //   - There is a session. Only a request of the same session makes the leader complete the waiting one.
 //   - A partition has changed. Otherwise the waiting request is up to date.
 //   - The slot is not reserved for the report of a sync (awaitsSync).
+//
+// It sends no request while the fetch is deferred.
 func (fc *fetchCycle) send(now time.Time) {
 	changed := len(fc.dirty)+len(fc.forget) > 0
 	if fc.inFlight >= maxInFlight || fc.inFlight+fc.staleInFlight >= maxTotalInFlight || fc.inFlight > 0 && (fc.session == 0 || !changed || fc.awaitsSync) {
 		return
 	}
-	req := fc.request(now)
+	if fc.awaitsSync && fc.deferral.timerRuns.Load() {
+		return
+	}
+	fc.awaitsSync = false
+	req, early := fc.request(now)
 	if req == nil {
 		return
 	}
-	result := fetchResult{request: fc.requests, sessionGeneration: fc.sessionGeneration, full: fc.session == 0}
+	result := fetchResult{request: fc.requests, sessionGeneration: fc.sessionGeneration, full: fc.session == 0, early: early}
 	if !result.full {
 		if fc.sessionEpoch++; fc.sessionEpoch <= 0 {
 			fc.sessionEpoch = 1
@@ -369,8 +380,9 @@ func (fc *fetchCycle) send(now time.Time) {
 	})
 }
 
-// request builds the next Fetch request. It returns nil if there is nothing to fetch.
-func (fc *fetchCycle) request(now time.Time) *kmsg.FetchRequest {
+// request builds the next Fetch request. It returns nil if there is nothing to fetch, and whether it reports unsynced
+// records.
+func (fc *fetchCycle) request(now time.Time) (req *kmsg.FetchRequest, early bool) {
 	fc.requests++
 	full := fc.session == 0
 	topics := fetchTopics{allFlushed: fc.allFlushed}
@@ -391,10 +403,10 @@ func (fc *fetchCycle) request(now time.Time) *kmsg.FetchRequest {
 	clear(fc.dirty)
 	fc.dirty = fc.dirty[:0]
 	if full && fc.partitionsInSession == 0 {
-		return nil
+		return nil, false
 	}
 	s := &fc.m.replica
-	req := kmsg.NewPtrFetchRequest()
+	req = kmsg.NewPtrFetchRequest()
 	req.ReplicaID = fc.m.nodeID
 	self, _ := fc.m.broker(fc.m.nodeID)
 	req.ReplicaState.ID, req.ReplicaState.Epoch = fc.m.nodeID, self.Epoch
@@ -421,7 +433,7 @@ func (fc *fetchCycle) request(now time.Time) *kmsg.FetchRequest {
 		req.ForgottenTopics = forgotten(fc.forget)
 	}
 	fc.forget = nil
-	return req
+	return req, topics.unsynced
 }
 
 // addToRequest adds a partition to a request, if it may be fetched now.
@@ -450,6 +462,7 @@ func (fc *fetchCycle) addToRequest(topics *fetchTopics, f *followerState, now ti
 	}
 	p := topics.add(f, next, high, fc.m.replica.partitionSize)
 	setReportTags(&p.UnknownTags, report)
+	topics.unsynced = topics.unsynced || next.FlushedEnd < next.Offset
 }
 
 // fetchTopics groups the partitions of a request by topic.
@@ -457,6 +470,7 @@ type fetchTopics struct {
 	list       []kmsg.FetchRequestTopic
 	at         map[kafkaproto.TopicID]int
 	allFlushed bool // the request has kafkaproto.TagAllFlushed
+	unsynced   bool // a partition has unsynced records
 }
 
 // add adds a partition, and returns it. The pointer is valid until the next call.

@@ -21,6 +21,7 @@ func be64(v int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(v))
 // followerAppend is a write of fetched records that is in progress.
 type followerAppend struct {
 	f       *followerState
+	bytes   int
 	written chan error // receives the result of the write; has capacity 1
 }
 
@@ -78,8 +79,13 @@ func (fc *fetchCycle) handleResponse(result fetchResult) {
 			fc.handlePartition(f, &t.Partitions[j], inline, &appends, &truncations)
 		}
 	}
-	fc.finishAppends(appends)
-	fc.runTruncations(truncations)
+	if len(appends) > 0 {
+		fc.deferral.observe(result.early)
+		fc.finishAppends(appends)
+	}
+	if len(truncations) > 0 {
+		fc.runTruncations(truncations)
+	}
 }
 
 // countWithRecords returns how many partitions of a response have records.
@@ -126,7 +132,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 		if f.throttled() {
 			fc.m.throttles.incoming.record(len(records), now)
 		}
-		t := followerAppend{f, make(chan error, 1)}
+		t := followerAppend{f, len(records), make(chan error, 1)}
 		inlineLog, err := f.append(records, inline, func(err error) { t.written <- err })
 		if errors.Is(err, log.ErrFull) {
 			err = errors.Join(err, f.advanceLogStart()) // records that the leader has already deleted may be filling the disk
@@ -236,6 +242,7 @@ func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 			fc.awaitFlushed(appends, errs)
 		}
 	}
+	bytes, durable := 0, false
 	for i, t := range appends {
 		if errs[i] != nil {
 			t.f.backOff(now, errs[i])
@@ -243,12 +250,14 @@ func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 			continue
 		}
 		local := t.f.p.localLog()
-		fc.awaitsSync = fc.awaitsSync || fc.pipelined && fc.inFlight > 0 && t.f.p.topic.Load().rules.Durable
+		bytes += t.bytes
+		durable = durable || t.f.p.topic.Load().rules.Durable
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
 		if fc.followLogStart(t.f, now) {
 			fc.includeInNext(t.f)
 		}
 	}
+	fc.awaitsSync = fc.pipelined && durable && (fc.inFlight > 0 || fc.deferFetch(bytes))
 }
 
 // awaitFlushed waits until the appends to durable topics are synced, for at most replica.fetch.wait.max.ms.

@@ -51,6 +51,8 @@ type Options struct {
 	Stopped func(broker int32) bool
 	// QuorumStopped is like Stopped, for a majority of the metadata quorum.
 	QuorumStopped func() bool
+	// CPUBusy reports whether the processors are near their limit. Followers then send fewer fetches. It must be cheap, and may be nil.
+	CPUBusy func() bool
 }
 
 // Events holds the callbacks for events that concern an operator. Each may be nil, and none may block.
@@ -140,7 +142,7 @@ func NewManager(o Options) *Manager {
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
 	m.carrier = o.Carrier
-	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config)
+	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m
 	m.proposals.logs.m = m

@@ -66,9 +66,12 @@ type replicaSettings struct {
 	wait            time.Duration // replica.fetch.wait.max.ms
 	backoff         time.Duration // replica.fetch.backoff.ms
 	servesConsumers bool          // replica.selector.class
+	// defersFetches enables fetchDeferral. A follower that serves consumers needs a waiting fetch for each high watermark.
+	defersFetches bool
+	cpuBusy       func() bool // Options.CPUBusy
 }
 
-func readReplicaSettings(c *config.Config) replicaSettings {
+func readReplicaSettings(c *config.Config, cpuBusy func() bool) replicaSettings {
 	return replicaSettings{
 		lag:             c.Duration("replica.lag.time.max.ms"),
 		numFetchers:     max(int(c.Int("num.replica.fetchers")), 1),
@@ -78,5 +81,7 @@ func readReplicaSettings(c *config.Config) replicaSettings {
 		wait:            c.Duration("replica.fetch.wait.max.ms"),
 		backoff:         c.Duration("replica.fetch.backoff.ms"),
 		servesConsumers: config.ReadsByRack(c),
+		defersFetches:   c.Bool("log.flush.pacing.enable") && !config.ReadsByRack(c),
+		cpuBusy:         cpuBusy,
 	}
 }

@@ -243,7 +243,8 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: (&stoppedBrokers{l: l}).stopped,
-		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
+		CPUBusy: func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
+		Env:     e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)
