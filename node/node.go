@@ -299,7 +299,7 @@ func (n *Node) register(ctx context.Context) error {
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
-		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped,
+		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped, CPUBusy: new(env.CPULoad).Busy,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager
