@@ -145,14 +145,27 @@ func (obj *cachedObject) firstMissing(i int) int {
 func (obj *cachedObject) has(i int) bool { return obj.onDisk[i] || obj.memory[i] != nil }
 
 // want sets the range of chunks to download. If it starts within the previous range, it keeps the remainder of that
-// range; otherwise it replaces it.
-func (obj *cachedObject) want(from, to int) {
+// range; otherwise it replaces it. It reports whether the range has a chunk to claim.
+func (obj *cachedObject) want(from, to int) bool {
 	obj.c.mu.Lock()
 	defer obj.c.mu.Unlock()
 	if from >= obj.wanted[0] && from <= obj.wanted[1] {
 		to = max(to, obj.wanted[1])
 	}
 	obj.wanted = [2]int{from, min(to, len(obj.onDisk))}
+	return obj.firstUnclaimed() < obj.wanted[1]
+}
+
+// claimed reports whether a chunk is cached or being downloaded. The caller holds cache.mu.
+func (obj *cachedObject) claimed(i int) bool { return obj.has(i) || obj.downloading[i] }
+
+// firstUnclaimed returns the first wanted chunk that is not claimed, or the end of the range. The caller holds cache.mu.
+func (obj *cachedObject) firstUnclaimed() int {
+	i := obj.wanted[0]
+	for i < obj.wanted[1] && obj.claimed(i) {
+		i++
+	}
+	return i
 }
 
 // claim reserves the first run of at most maxSize wanted chunks that are neither cached nor being downloaded. If there
@@ -160,11 +173,8 @@ func (obj *cachedObject) want(from, to int) {
 func (obj *cachedObject) claim(maxSize int) (from, to int) {
 	obj.c.mu.Lock()
 	defer obj.c.mu.Unlock()
-	present := func(i int) bool { return obj.has(i) || obj.downloading[i] }
-	for from = obj.wanted[0]; from < obj.wanted[1] && present(from); {
-		from++
-	}
-	for to = from; to < obj.wanted[1] && !present(to) && to < from+maxSize; to++ {
+	from = obj.firstUnclaimed()
+	for to = from; to < obj.wanted[1] && !obj.claimed(to) && to < from+maxSize; to++ {
 		obj.downloading[to] = true
 	}
 	return from, to

@@ -224,7 +224,12 @@ func (l *Lead) load(o *tier.Object, f *tier.Footer, from, count int) error {
 		if err != nil {
 			return err
 		}
-		cached.want(from, from+count)
+		if !cached.want(from, from+count) {
+			// The download that has claimed the chunks wakes the readers. One without work would wake them at once,
+			// and their retry would start the next.
+			cached.release()
+			return nil
+		}
 		err = l.loads.run(l, l.path(o.Name.String())+slot, offsetRange{o.First, o.Next}, func() error {
 			defer cached.release()
 			return l.fetch(o, f, cached)

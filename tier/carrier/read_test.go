@@ -1,0 +1,37 @@
+package carrier
+
+import (
+	"errors"
+	"testing"
+)
+
+// A download without work would wake the reader, whose retry would start the next one: a busy loop until the chunk arrives.
+func TestReadOfAClaimedChunkStartsNoDownload(t *testing.T) {
+	w := newWorld(t)
+	w.fill(4 << 20)
+	w.eventually("a segment is in the store", func() bool { return w.tieredEnd() > 0 })
+	w.eventually("its footer is cached", func() bool { o, _, _ := w.lead.find(0); return o != nil })
+	o, f, err := w.lead.find(0)
+	must(t, err)
+	name := w.lead.path(o.Name.String())
+	cached, err := w.c.cache.open(name, len(f.Sums))
+	must(t, err)
+	defer cached.release()
+	cached.want(0, 1)
+	from, to := cached.claim(1)
+
+	// An attempt to start a download would return this error. The clock stands still, so it does not expire.
+	w.lead.loads.mu.Lock()
+	w.lead.loads.failed[name+"#1"] = failure{errStarted, w.clock.Now()}
+	w.lead.loads.mu.Unlock()
+	request := ReadRequest{MaxBytes: 1 << 10, MinOneBatch: true}
+	if r, _, err := w.lead.Read(request); r != nil || err != nil {
+		t.Errorf("while the chunk is claimed: got %v, %v, want to wait", r, err)
+	}
+	cached.unclaim(from, to)
+	if _, _, err := w.lead.Read(request); !errors.Is(err, errStarted) {
+		t.Errorf("after the claim has ended: got %v, want a download", err)
+	}
+}
+
+var errStarted = errors.New("a download was started")
