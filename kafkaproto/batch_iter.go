@@ -100,7 +100,7 @@ func (it *recordIterator) plain() error {
 }
 
 func (it *recordIterator) packed() error {
-	u, err := openUnpacker(it.batch.Codec(), it.batch.RecordBytes(), it.limit, 0)
+	u, err := openUnpacker(it.batch.Codec(), it.batch.RecordBytes(), it.limit, workspace{})
 	if err != nil {
 		return err
 	}

@@ -228,11 +228,11 @@ func (c *recordCheck) packed(b Batch) error {
 	if limit == 0 {
 		limit = MaxDecompressed
 	}
-	maxBuffer := inMemoryLimit(len(b))
+	w := workspace{maxBuffer: inMemoryLimit(len(b)), strict: true}
 	if c.opts.Internal {
-		maxBuffer = limit
+		w = workspace{maxBuffer: limit}
 	}
-	u, err := openUnpacker(b.Codec(), b.RecordBytes(), limit, maxBuffer)
+	u, err := openUnpacker(b.Codec(), b.RecordBytes(), limit, w)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ type workspace struct {
 	medium, large bool
 	// maxBuffer limits a zstd frame that cannot be streamed. Zero means no limit besides that of the batch.
 	maxBuffer int
+	// strict rejects extensions of a codec's format that Kafka's clients cannot read. Stored batches may have them.
+	strict bool
 }
 
 // reserve waits until the operation may hold a buffer of n bytes.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	standard "github.com/golang/snappy"
 	"github.com/klauspost/compress/snappy"
 )
 
@@ -53,7 +54,11 @@ func unsnap(buf, block []byte, max int, w *workspace) ([]byte, error) {
 		putScratch(buf)
 		buf = getScratch(n)
 	}
-	out, err := snappy.Decode(buf[:n], block)
+	decode := snappy.Decode // also accepts S2's repeat codes
+	if w.strict {
+		decode = standard.Decode // unlike snappy.DecodeStrict, it has an assembly implementation
+	}
+	out, err := decode(buf[:n], block)
 	if err != nil || len(out) != n {
 		return buf, errSnappy
 	}

@@ -32,10 +32,10 @@ type unpacker struct {
 
 var unpackers = sync.Pool{New: func() any { return &unpacker{win: make([]byte, windowLen)} }}
 
-// openUnpacker starts on src. max bounds the decompressed bytes, and maxBuffer is workspace.maxBuffer.
-func openUnpacker(codec Codec, src []byte, max, maxBuffer int) (*unpacker, error) {
+// openUnpacker starts on src. max limits the decompressed bytes. w has only its options set.
+func openUnpacker(codec Codec, src []byte, max int, w workspace) (*unpacker, error) {
 	u := unpackers.Get().(*unpacker)
-	u.workspace.maxBuffer = maxBuffer
+	u.workspace = w
 	r, err := newDecompressor(codec, src, max, &u.workspace)
 	if err != nil {
 		u.workspace.release()
