@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"runtime"
+	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -57,18 +59,38 @@ type builder struct {
 }
 
 // encode returns the chunk's bytes: a head, the table with its sum, and the data. With a key, table and data are sealed.
-func (b *builder) encode(k *Key) ([]byte, error) {
+// The result refers to b.data, which is sealed in place.
+func (b *builder) encode(k *Key) (object, error) {
 	var table bytes.Buffer
 	if err := binary.Write(&table, binary.BigEndian, b.pieces); err != nil {
-		return nil, err
+		return object{}, err
 	}
 	head := k.seal(binary.BigEndian.AppendUint32(table.Bytes(), crc32.Checksum(table.Bytes(), castagnoli)))
-	out := make([]byte, 0, chunkHead+len(head)+len(b.data)+sealBytes)
+	out := make([]byte, 0, chunkHead)
 	out = append(out, chunkMagic...)
 	out = append(out, k.mark())
 	out = binary.BigEndian.AppendUint64(out, uint64(b.previous))
 	out = binary.BigEndian.AppendUint32(out, uint32(len(head)))
-	return append(append(out, head...), k.seal(b.data)...), nil
+	nonce, body := k.sealInPlace(b.data)
+	return object{head: slices.Concat(out, head, nonce), body: body}, nil
+}
+
+// copyBytes is how much grow copies at a time.
+const copyBytes = 128 << 10
+
+// grow makes space for n more bytes of data, and for their seal. Unlike append it yields while it copies: the runtime cannot preempt
+// a copy, and one of megabytes into new pages would stall a garbage collection, and with it all requests, for tens of milliseconds.
+func (b *builder) grow(n int) {
+	need := len(b.data) + n + sealBytes
+	if need <= cap(b.data) {
+		return
+	}
+	grown := make([]byte, 0, max(need, min(4*cap(b.data), chunkBytes+readBytes)))
+	for part := range slices.Chunk(b.data, copyBytes) {
+		grown = append(grown, part...)
+		runtime.Gosched()
+	}
+	b.data = grown
 }
 
 const (

@@ -2,11 +2,14 @@ package backup
 
 import (
 	"errors"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
+	"testing/iotest"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -44,7 +47,7 @@ func TestAChunkComesBack(t *testing.T) {
 			p.Topic[3] = byte(r.Uint32())
 			b.pieces = append(b.pieces, p)
 		}
-		chunk, err := b.encode(k)
+		chunk, err := b.bytes(k)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +85,7 @@ func TestAKeyNeedsSomeBytes(t *testing.T) {
 
 func FuzzChunk(f *testing.F) {
 	b := builder{pieces: []piece{{Length: 3}}, data: []byte("abc")}
-	chunk, err := b.encode(nil)
+	chunk, err := b.bytes(nil)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -95,4 +98,15 @@ func FuzzChunk(f *testing.F) {
 		}
 		_, _ = decodeMetadata(chunk, nil)
 	})
+}
+
+// bytes returns what an upload of the chunk would store.
+func (b *builder) bytes(k *Key) ([]byte, error) {
+	clone := *b
+	clone.data = slices.Clone(b.data)
+	o, err := clone.encode(k)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(iotest.HalfReader(io.NewSectionReader(o, 0, o.Size())))
 }

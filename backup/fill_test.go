@@ -13,7 +13,7 @@ import (
 func TestFailedReadWaitsForPrefetches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := builder{pieces: []piece{{Whole: true, Length: 3, Sum: 0x364b3fb7}}, data: []byte("abc")}
-		chunk, err := b.encode(nil)
+		chunk, err := b.bytes(nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -90,6 +90,16 @@ func (k *Key) seal(b []byte) []byte {
 	return k.aead.Seal(nonce, nonce, b, nil)
 }
 
+// sealInPlace is like seal, but overwrites b, and returns the nonce separately.
+func (k *Key) sealInPlace(b []byte) (nonce, sealed []byte) {
+	if k == nil {
+		return nil, b
+	}
+	nonce = make([]byte, k.aead.NonceSize())
+	_, _ = rand.Read(nonce) // it never fails
+	return nonce, k.aead.Seal(b[:0], nonce, b, nil)
+}
+
 // open returns what was sealed.
 func (k *Key) open(mark byte, b []byte) ([]byte, error) {
 	switch {

@@ -37,7 +37,7 @@ func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at ka
 	if err != nil {
 		return err
 	}
-	if err := w.put(ctx, w.root+metadataFolder+timeName(at), data); errors.Is(err, errNameTaken) {
+	if err := w.put(ctx, w.root+metadataFolder+timeName(at), object{body: data}); errors.Is(err, errNameTaken) {
 		w.metadataAt = at // the previous controller has written this round's
 		return nil
 	} else if err != nil {

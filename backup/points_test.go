@@ -58,7 +58,7 @@ func (s *pointStore) rounds(root string, first, last int, nodes ...int32) {
 }
 
 func (s *pointStore) round(root string, day int, node int32, pieces ...piece) {
-	data, err := (&builder{pieces: pieces}).encode(nil)
+	data, err := (&builder{pieces: pieces}).bytes(nil)
 	s.check(err)
 	s.bucket.Poke(chunkName(root, onDay(day), node, 0, true), data)
 }

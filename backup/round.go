@@ -247,6 +247,7 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 		return err
 	}
 	read.Background()
+	r.chunk.grow(read.Bytes)
 	data, err := read.AppendVerified(r.chunk.data)
 	read.Release()
 	if err != nil {
@@ -283,7 +284,7 @@ func (r *round) finish(metadata kafkaproto.Timestamp) error {
 	return r.put(true)
 }
 
-// put uploads the collected chunk. Once a chunk is in the store, failures are retried, so that an outage does not restart a long round.
+// put uploads the collected chunk; an error ends the round. Once a chunk is in the store, failures are retried, so that an outage does not restart a long round.
 func (r *round) put(last bool) error {
 	data, err := r.chunk.encode(r.w.o.Key)
 	if err != nil {
@@ -305,7 +306,7 @@ func (r *round) put(last bool) error {
 		r.w.failed(err)
 	}
 	r.names = append(r.names, name)
-	r.bytes += int64(len(data))
+	r.bytes += data.Size()
 	r.hash = hashTable(r.chunk.pieces)
 	r.link.addChunk(r.hash)
 	r.chunk.pieces = nil

@@ -17,7 +17,7 @@ func TestSweepKeepsBaseOfLateFullCopy(t *testing.T) {
 	var names []string
 	for n := range kafkaproto.Timestamp(30) { // every round builds on that of day 3
 		b := builder{pieces: []piece{roundSummary{oldest: 3 * millis(day)}.piece()}}
-		data, err := b.encode(nil)
+		data, err := b.bytes(nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func writeRounds(t testing.TB, dir string, rounds int) (names []string) {
 	for i := 1; i <= rounds; i++ {
 		at := kafkaproto.Timestamp(i * step)
 		b := builder{previous: at - step, pieces: []piece{{Whole: i == 1, Length: 3, Sum: 0x364b3fb7}}, data: []byte("abc")}
-		chunk, err := b.encode(nil)
+		chunk, err := b.bytes(nil)
 		if err != nil {
 			t.Fatal(err)
 		}

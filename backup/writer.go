@@ -208,7 +208,7 @@ func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestam
 var errNameTaken = errors.New("a different object with this name exists: a clone of this node has written it, or the clock was set back")
 
 // put creates an object. One that is there may have been made by an earlier try.
-func (w *Writer) put(ctx context.Context, name string, data []byte) error {
+func (w *Writer) put(ctx context.Context, name string, data object) error {
 	if !w.known {
 		_, err := w.o.Store.Put(ctx, clustersFolder+w.root, bytes.NewReader([]byte{'\n'}), objstore.Absent)
 		if err != nil && !errors.Is(err, objstore.ErrConflict) {
@@ -216,12 +216,12 @@ func (w *Writer) put(ctx context.Context, name string, data []byte) error {
 		}
 		w.known = true
 	}
-	_, err := w.o.Store.Put(ctx, name, bytes.NewReader(data), objstore.Absent)
+	_, err := w.o.Store.Put(ctx, name, data, objstore.Absent)
 	if !errors.Is(err, objstore.ErrConflict) {
 		return err
 	}
 	there, err := read(ctx, w.o.Store, name)
-	if err == nil && !bytes.Equal(there, data) {
+	if err == nil && !data.equal(there) {
 		return fmt.Errorf("%s: %w", name, errNameTaken)
 	}
 	return err
