@@ -57,7 +57,7 @@ type background struct {
 	deadlineNear            atomic.Bool  // deleted records are close to Options.DeletionDeadline
 	indexSublevels          atomic.Int32 // as of the last change of the index
 	removalBacklog          atomic.Int64
-	readDeficit             atomic.Int64 // see backgroundReader
+	readDeficit             atomic.Int64 // see backgroundSpan.ReadAt
 }
 
 func (b *background) init(e *Engine) {
