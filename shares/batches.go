@@ -7,7 +7,58 @@ import (
 	"sort"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares/internal/ranges"
 )
+
+// batchList holds the batches of a share partition. With a redelivery backoff, there can be millions.
+type batchList struct {
+	ranges.List[Batch, int64, batchTraits]
+}
+
+type batchTraits struct{}
+
+func (batchTraits) Last(b Batch) kafkaproto.Offset { return b.Last }
+
+// Summarize returns the number of records in a terminal state.
+func (batchTraits) Summarize(list []Batch) (done int64) {
+	for _, b := range list {
+		if b.State.Done() {
+			done += int64(b.Last-b.First) + 1
+		}
+	}
+	return done
+}
+
+func newBatchList(sorted []Batch) (l batchList) {
+	l.Edit(math.MinInt64, math.MaxInt64, func([]Batch) []Batch { return sorted })
+	return l
+}
+
+// merge is like the function merge, but its cost does not depend on the length of the list.
+func (l *batchList) merge(more []Batch, start kafkaproto.Offset) {
+	if chunks := l.Chunks(math.MinInt64); len(chunks) > 0 && chunks[0].Ranges[0].First < start {
+		l.Edit(math.MinInt64, start, func(list []Batch) []Batch { return merge(list, nil, start) })
+	}
+	for _, b := range more {
+		if b.First = max(b.First, start); b.First <= b.Last {
+			l.Edit(b.First-1, max(b.Last, b.Last+1), func(list []Batch) []Batch { return overlay(list, b) })
+		}
+	}
+}
+
+// all returns a copy of the batches.
+func (l *batchList) all() []Batch {
+	return slices.AppendSeq(slices.Grow([]Batch(nil), l.Len()), l.From(math.MinInt64))
+}
+
+// countDone returns the number of records in a terminal state.
+func (l *batchList) countDone() int32 {
+	n := int64(0)
+	for _, c := range l.Chunks(math.MinInt64) {
+		n += c.Summary
+	}
+	return int32(min(n, math.MaxInt32))
+}
 
 // merge returns a new list that combines list and more, without the offsets below start. Where batches overlap, the
 // more advanced state wins (see compareProgress), so the result does not depend on the order in which writes arrive.
@@ -65,17 +116,6 @@ func overlay(list []Batch, b Batch) []Batch {
 	}
 	add(next, b.Last, b)
 	return slices.Replace(list, from, to, parts...)
-}
-
-// countDone returns the number of records in a terminal state.
-func countDone(list []Batch) int32 {
-	n := int64(0)
-	for _, b := range list {
-		if b.State.Done() {
-			n += int64(b.Last-b.First) + 1
-		}
-	}
-	return int32(min(n, math.MaxInt32))
 }
 
 // compareProgress orders two batches by delivery count, and then by state.

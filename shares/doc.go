@@ -15,6 +15,7 @@
 //   - leader: drives delivery with log reads, timers and writes to the share coordinator.
 //   - letters: writes the dead-letter queue.
 //   - persister: routes requests to share coordinators.
+//   - internal/ranges: the list that holds large states, here and in delivery.
 //
 // Read inputs.go, machine.go and records.go. batches.go merges snapshots and updates.
 package shares

@@ -27,8 +27,9 @@ type Machine struct {
 
 // partition is the state of one share partition.
 type partition struct {
-	key Key
-	snapshot
+	key            Key
+	snapshot       // without its Batches
+	batches        batchList
 	updates        int               // number of updates since the latest snapshot
 	snapshotOffset kafkaproto.Offset // log offset of the latest snapshot
 }
@@ -120,14 +121,16 @@ func (m *Machine) initialize(in *Initialize) error {
 	} else {
 		x.epoch, x.leaderEpoch = p.epoch+1, p.leaderEpoch // earlier leaders stay fenced
 	}
+	p.batches = batchList{}
 	m.writeSnapshot(p, x)
 	return nil
 }
 
-// writeSnapshot replaces the state of p, and writes it as a snapshot.
+// writeSnapshot replaces the state of p apart from its batches, and writes all of it as a snapshot.
 func (m *Machine) writeSnapshot(p *partition, x snapshot) {
 	p.snapshot, p.updates = x, 0
-	m.write(p, snapshotKey, p.snapshot.fields)
+	x.Batches = p.batches.all()
+	m.write(p, snapshotKey, x.fields)
 }
 
 // writeState persists a leader's change. Kafka: ShareCoordinatorShard.writeState.
@@ -166,14 +169,19 @@ func (p *partition) clampStart(c Change) Change {
 	}
 	c.Start = p.Start
 	if c.CompleteCount != -1 {
-		c.CompleteCount = countDone(merge(p.Batches, c.Batches, c.Start))
+		p.batches.merge(c.Batches, c.Start) // the update merges them again, which changes nothing
+		c.CompleteCount = p.batches.countDone()
 	}
 	return c
 }
 
+// batchesPerUpdate spaces the snapshots of a large state: on average, they add at most this many batches to each
+// update. Only a redelivery backoff makes a state large enough for that to matter.
+const batchesPerUpdate = 16
+
 // writeUpdate applies an update and writes it. After UpdatesPerSnapshot updates, it writes a snapshot instead.
 func (m *Machine) writeUpdate(p *partition, x *update) {
-	if p.updates < m.o.UpdatesPerSnapshot {
+	if p.updates < max(m.o.UpdatesPerSnapshot, p.batches.Len()/batchesPerUpdate) {
 		x.Batches = merge(nil, x.Batches, x.Start)
 		m.write(p, updateKey, x.fields)
 		p.applyUpdate(x)
@@ -194,7 +202,8 @@ func (p *partition) applyUpdate(x *update) {
 	if x.leaderEpoch != -1 {
 		p.leaderEpoch = max(p.leaderEpoch, x.leaderEpoch)
 	}
-	p.Batches, p.CompleteCount = merge(p.Batches, x.Batches, p.Start), x.CompleteCount
+	p.batches.merge(x.Batches, p.Start)
+	p.CompleteCount = x.CompleteCount
 	p.updates++
 }
 
@@ -213,7 +222,7 @@ func (m *Machine) read(in *Read) (State, error) {
 	if err := m.checkExists(&in.Key); err != nil {
 		return State{}, err
 	}
-	out := State{StateEpoch: p.stateEpoch, Start: p.Start, Batches: p.Batches}
+	out := State{StateEpoch: p.stateEpoch, Start: p.Start, Batches: p.batches.all()}
 	if in.LeaderEpoch > p.leaderEpoch {
 		m.writeUpdate(p, &update{epoch: p.epoch, leaderEpoch: in.LeaderEpoch, Change: Change{Start: p.Start, CompleteCount: p.CompleteCount}})
 	}

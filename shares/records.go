@@ -124,6 +124,7 @@ func (m *Machine) apply(p *partition, version int16, key Key, value []byte) (*pa
 		if err := format.ReadValue(value, x.fields); err != nil {
 			return nil, err
 		}
+		p.batches, x.Batches = newBatchList(x.Batches), nil
 		p.snapshot, p.updates = x, 0
 	} else {
 		x := update{Change: Change{CompleteCount: -1}}

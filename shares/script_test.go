@@ -150,7 +150,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 
 func (s *script) state(m *Machine) (out string) {
 	for _, p := range m.sorted(func(*partition) bool { return true }) {
-		out += fmt.Sprintf("%v %+v %d %d\n", p.key, p.snapshot, p.updates, p.snapshotOffset)
+		out += fmt.Sprintf("%v %+v %v %d %d\n", p.key, p.snapshot, p.batches.all(), p.updates, p.snapshotOffset)
 	}
 	return out
 }
