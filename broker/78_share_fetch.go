@@ -5,7 +5,8 @@ package broker
 // Versions: 1-2. Lock renewal (KIP-1222) and exact record limits (KIP-1206) from 2.
 //
 // Behaviour:
-//   - Batches are sent from the log unchanged. The response lists the acquired offset ranges separately.
+//   - Batches are sent from the log unchanged. The response lists the acquired offset ranges separately. After a
+//     redelivery backoff, a batch may be reduced to the acquired records.
 //   - The response is delayed until records are available or max.wait.ms has passed, and until the acknowledgements are
 //     persisted.
 //   - A request that renews locks acquires no records, because waiting for them would defeat the renewal.
@@ -117,10 +118,11 @@ type shareAck struct {
 	err       error
 }
 
-// ackRules specifies whether a request may contain RENEW acknowledgements.
+// ackRules specifies how to interpret the acknowledgements of a request.
 type ackRules struct {
-	renews  bool // the request's version supports them
-	renewal bool // the request has IsRenewAck set
+	renews    bool // the request's version supports them
+	renewal   bool // the request has IsRenewAck set
+	handsBack bool // its releases include records that were not processed
 }
 
 // acknowledge validates and persists a member's acknowledgements. It calls done once for each partition, possibly
@@ -147,7 +149,11 @@ func (s *shareServer) acknowledge(r *request, image *controller.Image, session *
 			continue
 		}
 		a.submitted = true
-		s.deliveries.Acknowledge(shares.Key{Group: session.group, Topic: a.tp.id, Partition: a.tp.partition}, session.member, a.batches, finish)
+		apply := s.deliveries.Acknowledge
+		if rules.handsBack {
+			apply = s.deliveries.AcknowledgeAndHandBack
+		}
+		apply(shares.Key{Group: session.group, Topic: a.tp.id, Partition: a.tp.partition}, session.member, a.batches, finish)
 	}
 	return acks
 }

@@ -6,7 +6,8 @@ package broker
 //
 // Behaviour:
 //   - Each partition has its own error, and its acknowledgements apply atomically. The response is sent when they are persisted.
-//   - This request cannot open a session. Closing a session releases all records that the member holds.
+//   - This request cannot open a session. Closing a session releases all records that the member holds, without a
+//     redelivery backoff.
 
 import (
 	"slices"
@@ -47,7 +48,7 @@ func handleShareAcknowledge(server *Server, r *request) {
 		}
 	}
 	last := req.ShareSessionEpoch == lastShareEpoch
-	rules := ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}
+	rules := ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck, handsBack: handsBack(r.conn, req)}
 	r.releaseFrame()
 	var missing atomic.Int32
 	missing.Store(int32(len(acks)) + 1)
@@ -61,6 +62,23 @@ func handleShareAcknowledge(server *Server, r *request) {
 	}
 	s.acknowledge(r, s.quorum.Image(), session, acks, rules, done)
 	done()
+}
+
+// tagHandsBack is an empty field of a forwarded ShareAcknowledge. It replaces the client's software name, which only the
+// gateway knows.
+const tagHandsBack = 10160
+
+// handsBack reports whether a request closes its session, and releases the records that the application has not
+// processed. franz-go does that. Java and librdkafka leave them unacknowledged, so their releases are always failures.
+func handsBack(c *conn, req *kmsg.ShareAcknowledgeRequest) bool {
+	return req.ShareSessionEpoch == lastShareEpoch && (c.software == "kgo" || kafkaproto.HasTag(&req.UnknownTags, tagHandsBack))
+}
+
+// tagHandBack prepares a request for forwarding.
+func tagHandBack(c *conn, req kmsg.Request) {
+	if ack, ok := req.(*kmsg.ShareAcknowledgeRequest); ok && handsBack(c, ack) {
+		ack.UnknownTags.Set(tagHandsBack, nil)
+	}
 }
 
 func (s *shareServer) acknowledged(r *request, group string, acks []shareAck) kmsg.Response {

@@ -57,6 +57,7 @@ func forward(r *request) {
 	if kmsg.Key(r.header.Key) != kmsg.Produce { // records stay charged to request memory until the response arrives
 		r.releaseFrame()
 	}
+	tagHandBack(c, r.req)
 	reserved := reserveForwardedFetch(r)
 	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Response) {
 		r.responsePool().release(reserved)

@@ -192,12 +192,22 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 			records -= int(t.Last-t.First) + 1
 		}
 	}
-	if bytes > 0 && f.s.hasEnded(f.session) { // the session's records were released before these were acquired
+	if bytes > 0 {
+		f.releaseIfEnded()
+	}
+	return urgent || !anyKnown
+}
+
+// releaseIfEnded releases the records that were acquired after the end of the session had released the others.
+func (f *shareFetch) releaseIfEnded() {
+	switch ended, closed := f.s.hasEnded(f.session); {
+	case ended && closed:
+		f.s.deliveries.HandBack(f.session.group, f.session.member)
+	case ended:
 		for _, tp := range f.partitions {
 			f.s.deliveries.Release(f.keyOf(tp), f.session.member)
 		}
 	}
-	return urgent || !anyKnown
 }
 
 // enough reports whether min.bytes are available, without acquiring them. A partition whose state is not known yet

@@ -27,6 +27,7 @@ type shareSession struct {
 	partitions []partitionKey // in read order; those that last returned records are at the end
 	has        map[partitionKey]struct{}
 	ended      bool
+	closing    bool // the member has asked to close it, so it has not failed
 	footprint  footprint
 	charge     fairshare.Charge
 }
@@ -115,7 +116,9 @@ func (s *shareServer) next(c *conn, key shareSessionKey, epoch int32) (*shareSes
 	switch {
 	case session == nil:
 		return nil, kafkaproto.ErrShareSessionNotFound
-	case epoch == lastShareEpoch, c.forwarded:
+	case epoch == lastShareEpoch:
+		session.closing = true
+	case c.forwarded:
 	case epoch != session.epoch:
 		return nil, kafkaproto.ErrInvalidShareSessionEpoch
 	case epoch == math.MaxInt32:
@@ -164,24 +167,29 @@ func (s *shareServer) moveToEnd(session *shareSession, p partitionKey) {
 	}
 }
 
-// hasEnded reports whether a session has been closed or replaced.
-func (s *shareServer) hasEnded(session *shareSession) bool {
+// hasEnded reports whether a session has ended or been replaced, and whether its member has closed it.
+func (s *shareServer) hasEnded(session *shareSession) (ended, closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return session.ended
+	return session.ended, session.closing
 }
 
-// end closes a session, and releases the records that the member has acquired.
+// end ends a session, and releases the records that the member has acquired. They back off unless the member has
+// closed the session itself: after a lost connection, one of them may have crashed it.
 func (s *shareServer) end(session *shareSession) {
 	s.mu.Lock()
-	ends := s.sessions[session.shareSessionKey] == session
+	ends, closed := s.sessions[session.shareSessionKey] == session, session.closing
 	if ends {
 		session.removeFrom(s)
 	}
 	s.mu.Unlock()
-	if ends {
-		s.deliveries.Leave(session.group, session.member)
+	if !ends {
+		return
 	}
+	if closed {
+		s.deliveries.HandBack(session.group, session.member)
+	}
+	s.deliveries.Leave(session.group, session.member)
 }
 
 // disconnected ends the sessions of a connection that was closed.

@@ -226,6 +226,7 @@ func TestWaitingRecordsInToolsAndLinks(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	member.PollFetches(ctx).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckRelease) })
+	noError(t, member.FlushAcks(ctx)) // a release that Close sends is not a failure
 	member.Close()
 	shows(b, "group describe g", "BACKOFF NEXT-DUE jobs 0 1 2 1 - - - 1 2")
 	consoleShowsWaiting(t, b, "/group?name=g", 1)

@@ -379,7 +379,7 @@ func (n *Node) serve(ctx context.Context) error {
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, SlowDisks: n.manager.SlowDisks, Iceberg: n.stores.iceberg.LocalStatus,
 		Replicas: n.manager, Groups: n.countGroups, Certificates: n.listenerSecurity.tls.expiryTimes, Lag: n.startSampling(), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
-		Ping: brokerPing(n.peers),
+		Ping: brokerPing(n.peers), ShareBacklog: n.groups.deliveries.Backlog,
 	})
 	if err := n.serveHTTPListeners(); err != nil {
 		return err

@@ -24,7 +24,7 @@ type groupParts struct {
 func (n *Node) newShareParts() (g groupParts) {
 	c, image := n.o.Config, n.quorum.Image
 	g.state = &persister.Persister{Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: image, Peers: n.peers, Partitions: n.manager, Retrying: n.metrics.Retrying}
-	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Options: func(group string) shareleader.Options {
+	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Logger: n.log, Options: func(group string) shareleader.Options {
 		return shareleader.OptionsOf(c, image(), group)
 	}}
 	g.deliveries.Send = (&letters.Sender{

@@ -123,6 +123,8 @@ type Source struct {
 	SlowDisks func() []partition.SlowDisk
 	// Iceberg returns the topics whose tables this broker commits to. It may be nil.
 	Iceberg func() []icebergstatus.Topic
+	// ShareBacklog counts the records that wait for a redelivery, and the share partitions that this pauses. It may be nil.
+	ShareBacklog func() (records int64, paused int)
 	// Ping returns nil if another broker responds. Brokers use it to choose which of them reports the cluster while there is no controller.
 	// It is nil on a node that is no broker.
 	Ping func(ctx context.Context, node int32) error
@@ -178,6 +180,9 @@ func (m *Metrics) Watch(s Source) {
 	}
 	if s.WriteAges != nil {
 		m.registry.MustRegister(writeAges{read: s.WriteAges})
+	}
+	if s.ShareBacklog != nil {
+		registerShareBacklog(m.registry, s.ShareBacklog)
 	}
 	if s.SlowDisks != nil {
 		registerSlowDisks(m.registry, s.SlowDisks)

@@ -65,6 +65,7 @@ func source(t testing.TB) Source {
 		NodeID:  1, Replicas: fakeReplicas{},
 		Image:        func() *controller.Image { return metadata },
 		Offline:      func() int { return 1 },
+		ShareBacklog: func() (int64, int) { return 0, 0 },
 		SlowDisks:    func() []partition.SlowDisk { return nil },
 		WriteAges:    func() []env.WriteAge { return []env.WriteAge{{Dir: "data"}} },
 		Engine:       func() log.Stats { return log.Stats{Logs: 7, Syncs: 3, Full: true} },

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -50,6 +51,29 @@ func (d *Delivery) Acknowledge(now time.Time, member string, acks []Ack) (write 
 			}
 			if a.First = run.Last + 1; len(a.Types) > 1 {
 				a.Types = a.Types[run.Last-run.First+1:]
+			}
+		}
+	}
+	d.coalesce()
+	return write, nil
+}
+
+// AcknowledgeAndHandBack is Acknowledge for the last request of a client that also releases the records that its
+// application has not processed. Those do not back off. Records are processed in order, so a release counts as a
+// failure only if the request also accepts or rejects a later record of the same acquisition.
+func (d *Delivery) AcknowledgeAndHandBack(now time.Time, member string, acks []Ack) (write int64, err error) {
+	if write, err = d.Acknowledge(now, member, acks); err != nil || d.o.Backoff == 0 {
+		return write, err
+	}
+	processed := map[int64]bool{} // by lock expiry, which identifies an acquisition
+	for _, a := range slices.Backward(acks) {
+		spans := d.between(max(a.First, d.start), a.Last)
+		for i := range slices.Backward(spans) {
+			s := &spans[i]
+			if id := s.lockExpiry.UnixNano(); s.state == shares.Available {
+				s.handedBack = !processed[id]
+			} else if s.state == shares.Acknowledged || s.cause == Rejected {
+				processed[id] = true
 			}
 		}
 	}
@@ -120,6 +144,7 @@ func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 			d.transition(s, shares.Acknowledged, 0)
 		case Release:
 			d.transition(s, shares.Available, 0)
+			s.releasedAlone = d.o.Backoff > 0 && r.First == r.Last
 		case Reject:
 			d.transition(s, shares.Archived, Rejected)
 		case Gap:
@@ -132,11 +157,18 @@ func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 
 // Release releases all records that a member has acquired. That takes effect when the write with the returned number
 // succeeds. The number is 0 if the member had no records. Kafka: SharePartition.releaseAcquiredRecords.
-func (d *Delivery) Release(member string) (write int64) {
+func (d *Delivery) Release(member string) (write int64) { return d.release(member, false) }
+
+// HandBack is Release for a member that has closed its session. Its records have not failed, so they do not back off.
+func (d *Delivery) HandBack(member string) (write int64) { return d.release(member, true) }
+
+func (d *Delivery) release(member string, handedBack bool) (write int64) {
 	for i := range d.spans {
 		if s := &d.spans[i]; s.state == shares.Acquired && s.member == member {
 			d.transition(s, shares.Available, 0)
 			s.pendingWrite, write = d.nextWrite, d.nextWrite
+			s.handedBack = handedBack && d.o.Backoff > 0
+			s.releasedAlone = s.releasedAlone && handedBack
 		}
 	}
 	return write

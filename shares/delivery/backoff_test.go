@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -99,5 +101,59 @@ func TestAcquiredRecordBacksOffAfterAFailover(t *testing.T) {
 	}
 	if got := acquireUpTo(d, now.Add(-1), 1); len(got) != 1 || got[0] != (Taken{1, 1, 1}) {
 		t.Errorf("a record that was never delivered: %v", got)
+	}
+}
+
+func TestFailedWriteIsRepeatedWithABackoff(t *testing.T) {
+	d, now := New(backoffOptions, &shares.State{}), time.Unix(1000, 0)
+	d.Take(now, &Wanted{Member: "m", Batches: []LogBatch{{Last: 1}, {First: 2, Last: 2, Skip: true}}, Records: 10, Size: 10})
+	d.Acknowledge(now, "m", []Ack{{First: 1, Last: 1, Types: []AckType{Accept}}})
+	d.TakeWrite()
+	d.Written(now, false)
+	if _, ok := d.TakeWrite(); ok {
+		t.Fatal("a failed write is retried by itself")
+	}
+	d.StoreStart()
+	want := []shares.Batch{{Last: 1, Count: 1}, {First: 2, Last: 2, State: shares.Archived, Count: math.MaxInt16}}
+	if got, _ := d.TakeWrite(); !slices.Equal(got.Batches, want) {
+		t.Errorf("the next write has %v, want the acquisition and the marker, but not the acknowledgement", got.Batches)
+	}
+}
+
+func TestOnlyRecordsThatWereReleasedAloneAreNotIsolated(t *testing.T) {
+	o := backoffOptions
+	o.MaxDeliveries = 3
+	for name, test := range map[string]struct {
+		fail func(*Delivery, time.Time, Taken)
+		want int
+	}{
+		"released": {func(d *Delivery, now time.Time, r Taken) {
+			d.Acknowledge(now, "m", []Ack{{r.First, r.Last, []AckType{Release}}})
+		}, 2},
+		"connection lost": {func(d *Delivery, _ time.Time, _ Taken) { d.Release("m") }, 1},
+		"lock expired":    {func(d *Delivery, now time.Time, _ Taken) { d.Expire(now.Add(o.LockFor)) }, 1},
+	} {
+		now := time.Unix(1000, 0)
+		d := New(o, &shares.State{Batches: []shares.Batch{{Count: 1}, {First: 1, Last: 1, State: shares.Acknowledged}, {First: 2, Last: 2, Count: 1}}})
+		for _, r := range acquireUpTo(d, now, 2) {
+			test.fail(d, now, r)
+		}
+		d.TakeWrite()
+		d.Written(now, true)
+		if got := acquireUpTo(d, now.Add(time.Hour), 2); len(got) != test.want {
+			t.Errorf("%s: the last delivery has %v, want %d records", name, got, test.want)
+		}
+	}
+}
+
+// The member gets only a part of a batch because of MaxInFlight, and a transaction marker follows that batch.
+func TestSkippedBatchDoesNotArchiveTheRestOfAPartialBatch(t *testing.T) {
+	for _, backoff := range []time.Duration{0, time.Second} {
+		d := New(Options{MaxDeliveries: 5, MaxInFlight: 100, LockFor: time.Minute, Backoff: backoff, MaxBackoff: backoff}, &shares.State{})
+		batches := []LogBatch{{Last: 149}, {First: 150, Last: 150, Skip: true}}
+		got := d.Take(time.Unix(1000, 0), &Wanted{Member: "m", Batches: batches, Records: 500, Size: 500, Exact: true})
+		if len(got) != 1 || got[0].Last != 99 || d.End() != 100 {
+			t.Errorf("acquired %v, and continues at %d", got, d.End())
+		}
 	}
 }

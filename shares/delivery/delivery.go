@@ -18,19 +18,22 @@ type Options struct {
 	Letters       bool          // write rejected and exhausted records to the dead-letter queue
 	Backoff       time.Duration // share.redelivery.backoff.ms; 0 disables the backoff
 	MaxBackoff    time.Duration // share.redelivery.backoff.max.ms
+	MaxWaiting    int           // group.share.partition.max.backoff.records; 0 for no limit
 }
 
 // Delivery is the delivery state of one share partition. It is not safe for concurrent use. Kafka: SharePartition.
 type Delivery struct {
 	o          Options
 	start, end kafkaproto.Offset
-	spans      []span // the in-flight records: [start, end), without gaps
+	spans      []span     // the in-flight records: [start, end), without gaps
+	waiting    waitingSet // the parked records; see backoff.go
 
 	// The remaining fields track persistence. dirty is set if a write is needed, and batches holds its changes.
 	dirty     bool
 	batches   []shares.Batch
-	nextWrite int64 // number of the next write, starting at 1
-	writing   bool  // the previous write is in flight
+	sent      []shares.Batch // those of the write in flight
+	nextWrite int64          // number of the next write, starting at 1
+	writing   bool           // the previous write is in flight
 	// sentStart is the start offset in the latest write, and storedStart that in the latest successful write.
 	sentStart, storedStart kafkaproto.Offset
 }
@@ -47,23 +50,33 @@ type span struct {
 	cause             Cause
 	sending           bool         // its dead-letter records are being written
 	backoff           backoffState // only for available records
+	releasedAlone     bool         // a member has released this single record; see redeliveryLimit
+	handedBack        bool         // the pending write releases records that the member has not processed
 }
 
 // New returns a Delivery that resumes from a persisted state, whose Start must not be NoOffset. Kafka:
 // SharePartition.maybeInitialize.
 func New(o Options, state *shares.State) *Delivery {
 	d := &Delivery{o: o, start: state.Start, end: state.Start, nextWrite: 1, storedStart: state.Start}
+	available := 0
+	for _, b := range state.Batches {
+		if b.State == shares.Available {
+			available++
+		}
+	}
+	parks := d.parks() || available > maxKafkaRanges
 	for _, b := range state.Batches {
 		if b.First = max(b.First, d.end); b.First > b.Last {
 			continue
 		}
 		if b.First > d.end { // a gap: acquired under the previous leader, but never acknowledged
-			d.spans = append(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)})
+			d.spans = d.appendSpan(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)}, parks)
 		}
-		d.spans = append(d.spans, span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1})
+		s := span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1}
+		s.releasedAlone = parks && s.first == s.last // not stored; if it is wrong, the next expired lock corrects it
+		d.spans = d.appendSpan(d.spans, s, parks)
 		d.end = b.Last + 1
 	}
-	d.coalesce()
 	return d
 }
 
@@ -76,8 +89,15 @@ func (d *Delivery) Settled() bool {
 	return !d.dirty && !d.writing && !slices.ContainsFunc(d.spans, func(s span) bool { return s.sending })
 }
 
-// SetOptions sets the options for subsequent calls.
-func (d *Delivery) SetOptions(o Options) { d.o = o }
+// SetOptions sets the options for subsequent calls. A changed backoff also applies to the records that are waiting.
+func (d *Delivery) SetOptions(o Options) {
+	old := d.o
+	d.o = o
+	if old.Backoff != o.Backoff || old.MaxBackoff != o.MaxBackoff {
+		d.waiting.reschedule(&old, &o)
+		d.coalesce()
+	}
+}
 
 // Start returns the share partition start offset (SPSO): the first record that is not complete.
 func (d *Delivery) Start() kafkaproto.Offset { return d.start }
@@ -85,25 +105,52 @@ func (d *Delivery) Start() kafkaproto.Offset { return d.start }
 // End returns the first offset after the in-flight records, which has never been acquired.
 func (d *Delivery) End() kafkaproto.Offset { return d.end }
 
-// Next returns the offset from which to read the log for the next acquisition. It returns false if no in-flight record
-// is available, and MaxInFlight has been reached. Kafka: SharePartition.nextFetchOffset and canAcquireRecords.
+// Next returns the offset from which to read the log for the next acquisition. It returns false if a limit prevents any
+// acquisition. Kafka: SharePartition.nextFetchOffset and canAcquireRecords.
 func (d *Delivery) Next() (kafkaproto.Offset, bool) {
+	first, _, ok := d.NextFrom(d.start)
+	return first, ok
+}
+
+// NextFrom is like Next, but ignores the records below an offset, which must not exceed End. If first is below End, the
+// records from first to last are available for a redelivery.
+func (d *Delivery) NextFrom(from kafkaproto.Offset) (first, last kafkaproto.Offset, ok bool) {
+	if d.parks() {
+		if d.remainingLocks() <= 0 {
+			return d.end, d.end, false
+		}
+		if e, ok := d.waiting.firstEnded(from); ok {
+			return e.first, e.last, true
+		}
+		_, full := d.Backlog()
+		return d.end, d.end, !full
+	}
 	for i := range d.spans {
-		if d.spans[i].acquirable() {
-			return d.spans[i].first, true
+		if s := &d.spans[i]; s.acquirable() && s.last >= from {
+			return max(s.first, from), s.last, true
 		}
 	}
-	return d.end, d.remainingCapacity() > 0
+	return d.end, d.end, d.remainingWindow() > 0
 }
 
-// remainingCapacity returns how many more records may be in flight. It is negative if a whole batch has exceeded the
-// limit.
-func (d *Delivery) remainingCapacity() int64 { return int64(d.o.MaxInFlight) - int64(d.end-d.start) }
+// remainingWindow returns how many more records may be in flight without a backoff. It is negative if a whole batch has
+// exceeded the limit.
+func (d *Delivery) remainingWindow() int64 { return int64(d.o.MaxInFlight) - int64(d.end-d.start) }
 
-// acquirable reports whether the records are available, with neither a write nor a backoff pending.
-func (s *span) acquirable() bool {
-	return s.state == shares.Available && s.pendingWrite == 0 && !s.backoff.pending()
+// remainingLocks replaces remainingWindow while records are parked. It counts the records that are acquired, or wait
+// for a write.
+func (d *Delivery) remainingLocks() int64 {
+	n := int64(d.o.MaxInFlight)
+	for i := range d.spans {
+		if s := &d.spans[i]; !s.done() {
+			n -= int64(s.last-s.first) + 1
+		}
+	}
+	return n
 }
+
+// acquirable reports whether the records are available, with no write pending.
+func (s *span) acquirable() bool { return s.state == shares.Available && s.pendingWrite == 0 }
 
 // done reports whether the records are in a terminal state that a failed write cannot roll back.
 func (s *span) done() bool { return s.state.Done() && s.pendingWrite == 0 }
@@ -129,21 +176,33 @@ func (d *Delivery) between(first, last kafkaproto.Offset) []span {
 	return d.spans[from:d.splitAt(last+1)]
 }
 
-// coalesce merges adjacent equivalent spans, and advances start past the completed records.
+// coalesce parks available records, merges adjacent equivalent spans, and advances start past the completed records.
 func (d *Delivery) coalesce() {
-	kept := d.spans[:0]
+	kept, parks := d.spans[:0], d.parks()
 	for _, s := range d.spans {
-		switch n := len(kept); {
-		case n == 0 && s.done():
-			d.start = s.last + 1
-		case n > 0 && kept[n-1].canMerge(&s):
-			kept[n-1].last = s.last
-		default:
-			kept = append(kept, s)
-		}
+		kept = d.appendSpan(kept, s, parks)
 	}
 	clear(d.spans[len(kept):])
 	d.spans = kept
+}
+
+// appendSpan is one step of coalesce.
+func (d *Delivery) appendSpan(spans []span, s span, parks bool) []span {
+	if parks && s.acquirable() {
+		d.park(&s)
+	}
+	n := len(spans)
+	switch {
+	case n == 0 && s.done():
+		d.start = min(s.last+1, d.waiting.first())
+		if s.first = d.start; s.first > s.last {
+			return spans
+		}
+	case n > 0 && spans[n-1].canMerge(&s):
+		spans[n-1].last = s.last
+		return spans
+	}
+	return append(spans, s)
 }
 
 func (s *span) canMerge(next *span) bool {
@@ -162,23 +221,20 @@ func (d *Delivery) Expire(now time.Time) bool {
 	for i := range d.spans {
 		if s := &d.spans[i]; s.state == shares.Acquired && !s.lockExpiry.After(now) {
 			d.transition(s, shares.Available, 0) // takes effect even if it cannot be stored
-			s.member, s.lockExpiry = "", time.Time{}
+			s.member, s.lockExpiry, s.releasedAlone = "", time.Time{}, false
 			d.beginBackoff(now, s)
-			changed = true
-		} else if s.backoff.pending() && !d.due(s).After(now) {
-			s.backoff = backoffState{}
 			changed = true
 		}
 	}
 	if changed {
 		d.coalesce()
 	}
-	return changed
+	return d.waiting.expire(now) || changed
 }
 
 // NextExpiry returns when Expire must be called next, or zero if no record is acquired or in backoff.
 func (d *Delivery) NextExpiry() (at time.Time) {
-	_, at = d.Waiting(time.Time{})
+	at = d.waiting.nextDue()
 	for i := range d.spans {
 		if u := d.spans[i].lockExpiry; !u.IsZero() && d.spans[i].state == shares.Acquired && (at.IsZero() || u.Before(at)) {
 			at = u
@@ -192,6 +248,7 @@ func (d *Delivery) StartMoved(to kafkaproto.Offset) {
 	if to <= d.start {
 		return
 	}
+	d.waiting.remove(d.start, to-1, func(*entry) bool { return true })
 	d.spans = slices.Delete(d.spans, 0, d.splitAt(to))
 	d.start, d.end, d.dirty = to, max(d.end, to), true
 	d.coalesce()

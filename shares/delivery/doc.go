@@ -18,7 +18,7 @@
 //
 // Acknowledged and Archived are terminal, and the start offset advances past them. The distance from start to end is
 // limited by MaxInFlight, so a single unacknowledged record eventually stops new acquisitions. The lock timeout and the
-// delivery limit ensure that it cannot do so forever.
+// delivery limit ensure that it cannot do so forever. A redelivery backoff has other limits: see backoff.go.
 //
 // An acknowledgement takes effect only once it is persisted. If it took effect first, a member could be sent a success
 // for a record that the next leader delivers again. So the span gets its new state together with the number of the
@@ -40,5 +40,5 @@
 // acquisitions are written too: see storeAcquisition.
 //
 // Read delivery.go for the state, then take.go for acquisition, acknowledge.go, and store.go for persistence and dead
-// letters.
+// letters. backoff.go and waiting.go add the redelivery backoff.
 package delivery

@@ -18,7 +18,10 @@ func (d *Delivery) transition(s *span, state shares.DeliveryState, cause Cause) 
 	if s.cause = cause; cause != 0 && d.o.Letters {
 		state = shares.Archiving
 	}
-	s.state = state
+	if s.state = state; state.Done() && d.parks() {
+		d.queueWrite(completedBatch(s))
+		return
+	}
 	d.queueWrite(shares.Batch{First: s.first, Last: s.last, State: state, Count: s.count})
 }
 
@@ -40,22 +43,23 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 	if d.writing || !d.dirty {
 		return c, false
 	}
-	c.Start = d.end
-	done := int64(0)
-	for i := range d.spans { // the start offset and completed count, assuming that this write succeeds
+	// The start offset and completed count, assuming that this write succeeds.
+	c.Start = min(d.end, d.waiting.first())
+	incomplete := d.waiting.records
+	for i := range d.spans {
 		if s := &d.spans[i]; !s.state.Done() {
 			c.Start = min(c.Start, s.first)
-		} else if c.Start < d.end {
-			done += int64(s.last-s.first) + 1
+			incomplete += int64(s.last-s.first) + 1
 		}
 	}
-	c.CompleteCount = int32(min(done, math.MaxInt32))
+	c.CompleteCount = int32(min(int64(d.end-c.Start)-incomplete, math.MaxInt32))
 	for _, b := range d.batches {
 		if b.First = max(b.First, c.Start); b.First <= b.Last {
 			c.Batches = append(c.Batches, b)
 		}
 	}
 	d.batches, d.dirty, d.writing, d.sentStart = d.batches[:0], false, true, c.Start
+	d.sent = c.Batches
 	d.nextWrite++
 	return c, true
 }
@@ -66,7 +70,10 @@ func (d *Delivery) Written(now time.Time, ok bool) int64 {
 	write := d.nextWrite - 1
 	if d.writing = false; ok {
 		d.storedStart = d.sentStart
+	} else if d.parks() {
+		d.repeatWrite(d.sent)
 	}
+	d.sent = nil
 	for i := range d.spans {
 		s := &d.spans[i]
 		if s.pendingWrite != write {
@@ -74,10 +81,13 @@ func (d *Delivery) Written(now time.Time, ok bool) int64 {
 		}
 		if s.pendingWrite = 0; ok {
 			s.member, s.lockExpiry = "", time.Time{}
-			d.beginBackoff(now, s)
+			if !s.handedBack {
+				d.beginBackoff(now, s)
+			}
 		} else {
 			s.state, s.cause = shares.Acquired, 0
 		}
+		s.handedBack = false
 	}
 	d.coalesce()
 	if !ok {

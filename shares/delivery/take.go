@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -34,7 +35,23 @@ type Taken struct {
 // Take acquires records for a member, and returns their ranges. It immediately archives offsets that are missing from
 // the log, as after compaction, and batches with Skip. Kafka: SharePartition.acquire.
 func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
-	t := acquisition{Delivery: d, w: w, lockExpiry: now.Add(d.o.LockFor), remaining: int64(w.Records)}
+	taken, _ := d.TakeMore(now, w, nil)
+	return taken
+}
+
+// TakeMore is Take for a request that reads the log at several ascending offsets. taken is the previous result, which
+// counts against w.Records, and is extended. more is false if the request must not acquire any later records.
+func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Taken, more bool) {
+	t := acquisition{Delivery: d, w: w, lockExpiry: now.Add(d.o.LockFor), remaining: int64(w.Records), out: taken}
+	for _, r := range taken {
+		t.remaining -= int64(r.Last-r.First) + 1
+	}
+	t.locks, t.parked = math.MaxInt64, d.parks()
+	if t.parked {
+		t.locks = d.remainingLocks()
+		_, t.full = d.Backlog()
+	}
+	more = true
 	next := min(max(w.From, d.start), d.end)
 	for i := range w.Batches {
 		b := &w.Batches[i]
@@ -48,12 +65,12 @@ func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
 		next = max(next, b.First)
 		if b.Skip {
 			d.skip(next, b.Last)
-		} else if !t.acquireBatch(next, b.Last) {
+		} else if more = t.acquireBatch(next, b.Last); !more {
 			break
 		}
 		next = b.Last + 1
 	}
-	for _, r := range t.out {
+	for _, r := range t.out[max(len(taken)-1, 0):] {
 		if r.Count == 1 {
 			spans := d.between(r.First, r.Last)
 			for i := range spans {
@@ -62,7 +79,7 @@ func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
 		}
 	}
 	d.coalesce()
-	return t.out
+	return t.out, more && t.remaining > 0
 }
 
 // skip archives the offsets from first to last that are new or acquirable.
@@ -70,6 +87,7 @@ func (d *Delivery) skip(first, last kafkaproto.Offset) {
 	if first > last {
 		return
 	}
+	d.unpark(first, last)
 	spans := d.between(first, min(last, d.end-1))
 	for i := range spans {
 		if s := &spans[i]; s.acquirable() {
@@ -96,11 +114,16 @@ type acquisition struct {
 	lockExpiry time.Time
 	remaining  int64
 	out        []Taken
+
+	parked bool  // the limits of a backoff apply
+	full   bool  // MaxWaiting has been reached
+	locks  int64 // how many more records may be locked; unlimited for Kafka's window
 }
 
 // acquireBatch acquires the acquirable records from next to last, which belong to one log batch. It returns false if
 // the member must not acquire any later records.
 func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
+	t.unpark(next, last)
 	for next <= last && t.remaining > 0 {
 		if next >= t.end {
 			return t.acquireNew(last)
@@ -111,9 +134,12 @@ func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
 		if !s.acquirable() {
 			continue
 		}
+		if t.locks <= 0 {
+			return false
+		}
 		n := int64(next - s.first)
 		if t.w.Exact {
-			n = min(n, t.remaining)
+			n = min(n, t.remaining, t.locks)
 		}
 		maxRecords := t.redeliveryLimit(s)
 		if maxRecords > 0 && len(t.out) > 0 {
@@ -124,24 +150,28 @@ func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
 		}
 		t.splitAt(s.first + kafkaproto.Offset(n))
 		t.acquire(&t.spans[i])
-		if maxRecords > 0 {
+		if maxRecords > 0 || t.spans[i].last < next-1 {
 			return false
 		}
 	}
 	return true
 }
 
-// acquireNew acquires records from the end offset up to last. It returns false if a limit has already been reached.
+// acquireNew acquires records from the end offset up to last. It returns false if a limit leaves some of them.
 func (t *acquisition) acquireNew(last kafkaproto.Offset) bool {
-	n := min(t.remaining, t.remainingCapacity())
-	if n <= 0 {
+	n := min(t.remaining, t.locks)
+	if !t.parked {
+		n = min(n, t.remainingWindow())
+	}
+	if n <= 0 || t.full {
 		return false
 	}
+	upTo := last
 	if t.w.Exact {
-		last = min(last, t.end+kafkaproto.Offset(n)-1)
+		upTo = min(last, t.end+kafkaproto.Offset(n)-1)
 	}
-	t.acquire(t.add(last))
-	return true
+	t.acquire(t.add(upTo))
+	return upTo == last
 }
 
 // redeliveryLimit returns the maximum number of the span's records to deliver at once, or 0 for no limit. Limited
@@ -151,10 +181,13 @@ func (t *acquisition) acquireNew(last kafkaproto.Offset) bool {
 // delivery limit together. Once half of the deliveries are used, each further one therefore halves the range, and the
 // last one delivers records individually. For example, with a limit of 5 and 100 records that were first delivered
 // together, deliveries 1 to 3 are unlimited, delivery 4 has at most 50 records, and delivery 5 has one.
+//
+// With a backoff, a record that a member has released alone is exempt. It has not crashed that member, and did not fail
+// because of its neighbours. A request for each such record would hold up all others.
 func (t *acquisition) redeliveryLimit(s *span) int64 {
 	threshold := max(2, (t.o.MaxDeliveries+1)/2)
 	switch excess := int(s.count) - threshold; {
-	case excess < 0:
+	case excess < 0 || s.releasedAlone && t.parked:
 		return 0
 	case t.o.MaxDeliveries > 2 && int(s.count) >= t.o.MaxDeliveries-1:
 		return 1
@@ -169,6 +202,7 @@ func (t *acquisition) acquire(s *span) {
 	s.count++
 	t.storeAcquisition(s)
 	t.remaining -= int64(s.last-s.first) + 1
+	t.locks -= int64(s.last-s.first) + 1
 	if n := len(t.out); n > 0 {
 		r := &t.out[n-1]
 		if r.Last == s.first-1 && r.Count == s.count && (t.w.Exact || int64(r.Last-r.First)+1 < int64(t.w.Size)) {

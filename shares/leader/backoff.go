@@ -25,12 +25,13 @@ type idleShare struct {
 
 // keepBackoffs is called just before a share partition is unloaded for lack of sessions. sp.mu is held.
 func (sp *sharePartition) keepBackoffs() {
-	if !sp.d.Resumable() {
+	l, k := sp.l, sp.key
+	o := l.Options(k.Group)
+	if o.Backoff == 0 {
 		return
 	}
-	l, k := sp.l, sp.key
 	idle := &idleShare{d: sp.d, part: sp.part, epoch: sp.epoch, stateEpoch: sp.stateEpoch}
-	keep := l.Options(k.Group).MaxBackoff + idleRetention
+	keep := o.MaxBackoff + idleRetention
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.idle == nil {
@@ -75,6 +76,28 @@ func (l *Leader) dropIdle(all bool) {
 	}
 }
 
+// inspect calls read with the state of a share partition, which may be idle. It returns false if this node has not loaded it.
+func (l *Leader) inspect(k shares.Key, o *Options, read func(*delivery.Delivery)) bool {
+	if sp := l.find(k); sp != nil {
+		sp.mu.Lock()
+		if sp.d != nil && sp.closeErr == nil {
+			sp.d.SetOptions(o.Options)
+			read(sp.d)
+			sp.unlock(false)
+			return true
+		}
+		sp.mu.Unlock()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	idle := l.idle[k]
+	if idle != nil {
+		idle.d.SetOptions(o.Options)
+		read(idle.d)
+	}
+	return idle != nil
+}
+
 // Waiting describes a share partition's records in redelivery backoff. It returns false if the group has no backoff. A
 // new leader reports none until a member fetches.
 func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
@@ -82,22 +105,66 @@ func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
 	if o.Backoff == 0 {
 		return w, false
 	}
-	count := func(d *delivery.Delivery) {
+	l.inspect(k, &o, func(d *delivery.Delivery) {
 		records, next := d.Waiting(l.Clock.Now())
 		w = kafkaproto.Waiting{Records: records, NextDue: kafkaproto.Timestamp(next.UnixMilli())}
-	}
-	if sp := l.find(k); sp != nil {
-		sp.mu.Lock()
-		defer sp.mu.Unlock()
-		if sp.d != nil && sp.closeErr == nil {
-			count(sp.d)
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if idle := l.idle[k]; idle != nil {
-		idle.d.SetOptions(o.Options)
-		count(idle.d)
-	}
+	})
 	return w, true
+}
+
+// WaitingRanges returns up to limit ranges of a share partition's records in redelivery backoff, in offset order,
+// starting at an offset. loaded is false if they are unknown, because no member has fetched from this leader yet.
+func (l *Leader) WaitingRanges(k shares.Key, from kafkaproto.Offset, limit int) (ranges []delivery.WaitingRange, loaded bool) {
+	o := l.Options(k.Group)
+	if o.Backoff == 0 {
+		return nil, true
+	}
+	loaded = l.inspect(k, &o, func(d *delivery.Delivery) { ranges = d.WaitingRanges(l.Clock.Now(), from, limit) })
+	return ranges, loaded
+}
+
+// AtBackoffLimit reports whether a share partition withholds new records, because too many wait for a redelivery.
+func (l *Leader) AtBackoffLimit(k shares.Key) (full bool) {
+	o := l.Options(k.Group)
+	l.inspect(k, &o, func(d *delivery.Delivery) { _, full = d.Backlog() })
+	return full
+}
+
+// pausePeriod is how long a full backlog is reported, and how often it is logged. A backlog at its limit is full only
+// between retries, which a scrape could miss.
+const pausePeriod = time.Minute
+
+// noteBacklog records that a fetch has found the backlog full. mu is held.
+func (sp *sharePartition) noteBacklog(o *Options) {
+	records, full := sp.d.Backlog()
+	if !full {
+		return
+	}
+	sp.pausedAt = sp.l.Clock.Now()
+	if sp.l.Logger != nil && sp.pausedAt.Sub(sp.warnedAt) >= pausePeriod {
+		sp.warnedAt = sp.pausedAt
+		sp.l.Logger.Warn("too many records in redelivery backoff, pausing new records",
+			"group", sp.key.Group, "topic", sp.part.TopicName(), "partition", sp.key.Partition, "records", records, "limit", o.MaxWaiting)
+	}
+}
+
+// Backlog returns the number of records that wait for a redelivery in the share partitions that have sessions, and the
+// number of those partitions whose backlog was recently full.
+func (l *Leader) Backlog() (records int64, paused int) {
+	l.mu.Lock()
+	all := l.sorted(func(*sharePartition) bool { return true })
+	l.mu.Unlock()
+	now := l.Clock.Now()
+	for _, sp := range all {
+		sp.mu.Lock()
+		if sp.d != nil && sp.closeErr == nil {
+			n, _ := sp.d.Backlog()
+			records += n
+			if now.Sub(sp.pausedAt) < pausePeriod {
+				paused++
+			}
+		}
+		sp.mu.Unlock()
+	}
+	return records, paused
 }

@@ -3,10 +3,12 @@
 // timers. Package broker calls it for requests, and the metadata watcher calls Apply.
 //
 // Read leader.go for the API, share_partition.go for the state of a share partition, then load.go, take.go and scan.go.
+// backoff.go and retries.go serve groups with a redelivery backoff.
 package leader
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -29,6 +31,8 @@ type Leader struct {
 	Options func(group string) Options
 	// Send writes dead-letter records. It calls done when they have been written or dropped.
 	Send func(k shares.Key, from *partition.Partition, l delivery.Letter, done func())
+	// Logger may be nil.
+	Logger *slog.Logger
 
 	mu         sync.Mutex // acquired after sharePartition.mu
 	partitions map[shares.Key]*sharePartition
@@ -81,11 +85,36 @@ func (l *Leader) Leave(group, member string) {
 	}
 }
 
+// HandBack releases the records of a member that has closed its session, without a redelivery backoff. It precedes Leave.
+func (l *Leader) HandBack(group, member string) {
+	l.mu.Lock()
+	all := l.sorted(func(sp *sharePartition) bool { return sp.key.Group == group })
+	l.mu.Unlock()
+	for _, sp := range all {
+		sp.mu.Lock()
+		if sp.d != nil && sp.closeErr == nil {
+			sp.d.HandBack(member)
+		}
+		sp.unlock(false)
+	}
+}
+
 var errNotLoaded = kafkaproto.ErrUnknownTopicOrPartition.With("This server does not host this topic-partition.")
 
 // Acknowledge applies a member's acknowledgements for one partition. It calls done once, when they are persisted or
 // rejected, possibly before it returns. done must not block.
 func (l *Leader) Acknowledge(k shares.Key, member string, acks []delivery.Ack, done func(error)) {
+	l.acknowledge(k, done, func(d *delivery.Delivery) (int64, error) { return d.Acknowledge(l.Clock.Now(), member, acks) })
+}
+
+// AcknowledgeAndHandBack is like Acknowledge, for delivery.Delivery.AcknowledgeAndHandBack.
+func (l *Leader) AcknowledgeAndHandBack(k shares.Key, member string, acks []delivery.Ack, done func(error)) {
+	l.acknowledge(k, done, func(d *delivery.Delivery) (int64, error) {
+		return d.AcknowledgeAndHandBack(l.Clock.Now(), member, acks)
+	})
+}
+
+func (l *Leader) acknowledge(k shares.Key, done func(error), apply func(*delivery.Delivery) (write int64, err error)) {
 	sp := l.find(k)
 	if sp == nil {
 		done(errNotLoaded)
@@ -97,7 +126,7 @@ func (l *Leader) Acknowledge(k shares.Key, member string, acks []delivery.Ack, d
 		done(errNotLoaded)
 		return
 	}
-	write, err := sp.d.Acknowledge(l.Clock.Now(), member, acks)
+	write, err := apply(sp.d)
 	sp.finish(write, err, done)
 }
 

@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/shares/delivery"
 )
 
@@ -19,8 +21,24 @@ func OptionsOf(c *config.Config, image *controller.Image, group string) (o Optio
 		Renew:         config.GroupText(set, "share.renew.acknowledge.enable") != "false",
 	}
 	o.Backoff, o.MaxBackoff = config.RedeliveryBackoff(set)
+	if o.Backoff > 0 {
+		o.MaxWaiting = maxWaiting(c, image)
+	}
 	o.Letters = image.Features()[controller.ShareVersion] >= 2 && config.GroupText(set, "errors.deadletterqueue.topic.name") != ""
 	o.ReadCommitted = config.GroupText(set, "share.isolation.level") == "read_committed"
 	o.Begin.Earliest, o.Begin.Ago = config.ParseReset(config.GroupText(set, "share.auto.offset.reset"))
 	return o
+}
+
+// segmentBytesPerWaitingRecord leaves room for a snapshot, which must fit into a segment of __share_group_state. A waiting
+// record takes up to 40 bytes there, and so does a locked one.
+const segmentBytesPerWaitingRecord = 80
+
+// maxWaiting returns the limit on a share partition's records in backoff.
+func maxWaiting(c *config.Config, image *controller.Image) int {
+	limit := c.Int("group.share.partition.max.backoff.records")
+	if segmentBytes, err := strconv.Atoi(image.Config(controller.TopicConfig, kafkaproto.ShareGroupsTopic)["segment.bytes"]); err == nil {
+		return min(limit, max(1, segmentBytes/segmentBytesPerWaitingRecord))
+	}
+	return limit
 }

@@ -107,22 +107,28 @@ func (f *scanResult) logBatches() []delivery.LogBatch {
 	return out
 }
 
-// trim restricts the read to the batches from the first to the last that contains acquired records.
-func (f *scanResult) trim(taken []delivery.Taken) Got {
-	first := slices.IndexFunc(f.batches, func(b batchAt) bool { return b.Last >= taken[0].First })
+// trim restricts the read to the batches from the first to the last that contains acquired records. Those below from
+// belong to other reads.
+func (f *scanResult) trim(taken []delivery.Taken, from kafkaproto.Offset) Got {
+	own := taken[slices.IndexFunc(taken, func(t delivery.Taken) bool { return t.Last >= from })]
+	first := slices.IndexFunc(f.batches, func(b batchAt) bool { return b.Last >= own.First })
 	last := first
 	for last+1 < len(f.batches) && f.batches[last+1].First <= taken[len(taken)-1].Last {
 		last++
 	}
 	begin, end := f.batches[first].begin, f.batches[last].end
-	got := Got{Read: f.Read, Bytes: end - begin, Taken: taken}
+	return Got{Read: f.Read, Spans: f.spansOf(begin, end), Bytes: end - begin, Taken: taken}
+}
+
+// spansOf returns the spans of the read's bytes from begin up to end.
+func (f *scanResult) spansOf(begin, end int) (spans []env.Span) {
 	at := 0
 	for _, s := range f.Spans {
 		from, to := max(begin, at), min(end, at+s.Len)
 		if from < to {
-			got.Spans = append(got.Spans, env.Span{File: s.File, Pos: s.Pos + int64(from-at), Len: to - from})
+			spans = append(spans, env.Span{File: s.File, Pos: s.Pos + int64(from-at), Len: to - from})
 		}
 		at += s.Len
 	}
-	return got
+	return spans
 }

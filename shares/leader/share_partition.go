@@ -24,6 +24,9 @@ type sharePartition struct {
 	epoch         kafkaproto.LeaderEpoch
 	cursor        log.Cursor // owned by the goroutine that has set reading
 	lastReadBytes int        // likewise; the bytes that the last read needed
+	// newFirst is owned likewise. It is set after retries that had to be delivered apart from other records, so that they
+	// take only every second request.
+	newFirst bool
 
 	mu          sync.Mutex
 	d           *delivery.Delivery // nil until the state is loaded
@@ -37,6 +40,8 @@ type sharePartition struct {
 	pendingAcks []pendingAck
 	timer       env.Timer
 	expiry      time.Time // when the timer fires; zero if it is not set
+	pausedAt    time.Time // when a fetch last found the backlog full
+	warnedAt    time.Time // when that was last logged
 }
 
 // pendingAck is an acknowledgement whose response waits for a write to the share coordinator.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"time"
@@ -23,6 +24,11 @@ type Wanted struct {
 	Size     int  // see delivery.Wanted
 	// Waiter is fired when records may have become available. It is nil if the request does not wait.
 	Waiter *partition.Waiter
+}
+
+// from returns the request for the batches of a read that starts at an offset.
+func (w *Wanted) from(offset kafkaproto.Offset, read *scanResult) *delivery.Wanted {
+	return &delivery.Wanted{Member: w.Member, From: offset, Batches: read.logBatches(), Records: w.Records, Exact: w.Exact, Size: w.Size}
 }
 
 // Got is the result of Take: record batches, and the offset ranges in them that the member has acquired. If it acquired
@@ -55,13 +61,16 @@ func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wa
 		return got, nil
 	}
 	sp.d.SetOptions(o.Options)
+	backlog, _ := sp.d.Backlog()
+	expired := backlog > 0 && sp.d.Expire(l.Clock.Now()) // a changed backoff may have ended some
 	sp.reading = true
 	got, err = sp.acquire(o, w)
 	sp.reading = false
+	sp.noteBacklog(o)
 	if len(got.Taken) == 0 && err == nil {
 		sp.waiters.add(w.Waiter)
 	}
-	sp.unlock(false)
+	sp.unlock(expired)
 	return got, err
 }
 
@@ -81,33 +90,72 @@ func (l *Leader) getOrLoadLocked(k shares.Key, part *partition.Partition) (*shar
 
 // acquire reads the log until the member has acquired records, or no progress is possible. It is called with mu held,
 // and releases it while reading.
+//
+// A failure to read some due records does not hold up others. It is returned once nothing else can be acquired.
 func (sp *sharePartition) acquire(o *Options, w *Wanted) (got Got, err error) {
+	if sp.newFirst {
+		sp.newFirst = false
+		if from, _, ok := sp.d.NextFrom(sp.d.End()); ok {
+			if got, err = sp.acquireFrom(from, &retries{}, o, w); err != nil || len(got.Taken) > 0 {
+				return got, err
+			}
+		}
+	}
+	var retryErr error
 	for last := kafkaproto.NoOffset; ; {
 		from, ok := sp.d.Next()
 		if !ok || from == last || w.Records <= 0 {
-			return got, nil
+			return got, retryErr
 		}
 		last = from
-		limit := scanLimit{records: w.Records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
-		sp.mu.Unlock()
-		read := sp.readEnough(from, limit, o, w)
-		sp.mu.Lock()
+		var due retries
+		if backlog, _ := sp.d.Backlog(); backlog > 0 && from < sp.d.End() {
+			if due = sp.acquireRetries(o, w); sp.closeErr != nil {
+				return got, sp.closeErr
+			}
+			retryErr = due.err
+			sp.newFirst = !due.more && due.records < w.Records
+			from, _, ok = sp.d.NextFrom(sp.d.End())
+			ok = ok && due.more && from >= due.next && len(due.data) < w.MaxBytes // no batch may be sent twice
+		}
+		if ok {
+			got, err = sp.acquireFrom(from, &due, o, w)
+		}
 		switch {
-		case read.err != nil:
-			return got, read.err
-		case sp.closeErr != nil:
-			read.Release()
-			return got, sp.closeErr
+		case sp.closeErr != nil || len(got.Taken) > 0:
+			return got, err
+		case len(due.taken) > 0:
+			return due.alone(), nil
+		case err != nil:
+			return got, cmp.Or(retryErr, err)
 		}
-		sp.d.StartMoved(read.start)
-		taken := sp.d.Take(sp.l.Clock.Now(), &delivery.Wanted{
-			Member: w.Member, From: from, Batches: read.logBatches(), Records: w.Records, Exact: w.Exact, Size: w.Size,
-		})
-		if len(taken) > 0 {
-			return read.trim(taken), nil
-		}
-		read.Release()
 	}
+}
+
+// acquireFrom acquires records from one sequential read, whose batches are sent from the log unchanged. If it acquires
+// any, the result includes the due records. It releases mu while reading.
+func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *Options, w *Wanted) (got Got, err error) {
+	rest := *w
+	rest.MaxBytes -= len(due.data)
+	rest.OneBatch = w.OneBatch && len(due.data) == 0
+	limit := scanLimit{records: w.Records - due.records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
+	sp.mu.Unlock()
+	read := sp.readEnough(from, limit, o, &rest)
+	sp.mu.Lock()
+	switch {
+	case read.err != nil:
+		return got, read.err
+	case sp.closeErr != nil:
+		read.Release()
+		return got, sp.closeErr
+	}
+	sp.d.StartMoved(read.start)
+	taken, _ := sp.d.TakeMore(sp.l.Clock.Now(), w.from(from, &read), due.taken)
+	if n := len(taken); n == 0 || taken[n-1].Last < from {
+		read.Release()
+		return got, nil
+	}
+	return due.prependTo(read.trim(taken, from)), nil
 }
 
 // Available returns the number of bytes that a group could fetch from a partition, without acquiring records. o is the
@@ -138,21 +186,21 @@ func (l *Leader) LockTime(group string) time.Duration { return l.Options(group).
 func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted) scanResult {
 	guess := *w
 	guess.MaxBytes = min(w.MaxBytes, 2*sp.lastReadBytes+headerBytes)
-	f := sp.read(from, limit, o, &guess)
+	f := sp.read(from, limit, o, &guess, &sp.cursor)
 	if f.err == nil && f.short && guess.MaxBytes < w.MaxBytes {
 		f.Release()
-		f = sp.read(from, limit, o, w)
+		f = sp.read(from, limit, o, w, &sp.cursor)
 	}
-	if n := len(f.batches); n > 0 {
-		sp.lastReadBytes = f.batches[n-1].end
+	if n := f.scannedBytes(); n > 0 {
+		sp.lastReadBytes = n
 	}
 	return f
 }
 
-func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted) scanResult {
+func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted, cursor *log.Cursor) scanResult {
 	res := sp.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
-		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &sp.cursor, Polling: true, SkipLost: true,
+		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
 		start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})

@@ -86,6 +86,8 @@ var metricAlerts = []Alert{
 		"The backup is behind. The health report and the node's log have the cause"},
 	{"IcebergDeadLetters", health.Warning, "increase(streambus_iceberg_dead_letters_total[1h]) > 0", 0,
 		"Records could not be converted for an Iceberg table. The `reason` column of its dead-letter table has the cause"},
+	{"ShareBackoffFull", health.Warning, "streambus_share_backoff_paused_partitions > 0", 5 * time.Minute,
+		"So many records of a share group have failed that it receives no new ones. The node's log names the group"},
 	{"RecordsDamaged", health.Critical, "increase(streambus_log_corruptions_total[1h]) > 0", 0,
 		"Corrupt records were found on disk. They are re-replicated from other brokers; check the disk"},
 	{"BrokerFenced", health.Warning, perCluster("sum", `streambus_cluster_brokers{state="fenced"}`) + " > 0", 5 * time.Minute,

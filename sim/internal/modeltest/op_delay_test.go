@@ -2,6 +2,7 @@ package modeltest
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -95,10 +96,12 @@ type releaseShared struct {
 	target
 	disturbance
 	BackoffMs int64
+	Overtake  bool `json:",omitempty"` // more records than the in-flight window pass the waiting ones
 }
 
 func (op *releaseShared) generate(g *generator) {
-	*op = releaseShared{g.target(), g.disturbance(), pick[int64](g, 100, 700)}
+	*op = releaseShared{target: g.target(), disturbance: g.disturbance(), BackoffMs: pick[int64](g, 100, 700)}
+	op.Overtake = op.BackoffMs == 100
 }
 
 func (op *releaseShared) apply(r *run) {
@@ -107,7 +110,9 @@ func (op *releaseShared) apply(r *run) {
 	setBackoff := func(millis int64) {
 		r.setConfigs(kmsg.ConfigResourceTypeGroupConfig, shareGroup, map[string]string{"share.redelivery.backoff.ms": fmt.Sprint(millis)})
 	}
-	setBackoff(op.BackoffMs)
+	if setBackoff(op.BackoffMs); op.Overtake {
+		setBackoff(time.Hour.Milliseconds())
+	}
 	r.writePlain(p, "ab", nil)
 	r.await("share group releases", func() error {
 		retryAt := time.Now().Add(time.Duration(op.BackoffMs) * time.Millisecond)
@@ -117,9 +122,35 @@ func (op *releaseShared) apply(r *run) {
 		})
 	})
 	op.disturb(r, op.target)
+	if op.Overtake {
+		r.overtakeWaiting(p)
+		setBackoff(op.BackoffMs)
+	}
 	r.drainShared(p)
 	setBackoff(0)
 	for _, rec := range p.records {
 		rec.retryAt = time.Time{}
 	}
+}
+
+// overtakeWaiting consumes more records than the smallest in-flight window, while earlier ones are in a backoff that outlasts the run.
+func (r *run) overtakeWaiting(p *partition) {
+	setWindow := func(records string) {
+		r.setConfigs(kmsg.ConfigResourceTypeGroupConfig, shareGroup, map[string]string{"share.partition.max.record.locks": records})
+	}
+	setWindow("100")
+	defer setWindow("2000")
+	for range 11 {
+		r.writePlain(p, "abcdeabcde", nil)
+	}
+	r.await("share group passes the waiting records", func() error {
+		last := r.writePlain(p, "f", nil) // a new one each time, because a leader change makes acquired records wait too
+		if err := r.fetchAndAccept(p, 500); err != nil {
+			return err
+		}
+		if rec := last.records[0]; !rec.delivered && rec.expiresAt == never && slices.Contains(r.read(p, readCommitted, readOptions{}), rec) {
+			return fmt.Errorf("%v: %v was not delivered", p, rec)
+		}
+		return nil
+	})
 }

@@ -97,6 +97,13 @@ groups:
           severity: warning
         annotations:
           summary: "Records could not be converted for an Iceberg table. The reason column of its dead-letter table has the cause"
+      - alert: StreambusShareBackoffFull
+        expr: "streambus_share_backoff_paused_partitions > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "So many records of a share group have failed that it receives no new ones. The node's log names the group"
       - alert: StreambusRecordsDamaged
         expr: "increase(streambus_log_corruptions_total[1h]) > 0"
         labels:
@@ -165,6 +172,13 @@ groups:
           severity: critical
         annotations:
           summary: "Uploads and backups have stopped, because another cluster owns the timeline in the object store. If this cluster is a clone, run streambus cluster timeline fork. If it is the one to keep, run streambus cluster timeline take-over before the other one deletes its tiered records. Then restart the nodes one at a time"
+      - alert: StreambusIdentityProviderUnavailable
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"identity_provider_unavailable\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Logins fail, because an LDAP directory or a token issuer is unavailable. Repair the cause that is named: the server, the network, its certificate, or sasl.ldap.bind.password. Clients retry by themselves, and open connections continue for sasl.provider.outage.grace.ms"
       - alert: StreambusQuorumDegraded
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m
@@ -221,6 +235,13 @@ groups:
           severity: warning
         annotations:
           summary: "Node clocks differ, which shifts append times, retention, delayed delivery and the expiry of transactions and tokens, and lets a restore split transactions. Synchronize the clocks of all nodes with NTP; timedatectl or chronyc tracking shows the state. No restart is needed"
+      - alert: StreambusIdentityProviderDegraded
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"identity_provider_degraded\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Requests to an LDAP directory or a token issuer fail, but some logins still work. Repair the cause that is named: the server, the network, its certificate, or sasl.ldap.bind.password. Clients retry by themselves, and open connections continue for sasl.provider.outage.grace.ms"
       - alert: StreambusIcebergCommitFailing
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"iceberg_commit_failing\"}) > 0"
         for: 10m
