@@ -175,7 +175,9 @@ func (c *committer) create(ctx context.Context, t *topic) error {
 	case !errors.Is(err, table.ErrNotFound):
 		return err
 	}
-	err := c.rows.create(ctx, w, t.table, translate.NewLayout(t.config.Mode).Schema, spec.Transform(t.config.PartitionBy))
+	schema := translate.NewLayout(t.config.Mode).Schema
+	transform, _ := spec.ResolveTransform(t.config.PartitionBy, schema, spec.PartitionSpec{}) // the other terms wait for their columns
+	err := c.rows.create(ctx, w, t.table, schema, transform)
 	if err == nil {
 		c.s.o.Logger.Info("created an Iceberg table", "topic", t.Name, "table", c.rows.Name(), "location", w.Location(t.table))
 	}

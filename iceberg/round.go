@@ -51,7 +51,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	empty := translate.NewLayout(r.topic.config.Mode)
 	r.layout = translate.Layout{
-		Typed: empty.Typed, Flat: empty.Flat, Transform: spec.Transform(r.topic.config.PartitionBy),
+		Typed: empty.Typed, Flat: empty.Flat, Transform: r.rows.ResolveTransform(r.topic.config.PartitionBy),
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
 	}
 	r.runTasks(ctx)

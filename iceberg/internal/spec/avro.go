@@ -10,10 +10,25 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/avro/ocf"
 )
+
+// avroName replaces the characters that Avro does not allow in a name.
+func avroName(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+			return r
+		}
+		return '_'
+	}, name)
+	if name == "" || name[0] <= '9' {
+		return "_" + name
+	}
+	return name
+}
 
 func avroRecord(name string, fields ...string) string {
 	return fmt.Sprintf(`{"type":"record","name":%q,"fields":[%s]}`, name, strings.Join(fields, ","))
@@ -37,14 +52,23 @@ func avroColumnMap(keyID, valueID int, value string) string {
 	return fmt.Sprintf(`{"type":"array","logicalType":"map","items":%s}`, pair)
 }
 
-// parsedSchemas maps the few schemas that this package writes to their *avro.Schema. Parsing costs more than encoding a small file.
-var parsedSchemas sync.Map
+// maxParsedSchemas bounds parsedSchemas, which gains an entry for each partition spec.
+const maxParsedSchemas = 256
+
+// parsedSchemas maps the schemas that this package writes to their *avro.Schema. Parsing costs more than encoding a small file.
+var (
+	parsedSchemas sync.Map
+	parseCount    atomic.Int64
+)
 
 func parseOnce(schema string) (*avro.Schema, error) {
 	if parsed, ok := parsedSchemas.Load(schema); ok {
 		return parsed.(*avro.Schema), nil
 	}
 	parsed, err := avro.Parse(schema)
+	if parseCount.Add(1)%maxParsedSchemas == 0 {
+		parsedSchemas.Clear()
+	}
 	if err == nil {
 		parsedSchemas.Store(schema, parsed)
 	}

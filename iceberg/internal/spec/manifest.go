@@ -1,10 +1,8 @@
 package spec
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 )
 
@@ -47,12 +45,18 @@ func EncodeManifest(s Snapshot, schema Schema, partitioning PartitionSpec, entri
 		"content":           "data",
 	}
 	f := ManifestFile{SpecID: partitioning.ID, Sequence: s.Sequence, MinSequence: s.Sequence, SnapshotID: s.ID, Partitions: &[]FieldSummary{}}
-	if len(partitioning.Fields) > 0 {
-		f.Partitions = &[]FieldSummary{summarize(entries)}
+	partition, err := newPartitionRecord(schema, partitioning)
+	if err != nil {
+		return nil, ManifestFile{}, err
 	}
+	ranges := make([]fieldRange, len(partition.fields))
 	records := make([]entryRecord, len(entries))
 	for i, e := range entries {
-		records[i] = entryRecord{Status: e.Status, SnapshotID: &e.SnapshotID, Sequence: &e.Sequence, FileSequence: &e.Sequence, File: newFileRecord(e.File)}
+		values, err := partition.encode(e.File.Partition, ranges)
+		if err != nil {
+			return nil, ManifestFile{}, err
+		}
+		records[i] = entryRecord{Status: e.Status, SnapshotID: &e.SnapshotID, Sequence: &e.Sequence, FileSequence: &e.Sequence, File: newFileRecord(e.File, values)}
 		switch e.Status {
 		case Added:
 			f.AddedFiles++
@@ -66,37 +70,30 @@ func EncodeManifest(s Snapshot, schema Schema, partitioning PartitionSpec, entri
 			f.DeletedRows += e.File.Records
 		}
 	}
-	data, err := encodeAvro(manifestSchema(partitioning), header, marker, records)
+	for i, r := range ranges {
+		*f.Partitions = append(*f.Partitions, r.summary(partition.fields[i].result.Kind))
+	}
+	data, err := encodeAvro(manifestSchema(partition), header, marker, records)
 	f.Length = int64(len(data))
 	return data, f, err
 }
 
-func summarize(entries []ManifestEntry) FieldSummary {
-	var units []int32
-	for _, e := range entries {
-		if e.File.Partition.Valid {
-			units = append(units, e.File.Partition.Units)
-		}
-	}
-	s := FieldSummary{ContainsNull: len(units) < len(entries), ContainsNaN: new(false)}
-	if len(units) > 0 {
-		s.Lower = new(binary.LittleEndian.AppendUint32(nil, uint32(slices.Min(units))))
-		s.Upper = new(binary.LittleEndian.AppendUint32(nil, uint32(slices.Max(units))))
-	}
-	return s
-}
-
 // LiveEntries decodes a manifest from EncodeManifest, without its deleted entries.
-func (f ManifestFile) LiveEntries(data []byte) ([]ManifestEntry, error) {
+func (f ManifestFile) LiveEntries(data []byte, schema Schema, partitioning PartitionSpec) ([]ManifestEntry, error) {
+	partition, err := newPartitionRecord(schema, partitioning)
+	if err != nil {
+		return nil, err
+	}
 	var entries []ManifestEntry
-	err := decodeAvro(data, func(r entryRecord) error {
+	err = decodeAvro(data, func(r entryRecord) error {
 		if r.SnapshotID == nil || r.Sequence == nil {
 			return fmt.Errorf("the entry of %s lacks its snapshot id or sequence number", r.File.Path)
 		}
+		value, err := partition.decode(r.File.Partition)
 		if r.Status != Deleted {
-			entries = append(entries, ManifestEntry{Status: r.Status, SnapshotID: *r.SnapshotID, Sequence: *r.Sequence, File: r.File.dataFile()})
+			entries = append(entries, ManifestEntry{Status: r.Status, SnapshotID: *r.SnapshotID, Sequence: *r.Sequence, File: r.File.dataFile(partition.transform, value)})
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, err

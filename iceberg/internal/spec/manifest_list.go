@@ -1,9 +1,6 @@
 package spec
 
-import (
-	"encoding/binary"
-	"strconv"
-)
+import "strconv"
 
 // ManifestFile is an entry of a manifest list, with all fields of format version 2.
 type ManifestFile struct {
@@ -37,21 +34,6 @@ func (f ManifestFile) HasDeletes() bool { return f.Content != 0 }
 
 // LiveFiles is the number of the manifest's files that are part of the snapshot.
 func (f ManifestFile) LiveFiles() int { return f.AddedFiles + f.ExistingFiles }
-
-// MayContain reports whether a partition is within the range of a manifest from EncodeManifest.
-func (f ManifestFile) MayContain(p PartitionValue) bool {
-	if f.Partitions == nil || len(*f.Partitions) != 1 {
-		return true
-	}
-	s := (*f.Partitions)[0]
-	if !p.Valid {
-		return s.ContainsNull
-	}
-	if s.Lower == nil || s.Upper == nil || len(*s.Lower) != 4 || len(*s.Upper) != 4 {
-		return false
-	}
-	return int32(binary.LittleEndian.Uint32(*s.Lower)) <= p.Units && p.Units <= int32(binary.LittleEndian.Uint32(*s.Upper))
-}
 
 func manifestListSchema() string {
 	return avroRecord("manifest_file",

@@ -1,16 +1,6 @@
 package spec
 
-import "strings"
-
-func manifestSchema(partitioning PartitionSpec) string {
-	var partition []string
-	for _, f := range partitioning.Fields {
-		schema := `"int"`
-		if f.Transform == Day {
-			schema = `{"type":"int","logicalType":"date"}`
-		}
-		partition = append(partition, avroOptional(f.ID, f.Transform.fieldName(), schema))
-	}
+func manifestSchema(partition partitionRecord) string {
 	return avroRecord("manifest_entry",
 		avroRequired(0, "status", `"int"`),
 		avroOptional(1, "snapshot_id", `"long"`),
@@ -20,7 +10,7 @@ func manifestSchema(partitioning PartitionSpec) string {
 			avroRequired(134, "content", `"int"`),
 			avroRequired(100, "file_path", `"string"`),
 			avroRequired(101, "file_format", `"string"`),
-			avroRequired(102, "partition", avroRecord("r102", partition...)),
+			avroRequired(102, "partition", partition.avroSchema()),
 			avroRequired(103, "record_count", `"long"`),
 			avroRequired(104, "file_size_in_bytes", `"long"`),
 			avroOptional(108, "column_sizes", avroColumnMap(117, 118, `"long"`)),
@@ -45,7 +35,7 @@ type fileRecord struct {
 	Content   int32                 `avro:"content"`
 	Path      string                `avro:"file_path"`
 	Format    string                `avro:"file_format"`
-	Partition map[string]*int32     `avro:"partition"`
+	Partition map[string]any        `avro:"partition"`
 	Records   int64                 `avro:"record_count"`
 	Bytes     int64                 `avro:"file_size_in_bytes"`
 	Sizes     []columnValue[int64]  `avro:"column_sizes"`
@@ -62,11 +52,8 @@ type columnValue[T any] struct {
 	Value T   `avro:"value"`
 }
 
-func newFileRecord(f DataFile) fileRecord {
-	r := fileRecord{Path: f.Path, Format: "PARQUET", Partition: map[string]*int32{}, Records: f.Records, Bytes: f.Bytes, Splits: f.Splits}
-	if f.Partition.Valid {
-		r.Partition[f.Transform.fieldName()] = &f.Partition.Units
-	}
+func newFileRecord(f DataFile, partition map[string]any) fileRecord {
+	r := fileRecord{Path: f.Path, Format: "PARQUET", Partition: partition, Records: f.Records, Bytes: f.Bytes, Splits: f.Splits}
 	for _, c := range f.Columns {
 		r.Sizes = append(r.Sizes, columnValue[int64]{c.ID, c.Bytes})
 		r.Values = append(r.Values, columnValue[int64]{c.ID, c.Values})
@@ -84,14 +71,8 @@ func newFileRecord(f DataFile) fileRecord {
 	return r
 }
 
-func (r fileRecord) dataFile() DataFile {
-	f := DataFile{Path: r.Path, Transform: Unpartitioned, Records: r.Records, Bytes: r.Bytes, Splits: r.Splits}
-	for name, units := range r.Partition {
-		f.Transform = Transform(strings.TrimPrefix(name, TimestampColumn+"_"))
-		if units != nil {
-			f.Partition = PartitionValue{Valid: true, Units: *units}
-		}
-	}
+func (r fileRecord) dataFile(transform Transform, partition PartitionValue) DataFile {
+	f := DataFile{Path: r.Path, Transform: transform, Partition: partition, Records: r.Records, Bytes: r.Bytes, Splits: r.Splits}
 	for _, size := range r.Sizes {
 		c := ColumnStats{ID: size.ID, Bytes: size.Value}
 		c.Values, _ = take(&r.Values, c.ID)

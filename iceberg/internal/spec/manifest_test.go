@@ -26,7 +26,7 @@ func TestManifestRoundTrips(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := f.LiveEntries(data); err != nil || !reflect.DeepEqual(got, entries[:2]) {
+		if got, err := f.LiveEntries(data, schema, m.Specs[0]); err != nil || !reflect.DeepEqual(got, entries[:2]) {
 			t.Errorf("%s: entries %+v, %v", transform, got, err)
 		}
 		if got, err := f.LivePaths(data); err != nil || strings.Join(got, "") != "ab" {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 )
 
 // FormatVersion is the only supported version of the table format.
@@ -44,10 +43,10 @@ type PartitionSpec struct {
 
 // PartitionField derives a partition value from a column.
 type PartitionField struct {
-	SourceID  int       `json:"source-id"`
-	ID        int       `json:"field-id"`
-	Name      string    `json:"name"`
-	Transform Transform `json:"transform"`
+	SourceID  int    `json:"source-id"`
+	ID        int    `json:"field-id"`
+	Name      string `json:"name"`
+	Transform string `json:"transform"`
 }
 
 // Snapshot is the set of a table's files after one commit.
@@ -139,8 +138,12 @@ func (m *Metadata) Current() *Snapshot {
 
 // Ancestry returns a snapshot and its unexpired ancestors, newest first.
 func (m *Metadata) Ancestry(id int64) []*Snapshot {
+	byID := make(map[int64]*Snapshot, len(m.Snapshots))
+	for i := range m.Snapshots {
+		byID[m.Snapshots[i].ID] = &m.Snapshots[i]
+	}
 	var line []*Snapshot
-	for s := m.Snapshot(id); s != nil && len(line) < len(m.Snapshots); s = m.Snapshot(*s.ParentID) {
+	for s := byID[id]; s != nil && len(line) < len(m.Snapshots); s = byID[*s.ParentID] {
 		line = append(line, s)
 		if s.ParentID == nil {
 			break
@@ -148,31 +151,3 @@ func (m *Metadata) Ancestry(id int64) []*Snapshot {
 	}
 	return line
 }
-
-// Transform returns the transform of a partition spec, or "" if the spec is not a supported transform of TimestampColumn.
-func (m *Metadata) Transform(specID int) Transform {
-	for _, s := range m.Specs {
-		switch {
-		case s.ID != specID:
-		case len(s.Fields) == 0:
-			return Unpartitioned
-		case len(s.Fields) == 1 && s.Fields[0].SourceID == m.timestampID() && s.Fields[0].Transform.isTemporal():
-			return s.Fields[0].Transform
-		}
-	}
-	return ""
-}
-
-// timestampID returns the field id of TimestampColumn, or -1.
-func (m *Metadata) timestampID() int {
-	for _, f := range m.Schema().Fields {
-		if f.Name == TimestampColumn {
-			return f.ID
-		}
-	}
-	return -1
-}
-
-func (t Transform) isTemporal() bool { return slices.Contains([]Transform{Hour, Day, Month, Year}, t) }
-
-func (t Transform) fieldName() string { return TimestampColumn + "_" + string(t) }

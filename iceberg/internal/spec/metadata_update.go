@@ -2,12 +2,9 @@ package spec
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 )
-
-const firstPartitionFieldID = 1000
 
 // NewMetadata returns the metadata of an empty, unsorted table.
 func NewMetadata(uuid, location string, schema Schema, transform Transform) (*Metadata, error) {
@@ -70,35 +67,6 @@ func equalFields(a, b Field) bool {
 		a.Type.String() == b.Type.String() && slices.EqualFunc(a.Type.Fields, b.Type.Fields, equalFields)
 }
 
-// EnsureSpec returns the partition spec of a transform, which it adds if necessary.
-func (m *Metadata) EnsureSpec(transform Transform) (PartitionSpec, error) {
-	if transform != Unpartitioned && !transform.isTemporal() {
-		return PartitionSpec{}, fmt.Errorf("unsupported partition transform %q", transform)
-	}
-	added := PartitionSpec{Fields: []PartitionField{}}
-	field := PartitionField{SourceID: m.timestampID(), ID: max(m.LastPartitionID+1, firstPartitionFieldID), Name: transform.fieldName(), Transform: transform}
-	for _, s := range m.Specs {
-		if m.Transform(s.ID) == transform {
-			return s, nil
-		}
-		added.ID = max(added.ID, s.ID+1)
-		for _, f := range s.Fields {
-			if f.SourceID == field.SourceID && f.Transform == transform {
-				field = f // equivalent fields must share their id
-			}
-		}
-	}
-	if transform != Unpartitioned {
-		if field.SourceID < 0 {
-			return PartitionSpec{}, fmt.Errorf("the table has no column %q to partition by", TimestampColumn)
-		}
-		added.Fields = append(added.Fields, field)
-		m.LastPartitionID = max(m.LastPartitionID, field.ID)
-	}
-	m.Specs = append(m.Specs, added)
-	return added, nil
-}
-
 // AddSnapshot adds a snapshot and makes it current.
 func (m *Metadata) AddSnapshot(s Snapshot) {
 	m.Snapshots = append(m.Snapshots, s)
@@ -117,13 +85,30 @@ func (m *Metadata) setCurrent(id int64) {
 
 // RemoveSnapshots also truncates the snapshot log, in which a gap would send time travel to the wrong snapshot.
 func (m *Metadata) RemoveSnapshots(ids []int64) {
-	m.Snapshots = slices.Clone(slices.DeleteFunc(m.Snapshots, func(s Snapshot) bool { return slices.Contains(ids, s.ID) }))
+	removed := m.removeSnapshots(ids)
 	for i, entry := range slices.Backward(m.SnapshotLog) {
-		if slices.Contains(ids, entry.SnapshotID) {
+		if removed[entry.SnapshotID] {
 			m.SnapshotLog = m.SnapshotLog[i+1:]
 			break
 		}
 	}
+}
+
+// ThinSnapshots removes snapshots, and leaves gaps in the snapshot log. Time travel to a gap yields the last snapshot before it.
+func (m *Metadata) ThinSnapshots(ids []int64) {
+	removed := m.removeSnapshots(ids)
+	m.SnapshotLog = slices.DeleteFunc(m.SnapshotLog, func(entry SnapshotLogEntry) bool { return removed[entry.SnapshotID] })
+}
+
+func (m *Metadata) removeSnapshots(ids []int64) map[int64]bool {
+	removed := make(map[int64]bool, len(ids))
+	for _, id := range ids {
+		removed[id] = true
+	}
+	if len(ids) > 0 {
+		m.Snapshots = slices.Clone(slices.DeleteFunc(m.Snapshots, func(s Snapshot) bool { return removed[s.ID] }))
+	}
+	return removed
 }
 
 // RemoveUnusedSchemas keeps the current schema, those of snapshots, and the newest one, whose id must not be assigned again.

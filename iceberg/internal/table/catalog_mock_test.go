@@ -91,7 +91,7 @@ func (c *mockCatalog) create(r *http.Request) (int, any) {
 	if c.tables[name] != nil {
 		return http.StatusConflict, nil
 	}
-	transform := decode[spec.PartitionSpec](request["partition-spec"]).Fields[0].Transform
+	transform := spec.Transform(decode[spec.PartitionSpec](request["partition-spec"]).Fields[0].Transform)
 	c.tables[name] = must(spec.NewMetadata("uuid-"+name, decode[string](request["location"]), decode[spec.Schema](request["schema"]), transform))
 	c.tables[name].Properties = decode[map[string]string](request["properties"])
 	c.tables[name].CurrentSnapshotID = new(int64(-1))

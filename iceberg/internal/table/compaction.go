@@ -134,7 +134,13 @@ func (c *compaction) ownManifests() []spec.ManifestFile {
 
 // readEntries reads a manifest for compaction, which skips it after a failure.
 func (t *Table) readEntries(ctx context.Context, manifest spec.ManifestFile) ([]spec.ManifestEntry, error) {
-	entries, err := readAvro(ctx, t.w.files, manifest.Path, manifest.LiveEntries)
+	partitioning, ok := t.state.metadata.Spec(manifest.SpecID)
+	if !ok {
+		return nil, fmt.Errorf("manifest %s has the unknown partition spec %d", manifest.Path, manifest.SpecID)
+	}
+	entries, err := readAvro(ctx, t.w.files, manifest.Path, func(data []byte) ([]spec.ManifestEntry, error) {
+		return manifest.LiveEntries(data, t.Schema(), partitioning)
+	})
 	if err != nil && ctx.Err() == nil {
 		t.compaction.skip(manifest.Path, err, t.now())
 	}

@@ -84,7 +84,8 @@ func (c *compactionSchedule) duePartitions(now time.Time) []partition {
 		}
 	}
 	slices.SortFunc(due, func(a, b partition) int {
-		return cmp.Or(cmp.Compare(c.active[b].newFiles, c.active[a].newFiles), cmp.Compare(a.value.Units, b.value.Units))
+		return cmp.Or(cmp.Compare(c.active[b].newFiles, c.active[a].newFiles), cmp.Compare(a.value.Units, b.value.Units),
+			cmp.Compare(a.value.Tuple, b.value.Tuple))
 	})
 	return due[:min(len(due), maxPassMerges)]
 }

@@ -50,7 +50,7 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 
 // Problem returns the maintenance failures that still apply. Maintain reports each only when it retries.
 func (t *Table) Problem() error {
-	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure)
+	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure, t.partitioningProblem())
 }
 
 // maxQuietConflicts is how many consecutive conflicts of a maintenance step are not a problem, because a reload usually resolves them.

@@ -44,6 +44,9 @@ func (t *Table) beginSnapshot(ctx context.Context) (*snapshotWriter, error) {
 func (s *snapshotWriter) add(ctx context.Context, dataFiles []spec.DataFile) error {
 	var entries []spec.ManifestEntry
 	for _, f := range dataFiles {
+		if f.Transform.ReadsColumns() && f.Partition.Tuple == "" { // a broker of 0.4.0 repeats a transform that it cannot apply
+			f.Transform = spec.Unpartitioned
+		}
 		entries = append(entries, spec.ManifestEntry{Status: spec.Added, SnapshotID: s.snapshot.ID, Sequence: s.snapshot.Sequence, File: f})
 		s.added.count(f)
 	}

@@ -27,6 +27,7 @@ type Table struct {
 	id              Identity
 	state           state
 	retention       time.Duration // of snapshots, from the last Maintain
+	partitionBy     string        // from the last ResolveTransform
 	compaction      compactionSchedule
 	gc              gcSchedule
 	expiryFailure   error
@@ -67,6 +68,29 @@ func (t *Table) LastColumnID() int { return t.state.metadata.LastColumnID }
 // Transform returns the default partitioning, or Unpartitioned if another engine has set an unsupported one.
 func (t *Table) Transform() spec.Transform {
 	return cmp.Or(t.state.metadata.Transform(t.state.metadata.DefaultSpecID), spec.Unpartitioned)
+}
+
+// ResolveTransform returns the partitioning that a value of iceberg.partition.by means for the current schema. Problem reports the terms
+// that have no effect, once the table has rows.
+func (t *Table) ResolveTransform(partitionBy string) spec.Transform {
+	t.partitionBy = partitionBy
+	transform, _ := t.resolveTransform()
+	return transform
+}
+
+func (t *Table) resolveTransform() (spec.Transform, error) {
+	current, _ := t.state.metadata.Spec(t.state.metadata.DefaultSpecID)
+	return spec.ResolveTransform(t.partitionBy, t.Schema(), current)
+}
+
+func (t *Table) partitioningProblem() error {
+	if t.partitionBy == "" || t.Totals().Records == 0 { // the first record may bring the column
+		return nil
+	}
+	if _, err := t.resolveTransform(); err != nil {
+		return fmt.Errorf("iceberg.partition.by: %w", err)
+	}
+	return nil
 }
 
 // Property returns a table property, or "".

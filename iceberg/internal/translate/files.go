@@ -13,8 +13,9 @@ import (
 
 const (
 	maxFiles = 256
-	// minRows is the progress that maxFiles files must bring. Widely scattered timestamps would otherwise cost a file for each record.
-	minRows = 1000 * maxFiles
+	// minRowsPerFile is the progress that a file must bring on average. Widely scattered values would otherwise cost a file for each record.
+	minRowsPerFile = 1000
+	minRows        = minRowsPerFile * maxFiles
 )
 
 type fileKey struct {
@@ -23,54 +24,71 @@ type fileKey struct {
 	transform   spec.Transform
 }
 
+// overflowKey selects the file for the rows whose partition gets no file of its own.
+var overflowKey = fileKey{transform: spec.Unpartitioned}
+
 type openFile struct {
 	*datafile.Writer
 	key     fileKey
 	counted int64 // its share of files.memory; zero until it has a row
+	lastRow int   // files.rowCount after its last row
 }
 
-// files keeps one file open for each table partition, within a memory limit.
+// files keeps one file open for each table partition, within limits on memory and on the number of files. The rows of further partitions
+// share an unpartitioned file.
 type files struct {
 	put           func(deadLetters bool, content objstore.Content) (string, error)
 	limit, memory int64
 
 	rowCount          int
+	evictedAt         int // rowCount at the last eviction
 	open              []*openFile
+	byKey             map[fileKey]*openFile
 	rows, deadLetters []spec.DataFile // uploaded
 	err               error
 }
 
 // get returns the file for a row, which must end with commit or rollback. A new file is kept only on commit, so none is empty.
 func (fs *files) get(key fileKey, schema *datafile.Schema) (*openFile, error) {
-	if f := fs.find(key); f != nil {
+	if f := fs.byKey[key]; f != nil {
 		return f, nil
 	}
-	if count := len(fs.open) + len(fs.rows) + len(fs.deadLetters); count >= maxFiles {
-		if fs.rowCount >= minRows || count >= 2*maxFiles {
-			return nil, ErrFull
-		}
-		if key.transform != spec.Unpartitioned {
-			return fs.get(fileKey{transform: spec.Unpartitioned}, schema)
-		}
+	count := len(fs.open) + len(fs.rows) + len(fs.deadLetters)
+	if count >= maxFiles && (fs.rowCount >= minRows || count >= 2*maxFiles) {
+		return nil, ErrFull
 	}
-	return &openFile{Writer: datafile.NewWriter(schema), key: key}, nil
+	if key.transform != spec.Unpartitioned && (count >= maxFiles || !fs.admit(schema)) {
+		return fs.get(overflowKey, schema)
+	}
+	return &openFile{Writer: datafile.NewWriter(schema), key: key}, fs.err
 }
 
-func (fs *files) find(key fileKey) *openFile {
-	for _, f := range slices.Backward(fs.open) {
-		if f.key == key {
-			return f
-		}
+// admit reports whether another partition can have an open file. An empty file of a wide table already takes much memory, so empty files
+// get only half of the limit: otherwise makeRoom would upload them with one row each. The least recently used file is closed in favor of
+// the new one only once per minRowsPerFile, which lets sorted input advance through its partitions.
+func (fs *files) admit(schema *datafile.Schema) bool {
+	if int64(len(fs.open)) < max(fs.limit/2/schema.WriterBytes(), 2) {
+		return true
 	}
-	return nil
+	if fs.rowCount-fs.evictedAt < minRowsPerFile {
+		return false
+	}
+	fs.evictedAt = fs.rowCount
+	fs.upload(slices.MinFunc(fs.open, func(a, b *openFile) int { return cmp.Compare(a.lastRow, b.lastRow) }))
+	return true
 }
 
 func (fs *files) commit(f *openFile) {
 	if f.counted == 0 {
+		if fs.byKey == nil {
+			fs.byKey = map[fileKey]*openFile{}
+		}
 		fs.open = append(fs.open, f)
+		fs.byKey[f.key] = f
 	}
 	f.Commit()
 	fs.rowCount++
+	f.lastRow = fs.rowCount
 	fs.count(f)
 }
 
@@ -110,6 +128,7 @@ func (fs *files) largest(size func(*openFile) int64) *openFile {
 
 func (fs *files) upload(f *openFile) {
 	fs.open = slices.DeleteFunc(fs.open, func(other *openFile) bool { return other == f })
+	delete(fs.byKey, f.key)
 	fs.memory -= f.counted
 	content, file, err := f.Close()
 	if err == nil {

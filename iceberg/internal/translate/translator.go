@@ -60,6 +60,7 @@ type Translator struct {
 	layout            Layout
 	rows, deadLetters *columns
 	files             files
+	partitioning      *partitioning
 	plans             *plans // nil unless the layout is typed
 }
 
@@ -77,7 +78,10 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 		return nil, err
 	}
 	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters}
-	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes}
+	if t.partitioning, err = newPartitioning(o.Layout, rows.schema); err != nil {
+		return nil, err
+	}
+	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes - t.partitioning.memory()}
 	if o.Layout.Typed {
 		if t.plans, err = newPlans(ctx, o, rows.fields); err != nil {
 			return nil, err
@@ -137,25 +141,17 @@ func (t *Translator) addTyped(partition int32, r *kafkaproto.Record) error {
 }
 
 func (t *Translator) addRow(partition int32, r *kafkaproto.Record, writeValue func(*datafile.Row) error) error {
-	key := fileKey{transform: t.layout.Transform}
-	if micros, ok := timestampMicros(r); ok {
-		key.partition = t.layout.Transform.Apply(micros)
+	rejection, err := t.partitioning.add(&t.files, r, func(row *datafile.Row) error {
+		t.rows.write(row, partition, r)
+		return cmp.Or(writeValue(row), row.Err())
+	})
+	if errors.Is(rejection, errUntypedKey) {
+		return rejection
 	}
-	f, err := t.files.get(key, t.rows.schema)
-	if err != nil {
-		return err
+	if rejection != nil {
+		return t.Reject(partition, r, rejection.Error())
 	}
-	row := f.Begin()
-	t.rows.write(row, partition, r)
-	if err := cmp.Or(writeValue(row), row.Err()); err != nil {
-		t.files.rollback(f)
-		if errors.Is(err, errUntypedKey) {
-			return err
-		}
-		return t.Reject(partition, r, err.Error())
-	}
-	t.files.commit(f)
-	return nil
+	return err
 }
 
 // Reject writes the record to the dead-letter table. Its errors are those of Add.

@@ -34,7 +34,7 @@ func TestKeyValueRows(t *testing.T) {
 	}
 	expect(t, tr.Reject(7, &kafkaproto.Record{Value: []byte("b")}, "bad\xff"), nil)
 	files := f.close(tr)
-	expect(t, fmt.Sprint(len(files), files[0].Partition, files[1].Partition, files[1].Records), "2 {true 1} {false 0} 2")
+	expect(t, fmt.Sprint(len(files), files[0].Partition, files[1].Partition, files[1].Records), "2 {true 1 } {false 0 } 2")
 	expect(t, toJSON(f.read(f.Layout.Schema, f.rows)),
 		`[{"headers":[{"key":"a�"},{"key":"","value":""}],"key":"","offset":1,"partition":7,"timestamp":86400000000,"value":"61"},`+
 			`{"headers":[],"offset":2,"partition":7},{"headers":[],"offset":3,"partition":7,"value":""}]`)
