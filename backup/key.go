@@ -40,6 +40,8 @@ func (k *Key) AllowUnencrypted() *Key {
 // ErrKey: the backup was written with another key, with one while none is given, or without one while one is given.
 var ErrKey = errors.New("backup.key.file does not match the backup")
 
+var errNoKey = fmt.Errorf("%w: the object is encrypted; pass --key-file", ErrKey)
+
 // minKeyBytes is how many bytes a key file has at least.
 const minKeyBytes = 16
 
@@ -111,7 +113,7 @@ func (k *Key) open(mark byte, b []byte) ([]byte, error) {
 	case mark != sealed:
 		return nil, fmt.Errorf("%w: unknown encryption scheme %d", ErrNewer, mark)
 	case k == nil:
-		return nil, fmt.Errorf("%w: the object is encrypted; pass --key-file", ErrKey)
+		return nil, errNoKey
 	case len(b) < sealBytes:
 		return nil, fmt.Errorf("%w: the object is truncated", ErrDamaged)
 	}

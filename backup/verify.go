@@ -128,7 +128,7 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 	v := &verification{c: c, ctx: ctx, deep: deep, read: read}
 	if err := v.plans(); errors.Is(err, ErrNoBackup) {
 		v.unrestorable = []string{err.Error()}
-	} else if err != nil {
+	} else if err != nil && !v.lacksKey(err) {
 		v.problem("%v", err)
 	}
 	var group errgroup.Group
@@ -137,7 +137,7 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 		for _, chunks := range c.rounds[at].nodes {
 			for _, id := range chunks {
 				group.Go(func() error {
-					if err := v.chunk(id); err != nil {
+					if err := v.chunk(id); err != nil && !v.lacksKey(err) {
 						v.problem("%s: %s", id.name, strings.TrimPrefix(err.Error(), id.name+": "))
 					}
 					return nil
@@ -148,13 +148,22 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 	_ = group.Wait() // errors are collected as problems
 	v.found.Problems = append(v.found.Problems, c.foreignRounds(0, math.MaxInt64)...)
 	for _, at := range c.metadata {
-		if _, err := c.image(ctx, at); err != nil {
+		if _, err := c.image(ctx, at); err != nil && !v.lacksKey(err) {
 			v.problem("%v", err)
 		}
 	}
 	slices.SortFunc(v.found.Problems, cmp.Compare)
 	v.found.Problems = slices.Compact(v.found.Problems)
 	return v
+}
+
+// lacksKey reports whether an object is only encrypted. That says nothing about the object, so all of them become one problem.
+func (v *verification) lacksKey(err error) bool {
+	if !errors.Is(err, errNoKey) {
+		return false
+	}
+	v.problem("the backup %s is encrypted, and was not verified: pass --key-file", v.c.root)
+	return true
 }
 
 func (v *verification) problem(format string, args ...any) {

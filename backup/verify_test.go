@@ -151,3 +151,20 @@ func TestTimelineWithoutRestorePoint(t *testing.T) {
 	expect("short-lived", 0, 0, 1)
 	expect("long-lived", time.Hour, 1, 0)
 }
+
+func TestEncryptedBackupWithoutKeyIsOneProblem(t *testing.T) {
+	s := newPointStore(t)
+	key := testKey(t, strings.Repeat("made-up-", 8))
+	data, err := encodeMetadata(s.image, key)
+	s.check(err)
+	s.bucket.Poke("C"+metadataFolder+timeName(onDay(1)), data)
+	s.bucket.Poke(clustersFolder+"C", []byte("\n"))
+	for _, node := range []int32{1, 2} {
+		data, err := (&builder{pieces: []piece{roundSummary{metadata: onDay(1), oldest: onDay(1)}.piece()}}).encode(key)
+		s.check(err)
+		s.bucket.Poke(chunkName("C", onDay(1), node, 0, true), data)
+	}
+	if problems := s.verify().Problems; len(problems) != 1 || !strings.Contains(problems[0], "is encrypted, and was not verified: pass --key-file") {
+		t.Errorf("%q", problems)
+	}
+}
