@@ -190,7 +190,7 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches
 			return nil, fmt.Errorf("consume %s, partition %d: %w", e.Topic, e.Partition, e.Err)
 		}
 	}
-	return fetches, nil
+	return fetches, restoreTimestamps(ctx, client, fetches)
 }
 
 func (c *consumption) take(fetches kgo.Fetches) (err error) {

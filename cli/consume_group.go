@@ -251,6 +251,9 @@ func (m *membership) run(ctx context.Context) error {
 				return fmt.Errorf("consume as member of group %s: %w", m.o.Group, err)
 			}
 		}
+		if err := restoreTimestamps(ctx, m.client, fetches); err != nil {
+			return err
+		}
 		if err := m.take(fetches); err != nil {
 			return err
 		}

@@ -94,7 +94,11 @@ func (s *sharer) run(ctx context.Context) error {
 				return fmt.Errorf("consume as member of share group %s: %w", s.o.Group, err)
 			}
 		}
-		if err := s.take(fetches); err != nil {
+		err := restoreTimestamps(ctx, s.client, fetches)
+		if err == nil {
+			err = s.take(fetches)
+		}
+		if err != nil {
 			s.client.MarkAcks(kgo.AckRelease)
 			return err
 		}

@@ -226,6 +226,9 @@ func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*
 				known[r.Topic] = true
 				createForProducer(ctx, client, r.Topic)
 			}
+			if err == nil {
+				err = checkTimestamp(r)
+			}
 			if err != nil || ctx.Err() != nil || !p.begin() {
 				ended <- err
 				return
