@@ -63,6 +63,11 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	if err := d.checkResource(id); err != nil {
 		return err
 	}
+	if id.Kind == TopicConfig {
+		if err := d.claimIcebergName(id.Name, current, next); err != nil {
+			return err
+		}
+	}
 	for _, e := range d.img.configEvents(id, next) {
 		d.emit(e)
 	}

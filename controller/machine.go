@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/streambus/streambus/internal/icebergconfig"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -105,6 +106,8 @@ type decision struct {
 	timers      []machine.Timer
 	level       int16 // the level of streambus.version after the events
 	unsupported error // set if an event is above the level, which cancels the whole Step
+
+	icebergNames map[icebergconfig.Name]bool // see claimIcebergName
 }
 
 // emit adds events to the decision. An event that the cluster's feature level does not allow fails the whole command

@@ -109,18 +109,23 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 	if _, taken := b.img.TopicByID(id); taken || id == (kafkaproto.TopicID{}) {
 		return fail(kafkaproto.ErrUnknownServerError.With("topic id %s can't be used", id))
 	}
-	return b.emitTopic(t, id, replicas)
+	configs := map[string]string{}
+	for key, value := range t.Configs {
+		configs[key] = *value
+	}
+	if err := b.claimIcebergName(t.Name, nil, configs); err != nil {
+		return fail(err)
+	}
+	return b.emitTopic(t, id, replicas, configs)
 }
 
-func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][]int32) CreateTopicResult {
+func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][]int32, configs map[string]string) CreateTopicResult {
 	b.emit(&TopicCreated{ID: id, Name: t.Name})
 	for i, r := range replicas {
 		b.emit(&PartitionChanged{Topic: id, Partition: newPartition(b.img, kafkaproto.PartitionID(i), r)})
 	}
-	configs := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		b.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, t.Name}, Key: key, Value: t.Configs[key]})
-		configs[key] = *t.Configs[key]
 	}
 	return CreateTopicResult{
 		Name: t.Name, ID: id, NumPartitions: int32(len(replicas)), ReplicationFactor: int16(len(replicas[0])), Configs: configs,

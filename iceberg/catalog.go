@@ -22,6 +22,7 @@ const (
 
 // Catalog names the tables of the built-in catalog. A topic's current table has the topic's name, and so does the last one of a topic that is
 // deleted or has no iceberg.mode. Its earlier tables, and those of the cluster's earlier timelines, have a part of their id appended.
+// Clients know the tables by their Identifiers.
 type Catalog struct{ s *Service }
 
 // Catalog returns the built-in catalog. It returns nil without a warehouse, or with an external catalog.
@@ -69,15 +70,15 @@ func (c *Catalog) find(ctx context.Context, name string) (table.Identity, error)
 		return table.Identity{}, fs.ErrNotExist
 	}
 	tables, err := c.list(ctx, topic)
-	id, ok := tables[name]
+	e, ok := tables[name]
 	if err == nil && !ok {
 		err = fs.ErrNotExist
 	}
-	return id, err
+	return e.Identity, err
 }
 
 // list returns the tables of a topic by name, or those of all topics for "".
-func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Identity, error) {
+func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Entry, error) {
 	var entries []table.Entry
 	for _, root := range c.s.lineage {
 		more, err := c.s.o.Warehouse.tables.List(ctx, root, topic)
@@ -96,7 +97,7 @@ func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Iden
 			latest[e.Topic] = e.ID
 		}
 	}
-	tables := make(map[string]table.Identity, len(entries))
+	tables := make(map[string]table.Entry, len(entries))
 	for _, e := range entries {
 		name := e.Topic
 		if e.ID != latest[e.Topic] {
@@ -105,7 +106,7 @@ func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Iden
 		if e.DeadLetters {
 			name += deadLetterSuffix
 		}
-		tables[name] = e.Identity
+		tables[name] = e
 	}
 	return tables, nil
 }

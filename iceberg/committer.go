@@ -185,7 +185,10 @@ func (c *committer) create(ctx context.Context, t *topic) error {
 }
 
 func (c *committer) maintain(ctx context.Context, r *round) error {
-	m := table.Maintenance{SnapshotRetention: r.topic.config.SnapshotRetention, MaxFileBytes: c.s.limits.mergedFileBytes(), Merge: c.s.merge}
+	m := table.Maintenance{
+		SnapshotRetention: r.topic.config.SnapshotRetention, CommitInterval: r.topic.config.CommitInterval,
+		MaxFileBytes: c.s.limits.mergedFileBytes(), Merge: c.s.merge,
+	}
 	err := c.rows.track(c.rows.Maintain(ctx, m))
 	if c.deadLetters.current && len(r.progress.Pending) == 0 { // pending files look like orphans
 		err = errors.Join(err, c.deadLetters.track(c.deadLetters.Maintain(ctx, m)))

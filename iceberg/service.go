@@ -141,7 +141,7 @@ func (s *Service) topic(image *controller.Image, id kafkaproto.TopicID) (*topic,
 	// Offsets have a meaning only within one history of one topic, and the mode decides the type of the value column.
 	root := s.lineage[0]
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %x %d %s", root, id[:], image.Generation(id), c.Mode))
-	return &topic{t, c, table.Identity{Root: root, Topic: t.Name, ID: hex.EncodeToString(sum[:16])}}, true
+	return &topic{t, c, table.Identity{Root: root, Topic: t.Name, ID: hex.EncodeToString(sum[:16]), Name: tableName(t.Name, c)}}, true
 }
 
 func (s *Service) topicNamed(image *controller.Image, name string) (*topic, bool) {

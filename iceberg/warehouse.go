@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/iceberg/internal/table"
+	"github.com/streambus/streambus/iceberg/internal/table/rest"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
 )
@@ -48,7 +49,7 @@ func NewWarehouse(o WarehouseOptions) (*Warehouse, error) {
 // CheckConfig returns an error if an iceberg.* property is set without one that it requires. It also applies to a broker without a warehouse.
 func CheckConfig(c *config.Config) error {
 	if c.String("iceberg.catalog.url") == "" {
-		for _, name := range []string{"ca.file", "credential", "namespace", "scope", "token", "token.url", "warehouse"} {
+		for _, name := range []string{"ca.file", "credential", "namespace", "scope", "sigv4.credential", "sigv4.region", "sigv4.service", "token", "token.url", "warehouse"} {
 			if c.Origin("iceberg.catalog."+name) != config.OriginDefault {
 				return errors.New("iceberg.catalog." + name + " requires iceberg.catalog.url")
 			}
@@ -70,5 +71,9 @@ func externalCatalog(c *config.Config) *table.ExternalCatalog {
 		URL: c.String("iceberg.catalog.url"), Warehouse: c.String("iceberg.catalog.warehouse"), Namespace: c.String("iceberg.catalog.namespace"),
 		Token: c.Secret("iceberg.catalog.token").Reveal(), Credential: c.Secret("iceberg.catalog.credential").Reveal(),
 		TokenURL: c.String("iceberg.catalog.token.url"), Scope: c.String("iceberg.catalog.scope"), CAFile: c.String("iceberg.catalog.ca.file"),
+		SigV4: rest.SigV4{
+			Service: c.String("iceberg.catalog.sigv4.service"), Region: c.String("iceberg.catalog.sigv4.region"),
+			Credential: c.Secret("iceberg.catalog.sigv4.credential").Reveal(),
+		},
 	}
 }

@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/icebergrest"
@@ -94,6 +95,15 @@ func icebergQuery(t *v1.IcebergTopic, s shell, builtInCatalog bool) *part {
 	p.Code = fmt.Sprintf(`from pyiceberg.catalog import load_catalog
 
 catalog = load_catalog("streambus", uri=%q%s)
-print(catalog.load_table(("default", %q)).scan(limit=10).to_arrow())`, s.url+icebergrest.Prefix, auth, t.Topic)
+print(catalog.load_table((%s)).scan(limit=10).to_arrow())`, s.url+icebergrest.Prefix, auth, pythonIdentifier(t.GetTable(), t.Topic))
 	return p
+}
+
+// pythonIdentifier returns the quoted parts of namespace.name. The name has dots only if it is the topic's.
+func pythonIdentifier(table, topic string) string {
+	parts := strings.Split(table, ".")
+	if namespace, ok := strings.CutSuffix(table, "."+topic); ok {
+		parts = append(strings.Split(namespace, "."), topic)
+	}
+	return `"` + strings.Join(parts, `", "`) + `"`
 }

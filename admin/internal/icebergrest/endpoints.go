@@ -1,24 +1,25 @@
 package icebergrest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/icebergconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )
-
-// namespace holds all tables.
-const namespace = "default"
 
 // call is an authenticated request.
 type call struct {
@@ -30,8 +31,8 @@ type call struct {
 type object map[string]any
 
 type identifier struct {
-	Namespace [1]string `json:"namespace"`
-	Name      string    `json:"name"`
+	Namespace []string `json:"namespace"`
+	Name      string   `json:"name"`
 }
 
 type identifierPage struct {
@@ -51,7 +52,12 @@ func (c *call) config() (any, error) {
 	for _, route := range routes {
 		endpoints = append(endpoints, strings.Replace(route.pattern, Prefix+"/v1", "/v1/{prefix}", 1))
 	}
-	return object{"defaults": c.o.Catalog.ClientConfig(), "overrides": object{}, "endpoints": endpoints}, nil
+	defaults := map[string]string{}
+	maps.Copy(defaults, c.o.Catalog.ClientConfig())
+	if _, ok := TokenOf(c.request); ok {
+		defaults["token-exchange-enabled"] = "false" // Java then renews its token with the password
+	}
+	return object{"defaults": defaults, "overrides": object{}, "endpoints": endpoints}, nil
 }
 
 // unsupported refuses writes with 403, which clients neither retry nor treat as a commit with an unknown outcome.
@@ -62,31 +68,38 @@ func (c *call) unsupported() (any, error) {
 	return nil, errForbidden.with("this catalog is read-only: brokers write its tables from the topics that have iceberg.mode")
 }
 
-func checkNamespace(name string) error {
-	if name != namespace {
-		return errNoNamespace.with("namespace %.300q does not exist: all tables are in %q", name, namespace)
-	}
-	return nil
-}
+func (c *call) namespace() string { return parseNamespace(c.request.PathValue("namespace")) }
 
 func (c *call) listNamespaces() (any, error) {
-	if parent := c.request.URL.Query().Get("parent"); parent != "" {
-		return object{"namespaces": [][]string{}}, checkNamespace(parent)
+	namespaces, err := c.visibleTables()
+	if err != nil {
+		return nil, err
 	}
-	return object{"namespaces": [][]string{{namespace}}}, nil
+	parent := parseNamespace(c.request.URL.Query().Get("parent"))
+	if _, ok := namespaces[parent]; !ok && parent != "" {
+		return nil, noSuchNamespace(parent)
+	}
+	children := [][]string{}
+	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
+		if parentOf(name) == parent {
+			children = append(children, strings.Split(name, "."))
+		}
+	}
+	return object{"namespaces": children}, nil
 }
 
 func (c *call) loadNamespace() (any, error) {
-	return object{"namespace": []string{namespace}, "properties": object{}}, checkNamespace(c.request.PathValue("namespace"))
+	if err := c.checkNamespace(c.namespace()); err != nil {
+		return nil, err
+	}
+	return object{"namespace": strings.Split(c.namespace(), "."), "properties": object{}}, nil
 }
 
-func (c *call) namespaceExists() (any, error) {
-	return nil, checkNamespace(c.request.PathValue("namespace"))
-}
+func (c *call) namespaceExists() (any, error) { return nil, c.checkNamespace(c.namespace()) }
 
 // listViews is for clients that list views together with tables, whatever the advertised endpoints.
 func (c *call) listViews() (any, error) {
-	return identifierPage{Identifiers: []identifier{}}, checkNamespace(c.request.PathValue("namespace"))
+	return identifierPage{Identifiers: []identifier{}}, c.checkNamespace(c.namespace())
 }
 
 // dropMetrics accepts a scan report without reading it.
@@ -94,9 +107,6 @@ func (*call) dropMetrics() (any, error) { return nil, nil }
 
 // listTables uses the last name of a page as its token, which therefore reveals no hidden table.
 func (c *call) listTables() (any, error) {
-	if err := checkNamespace(c.request.PathValue("namespace")); err != nil {
-		return nil, err
-	}
 	query := c.request.URL.Query()
 	limit := math.MaxInt
 	if query.Has("pageSize") {
@@ -108,48 +118,76 @@ func (c *call) listTables() (any, error) {
 			limit = size
 		}
 	}
-	names, err := c.o.Catalog.Tables(c.request.Context())
+	names, err := c.tablesIn(c.namespace())
 	if err != nil {
-		return nil, c.warehouseError(err)
+		return nil, err
 	}
-	may := c.o.Rights(c.who)
+	levels := strings.Split(c.namespace(), ".")
 	page := identifierPage{Identifiers: []identifier{}}
 	for _, name := range names {
-		topic, valid := topicOf(name)
-		if !valid || name <= query.Get("pageToken") || !may(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic) {
+		if name <= query.Get("pageToken") {
 			continue
 		}
 		if len(page.Identifiers) == limit {
 			page.NextPageToken = &page.Identifiers[limit-1].Name
 			break
 		}
-		page.Identifiers = append(page.Identifiers, identifier{[1]string{namespace}, name})
+		page.Identifiers = append(page.Identifiers, identifier{levels, name})
 	}
 	return page, nil
 }
 
-// loadTable returns all snapshots, which include those that snapshots=refs asks for.
-func (c *call) loadTable() (any, error) { return c.load(kmsg.ACLOperationRead) }
+func (c *call) loadTable() (any, error) {
+	query := c.request.URL.Query()
+	snapshots := query.Get("snapshots")
+	if query.Has("snapshots") && snapshots != "all" && snapshots != "refs" {
+		return nil, errBadRequest.with("snapshots is %.40q, but must be all or refs", snapshots)
+	}
+	table, err := c.load(kmsg.ACLOperationRead)
+	if err == nil && snapshots == "refs" {
+		table.Metadata, err = withReferencedSnapshots(table.Metadata)
+	}
+	return table, err
+}
 
 func (c *call) tableExists() (any, error) {
 	_, err := c.load(kmsg.ACLOperationDescribe)
 	return nil, err
 }
 
-// load authorizes before it reads the warehouse, so a denial does not depend on whether the table exists.
+// load authorizes against the topic of the table that the identifier resolves to, and loads that very table. A table whose topic the client
+// may not describe is treated like one that does not exist, so the response reveals neither the table nor its topic.
 func (c *call) load(operation kmsg.ACLOperation) (*loadedTable, error) {
-	name := c.request.PathValue("table")
-	topic, valid := topicOf(name)
+	given := c.request.PathValue("table")
 	// Java resolves a metadata table such as default.orders.snapshots only after a NoSuchTableException for the namespace default.orders.
-	if in := c.request.PathValue("namespace"); in != namespace || !valid {
-		return nil, errNoTable.with("table %.300q does not exist in namespace %.300q", name, in)
+	missing := errNoTable.with("table %.300q does not exist in namespace %.300q: see `streambus iceberg status`", given, c.namespace())
+	namesake, valid := topicOf(given)
+	if !valid {
+		return nil, missing
 	}
-	if !c.o.Rights(c.who)(operation, kmsg.ACLResourceTypeTopic, topic) {
+	name, err := c.namer().Resolve(c.request.Context(), c.namespace(), given)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, c.warehouseError(err)
+	}
+	may := func(operation kmsg.ACLOperation, topic string) bool {
+		return c.o.Rights(c.who)(operation, kmsg.ACLResourceTypeTopic, topic)
+	}
+	switch topic, found := topicOf(name); {
+	case found && may(operation, topic):
+	case found && may(kmsg.ACLOperationDescribe, topic):
 		return nil, c.deny(operation, topic)
+	case c.namespace() == icebergconfig.DefaultNamespace && !may(operation, namesake):
+		c.audit(operation, cmp.Or(topic, namesake))
+		return nil, c.forbidden(operation, namesake)
+	default:
+		if found {
+			c.audit(operation, topic)
+		}
+		return nil, missing
 	}
 	location, metadata, err := c.o.Catalog.Load(c.request.Context(), name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errNoTable.with("table %.300q does not exist: see `streambus iceberg status %s`", name, topic)
+		return nil, missing
 	}
 	if err != nil {
 		return nil, c.warehouseError(err)
@@ -164,13 +202,22 @@ func topicOf(table string) (topic string, valid bool) {
 }
 
 func (c *call) deny(operation kmsg.ACLOperation, topic string) error {
-	resource := kmsg.ACLResourceTypeTopic.String() + ":" + topic
+	c.audit(operation, topic)
+	return c.forbidden(operation, topic)
+}
+
+func (c *call) audit(operation kmsg.ACLOperation, topic string) {
 	c.o.Audit(audit.Event{
 		Event: audit.Denied, Principal: c.who.Principal.String(), Groups: c.who.Groups.String(), Host: c.who.Address.String(), Listener: "ADMIN",
-		API: c.request.Pattern, Operation: operation.String(), Resource: resource, Code: strconv.Itoa(errForbidden.Code),
+		API: c.request.Pattern, Operation: operation.String(), Resource: topicResource(topic), Code: strconv.Itoa(errForbidden.Code),
 	})
-	return errForbidden.with("%s needs %s permission on %s", c.who.Principal, operation, resource)
 }
+
+func (c *call) forbidden(operation kmsg.ACLOperation, topic string) error {
+	return errForbidden.with("%s needs %s permission on %s", c.who.Principal, operation, topicResource(topic))
+}
+
+func topicResource(topic string) string { return kmsg.ACLResourceTypeTopic.String() + ":" + topic }
 
 func (c *call) warehouseError(err error) error {
 	if !errors.Is(c.request.Context().Err(), context.Canceled) {

@@ -1,7 +1,8 @@
 // Package icebergrest serves the built-in catalog of Iceberg topics with the read-only part of Iceberg's REST catalog API. Package admin
 // authenticates the requests and applies the HTTP budgets. The catalog hands out metadata, and never credentials for the warehouse.
 //
-// handler.go has the routes, endpoints.go implements them with the topics' ACLs, and errors.go has Iceberg's error model.
+// handler.go has the routes, endpoints.go implements them with the topics' ACLs, and errors.go has Iceberg's error model. names.go maps
+// the clients' identifiers to tables, and tokens.go exchanges passwords for tokens.
 package icebergrest
 
 import (
@@ -21,6 +22,9 @@ import (
 
 // Prefix is the catalog's path on the admin listener.
 const Prefix = "/iceberg"
+
+// TokenRoute is the catalog's OAuth 2 token endpoint.
+const TokenRoute = "POST /iceberg/v1/oauth/tokens"
 
 // warehouseTimeout bounds the object store requests of one HTTP request.
 const warehouseTimeout = 30 * time.Second
@@ -93,7 +97,7 @@ func New(o *Options, caller func(context.Context) (security.Client, error)) http
 		mux.Handle(route.pattern, handle(route.serve))
 	}
 	mux.Handle("GET /iceberg/v1/config", handle((*call).config))
-	mux.HandleFunc("POST /iceberg/v1/oauth/tokens", refuseTokenRequest)
+	mux.HandleFunc(TokenRoute, refuseTokenRequest)
 	mux.Handle("/", handle((*call).unsupported))
 	return mux
 }

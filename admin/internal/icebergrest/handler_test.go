@@ -149,3 +149,12 @@ func TestFailuresAreNotEmptyResults(t *testing.T) {
 	f.refusal = kafkaproto.ErrThrottlingQuotaExceeded
 	f.expect("GET", "/v1/config", 429, "SlowDownException")
 }
+
+func TestSnapshotsParameter(t *testing.T) {
+	f := newFixture(t)
+	const refs = `"refs":{"main":{"snapshot-id":9007199254740993},"tag":{"snapshot-id":1}},"snapshot-log":[{"snapshot-id":9007199254740992}]`
+	f.metadata = `{` + refs + `,"snapshots":[{"snapshot-id":1,"x":2},{"snapshot-id":9007199254740992},{"snapshot-id":9007199254740993}]}`
+	f.expect("GET", tables+"/orders?snapshots=bogus", 400, "must be all or refs")
+	f.etag = f.expect("GET", tables+"/orders?snapshots=all", 200, f.metadata).Header().Get("ETag")
+	f.expect("GET", tables+"/orders?snapshots=refs", 200, `{`+refs+`,"snapshots":[{"snapshot-id":1,"x":2},{"snapshot-id":9007199254740993}]}`)
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/internal/icebergconfig"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -20,13 +21,17 @@ type builtinCatalog struct{ files files }
 
 func (builtinCatalog) owner() string { return "the built-in catalog" }
 
-func (builtinCatalog) namespace() string { return "default" }
-
-func builtinName(id Identity) string {
+func builtinName(id Identity) icebergconfig.Name {
+	name := id.wantedName().In(icebergconfig.DefaultNamespace)
 	if id.DeadLetters {
-		return id.Topic + "~dlq"
+		name.Table += "~dlq"
 	}
-	return id.Topic
+	return name
+}
+
+// rename has nothing to store: the catalog takes names from topic configs and name records.
+func (builtinCatalog) rename(_ context.Context, id Identity, _ icebergconfig.Name) (icebergconfig.Name, error) {
+	return builtinName(id), nil
 }
 
 // ReadMetadata returns the current metadata file of a table in the built-in catalog, or ErrNotFound. It never writes.

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table/rest"
+	"github.com/streambus/streambus/internal/icebergconfig"
 )
 
 // externalCatalog commits through a REST catalog, which writes the metadata files.
@@ -23,31 +25,65 @@ func (c externalCatalog) owner() string {
 	return fmt.Sprintf("the catalog %s (warehouse %q, namespace %q)", strings.TrimRight(c.config.URL, "/"), c.config.Warehouse, c.config.Namespace)
 }
 
-func (c externalCatalog) namespace() string { return c.config.Namespace }
-
-// externalNames returns the preferred name of a table, and the one to use if another table has that.
-func externalNames(id Identity) []string {
-	suffix := ""
+// names returns the catalog's name for a table that was given a name, and the one to use if another table has that.
+func (c externalCatalog) names(id Identity, given icebergconfig.Name) []icebergconfig.Name {
+	preferred := given.In(c.config.Namespace)
+	fallback := preferred
+	fallback.Table += "_" + id.ID[:8]
 	if id.DeadLetters {
-		suffix = "_dlq"
+		preferred.Table += "_dlq"
+		fallback.Table += "_dlq"
 	}
-	return []string{id.Topic + suffix, id.Topic + "_" + id.ID[:8] + suffix}
+	return []icebergconfig.Name{preferred, fallback}
 }
 
+// load tries every name that the table was given. A name in a forbidden namespace must not hide the table under an earlier one.
 func (c externalCatalog) load(ctx context.Context, id Identity) (state, error) {
-	var notFound error
-	for _, name := range externalNames(id) {
-		s, err := c.loadNamed(ctx, id, name)
-		if !errors.Is(err, ErrNotFound) {
-			return s, err
-		}
-		notFound = cmp.Or(notFound, err)
+	history, err := c.files.nameHistory(ctx, id)
+	if err != nil {
+		return state{}, err
 	}
-	return state{}, notFound
+	var notFound, failure error
+	tried := map[icebergconfig.Name]bool{}
+	for _, record := range append(history, nameRecord{name: id.wantedName()}) {
+		for _, name := range c.names(id, record.name) {
+			if tried[name] {
+				continue
+			}
+			tried[name] = true
+			switch s, err := c.loadNamed(ctx, id, name); {
+			case errors.Is(err, ErrNotFound):
+				notFound = cmp.Or(notFound, err)
+			case errors.Is(err, rest.Forbidden) || errors.Is(err, rest.BadRequest):
+				failure = cmp.Or(failure, err)
+			default:
+				return s, err
+			}
+		}
+	}
+	// Brokers may lack access to the default name of a table that has another. Table.Reload still detects a table that they cannot load.
+	if id.wantedName() != history[len(history)-1].name && notFound != nil {
+		return state{}, errors.Join(notFound, failure)
+	}
+	return state{}, cmp.Or(failure, notFound)
+}
+
+func (c externalCatalog) rename(ctx context.Context, id Identity, from icebergconfig.Name) (icebergconfig.Name, error) {
+	names := c.names(id, id.wantedName())
+	if slices.Contains(names, from) {
+		return from, nil
+	}
+	switch err := c.client.Rename(ctx, from, names[0]); {
+	case errors.Is(err, rest.Conflict):
+		return from, fmt.Errorf("another table in the catalog is named %s", names[0])
+	case err != nil:
+		return from, err
+	}
+	return names[0], nil
 }
 
 // loadNamed also returns ErrNotFound if the name belongs to another table.
-func (c externalCatalog) loadNamed(ctx context.Context, id Identity, name string) (state, error) {
+func (c externalCatalog) loadNamed(ctx context.Context, id Identity, name icebergconfig.Name) (state, error) {
 	response, err := c.client.Load(ctx, name)
 	if errors.Is(err, rest.NotFound) {
 		return state{}, fmt.Errorf("%w: %v", ErrNotFound, err) // the response may be a proxy's, or concern a metadata file
@@ -64,7 +100,7 @@ func (c externalCatalog) loadNamed(ctx context.Context, id Identity, name string
 	return c.parse(id, name, response)
 }
 
-func (c externalCatalog) parse(id Identity, name string, response rest.Table) (state, error) {
+func (c externalCatalog) parse(id Identity, name icebergconfig.Name, response rest.Table) (state, error) {
 	if response.MetadataLocation == "" {
 		return state{}, fmt.Errorf("the catalog returned no metadata location for table %s", name)
 	}
@@ -73,7 +109,8 @@ func (c externalCatalog) parse(id Identity, name string, response rest.Table) (s
 }
 
 func (c externalCatalog) create(ctx context.Context, id Identity, m *spec.Metadata) (state, error) {
-	for _, name := range externalNames(id) {
+	names := c.names(id, id.wantedName())
+	for _, name := range names {
 		response, err := c.client.Create(ctx, name, m)
 		if err == nil {
 			return c.parse(id, name, response)
@@ -85,7 +122,7 @@ func (c externalCatalog) create(ctx context.Context, id Identity, m *spec.Metada
 			return state{}, cmp.Or(err, ErrConflict)
 		}
 	}
-	return state{}, fmt.Errorf("the names %q belong to other tables in %s; rename or drop one of them", externalNames(id), c.owner())
+	return state{}, fmt.Errorf("the names %q belong to other tables in %s; rename or drop one of them", names, c.owner())
 }
 
 func (c externalCatalog) commit(ctx context.Context, id Identity, base state, next *spec.Metadata) (state, error) {

@@ -15,23 +15,26 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/spec"
 )
 
-// mockCatalog is a REST catalog with the prefix "p" and one namespace.
+// mockCatalog is a REST catalog with the prefix "p". The names of its tables are unique across namespaces.
 type mockCatalog struct {
 	mu           sync.Mutex
 	namespaces   []string
 	tables       map[string]*spec.Metadata
 	versions     map[string]int
 	beforeCommit func(*spec.Metadata)
-	commitStatus int // the response to an applied commit
+	forbidden    string            // a namespace
+	renamedTo    map[string]string // namespaces, by table
+	commitStatus int               // the response to an applied commit
 }
 
 func (f *fixture) useMockCatalog() *mockCatalog {
-	c := &mockCatalog{tables: map[string]*spec.Metadata{}, versions: map[string]int{}}
+	c := &mockCatalog{tables: map[string]*spec.Metadata{}, versions: map[string]int{}, renamedTo: map[string]string{}}
 	mux := http.NewServeMux()
 	for pattern, handle := range map[string]func(*http.Request) (int, any){
 		"GET /v1/config": func(*http.Request) (int, any) {
 			return http.StatusOK, json.RawMessage(`{"defaults":{"prefix":"unused"},"overrides":{"prefix":"p"}}`)
 		},
+		"POST /v1/p/tables/rename":                         c.rename,
 		"POST /v1/p/namespaces":                            c.createNamespace,
 		"POST /v1/p/namespaces/{namespace}/tables":         c.create,
 		"GET /v1/p/namespaces/{namespace}/tables/{table}":  func(r *http.Request) (int, any) { return c.load(r.PathValue("table")) },
@@ -40,7 +43,12 @@ func (f *fixture) useMockCatalog() *mockCatalog {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if namespace := r.PathValue("namespace"); namespace != "" && !slices.Contains(c.namespaces, namespace) {
+			namespace := r.PathValue("namespace")
+			if namespace != "" && namespace == c.forbidden {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			if namespace != "" && (!slices.Contains(c.namespaces, namespace) || cmp.Or(c.renamedTo[r.PathValue("table")], namespace) != namespace) {
 				http.NotFound(w, r)
 				return
 			}
@@ -75,6 +83,27 @@ func (c *mockCatalog) createNamespace(r *http.Request) (int, any) {
 	request := decode[jsonObject](must(io.ReadAll(r.Body)))
 	c.namespaces = append(c.namespaces, strings.Join(decode[[]string](request["namespace"]), "\x1f"))
 	return http.StatusOK, request
+}
+
+func (c *mockCatalog) rename(r *http.Request) (int, any) {
+	type identifier struct {
+		Namespace []string
+		Name      string
+	}
+	request := decode[struct{ Source, Destination identifier }](must(io.ReadAll(r.Body)))
+	from, to := request.Source.Name, request.Destination.Name
+	namespace := strings.Join(request.Destination.Namespace, "\x1f")
+	switch {
+	case c.tables[from] == nil || !slices.Contains(c.namespaces, namespace):
+		return http.StatusNotFound, nil
+	case c.tables[to] != nil:
+		return http.StatusConflict, nil
+	}
+	c.tables[to] = c.tables[from]
+	c.versions[to] = c.versions[from]
+	c.renamedTo[to] = namespace
+	delete(c.tables, from)
+	return http.StatusOK, nil
 }
 
 func (c *mockCatalog) load(name string) (int, any) {

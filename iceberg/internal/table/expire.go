@@ -1,53 +1,125 @@
 package table
 
 import (
+	"cmp"
 	"context"
+	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
 )
 
-// maxSnapshots limits the history of the main branch regardless of the retention, because every commit rewrites all of it.
-const maxSnapshots = 200
+// Every commit rewrites the list of all snapshots, so its length is limited in proportion to the commit interval. That bounds the metadata
+// that a table writes per second. The upper limit holds a week of commits and merges at the default interval.
+const (
+	snapshotsPerIntervalSecond = 200
+	minSnapshotLimit           = 500
+	maxSnapshotLimit           = 12_000
+)
 
-// expiredSnapshots returns the snapshots to remove. It spares tags, other branches with their history, and snapshots that other engines
-// have staged. Retention settings on the main branch itself can only extend the history.
-func expiredSnapshots(m *spec.Metadata, now time.Time, retention time.Duration) []int64 {
+// historyPolicy decides which snapshots a table keeps. The zero value keeps all.
+type historyPolicy struct {
+	retention time.Duration
+	limit     int
+}
+
+func newHistoryPolicy(m Maintenance) historyPolicy {
+	limit := int(m.CommitInterval.Seconds() * snapshotsPerIntervalSecond)
+	return historyPolicy{m.SnapshotRetention, min(max(limit, minSnapshotLimit), maxSnapshotLimit)}
+}
+
+// obsolete returns the snapshots that are older than the retention, and those that are thinned out because too many are younger. It spares
+// tags, other branches with their history, and snapshots that other engines have staged. Retention settings on the main branch itself can
+// only extend the history.
+func (p historyPolicy) obsolete(m *spec.Metadata, now time.Time) (expired, thinned []int64) {
 	main, ok := m.Refs[spec.MainBranch]
-	if !ok || !gcEnabled(m) {
-		return nil
+	if !ok || !gcEnabled(m) || p.limit == 0 {
+		return nil, nil
 	}
 	age := func(s *spec.Snapshot) int64 { return max(0, now.UnixMilli()-s.TimestampMs) }
-	keep := map[int64]bool{}
-	history := m.Ancestry(main.SnapshotID)
+	pinned := pinnedSnapshots(m)
+	history := mainHistory(m)
+	inHistory := make(map[int64]bool, len(history))
+	retained := 0
 	for i, s := range history {
+		inHistory[s.ID] = true
+		pinned[s.ID] = pinned[s.ID] || i < main.MinSnapshots || age(s) < main.MaxSnapshotAgeMs
 		// The age of the successor counts, so that time travel reaches every moment within the retention.
-		recent := i == 0 || i < maxSnapshots && age(history[i-1]) < retention.Milliseconds()
-		keep[s.ID] = recent || i < main.MinSnapshots || age(s) < main.MaxSnapshotAgeMs
-	}
-	for name, ref := range m.Refs {
-		keep[ref.SnapshotID] = true
-		if name != spec.MainBranch && ref.Type == "branch" {
-			for _, s := range m.Ancestry(ref.SnapshotID) {
-				keep[s.ID] = true
-			}
-		}
-	}
-	var expired []int64
-	for _, s := range m.Snapshots {
-		kept, reachable := keep[s.ID]
-		if !kept && (reachable || parseFileName(s.ManifestList).own && age(&s) >= retention.Milliseconds()) {
+		if i == 0 || i == retained && age(history[i-1]) < p.retention.Milliseconds() {
+			retained++
+		} else if !pinned[s.ID] {
 			expired = append(expired, s.ID)
 		}
 	}
-	return expired
+	for _, s := range m.Snapshots {
+		if !inHistory[s.ID] && !pinned[s.ID] && parseFileName(s.ManifestList).own && age(&s) >= p.retention.Milliseconds() {
+			expired = append(expired, s.ID)
+		}
+	}
+	return expired, slices.DeleteFunc(p.thin(history[:retained]), func(id int64) bool { return pinned[id] })
+}
+
+// pinnedSnapshots returns the snapshots of all references, and the history of branches other than the main one.
+func pinnedSnapshots(m *spec.Metadata) map[int64]bool {
+	pinned := map[int64]bool{}
+	for name, ref := range m.Refs {
+		pinned[ref.SnapshotID] = true
+		if name != spec.MainBranch && ref.Type == "branch" {
+			for _, s := range m.Ancestry(ref.SnapshotID) {
+				pinned[s.ID] = true
+			}
+		}
+	}
+	return pinned
+}
+
+// mainHistory returns the ancestry of the current snapshot, followed by the brokers' older snapshots that thinning has cut off from it.
+func mainHistory(m *spec.Metadata) []*spec.Snapshot {
+	ancestry := m.Ancestry(m.Refs[spec.MainBranch].SnapshotID)
+	var older []*spec.Snapshot
+	for i, s := range m.Snapshots {
+		if s.Sequence < ancestry[len(ancestry)-1].Sequence && parseFileName(s.ManifestList).own {
+			older = append(older, &m.Snapshots[i])
+		}
+	}
+	slices.SortFunc(older, func(a, b *spec.Snapshot) int { return cmp.Compare(b.Sequence, a.Sequence) })
+	return append(ancestry, older...)
+}
+
+// thin returns the snapshots to remove from a history, newest first, that exceeds the limit. The newest half of the limit stays complete,
+// for incremental reads. Of the rest, the oldest snapshot stays, and the last one of each period. Periods are powers of two, so that the
+// survivors of short periods also serve the longer ones of an older table. Snapshots of other engines do not stay: once cut off, they
+// would look staged, and never expire.
+func (p historyPolicy) thin(history []*spec.Snapshot) (thinned []int64) {
+	if len(history) <= p.limit {
+		return nil
+	}
+	complete := p.limit / 2
+	rest := history[complete:]
+	// The oldest snapshot may be far older than the retention, and must not stretch the periods.
+	span := max(rest[0].TimestampMs-rest[len(rest)-2].TimestampMs, 0)
+	periodBits := bits.Len64(uint64(span / int64(complete-3)))
+	last := int64(-1)
+	for i, s := range rest {
+		period := s.TimestampMs >> periodBits
+		if !parseFileName(s.ManifestList).own || period == last && i < len(rest)-1 {
+			thinned = append(thinned, s.ID)
+		} else {
+			last = period
+		}
+	}
+	return thinned
 }
 
 // expireIdle expires the snapshots of a table without commits. It waits until one commit can remove all of them.
 func (t *Table) expireIdle(ctx context.Context) error {
 	t.expiryFailure = nil
 	m := t.state.metadata
-	if t.now().Sub(time.UnixMilli(m.LastUpdatedMs)) < t.retention || len(expiredSnapshots(m, t.now(), t.retention)) == 0 {
+	if t.now().Sub(time.UnixMilli(m.LastUpdatedMs)) < t.history.retention {
+		return nil
+	}
+	if expired, _ := t.history.obsolete(m, t.now()); len(expired) == 0 {
 		return nil
 	}
 	err := t.publish(ctx, m.Clone())

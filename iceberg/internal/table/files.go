@@ -18,16 +18,24 @@ const maxMetadataBytes = 128 << 20
 
 // files reads and writes the objects of a warehouse.
 type files struct {
-	store *objstore.Store
-	base  string // the store's URI, with a trailing slash
-	rand  env.Rand
+	store      *objstore.Store
+	base       string // the store's URI, with a trailing slash
+	formerBase string // another such URI that existing tables may have, or ""
+	rand       env.Rand
 }
 
 func (f files) uri(name string) string { return f.base + name }
 
+func (f files) isFormerURI(uri, name string) bool {
+	return f.formerBase != "" && uri == f.formerBase+name
+}
+
 // object is the inverse of uri. It accepts other spellings of the scheme, such as Hadoop's s3a:// and file:/.
 func (f files) object(uri string) (string, error) {
 	name, ok := strings.CutPrefix(withoutScheme(uri), withoutScheme(f.base))
+	if !ok && f.formerBase != "" {
+		name, ok = strings.CutPrefix(withoutScheme(uri), withoutScheme(f.formerBase))
+	}
 	if !ok {
 		return "", fmt.Errorf("%s is outside the warehouse %s", uri, f.base)
 	}

@@ -2,15 +2,19 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"hash/fnv"
+	"maps"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -45,47 +49,73 @@ func (c checkpoint) references(name string) bool {
 // newCheckpoint reads every manifest of every snapshot, and fails if one is unreadable.
 func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, error) {
 	m := t.state.metadata
-	hashes := []fileHash{hashFile(t.state.location)}
+	hashes := map[fileHash]bool{hashFile(t.state.location): true}
 	for _, entry := range m.MetadataLog {
-		hashes = append(hashes, hashFile(entry.File))
+		hashes[hashFile(entry.File)] = true
+	}
+	var manifests []spec.ManifestFile
+	visited := map[string]bool{}
+	readList := func(s spec.Snapshot) ([]spec.ManifestFile, error) { return t.w.files.manifests(ctx, &s) }
+	err := readAll(m.Snapshots, readList, func(s spec.Snapshot, listed []spec.ManifestFile) {
+		hashes[hashFile(s.ManifestList)] = true
+		for _, manifest := range listed {
+			if !visited[manifest.Path] {
+				visited[manifest.Path] = true
+				manifests = append(manifests, manifest)
+			}
+		}
+	})
+	if err != nil {
+		return checkpoint{}, err
 	}
 	unlisted := map[fileHash]string{}
-	visited := map[string]bool{}
-	for _, s := range m.Snapshots {
-		hashes = append(hashes, hashFile(s.ManifestList))
-		manifests, err := t.w.files.manifests(ctx, &s)
-		if err != nil {
-			return checkpoint{}, err
-		}
-		for _, manifest := range manifests {
-			if visited[manifest.Path] {
-				continue
-			}
-			visited[manifest.Path] = true
-			paths, err := readAvro(ctx, t.w.files, manifest.Path, manifest.LivePaths)
-			if err != nil {
-				return checkpoint{}, err
-			}
-			hashes = append(hashes, hashFile(manifest.Path))
-			own := parseFileName(manifest.Path).own
-			for _, uri := range paths {
-				hashes = append(hashes, hashFile(uri))
-				if own {
-					unlisted[hashFile(uri)] = strings.Clone(path.Base(uri))
-				}
+	readPaths := func(f spec.ManifestFile) ([]string, error) { return readAvro(ctx, t.w.files, f.Path, f.LivePaths) }
+	err = readAll(manifests, readPaths, func(manifest spec.ManifestFile, paths []string) {
+		hashes[hashFile(manifest.Path)] = true
+		own := parseFileName(manifest.Path).own
+		for _, uri := range paths {
+			hash := hashFile(uri)
+			hashes[hash] = true
+			if own && unlisted[hash] == "" {
+				unlisted[hash] = strings.Clone(path.Base(uri))
 			}
 		}
+	})
+	if err != nil {
+		return checkpoint{}, err
 	}
-	slices.Sort(hashes)
 	return checkpoint{
 		Version:         checkpointVersion,
 		TableUUID:       m.UUID,
 		Time:            now,
 		Sequence:        m.LastSequence,
 		MetadataVersion: metadataVersion(t.state.location),
-		Files:           slices.Compact(hashes),
+		Files:           slices.Sorted(maps.Keys(hashes)),
 		unlisted:        unlisted,
 	}, nil
+}
+
+// parallelReads keeps the sweep of a long history well within a round's timeout.
+const parallelReads = 8
+
+// readAll reads the items concurrently, and visits the results in order on the caller's goroutine.
+func readAll[Item, Result any](items []Item, read func(Item) (Result, error), visit func(Item, Result)) error {
+	for batch := range slices.Chunk(items, parallelReads) {
+		results := make([]Result, len(batch))
+		failures := make([]error, len(batch))
+		var readers sync.WaitGroup
+		for i, item := range batch {
+			readers.Go(func() { results[i], failures[i] = read(item) })
+		}
+		readers.Wait()
+		if err := cmp.Or(failures...); err != nil {
+			return err
+		}
+		for i, item := range batch {
+			visit(item, results[i])
+		}
+	}
+	return nil
 }
 
 // readCheckpoint returns the zero checkpoint if there is no usable one. The sweep then deletes nothing, and starts the delay again.

@@ -6,15 +6,17 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/icebergconfig"
 )
 
-// Entry is a table of the built-in catalog.
+// Entry is a table of the built-in catalog. Its Name is the last recorded one, or zero if it has always had its topic's.
 type Entry struct {
 	Identity
 	Created time.Time
 }
 
-// indexPrefix is followed by <topic>/<key>.<creation time>. Its last letters allow topics that begin with a dot.
+// indexPrefix is followed by <topic>/<key>.<creation time>, or by a name record. Its last letters allow topics that begin with a dot.
 func indexPrefix(root string) string { return "iceberg/" + root + "/index/t-" }
 
 // index makes a table visible to List. The object's name has all that List needs; its content is for operators.
@@ -32,9 +34,13 @@ func (w *Warehouse) List(ctx context.Context, root, topic string) ([]Entry, erro
 		prefix += topic + "/"
 	}
 	var entries []Entry
+	names := map[string]nameRecord{} // by table id
 	for object, err := range w.files.store.List(ctx, prefix) {
 		if err != nil {
 			return nil, err
+		}
+		if record, ok := parseNameRecord(root, object.Name); ok && record.sequence >= names[record.id].sequence {
+			names[record.id] = record
 		}
 		entry, ok := parseIndexName(root, object.Name)
 		if !ok {
@@ -44,6 +50,9 @@ func (w *Warehouse) List(ctx context.Context, root, topic string) ([]Entry, erro
 			entries = entries[:n-1] // the table was removed and created again
 		}
 		entries = append(entries, entry)
+	}
+	for i := range entries {
+		entries[i].Name = names[entries[i].ID].name
 	}
 	return entries, nil
 }
@@ -55,4 +64,33 @@ func parseIndexName(root, name string) (Entry, bool) {
 	millis, err := strconv.ParseInt(created, 10, 64)
 	entry := Entry{Identity{Root: root, Topic: topic, ID: id, DeadLetters: deadLetters}, time.UnixMilli(millis)}
 	return entry, err == nil && entry.validate() == nil
+}
+
+// nameRecord is an index object that says which name a table and its dead-letter table were given. The built-in catalog needs the last one
+// after the topic is gone. An external catalog may know the table by any of them, since a rename can fail.
+type nameRecord struct {
+	id       string
+	sequence int // from 1
+	name     icebergconfig.Name
+}
+
+const nameRecordInfix = ".name-"
+
+func nameRecordPrefix(id Identity) string {
+	return indexPrefix(id.Root) + id.Topic + "/" + id.ID + nameRecordInfix
+}
+
+func (r nameRecord) object(id Identity) string {
+	return fmt.Sprintf("%s%06d/n-%s/t-%s", nameRecordPrefix(id), r.sequence, r.name.Namespace, r.name.Table)
+}
+
+func parseNameRecord(root, object string) (r nameRecord, ok bool) {
+	parts := strings.Split(strings.TrimPrefix(object, indexPrefix(root)), "/")
+	if len(parts) != 4 {
+		return r, false
+	}
+	id, sequence, _ := strings.Cut(parts[1], nameRecordInfix)
+	r = nameRecord{id: id, name: icebergconfig.Name{Namespace: strings.TrimPrefix(parts[2], "n-"), Table: strings.TrimPrefix(parts[3], "t-")}}
+	r.sequence, _ = strconv.Atoi(sequence)
+	return r, r.sequence > 0 && r.name.Table != ""
 }

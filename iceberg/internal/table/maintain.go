@@ -14,23 +14,25 @@ import (
 // Maintenance configures Maintain.
 type Maintenance struct {
 	SnapshotRetention time.Duration
-	MaxFileBytes      int64 // the most input bytes of one merge; files of half that size are final
+	CommitInterval    time.Duration // limits the number of snapshots
+	MaxFileBytes      int64         // the most input bytes of one merge; files of half that size are final
 	// Merge rewrites files of one partition in the given schema, and uploads the result with put. The result lacks Path, Transform and
 	// Partition. An input is downloaded when it is first read.
 	Merge func(ctx context.Context, schema spec.Schema, inputs []objstore.Content, put func(objstore.Content) error) (spec.DataFile, error)
 }
 
-// Maintain deletes unreferenced files, merges small data files and manifests, and expires snapshots. Call it after every round, also idle
-// ones. It does no I/O if nothing is due.
+// Maintain renames the table, deletes unreferenced files, merges small data files and manifests, and expires snapshots. Call it after
+// every round, also idle ones. It does no I/O if nothing is due.
 func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 	if m.SnapshotRetention < 0 || m.MaxFileBytes <= 0 || m.Merge == nil {
 		return errors.New("table maintenance requires a snapshot retention, a file size and a merge function")
 	}
-	t.retention = m.SnapshotRetention
+	t.history = newHistoryPolicy(m)
 	steps := []struct {
 		name string
 		run  func(context.Context) error
 	}{
+		{"renaming the table", t.rename},
 		{"deleting unreferenced files", t.collectGarbage},
 		{"merging files", func(ctx context.Context) error { return t.compact(ctx, m) }},
 		{"expiring snapshots", t.expireIdle},
@@ -50,7 +52,7 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 
 // Problem returns the maintenance failures that still apply. Maintain reports each only when it retries.
 func (t *Table) Problem() error {
-	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure, t.partitioningProblem())
+	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure, t.renaming.failure, t.partitioningProblem())
 }
 
 // maxQuietConflicts is how many consecutive conflicts of a maintenance step are not a problem, because a reload usually resolves them.

@@ -143,12 +143,16 @@ func TestUnreadableDataFileIsSkipped(t *testing.T) {
 func TestHistoryIsBoundedAndIdleTableDoesNoIO(t *testing.T) {
 	f := newFixture(t)
 	f.ok(f.append(1))
-	for range maxSnapshots + 5 {
+	for range minSnapshotLimit + 5 {
 		f.ok(f.table.Commit(f.ctx, Change{}))
 		f.ok(f.maintainAfter(100 * time.Millisecond))
 	}
 	m := f.table.state.metadata
-	f.equal("history", []int{len(m.Snapshots), len(m.SnapshotLog), len(m.MetadataLog)}, []int{maxSnapshots, maxSnapshots, maxMetadataLog})
+	if len(m.Snapshots) > minSnapshotLimit {
+		t.Errorf("%d snapshots", len(m.Snapshots))
+	}
+	f.equal("logs", []int{len(m.SnapshotLog), len(m.MetadataLog)}, []int{len(m.Snapshots), maxMetadataLog})
+	f.checkSnapshot(m.Snapshot(m.SnapshotLog[0].SnapshotID), 1)
 	f.ok(f.maintainAfter(f.maintenance.SnapshotRetention))
 	f.equal("snapshots", len(f.table.state.metadata.Snapshots), 1)
 	f.settle()

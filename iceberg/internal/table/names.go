@@ -5,6 +5,8 @@ import (
 	"path"
 	"strconv"
 	"strings"
+
+	"github.com/streambus/streambus/internal/icebergconfig"
 )
 
 // Objects with fixed names in a table's metadata directory.
@@ -19,12 +21,15 @@ const (
 	deadLettersSuffix = "-dlq"
 )
 
-// Identity determines a table's directory.
+// Identity determines a table's directory, and its name in the catalog.
 type Identity struct {
 	Root        string // timeline.Root of the cluster
 	Topic       string
 	ID          string // 32 hex digits, the same for a table and its dead-letter table
 	DeadLetters bool
+	// Name is the name to create the table with, or to rename it to. The directory does not depend on it. If it is zero, a new table gets
+	// its topic's name, and an existing one keeps its own.
+	Name icebergconfig.Name
 }
 
 func (id Identity) validate() error {

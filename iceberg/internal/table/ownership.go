@@ -20,9 +20,9 @@ func (f files) parseMetadata(id Identity, location string, data []byte) (*spec.M
 	if found := m.Properties[idProperty]; found != id.key() {
 		return nil, fmt.Errorf("%s belongs to another table: %s is %q, expected %q", location, idProperty, found, id.key())
 	}
-	if expected := f.uri(id.dir()); withoutScheme(strings.TrimSuffix(m.Location, "/")) != withoutScheme(expected) {
+	if dir, err := f.object(strings.TrimSuffix(m.Location, "/")); err != nil || dir != id.dir() {
 		return nil, fmt.Errorf("the table's location is %s, expected %s; tables contain absolute paths and cannot be copied or moved, "+
-			"so restore iceberg.warehouse.url, or remove the table to start a new one", m.Location, expected)
+			"so restore iceberg.warehouse.url, or remove the table to start a new one", m.Location, f.uri(id.dir()))
 	}
 	return m, nil
 }

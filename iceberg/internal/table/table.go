@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"time"
 
@@ -26,8 +25,9 @@ type Table struct {
 	w               *Warehouse
 	id              Identity
 	state           state
-	retention       time.Duration // of snapshots, from the last Maintain
-	partitionBy     string        // from the last ResolveTransform
+	history         historyPolicy // from the last Maintain
+	renaming        renameSchedule
+	partitionBy     string // from the last ResolveTransform
 	compaction      compactionSchedule
 	gc              gcSchedule
 	expiryFailure   error
@@ -35,7 +35,7 @@ type Table struct {
 }
 
 func newTable(w *Warehouse, id Identity) *Table {
-	return &Table{w: w, id: id, retention: math.MaxInt64}
+	return &Table{w: w, id: id}
 }
 
 // Reload reads the current version of the table, and keeps the maintenance schedule. It returns ErrNotFound as Load does.
@@ -52,12 +52,13 @@ func (t *Table) Reload(ctx context.Context) error {
 	if err := t.w.claim(ctx, t.id, s); err != nil {
 		return err
 	}
+	t.renaming.done = t.renaming.done && s.name == t.state.name // an earlier committer may have renamed it back
 	t.state = s
 	return nil
 }
 
 // Name returns namespace.name.
-func (t *Table) Name() string { return t.w.catalog.namespace() + "." + t.state.name }
+func (t *Table) Name() string { return t.state.name.String() }
 
 // Schema returns the current schema, which the caller must not modify.
 func (t *Table) Schema() spec.Schema { return t.state.metadata.Schema() }

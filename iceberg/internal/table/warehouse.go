@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table/rest"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergconfig"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -53,18 +54,19 @@ type Warehouse struct {
 type catalog interface {
 	// owner identifies the catalog in owner files, so its text must not change between releases.
 	owner() string
-	namespace() string
 	load(ctx context.Context, id Identity) (state, error)
 	create(ctx context.Context, id Identity, m *spec.Metadata) (state, error)
 	commit(ctx context.Context, id Identity, base state, next *spec.Metadata) (state, error)
+	// rename gives a table the name of its identity, unless it has that. It returns the name that the table has now, also with an error.
+	rename(ctx context.Context, id Identity, from icebergconfig.Name) (icebergconfig.Name, error)
 	// verify returns ErrConflict if s is no longer current.
 	verify(ctx context.Context, id Identity, s state) error
 }
 
 // state is one immutable version of a table.
 type state struct {
-	name     string
-	location string // of the metadata file
+	name     icebergconfig.Name // with its namespace
+	location string             // of the metadata file
 	metadata *spec.Metadata
 	hint     objstore.Version // in the built-in catalog
 }
@@ -78,7 +80,7 @@ func NewWarehouse(o Options) (*Warehouse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("iceberg.warehouse.url: %w", err)
 	}
-	f := files{store: o.Store, base: base + "/", rand: o.Env.Rand}
+	f := files{store: o.Store, base: base + "/", formerBase: formerAzureBase(base + "/"), rand: o.Env.Rand}
 	w := &Warehouse{env: o.Env, files: f, catalog: builtinCatalog{f}, clientConfig: clientConfig, deleteDelay: o.DeleteDelay}
 	if o.External != nil {
 		client, err := rest.New(o.Env, *o.External)
@@ -128,7 +130,7 @@ func (w *Warehouse) CheckData(ctx context.Context, id Identity, f spec.DataFile)
 
 func (w *Warehouse) dataObject(id Identity, uri string) (string, error) {
 	name := id.dataObject(path.Base(uri))
-	if uri != w.files.uri(name) {
+	if uri != w.files.uri(name) && !w.files.isFormerURI(uri, name) {
 		return "", fmt.Errorf("data file %s is outside %s/data; iceberg.warehouse.url must be the same on all brokers", uri, w.Location(id))
 	}
 	return name, nil
@@ -162,6 +164,11 @@ func (w *Warehouse) Create(ctx context.Context, id Identity, schema spec.Schema,
 		createdProperty:                        strconv.FormatInt(m.LastUpdatedMs, 10),
 		"write.metadata.previous-versions-max": strconv.Itoa(maxMetadataLog),
 		"write.parquet.compression-codec":      "zstd",
+	}
+	if id.Name != (icebergconfig.Name{}) {
+		if err := w.files.recordName(ctx, id); err != nil {
+			return nil, err
+		}
 	}
 	t := newTable(w, id)
 	if t.state, err = w.catalog.create(ctx, id, m); err != nil {

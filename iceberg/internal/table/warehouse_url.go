@@ -42,27 +42,15 @@ func parseWarehouseURL(address string) (base string, config map[string]string, e
 	case "gs":
 		config["gcs.service.host"] = options.Get("endpoint")
 	case "azblob":
-		account := azureAccount(options)
-		if account == "" {
-			return "", nil, errors.New("the storage account is missing: set the option account")
+		account, err := findAzureAccount(options)
+		if err != nil {
+			return "", nil, err
 		}
-		host := account + ".dfs.core.windows.net"
-		if endpoint, err := url.Parse(options.Get("endpoint")); err == nil && strings.HasPrefix(endpoint.Host, account+".blob.") {
-			host = strings.Replace(endpoint.Host, ".blob.", ".dfs.", 1)
-		}
-		base = "abfss://" + u.Host + "@" + host + prefix
+		base = "abfss://" + u.Host + "@" + account.host() + prefix
+		config = account.clientConfig()
 	default:
 		return "", nil, errors.New("the URL scheme must be one of azblob, file, gs, s3")
 	}
 	maps.DeleteFunc(config, func(_, value string) bool { return value == "" })
 	return base, config, nil
-}
-
-func azureAccount(options url.Values) string {
-	for setting := range strings.SplitSeq(os.Getenv("AZURE_STORAGE_CONNECTION_STRING"), ";") {
-		if account, ok := strings.CutPrefix(setting, "AccountName="); ok && len(options) == 0 {
-			return account
-		}
-	}
-	return cmp.Or(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
 }

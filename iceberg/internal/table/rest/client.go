@@ -1,4 +1,4 @@
-// Package rest is a client of an Iceberg REST catalog, limited to loading, creating and committing to the tables of one namespace.
+// Package rest is a client of an Iceberg REST catalog, limited to loading, creating, renaming and committing to tables.
 // It never repeats a request that may have been applied. Start with tables.go.
 package rest
 
@@ -29,13 +29,17 @@ const (
 )
 
 // Config has the iceberg.catalog.* properties.
-type Config struct{ URL, Warehouse, Namespace, Token, Credential, TokenURL, Scope, CAFile string }
+type Config struct {
+	URL, Warehouse, Namespace, Token, Credential, TokenURL, Scope, CAFile string
+	SigV4                                                                 SigV4
+}
 
 // Client is safe for concurrent use.
 type Client struct {
 	config Config
 	clock  env.Clock
 	http   *http.Client
+	signer *signer // nil without SigV4
 	routes atomic.Pointer[routes]
 
 	tokenLock chan struct{} // guards token and renewAt; a channel, so that waiting ends with the context
@@ -60,6 +64,10 @@ func New(e env.Env, config Config) (*Client, error) {
 	case slices.Contains(strings.Split(config.Namespace, "."), ""):
 		return nil, fmt.Errorf("iceberg.catalog.namespace %q has an empty level", config.Namespace)
 	}
+	signer, err := newSigner(e.Clock, config)
+	if err != nil {
+		return nil, err
+	}
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
@@ -81,7 +89,7 @@ func New(e env.Env, config Config) (*Client, error) {
 	// Following a redirect would send credentials to an address that was not configured.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: noRedirect}
-	return &Client{config: config, clock: e.Clock, http: client, tokenLock: make(chan struct{}, 1)}, nil
+	return &Client{config: config, clock: e.Clock, http: client, signer: signer, tokenLock: make(chan struct{}, 1)}, nil
 }
 
 func validURL(address string) bool {
@@ -94,8 +102,10 @@ type Status int
 
 // The statuses that callers handle.
 const (
-	NotFound Status = http.StatusNotFound
-	Conflict Status = http.StatusConflict
+	BadRequest Status = http.StatusBadRequest
+	Forbidden  Status = http.StatusForbidden
+	NotFound   Status = http.StatusNotFound
+	Conflict   Status = http.StatusConflict
 )
 
 func (s Status) Error() string { return fmt.Sprintf("HTTP %d %s", int(s), http.StatusText(int(s))) }
@@ -131,14 +141,21 @@ func (c *Client) callWith(ctx context.Context, token, method, path string, in, o
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if token != "" {
+	if c.signer != nil {
+		if token, err = c.signer.sign(request, body.Bytes(), c.clock.Now()); err != nil {
+			return err
+		}
+	} else if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := c.send(request)
 	if err != nil {
-		var failure struct{ Error struct{ Message string } }
-		if json.Unmarshal(response, &failure) == nil && failure.Error.Message != "" {
-			return fmt.Errorf("%w: %.500q", err, c.redact(failure.Error.Message, token))
+		var failure struct {
+			Error   struct{ Message string }
+			Message string // of AWS, for a request that it has not passed to the catalog
+		}
+		if json.Unmarshal(response, &failure) == nil && failure.Error.Message+failure.Message != "" {
+			return fmt.Errorf("%w: %.500q", err, c.redact(failure.Error.Message+failure.Message, token))
 		}
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergconfig"
 )
 
 func TestOAuthTokenIsCachedAndRenewed(t *testing.T) {
@@ -44,7 +45,7 @@ func TestOAuthTokenIsCachedAndRenewed(t *testing.T) {
 	}
 	load := func(want int64) {
 		t.Helper()
-		if _, err := c.Load(t.Context(), "orders"); err != nil || issued.Load() != want {
+		if _, err := c.Load(t.Context(), icebergconfig.Name{Namespace: "a.b c", Table: "orders"}); err != nil || issued.Load() != want {
 			t.Fatalf("%d tokens, want %d; error %v", issued.Load(), want, err)
 		}
 	}
@@ -79,7 +80,7 @@ func TestFailuresAreReportedWithoutSecrets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = c.Load(t.Context(), "orders")
+			_, err = c.Load(t.Context(), icebergconfig.Name{Namespace: "a.b c", Table: "orders"})
 			if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, secret) || errors.Is(err, NotFound) {
 				t.Errorf("got %v, want %s", err, want)
 			}
@@ -94,6 +95,10 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		{URL: address, Namespace: "a..b"},
 		{URL: address, Namespace: "n", Credential: "made-up"},
 		{URL: address, Namespace: "n", Credential: "id:made-up", Token: "made-up"},
+		{URL: address, Namespace: "n", SigV4: SigV4{Service: "glue", Credential: "id:made-up"}},
+		{URL: address, Namespace: "n", SigV4: SigV4{Region: "r", Credential: "id:made-up"}},
+		{URL: address, Namespace: "n", SigV4: SigV4{"glue", "r", "made-up"}},
+		{URL: address, Namespace: "n", SigV4: SigV4{"glue", "r", "id:made-up"}, Token: "made-up"},
 		{URL: address, Namespace: "n", TokenURL: address},
 		{URL: address, Namespace: "n", CAFile: filepath.Join(t.TempDir(), "missing")},
 	} {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/internal/icebergconfig"
 )
 
 // Table is the catalog's response to a load, creation or commit.
@@ -24,7 +25,15 @@ type Table struct {
 type object = map[string]any
 
 // routes are the paths that depend on the catalog's configuration.
-type routes struct{ namespaces, tables string }
+type routes struct{ base, separator string }
+
+func (r *routes) tables(namespace string) string {
+	return r.base + "/namespaces/" + strings.ReplaceAll(url.PathEscape(namespace), ".", r.separator) + "/tables"
+}
+
+func identifier(name icebergconfig.Name) object {
+	return object{"namespace": strings.Split(name.Namespace, "."), "name": name.Table}
+}
 
 func (c *Client) discover(ctx context.Context) (*routes, error) {
 	if r := c.routes.Load(); r != nil {
@@ -44,60 +53,75 @@ func (c *Client) discover(ctx context.Context) (*routes, error) {
 		// Not wrapped: this 404 must not be taken for a missing table.
 		return nil, fmt.Errorf("%v; check the iceberg.catalog.* properties", err)
 	}
-	r := &routes{namespaces: "/v1/namespaces"}
+	r := &routes{base: "/v1", separator: cmp.Or(config.Overrides.Separator, config.Defaults.Separator, "%1F")}
 	if prefix := strings.Trim(cmp.Or(config.Overrides.Prefix, config.Defaults.Prefix), "/"); prefix != "" {
-		r.namespaces = "/v1/" + prefix + "/namespaces" // the prefix and the separator arrive URL-encoded
+		r.base += "/" + prefix // the prefix and the separator arrive URL-encoded
 	}
-	separator := cmp.Or(config.Overrides.Separator, config.Defaults.Separator, "%1F")
-	r.tables = r.namespaces + "/" + strings.ReplaceAll(url.PathEscape(c.config.Namespace), ".", separator) + "/tables"
 	c.routes.Store(r)
 	return r, nil
 }
 
-func (c *Client) callTables(ctx context.Context, method, suffix string, request any) (Table, error) {
+func (c *Client) callTables(ctx context.Context, method, namespace, suffix string, request any) (Table, error) {
 	r, err := c.discover(ctx)
 	if err != nil {
 		return Table{}, err
 	}
 	var table Table
-	if err := c.call(ctx, method, r.tables+suffix, request, &table); err != nil {
+	if err := c.call(ctx, method, r.tables(namespace)+suffix, request, &table); err != nil {
 		return Table{}, err
 	}
 	if len(table.Metadata) == 0 {
-		return Table{}, fmt.Errorf("catalog request %s %s: the response has no table metadata", method, r.tables+suffix)
+		return Table{}, fmt.Errorf("catalog request %s %s: the response has no table metadata", method, r.tables(namespace)+suffix)
 	}
 	return table, nil
 }
 
 // Load returns a table with all its snapshots, or NotFound.
-func (c *Client) Load(ctx context.Context, name string) (Table, error) {
-	return c.callTables(ctx, http.MethodGet, "/"+url.PathEscape(name), nil)
+func (c *Client) Load(ctx context.Context, name icebergconfig.Name) (Table, error) {
+	return c.callTables(ctx, http.MethodGet, name.Namespace, "/"+url.PathEscape(name.Table), nil)
 }
 
 // Create creates a table like m, and the namespace if it is missing. It returns Conflict if the name is taken.
-func (c *Client) Create(ctx context.Context, name string, m *spec.Metadata) (Table, error) {
+func (c *Client) Create(ctx context.Context, name icebergconfig.Name, m *spec.Metadata) (Table, error) {
 	properties := maps.Clone(m.Properties)
 	properties["format-version"] = strconv.Itoa(m.FormatVersion)
-	request := object{"name": name, "location": m.Location, "schema": m.Schema(), "partition-spec": m.Specs[0], "properties": properties, "stage-create": false}
-	table, err := c.callTables(ctx, http.MethodPost, "", request)
+	request := object{"name": name.Table, "location": m.Location, "schema": m.Schema(), "partition-spec": m.Specs[0], "properties": properties, "stage-create": false}
+	table, err := c.callTables(ctx, http.MethodPost, name.Namespace, "", request)
 	if !errors.Is(err, NotFound) {
 		return table, err
 	}
-	if err := c.createNamespace(ctx); err != nil {
+	if err := c.createNamespace(ctx, name.Namespace); err != nil {
 		return Table{}, err
 	}
-	return c.callTables(ctx, http.MethodPost, "", request)
+	return c.callTables(ctx, http.MethodPost, name.Namespace, "", request)
 }
 
-// createNamespace creates each level. Only the last result counts, because the client may lack permissions on existing parents.
-func (c *Client) createNamespace(ctx context.Context) error {
+// Rename renames a table, and creates the namespace if it is missing. It returns Conflict if the name is taken.
+func (c *Client) Rename(ctx context.Context, from, to icebergconfig.Name) error {
 	r, err := c.discover(ctx)
 	if err != nil {
 		return err
 	}
-	levels := strings.Split(c.config.Namespace, ".")
+	request := object{"source": identifier(from), "destination": identifier(to)}
+	err = c.call(ctx, http.MethodPost, r.base+"/tables/rename", request, nil)
+	if !errors.Is(err, NotFound) || from.Namespace == to.Namespace {
+		return err
+	}
+	if err := c.createNamespace(ctx, to.Namespace); err != nil {
+		return err
+	}
+	return c.call(ctx, http.MethodPost, r.base+"/tables/rename", request, nil)
+}
+
+// createNamespace creates each level. Only the last result counts, because the client may lack permissions on existing parents.
+func (c *Client) createNamespace(ctx context.Context, namespace string) error {
+	r, err := c.discover(ctx)
+	if err != nil {
+		return err
+	}
+	levels := strings.Split(namespace, ".")
 	for i := range levels {
-		err = c.call(ctx, http.MethodPost, r.namespaces, object{"namespace": levels[:i+1], "properties": object{}}, nil)
+		err = c.call(ctx, http.MethodPost, r.base+"/namespaces", object{"namespace": levels[:i+1], "properties": object{}}, nil)
 	}
 	if errors.Is(err, Conflict) {
 		return nil
@@ -106,9 +130,9 @@ func (c *Client) createNamespace(ctx context.Context) error {
 }
 
 // Commit sends the difference between base and next, an updated clone of it. It returns Conflict if the table no longer matches base.
-func (c *Client) Commit(ctx context.Context, name string, base, next *spec.Metadata) (Table, error) {
-	return c.callTables(ctx, http.MethodPost, "/"+url.PathEscape(name), object{
-		"identifier":   object{"namespace": strings.Split(c.config.Namespace, "."), "name": name},
+func (c *Client) Commit(ctx context.Context, name icebergconfig.Name, base, next *spec.Metadata) (Table, error) {
+	return c.callTables(ctx, http.MethodPost, name.Namespace, "/"+url.PathEscape(name.Table), object{
+		"identifier":   identifier(name),
 		"requirements": requirements(base),
 		"updates":      updates(base, next),
 	})

@@ -53,8 +53,12 @@ func snapshotUpdates(base, next *spec.Metadata) (list []any) {
 		}{"set-snapshot-ref", spec.MainBranch, ref}
 		list = append(list, object{"action": "add-snapshot", "snapshot": next.Current()}, setRef)
 	}
+	kept := make(map[int64]bool, len(next.Snapshots))
+	for _, s := range next.Snapshots {
+		kept[s.ID] = true
+	}
 	for _, s := range base.Snapshots {
-		if next.Snapshot(s.ID) == nil {
+		if !kept[s.ID] {
 			// Older releases of the Java library accept only one id per update.
 			list = append(list, object{"action": "remove-snapshots", "snapshot-ids": []int64{s.ID}})
 		}
