@@ -23,13 +23,13 @@ type avroCompiler struct {
 	aliasBytes int
 }
 
-func compileAvro(schema *client.AvroSchema) (*Decoder, error) {
-	var c avroCompiler
+func compileAvro(schema *client.AvroSchema, e expansion) (*Decoder, error) {
+	c := avroCompiler{expansion: e}
 	var r avroReader
 	shape := &Shape{}
 	root := schema.Root()
 	decode := c.compile(root, shape)
-	if root.Kind == "bytes" && root.Logical == "" { // Confluent's wire format omits the length of such a value
+	if root.Kind == "bytes" && root.Logical == "" && shape.Kind == spec.Binary { // Confluent's wire format omits the length of such a value
 		decode = func(r *avroReader, row *datafile.Row, level datafile.Level) {
 			row.Bytes(shape.Column, level, r.take(int64(len(r.data))))
 		}
@@ -56,6 +56,11 @@ func (c *avroCompiler) compile(t *client.AvroType, s *Shape) avroFunc {
 		return nil
 	}
 	defer c.leave()
+	if c.logicalTypes {
+		if decode := avroConnect(t, s); decode != nil {
+			return decode
+		}
+	}
 	switch {
 	case c.recursive():
 		return avroAsJSON(t, s)

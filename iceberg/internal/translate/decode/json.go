@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"unicode/utf8"
 
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
@@ -20,20 +19,21 @@ type jsonFunc func(r *jsonReader, row *datafile.Row, level datafile.Level) error
 // jsonCompiler's methods fill in a shape and return its decoder.
 type jsonCompiler struct{ expansion }
 
-func compileJSON(schema *client.JSONSchema) (*Decoder, error) {
+func compileJSON(schema *client.JSONSchema, e expansion) (*Decoder, error) {
 	outline, err := schema.Outline()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", client.ErrInvalidSchema, err)
 	}
-	var c jsonCompiler
+	c := jsonCompiler{e}
 	shape := &Shape{}
 	decode := c.compile(outline, shape)
 	return &Decoder{shape, func(row *datafile.Row, data []byte) error {
+		data, err := jsonToUTF8(data)
+		if err != nil {
+			return err
+		}
 		if !json.Valid(data) {
 			return fmt.Errorf("invalid JSON: %w", json.Unmarshal(data, new(json.RawMessage)))
-		}
-		if !utf8.Valid(data) {
-			return errUTF8
 		}
 		return decode(&jsonReader{data: data}, row, 0)
 	}}, c.err
@@ -47,7 +47,12 @@ func (c *jsonCompiler) compile(o *client.JSONOutline, s *Shape) jsonFunc {
 	expected := o.Type
 	element := o.Element()
 	var decode jsonFunc
+	if c.logicalTypes {
+		decode = jsonConnect(o, s)
+	}
 	switch {
+	case decode != nil:
+		expected = "" // a decimal can be a number or a string, whatever its schema says
 	case c.recursive():
 		decode = jsonText(s)
 	case o.Type == "object" && (len(o.Properties) > 0 || o.Closed):

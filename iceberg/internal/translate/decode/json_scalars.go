@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
@@ -19,9 +18,9 @@ func jsonScalar(o *client.JSONOutline, s *Shape) jsonFunc {
 	case o.Type == "integer":
 		return jsonInteger(s, spec.Long, "64-bit integer", parseInteger)
 	case o.Type == "string" && o.Format == "date":
-		return jsonInteger(s, spec.Date, "date", parseDate)
+		return jsonInteger(s, spec.Date, "date", inString(parseDate))
 	case o.Type == "string" && o.Format == "date-time":
-		return jsonInteger(s, spec.TimestampTZ, "date-time of RFC 3339", parseDateTime)
+		return jsonInteger(s, spec.TimestampTZ, "date-time", inString(parseDateTime))
 	case o.Type == "string":
 		s.Kind = spec.String
 		return func(r *jsonReader, row *datafile.Row, level datafile.Level) error {
@@ -35,7 +34,7 @@ func jsonScalar(o *client.JSONOutline, s *Shape) jsonFunc {
 			text := r.raw()
 			v, err := strconv.ParseFloat(string(text), 64)
 			if err != nil {
-				return fmt.Errorf("%.40s is out of range for a double", text)
+				return fmt.Errorf("%.40q is out of range for a double", text)
 			}
 			row.Float(s.Column, level, v)
 			return nil
@@ -59,7 +58,7 @@ func jsonInteger(s *Shape, kind spec.Kind, what string, parse func([]byte) (int6
 		text := r.raw()
 		v, ok := parse(text)
 		if !ok {
-			return fmt.Errorf("%.50s is not a %s", text, what)
+			return fmt.Errorf("%.50q is not a %s", text, what)
 		}
 		row.Int(s.Column, level, v)
 		return nil
@@ -90,20 +89,13 @@ func parseInteger(text []byte) (int64, bool) {
 	return v.Num().Int64(), v.IsInt() && v.Num().IsInt64()
 }
 
-func parseDate(quoted []byte) (int64, bool) {
-	text, _ := unquote(quoted)
-	t, err := time.Parse(time.DateOnly, string(text))
-	return t.Unix() / secondsPerDay, err == nil
-}
-
-// parseDateTime also accepts the output of pydantic and Jackson, which validators pass because formats are only annotations.
-func parseDateTime(quoted []byte) (int64, bool) {
-	text, _ := unquote(quoted)
-	normalized := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z0700"} {
-		if t, err := time.Parse(layout, normalized); err == nil {
-			return t.UnixMicro(), true
+// inString adapts a parser to a JSON value, which must be a string.
+func inString(parse func([]byte) (int64, bool)) func([]byte) (int64, bool) {
+	return func(value []byte) (int64, bool) {
+		if value[0] != '"' {
+			return 0, false
 		}
+		text, _ := unquote(value)
+		return parse(text)
 	}
-	return 0, false
 }

@@ -20,12 +20,12 @@ type protoCompiler struct {
 	schema *client.ProtobufSchema
 }
 
-func compileProtobuf(schema *client.ProtobufSchema, indexes []byte) (*Decoder, error) {
+func compileProtobuf(schema *client.ProtobufSchema, indexes []byte, e expansion) (*Decoder, error) {
 	descriptor, _, err := schema.Message(indexes)
 	if err != nil {
 		return nil, err
 	}
-	c := protoCompiler{schema: schema}
+	c := protoCompiler{e, schema}
 	shape := &Shape{}
 	write := c.message(descriptor, shape)
 	return &Decoder{shape, func(row *datafile.Row, data []byte) error { return write(row, 0, wireValue{bytes: data}) }}, c.err
@@ -113,7 +113,9 @@ func (c *protoCompiler) field(d protoreflect.FieldDescriptor, s *Shape) *protoFi
 		s.Kind = spec.Map
 		f.entry = c.fields(d.Message(), s.addField)
 	case f.isMessage:
-		f.write = c.message(d.Message(), s)
+		if f.write = c.connect(d, s); f.write == nil {
+			f.write = c.message(d.Message(), s)
+		}
 	default:
 		f.write = protoScalar(d, s)
 	}
@@ -150,6 +152,11 @@ func (c *protoCompiler) asJSON(d protoreflect.MessageDescriptor, s *Shape) proto
 			return errors.New("a field number is not in the schema")
 		}
 		text, err := c.schema.MessageJSON(m)
+		if err != nil {
+			w := protoText{schema: c.schema, limit: row.Available()}
+			w.message(m)
+			text, err = w.text, w.err
+		}
 		row.Bytes(s.Column, level, text)
 		return err
 	}

@@ -88,19 +88,30 @@ type Decoder struct {
 
 // Compile returns the decoder of a schema. indexes select a Protobuf message; see CutIndexes.
 func Compile(schema *client.ParsedSchema, indexes []byte) (*Decoder, error) {
+	return compile(schema, indexes, expansion{})
+}
+
+// CompileLogical is Compile with the logical types of Kafka Connect and Debezium. A table must always use the same one of the two.
+func CompileLogical(schema *client.ParsedSchema, indexes []byte) (*Decoder, error) {
+	return compile(schema, indexes, expansion{logicalTypes: true})
+}
+
+func compile(schema *client.ParsedSchema, indexes []byte, e expansion) (*Decoder, error) {
 	switch parsed := schema.Parsed.(type) {
 	case *client.AvroSchema:
-		return compileAvro(parsed)
+		return compileAvro(parsed, e)
 	case *client.ProtobufSchema:
-		return compileProtobuf(parsed, indexes)
+		return compileProtobuf(parsed, indexes, e)
 	case *client.JSONSchema:
-		return compileJSON(parsed)
+		return compileJSON(parsed, e)
 	}
 	return nil, fmt.Errorf("unsupported schema type %s", schema.Type())
 }
 
 // expansion tracks how a schema's graph of types is expanded to a tree, which can be exponentially larger.
 type expansion struct {
+	logicalTypes bool // see CompileLogical
+
 	path   []string // the names of the enclosing types; empty for an anonymous one
 	fields int
 	err    error

@@ -19,7 +19,12 @@ type Type struct {
 	Element          *Type    // of an array or a map
 	Branches         []*Type
 	Fields           []Field
+
+	properties jsontree.Object
 }
+
+// Annotation returns the string or number at a path of keys within the type's custom properties, or "".
+func (t *Type) Annotation(path ...string) string { return jsontree.StringAt(t.properties, path...) }
 
 // Field is a field of a record.
 type Field struct {
@@ -37,6 +42,7 @@ func describe(n *node, seen map[*node]*Type) *Type {
 	}
 	t := &Type{Kind: string(n.kind), Name: n.name.simple, FullName: n.name.String(), Size: int(n.size), Symbols: n.symbols}
 	seen[n] = t
+	t.properties = n.properties
 	t.Logical, _ = jsontree.Lookup[string](n.properties, "logicalType")
 	t.Precision = n.intProperty("precision")
 	t.Scale = n.intProperty("scale")

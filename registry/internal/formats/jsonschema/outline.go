@@ -49,6 +49,16 @@ func (o *Outline) Property(name string) *Outline {
 	return o.outline(schemas...)
 }
 
+// Annotation returns the string or number at a path of keys within the value's schema, such as its "title", or "".
+func (o *Outline) Annotation(path ...string) string {
+	for _, part := range o.parts {
+		if text := jsontree.StringAt(o.source(part), path...); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
 // Element describes an array's items or an object's additional properties. It is nil unless one schema applies to all of them.
 func (o *Outline) Element() *Outline {
 	if len(o.elements) == 0 {

@@ -41,6 +41,20 @@ func Lookup[T any](o Object, key string) (T, bool) {
 	return typed, ok
 }
 
+// StringAt returns the string or number at a path of keys, or "".
+func StringAt(o Object, path ...string) string {
+	var value any = o
+	for _, key := range path {
+		parent, _ := value.(Object)
+		value, _ = parent.Get(key)
+	}
+	if number, ok := value.(json.Number); ok {
+		return string(number)
+	}
+	text, _ := value.(string)
+	return text
+}
+
 // Parse parses one value with at most maxDepth nested arrays and objects. A repeated key keeps its first position and its last value.
 func Parse(text string, maxDepth int) (any, error) {
 	if depth(text) > maxDepth {
