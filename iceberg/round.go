@@ -53,6 +53,7 @@ func (r *round) run(ctx context.Context) error {
 	r.layout = translate.Layout{
 		Typed: empty.Typed, Flat: empty.Flat, Transform: r.rows.ResolveTransform(r.topic.config.PartitionBy),
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
+		Plain: empty.Plain, MaxInferredColumns: r.topic.config.JSONMaxColumns, JSONSubject: r.topic.config.JSONSubject,
 	}
 	r.runTasks(ctx)
 	if err := r.commit(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -32,9 +33,9 @@ func BenchmarkKeyValue(b *testing.B) {
 	}
 }
 
-func BenchmarkSchema(b *testing.B) {
+func orderSchemas() []client.Schema {
 	const text = `{"type":"string"}`
-	for _, s := range []client.Schema{
+	return []client.Schema{
 		{Type: client.Avro, Text: record("Order", "id", text, "time", `"long"`, "status", text,
 			"customer", record("Customer", "email", `["null","string"]`, "street", text),
 			"items", array(record("Item", "sku", text, "quantity", `"int"`, "price", `"double"`)), "labels", `{"type":"map","values":"string"}`)},
@@ -43,11 +44,38 @@ func BenchmarkSchema(b *testing.B) {
 		{Type: client.JSON, Text: fmt.Sprintf(`{"properties":{"id":%s,"time":{"type":"integer"},"status":%[1]s,"customer":{"properties":{"email":%[1]s,"street":%[1]s}},
 			"items":{"type":"array","items":{"properties":{"sku":%[1]s,"quantity":{"type":"integer"},"price":{"type":"number"}}}},
 			"labels":{"type":"object","additionalProperties":%[1]s}}}`, text)},
-	} {
+	}
+}
+
+func BenchmarkSchema(b *testing.B) {
+	for _, s := range orderSchemas() {
 		b.Run(string(s.Type), func(b *testing.B) {
 			f := newFixture(b, true)
 			id := f.register(s.Type, s.Text)
 			measure(b, f, func(r *rand.Rand) *kafkaproto.Record { return f.encode(id, order(r)) })
+		})
+	}
+}
+
+func BenchmarkWithoutSchemaID(b *testing.B) {
+	plain := func(r *rand.Rand) *kafkaproto.Record { return &kafkaproto.Record{Value: []byte(order(r))} }
+	b.Run("text", func(b *testing.B) { measure(b, newFixtureOf(b, config.IcebergText), plain) })
+	b.Run("json", func(b *testing.B) { measure(b, newFixtureOf(b, config.IcebergJSON), plain) })
+	b.Run("json of 150 small fields", func(b *testing.B) {
+		measure(b, newFixtureOf(b, config.IcebergJSON), func(r *rand.Rand) *kafkaproto.Record {
+			value := []byte("{")
+			for i := range 75 {
+				value = fmt.Appendf(value, `"n%d":%d,"x%[1]d":%.3[3]f,`, i, r.IntN(1000), r.Float64())
+			}
+			value[len(value)-1] = '}'
+			return &kafkaproto.Record{Value: value}
+		})
+	})
+	for _, s := range orderSchemas() {
+		b.Run("latest "+string(s.Type), func(b *testing.B) {
+			f := newSubjectFixture(b)
+			f.register(s.Type, s.Text)
+			measure(b, f, plain)
 		})
 	}
 }

@@ -22,6 +22,9 @@ const (
 // NewLayout returns the layout of a new, unpartitioned table.
 func NewLayout(mode config.IcebergMode) Layout {
 	l := Layout{Typed: mode == config.IcebergSchema || mode == config.IcebergColumns, Flat: mode.TopLevel()}
+	if l.Flat && !l.Typed {
+		l.Plain = plainFormat(mode)
+	}
 	l.Schema = l.baseSchema()
 	l.LastColumnID = countFields(l.Schema.Fields)
 	return l
@@ -29,7 +32,7 @@ func NewLayout(mode config.IcebergMode) Layout {
 
 func (l Layout) baseSchema() spec.Schema {
 	if l.Flat {
-		return flatSchema()
+		return flatSchema(l.Plain.columns()...)
 	}
 	return BaseSchema(l.Typed)
 }
@@ -42,10 +45,11 @@ func BaseSchema(typed bool) spec.Schema {
 	return schemaWith(optional(valueColumn, spec.Binary))
 }
 
-// flatSchema returns the only column of a new flat table. It never changes, because several query engines fail on a struct that has.
-func flatSchema() spec.Schema {
+// flatSchema returns the columns of a new flat table. The metadata column never changes, because several query engines fail on a struct that has.
+func flatSchema(more ...spec.Field) spec.Schema {
 	metadata := schemaWith(spec.Field{Name: tombstoneField, Required: true, Type: spec.Type{Kind: spec.Boolean}})
 	fields := []spec.Field{{Name: spec.MetadataColumn, Required: true, Type: spec.Type{Kind: spec.Struct, Fields: metadata.Fields}}}
+	fields = append(fields, more...)
 	assignIDs(fields, 0)
 	return spec.Schema{Fields: fields}
 }

@@ -22,6 +22,8 @@ type change struct {
 	Source string `json:"source,omitempty"`
 	Origin origin `json:"origin,omitempty"`
 	Traced bool   `json:"traced,omitempty"` // the shape has its aliases and later names from traceNames
+
+	Inferred []inferredField `json:"inferred,omitempty"` // instead of all else, for a table of plain JSON
 }
 
 // origin is a schema's relation to the topic's own subject, which decides its rights to columns.
@@ -42,6 +44,9 @@ func Evolve(layout Layout, encoded json.RawMessage) (Layout, error) {
 	var c change
 	if err := json.Unmarshal(encoded, &c); err != nil {
 		return layout, fmt.Errorf("invalid schema change: %w", err)
+	}
+	if layout.Plain == plainJSON {
+		return addInferred(layout, c.Inferred)
 	}
 	e, err := evolve(layout, c)
 	if err != nil {

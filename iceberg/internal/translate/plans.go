@@ -79,6 +79,7 @@ type plans struct {
 	tombstone          *plan
 	sources            map[sourceKey]*source
 	history            *subjectHistory // the last one that was needed
+	latest             latestSchema
 	unknownKeyIDs      int
 	bytes, limit       int64
 }
@@ -107,6 +108,9 @@ func idHeader(r *kafkaproto.Record, name string) (value []byte) {
 func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
 	if r.Value == nil {
 		return ps.tombstone, nil, nil
+	}
+	if ps.options.Layout.JSONSubject != "" && !ps.latest.hasSchemaID(r) {
+		return ps.findLatest(r.Value)
 	}
 	id, payload, ok := client.SplitID(idHeader(r, valueIDHeader), r.Value)
 	if !ok {
@@ -138,7 +142,7 @@ func (ps *plans) planFor(part client.Part, id client.ID, payload []byte) (p *pla
 func (ps *plans) load(key sourceKey) (*source, error) {
 	s := &source{sourceKey: key, plans: map[string]*plan{}}
 	id := key.id
-	id.Subject = key.part.Subject(ps.options.Topic)
+	id.Subject = cmp.Or(id.Subject, key.part.Subject(ps.options.Topic))
 	registered, err := ps.options.Registry.ByID(ps.ctx, id)
 	if err == nil {
 		s.number = registered.ID
@@ -203,7 +207,10 @@ func (ps *plans) add(s *source, indexes []byte) (*plan, error) {
 }
 
 func (ps *plans) newDecoder(schema *client.ParsedSchema, indexes []byte) (*decode.Decoder, error) {
-	return decode.Compile(schema, indexes)
+	if ps.options.Layout.Flat {
+		return decode.CompileLogical(schema, indexes)
+	}
+	return decode.Compile(schema, indexes) // its types are those of existing tables
 }
 
 // compile returns only errors of the registry. It asks about the schema's subject only as long as the table would have to change.

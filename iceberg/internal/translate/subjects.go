@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -45,7 +46,7 @@ func (ps *plans) hasSubject(part client.Part) (bool, error) {
 
 // locate returns a schema's last registration in the topic's subject or, failing that, in another.
 func (ps *plans) locate(s *source) (registration, origin, error) {
-	own := s.part.Subject(ps.options.Topic)
+	own := cmp.Or(s.id.Subject, s.part.Subject(ps.options.Topic)) // the former is Layout.JSONSubject
 	number := s.number
 	if number == 0 {
 		ids, err := listOf[struct{ ID uint32 }](ps, client.Path("schemas", "guids", s.id.GUID, "ids"))
@@ -59,7 +60,7 @@ func (ps *plans) locate(s *source) (registration, origin, error) {
 		return registration{}, originOwn, err
 	}
 	isOwn := func(r registration) bool {
-		return strings.TrimPrefix(r.Subject, client.ContextPrefix(r.Subject)) == own
+		return strings.TrimPrefix(r.Subject, client.ContextPrefix(r.Subject)) == own || s.part == client.Value && r.Subject == ps.options.Layout.JSONSubject
 	}
 	best := uses[max(slices.IndexFunc(uses, isOwn), 0)]
 	for _, r := range uses {

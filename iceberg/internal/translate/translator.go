@@ -31,6 +31,11 @@ type Layout struct {
 	LastColumnID int            `json:"last_column_id"`
 	Transform    spec.Transform `json:"transform"`
 	Mapping      string         `json:"mapping,omitempty"` // opaque; must be stored atomically with Schema
+
+	// For values without a schema id; see plain.go.
+	Plain              plainFormat `json:"plain,omitempty"` // only if Flat and not Typed
+	MaxInferredColumns int         `json:"max_inferred_columns,omitempty"`
+	JSONSubject        string      `json:"json_subject,omitempty"` // only if Typed
 }
 
 // Options configure a Translator.
@@ -61,7 +66,8 @@ type Translator struct {
 	rows, deadLetters *columns
 	files             files
 	partitioning      *partitioning
-	plans             *plans // nil unless the layout is typed
+	plans             *plans     // nil unless the layout is typed
+	inference         *inference // nil unless the values are plain JSON
 }
 
 // New returns a Translator. ctx applies to its registry requests.
@@ -82,6 +88,11 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 		return nil, err
 	}
 	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes - t.partitioning.memory()}
+	if o.Layout.Plain == plainJSON {
+		if t.inference, err = newInference(o.Layout, rows.fields); err != nil {
+			return nil, err
+		}
+	}
 	if o.Layout.Typed {
 		if t.plans, err = newPlans(ctx, o, rows.fields); err != nil {
 			return nil, err
@@ -97,8 +108,13 @@ func (t *Translator) Add(partition int32, r *kafkaproto.Record) error {
 	if err := t.files.makeRoom(); err != nil {
 		return err
 	}
-	if t.plans != nil {
+	switch {
+	case t.plans != nil:
 		return t.addTyped(partition, r)
+	case t.layout.Plain == plainJSON:
+		return t.addJSON(partition, r)
+	case t.layout.Plain == plainText:
+		return t.addText(partition, r)
 	}
 	return t.addRow(partition, r, func(row *datafile.Row) error {
 		writeNullable(row, t.rows.value, 0, r.Value)
