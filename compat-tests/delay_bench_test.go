@@ -20,7 +20,7 @@ func delayedAndOrdinary(t *testing.B, partitions int) [2]*broker {
 }
 
 // produceRoundRobin writes small records in batches of up to 16 KiB, the Java producer's default.
-func produceRoundRobin(t *testing.B, b *broker, records, partitions int) {
+func produceRoundRobin(t testing.TB, b *broker, records, partitions int) {
 	client := openClient(t, b, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(16<<10), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer client.Close()
