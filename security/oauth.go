@@ -1,6 +1,7 @@
 package security
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -18,7 +19,8 @@ type OAuth struct {
 	failed *LoginError // of the last token
 }
 
-// TokenChecker finds out whether a token is good. Every error means that it is not. Its text is for the log, and may not hold the token.
+// TokenChecker finds out whether a token is good. Every error but ErrProviderUnavailable means that it is not. Its text is for the
+// log, and may not hold the token. The ForClient of a LoginError reaches the client.
 type TokenChecker interface {
 	CheckToken(now time.Time, token string) (user string, expires time.Time, err error)
 }
@@ -44,18 +46,30 @@ func (o *OAuth) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 		return nil, nil, err
 	}
 	login, err := o.authenticate(now, token)
+	if errors.Is(err, ErrProviderUnavailable) { // a challenge would declare the token invalid
+		return nil, nil, err
+	}
 	if err != nil {
-		o.failed = &LoginError{Reason: err.Error(), ForClient: `{"status":"invalid_token"}`}
-		var scope *InsufficientScope
-		if errors.As(err, &scope) {
-			o.failed.ForClient = fmt.Sprintf(`{"status":"insufficient_scope", "scope":%q}`, scope.Needed)
-		}
+		o.failed = tokenRejection(err)
 		return []byte(o.failed.ForClient), nil, nil
 	}
 	if user := login.Principal.Name; as != "" && as != user {
 		return nil, nil, refusedPublicly("Authentication failed: Client requested an authorization id (%s) that is different from the token's principal name (%s)", as, user)
 	}
 	return []byte{}, login, nil
+}
+
+// tokenRejection returns the error whose ForClient is the challenge of RFC 7628, section 3.2.2.
+func tokenRejection(err error) *LoginError {
+	rejection := &LoginError{Reason: err.Error(), ForClient: `{"status":"invalid_token"}`}
+	if scope, ok := errors.AsType[*InsufficientScope](err); ok {
+		rejection.ForClient = fmt.Sprintf(`{"status":"insufficient_scope", "scope":%q}`, scope.Needed)
+	} else if public, ok := errors.AsType[*LoginError](err); ok && public.ForClient != "" {
+		description, _ := json.Marshal(public.ForClient)
+		rejection.ForClient = fmt.Sprintf(`{"status":"invalid_token", "error_description":%s}`, description)
+		rejection.User = public.User
+	}
+	return rejection
 }
 
 func (o *OAuth) authenticate(now time.Time, token string) (*Login, error) {

@@ -5,37 +5,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
 )
 
-// claimNamed returns a claim, or nil. Dots in the name lead into nested objects, unless they are part of a claim's name, as in a URL.
-func claimNamed(claims map[string]any, name string) any {
-	if value, ok := claims[name]; ok {
-		return value
-	}
-	for i := range len(name) {
-		if name[i] != '.' {
-			continue
-		}
-		if nested, ok := claims[name[:i]].(map[string]any); ok {
-			if value := claimNamed(nested, name[i+1:]); value != nil {
-				return value
-			}
-		}
-	}
-	return nil
-}
-
 // groups reads a list of names or a single name. Providers omit the claim for a user without groups.
-func (c *Claims) groups(claims map[string]any) (security.Groups, error) {
+func (c *Claims) groups(claims jwt.Claims) (security.Groups, error) {
 	if c.Groups == "" {
 		return security.Groups{}, nil
 	}
 	// A distributed claim (OpenID Connect Core 5.6.2) is how Entra ID marks a list that is too long for a token.
-	if claimNamed(claims, "_claim_names."+c.Groups) != nil || c.Groups == "groups" && claims["hasgroups"] != nil {
+	if claims.Get("_claim_names."+c.Groups) != nil || c.Groups == "groups" && claims["hasgroups"] != nil {
 		return security.Groups{}, fmt.Errorf("the issuer left the claim %s out of the token: limit it to the groups of this application", c.Groups)
 	}
-	claim := claimNamed(claims, c.Groups)
+	claim := claims.Get(c.Groups)
 	list, isList := claim.([]any)
 	if !isList && claim != nil {
 		list = []any{claim}
@@ -49,6 +32,28 @@ func (c *Claims) groups(claims map[string]any) (security.Groups, error) {
 		names[i] = c.Prefix + name
 	}
 	return security.NewGroups(names...)
+}
+
+// checkRequired applies RequiredClaim to the token of a user. The client learns the names of the claims, but not the values.
+func (c *Claims) checkRequired(claims jwt.Claims, user string) error {
+	if len(c.RequiredClaim) == 0 {
+		return nil
+	}
+	var names []string
+	for _, entry := range c.RequiredClaim {
+		name, value, _ := strings.Cut(entry, "=")
+		if slices.Contains(claims.Values(name), value) {
+			return nil
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return &security.LoginError{
+		Reason:    fmt.Sprintf("the token of %.200q matches no entry of sasl.oauthbearer.required.claim (%s)", user, strings.Join(c.RequiredClaim, ",")),
+		ForClient: "this account may not log in: the token lacks a required value in claim " + strings.Join(names, " or "),
+		User:      user,
+	}
 }
 
 func checkScope(claim any, required []string) error {

@@ -16,9 +16,10 @@ type signingKey struct {
 
 // Check implements security.Credential. It uses the keys of the last successful refresh, and never waits for the issuer.
 func (s *signingKey) Check(time.Time) error {
-	for _, k := range *s.issuer.keys.Load() {
+	set := s.issuer.keys.Load()
+	for _, k := range set.keys {
 		if public, ok := k.Key.(interface{ Equal(crypto.PublicKey) bool }); ok && public.Equal(s.key) {
-			return nil
+			return s.issuer.checkAge(set)
 		}
 	}
 	return fmt.Errorf("%w: the issuer has withdrawn the token's signing key", security.ErrCredentialRevoked)

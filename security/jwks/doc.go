@@ -3,5 +3,6 @@
 //
 // It does the I/O for security.OAuth. Package node opens an Issuer for each listener that needs one.
 //
-// Read token.go for validation and issuer.go for key retrieval. unsigned.go accepts unsecured tokens, for testing clients.
+// Read token.go for validation, issuer.go for key retrieval, and signature.go for tokens of unknown keys.
+// unsigned.go accepts unsecured tokens, for testing clients.
 package jwks

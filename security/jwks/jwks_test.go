@@ -189,6 +189,7 @@ func TestClaimsDecide(t *testing.T) {
 	is.publish(map[string]crypto.Signer{"k": newKey(t)})
 	i := open(t, is.url, strict)
 	lax := open(t, is.url, Claims{Subject: "email"})
+	members := open(t, is.url, Claims{Subject: "sub", RequiredClaim: []string{"realm.groups=kafka", "hd=example.com", "verified=true"}})
 	for _, row := range []struct {
 		i      opened
 		claims map[string]any
@@ -210,6 +211,11 @@ func TestClaimsDecide(t *testing.T) {
 		{i, good("sub", 7), "no subject"},
 		{lax, good("email", "alice", "iss", nil, "aud", nil), ""},
 		{lax, good(), "no subject in claim email"},
+		{members, good("realm", map[string]any{"groups": []string{"other", "kafka"}}), ""},
+		{members, good("hd", "example.com"), ""},
+		{members, good("verified", true), ""},
+		{members, good("hd", "example.com.example", "verified", false, "realm", map[string]any{"groups": "kafka-x"}), "matches no entry"},
+		{members, good(), "sasl.oauthbearer.required.claim"},
 		{lax, good("email", "alice", "exp", start.Unix()), "token expired"},
 	} {
 		user, _, err := row.i.CheckToken(start, sign(t, jose.ES256, "k", is.keys["k"], row.claims))
@@ -219,37 +225,17 @@ func TestClaimsDecide(t *testing.T) {
 	}
 }
 
-func TestUnknownKeysAreFetchedOnceAMinute(t *testing.T) {
-	is := newIssuer(t)
-	is.publish(map[string]crypto.Signer{"old": newKey(t)})
-	i := open(t, is.url, strict)
-	is.publish(map[string]crypto.Signer{"new": newKey(t)})
-	if _, _, err := i.CheckToken(start, sign(t, jose.ES256, "new", is.keys["new"], good())); err != nil || is.count() != 2 {
-		t.Errorf("the first token with a new key: %v after %d fetches", err, is.count())
-	}
-	for range 5 {
-		if _, _, err := i.CheckToken(start, sign(t, jose.ES256, "none", newKey(t), good())); err == nil || !strings.Contains(err.Error(), `no key "none"`) {
-			t.Error(err)
-		}
-	}
-	if is.count() != 2 {
-		t.Errorf("%d fetches for keys that nobody has", is.count())
-	}
-	i.clock.Advance(unknownKeyPause)
-	_, _, _ = i.CheckToken(start, sign(t, jose.ES256, "none", newKey(t), good()))
-	if is.count() != 3 {
-		t.Errorf("%d fetches after a minute", is.count())
-	}
-}
-
 func TestKeysAreFetchedAgainWhenTheyAreOldAndAfterFailures(t *testing.T) {
 	is := newIssuer(t) // it has no keys yet
 	i := open(t, is.url, strict)
 	fetched := func(n int) {
 		t.Helper()
-		testwait.Until(t, fmt.Sprintf("the key set is fetched %d times", n), func() bool { return is.count() >= n })
-		i.mu.Lock() // until the answer has been looked at
-		defer i.mu.Unlock()
+		testwait.Until(t, fmt.Sprintf("the key set is fetched %d times", n), func() bool {
+			requested := is.count() >= n
+			i.mu.Lock()
+			defer i.mu.Unlock()
+			return requested && i.running == nil
+		})
 	}
 	fetched(1)
 	i.clock.Advance(100 * time.Millisecond)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
 )
 
@@ -25,6 +26,8 @@ type Claims struct {
 	Prefix        string // of the names of the user and its groups
 	Scope         string // the claim with the scopes
 	RequiredScope []string
+	// RequiredClaim has entries CLAIM=VALUE, of which the token must match one, unless there are none. A list matches if it has the value.
+	RequiredClaim []string
 }
 
 // algorithms are those with a public key. A token that is signed with a shared secret, or not at all, is refused.
@@ -47,26 +50,24 @@ func (i *Issuer) Authenticate(now time.Time, token string) (*security.Login, err
 	return login, err
 }
 
-// Verify is Authenticate with other requirements than those of Options. It also returns all claims of the token.
+// Verify is Authenticate with other requirements than those of Options. It also returns all claims of the token. The error is
+// security.ErrProviderUnavailable if the issuer's current keys are unknown, or its outage has kept the client from renewing the token.
 func (i *Issuer) Verify(now time.Time, token string, required *Claims) (*security.Login, map[string]any, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, nil, errors.New("not a JWT with a supported signature")
 	}
-	keys := i.keysFor(signed.Signatures[0].Header.KeyID)
-	if len(keys) == 0 {
-		return nil, nil, fmt.Errorf("the issuer has no key %.100q", signed.Signatures[0].Header.KeyID)
+	payload, key, err := i.verifySignature(token, signed)
+	if err != nil {
+		return nil, nil, err
 	}
-	for _, k := range keys {
-		if payload, err := signed.Verify(k); err == nil {
-			login, claims, err := required.check(now, payload)
-			if err == nil {
-				login.Credential = &signingKey{i, k.Key}
-			}
-			return login, claims, err
-		}
+	login, claims, err := required.check(now, payload)
+	if err == nil {
+		login.Credential = &signingKey{i, key}
+	} else if expired, ok := errors.AsType[expiredError](err); ok && i.preventedRenewal(expired.at) {
+		err = i.unavailable(fmt.Errorf("%w, during an outage of the issuer", err))
 	}
-	return nil, nil, errors.New("invalid token signature")
+	return login, claims, err
 }
 
 // check validates the claims of a token whose signature is valid.
@@ -74,7 +75,7 @@ func (c *Claims) check(now time.Time, payload []byte) (*security.Login, map[stri
 	fail := func(format string, args ...any) (*security.Login, map[string]any, error) {
 		return nil, nil, fmt.Errorf(format, args...)
 	}
-	claims := map[string]any{}
+	claims := jwt.Claims{}
 	if err := json.Unmarshal(payload, &claims); err != nil {
 		return fail("the token's claims are not a JSON object")
 	}
@@ -83,7 +84,7 @@ func (c *Claims) check(now time.Time, payload []byte) (*security.Login, map[stri
 	case !ok:
 		return fail("the token has no expiration claim (exp)")
 	case !now.Before(expires.Add(c.Skew)):
-		return fail("the token expired at %v", expires)
+		return nil, nil, expiredError{expires}
 	}
 	if _, ok := timeOf(claims["iat"]); !ok {
 		return fail("the token has no issued-at claim (iat)")
@@ -97,15 +98,18 @@ func (c *Claims) check(now time.Time, payload []byte) (*security.Login, map[stri
 	if len(c.Audiences) > 0 && !slices.ContainsFunc(texts(claims["aud"]), func(a string) bool { return slices.Contains(c.Audiences, a) }) {
 		return fail("the token's audience is %.200v, but sasl.oauthbearer.expected.audience is %s", claims["aud"], strings.Join(c.Audiences, ","))
 	}
-	user, _ := claimNamed(claims, c.Subject).(string)
+	user, _ := claims.Get(c.Subject).(string)
 	if user = strings.TrimSpace(user); user == "" {
 		return fail("the token has no subject in claim %s", c.Subject)
 	}
-	if err := checkScope(claimNamed(claims, c.Scope), c.RequiredScope); err != nil {
+	if err := checkScope(claims.Get(c.Scope), c.RequiredScope); err != nil {
 		return nil, nil, err
 	}
 	groups, err := c.groups(claims)
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := c.checkRequired(claims, c.Prefix+user); err != nil {
 		return nil, nil, err
 	}
 	return &security.Login{Principal: security.User(c.Prefix + user), Groups: groups, Expires: expires}, claims, nil
