@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
+	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
@@ -58,7 +59,7 @@ func (e *listenerSecurity) httpAuthenticators(n *Node, access *httpAccess, sessi
 		sources.Own = e.http[l.Name]
 		sources.NoPasswords = !n.o.Config.Bool("admin.password.login.enable")
 		sources.Tokens = nil
-		if l.Name == config.AdminHTTP || !l.SASL() { // another listener with its own mechanisms accepts only those
+		if sasl.AcceptsConsoleTokens(l) {
 			if sources.Tokens, err = e.saslBuilder.HTTPTokens(l.Name); err != nil {
 				return nil, err
 			}

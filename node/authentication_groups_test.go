@@ -119,15 +119,17 @@ func TestNewTokenReplacesTheGroups(t *testing.T) {
 	})
 }
 
-func TestHTTPUsesTheGroupsOfAnyListener(t *testing.T) {
+// A listener that does not verify the issuer cannot be compared with the others before a token names one.
+func TestUnverifiedIssuerFollowsTheRuleOfOtherListeners(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		p := startProvider(t)
-		f := startGroupFixture(t, "sasl.oauthbearer.issuer.urls="+p.URL, "sasl.oauthbearer.ca.file=ca.pem",
-			"listener.name.gateway.sasl.oauthbearer.groups.claim.name=realm.groups")
-		f.expectAt("of a member", p.bearer(nil), accessGranted, f.byAPI, f.byRESTProxy)
-		f.expectAt("with a malformed claim that the listener ignores", p.bearer(claims{"realm": claims{"groups": 7}, "hasgroups": true}),
-			accessDenied, f.byKafka("CLIENT"))
+		f := startGroupFixture(t, "sasl.oauthbearer.ca.file=ca.pem", "sasl.oauthbearer.expected.issuer=", "sasl.oauthbearer.allow.unverified.issuer=true",
+			"sasl.oauthbearer.jwks.endpoint.url=", "listener.name.client.sasl.oauthbearer.jwks.endpoint.url="+p.URL+"/keys",
+			"listener.name.gateway.sasl.oauthbearer.issuer.urls="+p.URL, "listener.name.gateway.sasl.oauthbearer.groups.claim.name=realm.groups")
+		f.expectAt("of a member", p.bearer(nil), accessGranted, f.byKafka("GATEWAY"), f.byAPI, f.byRESTProxy)
+		f.expectAt("whose groups the listener would ignore", p.bearer(nil), accessUnauthenticated, f.byKafka("CLIENT"))
+		f.expectAt("of an issuer without another rule", p.bearer(claims{"iss": "other"}), accessDenied, f.byKafka("CLIENT"), f.byAPI)
 	})
 }
 

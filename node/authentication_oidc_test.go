@@ -27,7 +27,9 @@ type testProvider struct {
 	*httptest.Server
 	signer atomic.Pointer[testAuthority]
 	down   atomic.Bool
-	grants sync.Map // the claims of the ID token, by code or refresh token; each is valid once
+	// pairwise makes it announce that sub differs for each client.
+	pairwise atomic.Bool
+	grants   sync.Map // the claims of the ID token, by code or refresh token; each is valid once
 }
 
 func startProvider(t *testing.T) *testProvider {
@@ -45,6 +47,7 @@ func startProvider(t *testing.T) *testProvider {
 		default:
 			_ = json.NewEncoder(w).Encode(claims{
 				"issuer": p.URL, "jwks_uri": p.URL + "/keys", "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token",
+				"subject_types_supported": map[bool][]string{false: {"public", "pairwise"}, true: {"pairwise"}}[p.pairwise.Load()],
 			})
 		}
 	}))
@@ -55,6 +58,12 @@ func startProvider(t *testing.T) *testProvider {
 
 func (p *testProvider) rotateKey(t *testing.T) { p.signer.Store(new(newTestAuthority(t))) }
 
+// Keys of a grant that are not claims of its ID token.
+const (
+	accessClaims   = "(access token)" // the changes to the claims of the access token; without them it is opaque
+	withoutIDToken = "(no ID token)"
+)
+
 // serveToken issues the subject as the refresh token.
 func (p *testProvider) serveToken(w http.ResponseWriter, grant string) {
 	changes, ok := p.grants.LoadAndDelete(grant)
@@ -64,7 +73,14 @@ func (p *testProvider) serveToken(w http.ResponseWriter, grant string) {
 	}
 	all := claims{"aud": "console", "scope": nil}
 	maps.Copy(all, changes.(claims))
-	_ = json.NewEncoder(w).Encode(claims{"access_token": "opaque", "id_token": p.bearer(all).bearer, "refresh_token": all["sub"]})
+	response := claims{"access_token": "opaque", "id_token": p.bearer(all).bearer, "refresh_token": all["sub"]}
+	if access, ok := all[accessClaims].(claims); ok {
+		response["access_token"] = p.bearer(access).bearer
+	}
+	if all[withoutIDToken] != nil {
+		delete(response, "id_token")
+	}
+	_ = json.NewEncoder(w).Encode(response)
 }
 
 // bearer returns a valid token of a member of "staff", with changes.
@@ -98,15 +114,22 @@ func (p *testProvider) session(f *authFixture, changes claims) testCredential {
 	return testCredential{cookies: web.Jar.Cookies(response.Request.URL)}
 }
 
+// settings enable the provider for the console and for OAUTHBEARER.
+func (p *testProvider) settings() []string {
+	return []string{
+		"admin.oidc.issuer.url=" + p.URL, "admin.oidc.client.id=console", "admin.oidc.client.secret=secret",
+		"sasl.oauthbearer.issuer.urls=" + p.URL, "sasl.oauthbearer.ca.file=ca.pem", "sasl.oauthbearer.groups.claim.name=realm.groups",
+	}
+}
+
 func startOIDCFixture(t *testing.T, otherIssuers ...string) (*authFixture, *testProvider) {
 	p := startProvider(t)
 	issuers := p.URL
 	for _, other := range otherIssuers {
 		issuers += "," + other
 	}
-	f := startGroupFixture(t, "admin.oidc.issuer.url="+p.URL, "admin.oidc.client.id=console", "admin.oidc.client.secret=secret",
-		"sasl.oauthbearer.issuer.urls="+issuers, "sasl.oauthbearer.ca.file=ca.pem", "sasl.oauthbearer.groups.claim.name=realm.groups",
-		"sasl.oauthbearer.required.scope=streambus", "admin.password.login.enable=false")
+	f := startGroupFixture(t, append(p.settings(), "sasl.oauthbearer.issuer.urls="+issuers, "sasl.oauthbearer.required.scope=streambus",
+		"admin.password.login.enable=false")...)
 	return f, p
 }
 
@@ -151,11 +174,24 @@ func TestAuthenticationMatrixOIDCSessions(t *testing.T) {
 		f, p := startOIDCFixture(t)
 		invalid := map[string]claims{
 			"with a wrong nonce": {"nonce": "wrong"}, "without a nonce": {"nonce": nil}, "with a wrong state": {"state": "wrong"},
-			"for another client": {"azp": "other"},
+			"for another client":                    {"azp": "other"},
+			"with an untrusted audience":            {"aud": []string{"wiki", "console"}},
+			"with another user in the access token": {accessClaims: claims{"sub": "alice@example.com"}},
+			"with more groups in the access token":  {accessClaims: claims{"realm": claims{"groups": []string{"staff", "interns"}}}},
+			"without groups in the access token":    {accessClaims: claims{"realm": nil, "aud": "account"}},
 		}
 		maps.Copy(invalid, invalidClaims)
 		for state, changes := range invalid {
 			f.expect(state, p.session(f, changes), accessUnauthenticated)
+		}
+
+		for state, changes := range map[string]claims{
+			"with a trusted audience":                {"aud": []string{"kafka", "console"}},
+			"with an audience and its client":        {"aud": []string{"project", "console"}, "azp": "console"},
+			"with the same user in the access token": {accessClaims: claims{}},
+			"with an access token of another issuer": {accessClaims: claims{"iss": "graph", "sub": "other"}},
+		} {
+			f.expectAt(state, p.session(f, changes), accessGranted, f.byPath("/v1/topics/payroll"))
 		}
 
 		kept := p.session(f, claims{"sub": "kept"})
@@ -196,4 +232,51 @@ func TestOIDCSessionEndsWithItsToken(t *testing.T) {
 			return outcome() == accessUnauthenticated
 		})
 	})
+}
+
+func TestAuthenticationMatrixRequiredClaim(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		p := startProvider(t)
+		f := startGroupFixture(t, append(p.settings(), "sasl.oauthbearer.required.claim=hd=example.com,roles=producer")...)
+		f.expect("of the domain", p.bearer(claims{"hd": "example.com"}), accessGranted)
+		f.expect("with the role", p.bearer(claims{"roles": []string{"other", "producer"}}), accessGranted)
+		f.expect("of another domain", p.bearer(claims{"hd": "example.org"}), accessUnauthenticated)
+		f.expect("of the JWKS URL, without the claims", f.trusted.token("alice", time.Now().Add(time.Hour)), accessUnauthenticated)
+		f.expect("of a session in the domain", p.session(f, claims{"hd": "example.com"}), accessGranted)
+		f.expect("of a session without the claims", p.session(f, nil), accessUnauthenticated)
+	})
+}
+
+func TestHTTPAcceptsTheScopeAndAudienceOfAnyClientListener(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		p := startProvider(t)
+		f := startGroupFixture(t, append(p.settings(), "sasl.oauthbearer.required.scope=streambus", "listener.name.gateway.sasl.oauthbearer.required.scope=",
+			"listener.name.gateway.sasl.oauthbearer.expected.audience=console", "listener.name.rest.sasl.oauthbearer.required.scope=streambus")...)
+		application := p.bearer(claims{"aud": "console", "scope": nil})
+		f.expectAt("of an application", application, accessGranted, f.byKafka("GATEWAY"), f.byAPI, f.bySchemaRegistry)
+		f.expectAt("of an application", application, accessUnauthenticated, f.byKafka("CLIENT"), f.byRESTProxy)
+		f.expect("with one listener's audience and the other's scope", p.bearer(claims{"scope": nil}), accessUnauthenticated)
+		for marker, value := range (claims{"nonce": "n", "at_hash": "h", "typ": "ID", "token_use": "id"}) {
+			f.expect("that is an ID token by "+marker, p.bearer(claims{"aud": "console", "scope": nil, marker: value}), accessUnauthenticated)
+		}
+		f.expectAt("with a nonce and a scope", p.bearer(claims{"aud": "console", "nonce": "n"}), accessGranted, f.byKafka("GATEWAY"), f.byAPI)
+	})
+}
+
+func TestPairwiseSubjectIsRejectedAtTheConsole(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]accessOutcome{
+		"sasl.oauthbearer.sub.claim.name=sub":        accessUnauthenticated,
+		"sasl.oauthbearer.sub.claim.name=oid":        accessGranted,
+		"sasl.oauthbearer.expected.audience=console": accessGranted,
+	} {
+		bubble.Run(t, setting, func(t *testing.T) {
+			p := startProvider(t)
+			p.pairwise.Store(true)
+			f := startGroupFixture(t, append(p.settings(), setting)...)
+			f.expectAt("of a session", p.session(f, claims{"oid": "1"}), want, f.byPath("/v1/topics/payroll"))
+		})
+	}
 }

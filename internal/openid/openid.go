@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -25,6 +26,9 @@ type Endpoints struct {
 	Keys          string `json:"jwks_uri"`
 	Revocation    string `json:"revocation_endpoint"`
 	EndSession    string `json:"end_session_endpoint"`
+
+	// SubjectTypes has "public" if a user can have the same sub for all clients.
+	SubjectTypes []string `json:"subject_types_supported"`
 }
 
 // Discover fetches an issuer's configuration, which must name the same issuer.
@@ -35,7 +39,7 @@ func Discover(ctx context.Context, client *http.Client, issuer string) (*Endpoin
 		err = provider.Claims(&e)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("OpenID Connect discovery at %s: %.300s", issuer, err)
+		return nil, fmt.Errorf("OpenID Connect discovery at %s: %w", issuer, shortened{err})
 	}
 	for _, endpoint := range []string{e.Authorization, e.Token, e.Device, e.Keys, e.Revocation, e.EndSession} {
 		if err := CheckURL(endpoint); endpoint != "" && err != nil {
@@ -44,6 +48,12 @@ func Discover(ctx context.Context, client *http.Client, issuer string) (*Endpoin
 	}
 	return &e, nil
 }
+
+// shortened limits the text of an error that may quote a whole response.
+type shortened struct{ err error }
+
+func (s shortened) Error() string { return fmt.Sprintf("%.300s", s.err) }
+func (s shortened) Unwrap() error { return s.err }
 
 // CheckURL rejects a URL that would expose tokens to the network.
 func CheckURL(text string) error {
@@ -80,6 +90,36 @@ func (l limited) RoundTrip(r *http.Request) (*http.Response, error) {
 // WithClient makes package oauth2 use a client.
 func WithClient(ctx context.Context, client *http.Client) context.Context {
 	return context.WithValue(ctx, oauth2.HTTPClient, client)
+}
+
+// IsRejection reports whether an error of package oauth2 is the provider's decision. Any other error may pass: the provider is
+// unreachable or overloaded, or a proxy has responded in its place.
+func IsRejection(err error) bool {
+	response, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok {
+		return false
+	}
+	switch status := response.Response.StatusCode; {
+	case status >= 500, status == http.StatusTooManyRequests, response.ErrorCode == "temporarily_unavailable", response.ErrorCode == "server_error":
+		return false
+	default:
+		return response.ErrorCode != "" || status == http.StatusBadRequest || status == http.StatusUnauthorized
+	}
+}
+
+// Describe is Redact with the provider's description of the error, from which it removes the secrets of the request.
+func Describe(err error, secrets ...string) error {
+	response, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok || response.ErrorDescription == "" {
+		return Redact(err)
+	}
+	description := response.ErrorDescription
+	for _, secret := range secrets {
+		if secret != "" {
+			description = strings.ReplaceAll(description, secret, "[hidden]")
+		}
+	}
+	return fmt.Errorf("%w: %.300q", Redact(err), description)
 }
 
 // Redact removes the response body, which may repeat a secret, from an error of package oauth2.

@@ -116,6 +116,8 @@ oidc:
   # The audience of bearer tokens. Setting it also enables OAUTHBEARER for Kafka clients and streambus login.
   audience: ""
   requiredScope: ""
+  # Who may log in: a token must match one of these CLAIM=VALUE, such as groups=kafka-users. Empty: every user of the issuers.
+  requiredClaim: []
   # More issuers for OAUTHBEARER, as URL or LABEL=URL.
   otherIssuers: []
   # A Secret with the issuers' CA in the key "ca.crt". Empty: public CAs.

@@ -11,6 +11,7 @@
   "sasl.oauthbearer.issuer.urls" (and .audience (prepend .otherIssuers .issuerUrl | join ","))
   "sasl.oauthbearer.expected.audience" .audience
   "sasl.oauthbearer.required.scope" .requiredScope
+  "sasl.oauthbearer.required.claim" (join "," .requiredClaim)
   "sasl.oauthbearer.sub.claim.name" .userClaim
   "sasl.oauthbearer.groups.claim.name" .groupsClaim
   "sasl.oauthbearer.ca.file" (and .caSecretName "/etc/streambus/oidc-ca/ca.crt") }}

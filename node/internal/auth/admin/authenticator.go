@@ -2,7 +2,7 @@
 // passes passwords, tokens and certificates to the mechanisms of the Kafka listeners, so each yields the same security.Login at every port.
 // It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with authenticator.go; sources.go selects the
 // listeners whose users are accepted, passwords.go and throttle.go limit guessing, and sessions.go has the console's cookies.
-// single_sign_on.go begins a session with OpenID Connect.
+// tokens.go verifies bearer tokens, and single_sign_on.go begins a session with OpenID Connect.
 package admin
 
 import (
@@ -56,6 +56,9 @@ func New(o Options) *Authenticator {
 	if a.directory = o.Sources.anyDirectory(); a.directory != nil {
 		a.directoryPasswords = newPasswords(&o.Sources, o.Now)
 		a.directoryPasswords.external = true
+	}
+	if o.Console != nil {
+		o.Console.SessionEnded = a.sessionEnded
 	}
 	return a
 }

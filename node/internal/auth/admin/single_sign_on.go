@@ -3,6 +3,7 @@ package admin
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/streambus/streambus/admin/ui"
 	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
 )
 
 const (
@@ -25,6 +27,12 @@ func (a *Authenticator) SingleSignOn() ui.SingleSignOn {
 		return nil
 	}
 	return &singleSignOn{auth: a, client: a.o.Console}
+}
+
+// sessionEnded implements oidc.Client.SessionEnded.
+func (a *Authenticator) sessionEnded(user security.Principal, reason error) {
+	a.o.Logger.Info("single sign-on session ended", "principal", user.String(), "error", reason)
+	a.o.Audit(audit.Event{Event: audit.Failed, User: user.Name, Listener: strings.ToUpper(a.o.Listener), Reason: "session refresh failed: " + reason.Error()})
 }
 
 // singleSignOn implements ui.SingleSignOn.
@@ -74,7 +82,7 @@ func (s *singleSignOn) Finish(w http.ResponseWriter, r *http.Request) (string, e
 	login, err := s.client.Finish(r.Context(), oidc.Attempt(secret), r.URL.Query())
 	if err != nil {
 		s.logFailure(err)
-		err = &security.LoginError{Reason: err.Error(), ForClient: "single sign-on failed: try again, or ask an administrator for the reason in the log"}
+		err = forBrowser(err)
 	}
 	if err := s.auth.report(r, login, err); err != nil {
 		return "", err
@@ -85,6 +93,19 @@ func (s *singleSignOn) Finish(w http.ResponseWriter, r *http.Request) (string, e
 	http.SetCookie(w, session)
 	to, _ := base64.RawURLEncoding.DecodeString(encodedPath) // the console validates it
 	return string(to), nil
+}
+
+// forBrowser hides the reason for a failed login, unless it is meant for the user.
+func forBrowser(err error) error {
+	if errors.Is(err, security.ErrProviderUnavailable) {
+		return err
+	}
+	failure := &security.LoginError{Reason: err.Error(), ForClient: "single sign-on failed: try again, or ask an administrator for the reason in the log"}
+	if public, ok := errors.AsType[*security.LoginError](err); ok && public.ForClient != "" {
+		failure.ForClient = "single sign-on failed: " + public.ForClient
+		failure.User = public.User
+	}
+	return failure
 }
 
 // logFailure writes at most one line per second, because anyone can cause a failure.

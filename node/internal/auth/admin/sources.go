@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -152,46 +151,6 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 		return verifiedLogin{}, ldap.ErrUnavailable
 	}
 	return verifiedLogin{}, failure
-}
-
-// verifyToken verifies a bearer token. It prefers a listener that reads the token's groups, so that their DENY ACLs
-// apply regardless of the order of the listeners.
-func (s *Sources) verifyToken(now time.Time, token string) (*security.Login, error) {
-	failure := &security.LoginError{Reason: "OAUTHBEARER is not enabled", ForClient: "invalid bearer token"}
-	if s.Tokens != nil {
-		failure.Reason = "the token is not a JWT of admin.oidc.issuer.url"
-		if oidc.ClaimedIssuer(token) == s.Tokens.Claims.Issuer {
-			login, err := s.Tokens.Authenticate(now, token)
-			if err == nil {
-				return login, nil
-			}
-			failure.Reason = err.Error()
-			return nil, failure
-		}
-	}
-	var withoutGroups *security.Login
-	for _, m := range s.mechanisms() {
-		if m.Name != security.OAuthMechanism {
-			continue
-		}
-		exchange := m.Begin()
-		_, login, err := exchange.Step(now, []byte("n,,\x01auth=Bearer "+token+"\x01\x01"))
-		if login != nil {
-			if login.Groups.Known() {
-				return login, nil
-			}
-			withoutGroups = cmp.Or(withoutGroups, login)
-			continue
-		}
-		if err == nil { // the mechanism reports the reason once its challenge is acknowledged
-			_, _, err = exchange.Step(now, []byte{1})
-		}
-		failure.Reason = fmt.Sprint(err)
-	}
-	if withoutGroups != nil {
-		return withoutGroups, nil
-	}
-	return nil, failure
 }
 
 func requestsCertificates(l *broker.ListenerOptions) bool {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,8 +24,6 @@ const CallbackPath = "/oidc/callback"
 // maxExchanges bounds the concurrent requests that unauthenticated callers can cause at the provider.
 const maxExchanges = 32
 
-var errUnavailable = errors.New("the identity provider is unavailable: try again later")
-
 // Client is the console's registration at a provider.
 type Client struct {
 	IDTokens *Verifier
@@ -35,6 +32,10 @@ type Client struct {
 	Origin   string // the console's scheme and host
 	Scopes   []string
 	Now      func() time.Time
+	// BearerAudiences are the audiences that listeners are configured to accept from this provider. "" stands for any audience.
+	BearerAudiences []string
+	// SessionEnded is called once for each session that cannot be renewed.
+	SessionEnded func(user security.Principal, reason error)
 
 	exchanges atomic.Int32
 }
@@ -50,8 +51,11 @@ func (a Attempt) derive(purpose string) string {
 
 func (c *Client) config() (*oauth2.Config, error) {
 	endpoints := c.IDTokens.Provider.endpoints.Load()
-	if endpoints == nil || endpoints.Authorization == "" {
-		return nil, errUnavailable
+	if endpoints == nil {
+		return nil, security.ErrProviderUnavailable
+	}
+	if endpoints.Authorization == "" {
+		return nil, errors.New("the issuer has no authorization endpoint")
 	}
 	flow := &oauth2.Config{
 		ClientID: c.ID, ClientSecret: c.Secret.Reveal(), RedirectURL: c.Origin + CallbackPath, Scopes: c.Scopes,
@@ -96,84 +100,31 @@ func (c *Client) Finish(ctx context.Context, a Attempt, query url.Values) (*secu
 		return nil, fmt.Errorf("the provider responded with error %.100q", query.Get("error"))
 	}
 	flow, err := c.config()
+	if err != nil {
+		return nil, err
+	}
 	defer c.exchanges.Add(-1)
-	if c.exchanges.Add(1) > maxExchanges || err != nil {
-		return nil, errUnavailable
+	if c.exchanges.Add(1) > maxExchanges {
+		return nil, fmt.Errorf("%w: %d logins are waiting for it", security.ErrProviderUnavailable, maxExchanges)
 	}
 	ctx, cancel := context.WithTimeout(openid.WithClient(ctx, c.IDTokens.Provider.client), requestTimeout)
 	defer cancel()
 	token, err := flow.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(a.derive("verifier")))
 	if err != nil {
-		return nil, openid.Redact(err)
+		return nil, requestError(err)
 	}
-	login, claims, err := c.verifyIDToken(token)
+	id, err := c.identify(token, a.derive("nonce"))
 	if err != nil {
 		return nil, err
 	}
-	if claims["nonce"] != a.derive("nonce") {
-		return nil, errors.New("the ID token has the wrong nonce")
-	}
-	subject, _ := claims["sub"].(string)
-	g := &grant{client: c, flow: flow, subject: subject, login: login, refreshToken: config.NewSecret(token.RefreshToken)}
-	return &security.Login{Principal: login.Principal, Groups: login.Groups, Credential: g}, nil
+	g := &grant{client: c, flow: flow, lock: make(chan struct{}, 1), identity: id, refreshToken: config.NewSecret(token.RefreshToken)}
+	return &security.Login{Principal: id.login.Principal, Groups: id.login.Groups, Credential: g}, nil
 }
 
-func (c *Client) verifyIDToken(response *oauth2.Token) (*security.Login, map[string]any, error) {
-	token, ok := response.Extra("id_token").(string)
-	if !ok {
-		return nil, nil, errors.New("the provider returned no ID token")
+// requestError converts an error of the token endpoint.
+func requestError(err error) error {
+	if openid.IsRejection(err) {
+		return openid.Redact(err)
 	}
-	now := c.Now()
-	login, claims, err := c.IDTokens.verify(now, token)
-	if err != nil {
-		return nil, nil, err
-	}
-	if party, ok := claims["azp"]; ok && party != c.ID {
-		return nil, nil, errors.New("the ID token was issued to another client (azp)")
-	}
-	return login, claims, login.Check(now)
-}
-
-// grant is the credential of a console session: the latest ID token, and the means to replace it.
-type grant struct {
-	client  *Client
-	flow    *oauth2.Config
-	subject string
-
-	mu           sync.Mutex // held during a refresh, because a provider may accept a refresh token only once
-	login        *security.Login
-	refreshToken config.Secret
-}
-
-// Check implements security.Credential. It may block for a refresh.
-func (g *grant) Check(now time.Time) error {
-	_, err := g.Renew(now)
-	return err
-}
-
-// Renew returns the current login. It refreshes an ID token that has expired, or whose key was withdrawn. A failure is final.
-func (g *grant) Renew(now time.Time) (*security.Login, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	refreshToken := g.refreshToken.Reveal()
-	if err := g.login.Check(now); err == nil || refreshToken == "" {
-		return g.login, err
-	}
-	g.refreshToken = config.Secret{}
-	ctx, cancel := context.WithTimeout(openid.WithClient(context.Background(), g.client.IDTokens.Provider.client), requestTimeout)
-	defer cancel()
-	token, err := g.flow.TokenSource(ctx, &oauth2.Token{RefreshToken: refreshToken}).Token()
-	if err != nil {
-		return nil, openid.Redact(err)
-	}
-	login, claims, err := g.client.verifyIDToken(token)
-	if err != nil {
-		return nil, err
-	}
-	if claims["sub"] != g.subject {
-		return nil, errors.New("the refreshed ID token has another subject")
-	}
-	g.login = login
-	g.refreshToken = config.NewSecret(token.RefreshToken)
-	return login, nil
+	return fmt.Errorf("%w: %v", security.ErrProviderUnavailable, openid.Redact(err))
 }

@@ -1,19 +1,19 @@
 // Package oidc is a node's side of OpenID Connect: discovery, bearer tokens, and the console's authorization code flow. It keeps no sessions
 // and verifies no signatures: auth/admin and security/jwks do. Package sasl builds it from the properties. Read provider.go, then
-// client.go.
+// client.go for the flow, identity.go for the checks of its tokens, and grant.go for their refresh.
 package oidc
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/internal/openid"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/jwks"
@@ -55,21 +55,35 @@ func Open(o jwks.Options) (p *Provider, err error) {
 // Close stops the refresh of the keys.
 func (p *Provider) Close() { p.keys.Close() }
 
+// Status describes the keys. It never waits for the provider.
+func (p *Provider) Status() jwks.Status { return p.keys.Status() }
+
+// Keys returns the issuer of the provider's tokens.
+func (p *Provider) Keys() *jwks.Issuer { return p.keys }
+
 // Verifier accepts one provider's tokens for one purpose.
 type Verifier struct {
 	Provider *Provider
 	Claims   jwks.Claims
 	// CheckName rejects the names of local users.
 	CheckName func(name string) error
+	// ConsoleID is the console's client id at this provider, or "".
+	ConsoleID string
 }
 
-// Authenticate implements security.RevocableTokens.
+// Authenticate verifies a bearer token. It implements security.RevocableTokens.
 func (v *Verifier) Authenticate(now time.Time, token string) (*security.Login, error) {
-	login, _, err := v.verify(now, token)
-	return login, err
+	login, claims, err := v.verify(now, token)
+	if err == nil {
+		err = CheckNotIDToken(claims, v.ConsoleID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return login, nil
 }
 
-func (v *Verifier) verify(now time.Time, token string) (*security.Login, map[string]any, error) {
+func (v *Verifier) verify(now time.Time, token string) (*security.Login, jwt.Claims, error) {
 	login, claims, err := v.Provider.keys.Verify(now, token, &v.Claims)
 	if err != nil {
 		return nil, nil, err
@@ -83,14 +97,30 @@ func (v *Verifier) verify(now time.Time, token string) (*security.Login, map[str
 	return login, claims, nil
 }
 
-// ClaimedIssuer returns the unverified issuer of a JWT, or "". It only selects the keys that must have signed the token.
-func ClaimedIssuer(token string) string {
-	_, rest, _ := strings.Cut(token, ".")
-	encoded, _, _ := strings.Cut(rest, ".")
-	payload, err := base64.RawURLEncoding.DecodeString(encoded)
-	var claims struct{ Iss string }
-	if err != nil || json.Unmarshal(payload, &claims) != nil {
-		return ""
+// CheckNotIDToken rejects an ID token of the console as a bearer token. It may name another principal than the user's access tokens,
+// and only a console login can compare the two. No standard claim marks an ID token, so it goes by those that providers set.
+func CheckNotIDToken(claims jwt.Claims, consoleID string) error {
+	if party, named := claims["azp"]; consoleID == "" || named && party != consoleID || !slices.Contains(claims.Values("aud"), consoleID) {
+		return nil
 	}
-	return claims.Iss
+	marker := ""
+	switch hasScope := claims["scope"] != nil || claims["scp"] != nil; {
+	case claims["typ"] == "ID":
+		marker = "typ"
+	case claims["token_use"] == "id":
+		marker = "token_use"
+	case claims["nonce"] != nil && !hasScope:
+		marker = "nonce"
+	case claims["at_hash"] != nil && !hasScope:
+		marker = "at_hash"
+	default:
+		return nil
+	}
+	return PublicError("", "claim %s shows that this is an ID token of the console: send an access token", marker)
+}
+
+// PublicError returns a rejection whose reason the client may read, because its token has a valid signature.
+func PublicError(user, format string, args ...any) error {
+	text := fmt.Sprintf(format, args...)
+	return &security.LoginError{Reason: text, ForClient: text, User: user}
 }

@@ -44,9 +44,10 @@ type Builder struct {
 	providers   map[providerKey]*oidc.Provider
 	directories map[string]*ldap.Directory
 	local       *localNames
+	rules       identityRules
 }
 
-// New reads the JAAS file, if one is configured.
+// New reads the JAAS file, if one is configured, and checks that the listeners agree on the principals and groups of users.
 func New(o Options) (*Builder, error) {
 	b := &Builder{o: o, providers: map[providerKey]*oidc.Provider{}, directories: map[string]*ldap.Directory{}}
 	const property = "sasl.jaas.file"
@@ -60,6 +61,14 @@ func New(o Options) (*Builder, error) {
 		}
 	}
 	b.local = newLocalNames(&b.o, b.file)
+	listeners := o.Listeners
+	if tools, err := config.ControllerListener(o.Config); err == nil {
+		listeners = append(slices.Clip(listeners), tools)
+	}
+	b.rules = collectIdentityRules(o.Config, listeners)
+	if err := cmp.Or(b.rules.check(), checkDirectoryRules(o.Config, listeners)); err != nil {
+		return nil, err
+	}
 	return b, nil
 }
 
@@ -272,7 +281,7 @@ func (b *Builder) unsignedChecker(v config.View, listener string) (security.Toke
 	return &jwks.Unsigned{
 		Claims: jwks.Claims{
 			Subject: option("PrincipalClaimName", "sub"), Skew: time.Duration(skew) * time.Millisecond,
-			Groups: required.Groups, Scope: required.Scope, RequiredScope: required.RequiredScope,
+			Groups: required.Groups, Scope: required.Scope, RequiredScope: required.RequiredScope, RequiredClaim: required.RequiredClaim,
 		},
 		Scope: option("ScopeClaimName", "scope"), RequiredScope: strings.Fields(option("RequiredScope", "")),
 	}, nil

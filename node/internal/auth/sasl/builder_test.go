@@ -45,19 +45,6 @@ func TestGroupsClaimWarnsInMixedCluster(t *testing.T) {
 	}
 }
 
-func TestSingleSignOnNeedsTheGroupsClaimOfOtherListeners(t *testing.T) {
-	for setting, valid := range map[string]bool{
-		"listener.name.rest." + groupsClaim + "=groups": false,
-		"listener.name.admin." + groupsClaim + "=":      true,
-		groupsClaim + "=groups":                         true,
-	} {
-		b := newTestBuilder(t, oidcIssuer+"=http://127.0.0.1:1", oidcClientID+"=console", "listener.name.client.oauthbearer."+groupsClaim+"=groups", setting)
-		if _, err := b.HTTPTokens(config.AdminHTTP); (err == nil) != valid {
-			t.Errorf("%s: %v", setting, err)
-		}
-	}
-}
-
 func TestDynamicConfigCannotReplaceTokenKeys(t *testing.T) {
 	const name = "listener.name.client.oauthbearer." + jwksURL
 	b := newTestBuilder(t)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/internal/openid"
 	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
@@ -24,6 +25,8 @@ const (
 	issuerCAFile     = "sasl.oauthbearer.ca.file"
 	expectedAudience = "sasl.oauthbearer.expected.audience"
 	expectedIssuer   = "sasl.oauthbearer.expected.issuer"
+	subjectClaim     = "sasl.oauthbearer.sub.claim.name"
+	requiredClaim    = "sasl.oauthbearer.required.claim"
 	groupsClaim      = "sasl.oauthbearer.groups.claim.name"
 	oidcIssuer       = "admin.oidc.issuer.url"
 	oidcClientID     = "admin.oidc.client.id"
@@ -34,18 +37,28 @@ const (
 type issuers struct {
 	discovered map[string]*oidc.Verifier
 	static     *jwks.Issuer // of jwksURL, or nil
+	// checkStatic applies to the claims of a token that static has accepted.
+	checkStatic func(jwt.Claims) error
 }
 
 // Authenticate implements security.RevocableTokens.
 func (all *issuers) Authenticate(now time.Time, token string) (*security.Login, error) {
-	issuer := oidc.ClaimedIssuer(token)
+	claims := jwt.Unverified(token)
+	issuer := claims.Issuer()
 	if verifier := all.discovered[issuer]; verifier != nil {
 		return verifier.Authenticate(now, token)
 	}
 	if all.static == nil {
 		return nil, fmt.Errorf("the token's issuer %.200q is not in %s", issuer, issuerURLs)
 	}
-	return all.static.Authenticate(now, token)
+	login, err := all.static.Authenticate(now, token)
+	if err == nil {
+		err = all.checkStatic(claims)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return login, nil
 }
 
 // CheckToken implements security.TokenChecker.
@@ -58,13 +71,18 @@ func (all *issuers) CheckToken(now time.Time, token string) (user string, expire
 }
 
 func (b *Builder) openIssuers(v config.View, listener string) (_ security.TokenChecker, err error) {
+	all := &issuers{discovered: map[string]*oidc.Verifier{}}
+	rule := newIdentityRule(v, listener, "", "")
+	all.checkStatic = func(claims jwt.Claims) error {
+		return cmp.Or(b.rules.checkLogin(rule, claims.Issuer()), oidc.CheckNotIDToken(claims, b.consoleID(claims.Issuer())))
+	}
 	if len(v.List(issuerURLs)) == 0 {
-		return b.staticIssuer(v, listener)
+		all.static, err = b.staticIssuer(v, listener)
+		return all, err
 	}
 	if err := requireExpected(v, "audience"); err != nil {
 		return nil, err
 	}
-	all := &issuers{discovered: map[string]*oidc.Verifier{}}
 	if v.String(jwksURL) != "" {
 		if all.static, err = b.staticIssuer(v, listener); err != nil {
 			return nil, err
@@ -91,6 +109,16 @@ func cutLabel(entry string) (prefix, issuer string) {
 		return label + "/", issuer
 	}
 	return "", entry
+}
+
+// labelOf returns the prefix of an issuer's names at a listener.
+func labelOf(v config.View, issuer string) string {
+	for _, entry := range v.List(issuerURLs) {
+		if prefix, listed := cutLabel(entry); listed == issuer {
+			return prefix
+		}
+	}
+	return ""
 }
 
 func requireExpected(v config.View, claim string) error {
@@ -123,7 +151,7 @@ func (b *Builder) staticIssuer(v config.View, listener string) (*jwks.Issuer, er
 
 func requiredClaims(v config.View) jwks.Claims {
 	return jwks.Claims{
-		Subject: v.String("sasl.oauthbearer.sub.claim.name"), Groups: v.String(groupsClaim),
+		Subject: v.String(subjectClaim), Groups: v.String(groupsClaim), RequiredClaim: claimValues(v),
 		Audiences: v.List(expectedAudience), Issuer: v.String(expectedIssuer),
 		Scope:         v.String("sasl.oauthbearer.scope.claim.name"),
 		RequiredScope: strings.Fields(strings.Join(v.List("sasl.oauthbearer.required.scope"), " ")),
@@ -133,9 +161,12 @@ func requiredClaims(v config.View) jwks.Claims {
 
 func (b *Builder) issuerOptions(v config.View, listener, address string) (jwks.Options, error) {
 	trust, err := b.trust(v, listener)
+	refresh := v.Duration("sasl.oauthbearer.jwks.endpoint.refresh.ms")
+	grace := v.Duration("sasl.provider.outage.grace.ms")
 	return jwks.Options{
 		URL: address, TLS: trust, Env: b.o.Env, Logger: b.o.Logger, Claims: requiredClaims(v),
-		Refresh:  v.Duration("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
+		Refresh:  refresh,
+		MaxAge:   max(refresh+grace, refresh, grace, time.Millisecond), // the sum may overflow
 		RetryMin: v.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
 		RetryMax: v.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
 	}, err
@@ -143,8 +174,8 @@ func (b *Builder) issuerOptions(v config.View, listener, address string) (jwks.O
 
 // providerKey identifies a provider that listeners can share, so that an unreachable one delays the start only once.
 type providerKey struct {
-	issuer, caFile, trustOf     string
-	refresh, retryMin, retryMax time.Duration
+	issuer, caFile, trustOf             string
+	refresh, maxAge, retryMin, retryMax time.Duration
 }
 
 // verifier returns the verifier of an OpenID Connect issuer. property is the setting that names it, for errors.
@@ -153,7 +184,7 @@ func (b *Builder) verifier(v config.View, listener, property, issuer string) (*o
 	if err != nil {
 		return nil, err
 	}
-	key := providerKey{issuer: issuer, caFile: v.String(issuerCAFile), refresh: o.Refresh, retryMin: o.RetryMin, retryMax: o.RetryMax}
+	key := providerKey{issuer: issuer, caFile: v.String(issuerCAFile), refresh: o.Refresh, maxAge: o.MaxAge, retryMin: o.RetryMin, retryMax: o.RetryMax}
 	if o.TLS != nil && key.caFile == "" { // from the listener's JAAS entry
 		key.trustOf = listener
 	}
@@ -165,7 +196,24 @@ func (b *Builder) verifier(v config.View, listener, property, issuer string) (*o
 		b.providers[key] = provider
 	}
 	o.Claims.Issuer = issuer
-	return &oidc.Verifier{Provider: b.providers[key], Claims: o.Claims, CheckName: b.local.check}, nil
+	return &oidc.Verifier{Provider: b.providers[key], Claims: o.Claims, CheckName: b.local.check, ConsoleID: b.consoleID(issuer)}, nil
+}
+
+// consoleID returns the console's client id at an issuer, or "".
+func (b *Builder) consoleID(issuer string) string {
+	if issuer != b.o.Config.String(oidcIssuer) {
+		return ""
+	}
+	return b.o.Config.String(oidcClientID)
+}
+
+// Keys returns the open issuers, whose keys this node refreshes.
+func (b *Builder) Keys() []*jwks.Issuer {
+	all := slices.Clone(b.issuers)
+	for _, p := range b.providers {
+		all = append(all, p.Keys())
+	}
+	return all
 }
 
 // anyGroupsClaim returns a property by which one of the listeners reads groups from tokens, or "".
@@ -205,11 +253,6 @@ func (b *Builder) HTTPTokens(listener string) (*oidc.Verifier, error) {
 	if b.o.Config.String(oidcIssuer) == "" {
 		return nil, nil
 	}
-	if other := b.anyGroupsClaim(); other != "" && v.String(groupsClaim) == "" && !v.Own(groupsClaim) {
-		own := "listener.name." + strings.ToLower(listener) + "." + groupsClaim
-		return nil, &config.Error{Key: own, Text: fmt.Sprintf("%s is set, but single sign-on at listener %s would ignore groups and their DENY ACLs: "+
-			"set %s, or %s (empty for no groups)", other, listener, groupsClaim, own)}
-	}
 	verifier, err := b.verifier(v, listener, oidcIssuer, b.o.Config.String(oidcIssuer))
 	if err != nil {
 		return nil, err
@@ -217,11 +260,7 @@ func (b *Builder) HTTPTokens(listener string) (*oidc.Verifier, error) {
 	if len(verifier.Claims.Audiences) == 0 {
 		verifier.Claims.Audiences = []string{b.o.Config.String(oidcClientID)}
 	}
-	for _, entry := range v.List(issuerURLs) {
-		if prefix, issuer := cutLabel(entry); issuer == verifier.Claims.Issuer {
-			verifier.Claims.Prefix = prefix
-		}
-	}
+	verifier.Claims.Prefix = labelOf(v, verifier.Claims.Issuer)
 	return verifier, nil
 }
 
@@ -235,7 +274,7 @@ func (b *Builder) ConsoleClient(admin config.Listener, bound net.Addr) (*oidc.Cl
 	verifier.Claims.RequiredScope = nil // ID tokens have no scope
 	c := &oidc.Client{
 		IDTokens: verifier, ID: b.o.Config.String(oidcClientID), Secret: b.o.Config.Secret("admin.oidc.client.secret"),
-		Scopes: b.o.Config.List("admin.oidc.scopes"), Now: b.o.Env.Clock.Now,
+		Scopes: b.o.Config.List("admin.oidc.scopes"), Now: b.o.Env.Clock.Now, BearerAudiences: b.rules.audiences(verifier.Claims.Issuer),
 	}
 	if !slices.Contains(c.Scopes, "openid") {
 		c.Scopes = append([]string{"openid"}, c.Scopes...)
