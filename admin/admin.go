@@ -135,9 +135,9 @@ func New(o Options) *Server {
 		o.Schemas = schemas.NewBuiltIn(registry)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /metrics", guarded(o.MayScrape, o.Login, o.Metrics.ServeHTTP))
+	mux.HandleFunc("GET /metrics", guarded(&o, o.MayScrape, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
-	mux.HandleFunc("GET "+profiles.Prefix, guarded(o.MayProfile, o.Login, profiles.Serve))
+	mux.HandleFunc("GET "+profiles.Prefix, guarded(&o, o.MayProfile, profiles.Serve))
 	if o.API != nil {
 		o.API.NewDecoder = func(ctx context.Context) rpc.RecordDecoder {
 			return ui.WithSchemalessFormats(o.Schemas.NewDecoder(ctx))
@@ -145,7 +145,7 @@ func New(o Options) *Server {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
 		connecthttp.Mount(calls, o.API.Server, callOptions...)
-		g := &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: calls}
+		g := newGuard(&o, o.Login, calls)
 		mux.Handle("/v1/", g)
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, g)
@@ -153,7 +153,7 @@ func New(o Options) *Server {
 		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession,
 			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil})
 		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
-		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: console})
+		mux.Handle("/", newGuard(&o, o.Login, console))
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
 	limiter := budget.NewLimiter(limits)
@@ -172,12 +172,12 @@ func New(o Options) *Server {
 		if o.RESTLogin == nil {
 			o.RESTLogin = o.Login
 		}
-		s.proxyHTTP = newHTTP(o, &guard{login: o.RESTLogin, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
+		s.proxyHTTP = newHTTP(o, newGuard(&o, o.RESTLogin, s.proxy))
 		protect(s.proxyHTTP)
 	}
 	if registry != nil {
-		mux.Handle(registryPrefix+"/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: http.StripPrefix(registryPrefix, registry)})
-		s.registryHTTP = newHTTP(o, &guard{login: o.RegistryLogin, knownHost: o.KnownHost, refused: o.Refused, next: registry})
+		mux.Handle(registryPrefix+"/", newGuard(&o, o.Login, http.StripPrefix(registryPrefix, registry)))
+		s.registryHTTP = newHTTP(o, newGuard(&o, o.RegistryLogin, registry))
 		protect(s.registryHTTP)
 	}
 	return s
@@ -200,7 +200,7 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 }
 
 // guarded makes a handler that first asks whether the client may.
-func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User, error), handler http.HandlerFunc) http.HandlerFunc {
+func guarded(o *Options, may func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
 	handler = withWorkSlot(handler)
 	if may == nil {
 		return handler
@@ -208,7 +208,7 @@ func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User,
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := may(r)
 		if err == nil {
-			if err := admitCaller(login, r); err != nil {
+			if err := admitCaller(o.Login, r); err != nil {
 				http.Error(w, err.Error(), http.StatusTooManyRequests)
 				return
 			}
@@ -219,7 +219,7 @@ func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User,
 		if refused := ErrRefused(""); errors.As(err, &refused) {
 			status = http.StatusForbidden
 		} else {
-			w.Header().Set("WWW-Authenticate", `Basic realm="StreamBus", charset="UTF-8"`)
+			w.Header().Set("WWW-Authenticate", o.challenge(r))
 		}
 		http.Error(w, err.Error(), status)
 	}

@@ -17,8 +17,22 @@ type guard struct {
 	login     func(*http.Request) (rpc.User, error)
 	knownHost func(name string) bool
 	refused   func(reason string)
+	challenge func(*http.Request) string
 	origins   http.CrossOriginProtection
 	next      http.Handler
+}
+
+func newGuard(o *Options, login func(*http.Request) (rpc.User, error), next http.Handler) *guard {
+	return &guard{login: login, knownHost: o.KnownHost, refused: o.Refused, challenge: o.challenge, next: next}
+}
+
+// challenge returns the WWW-Authenticate header for an unauthenticated request. A Basic challenge makes a browser open its password
+// dialog, so it is not sent for the requests of a page's scripts, or if passwords are disabled.
+func (o *Options) challenge(r *http.Request) string {
+	if mode := r.Header.Get("Sec-Fetch-Mode"); o.LogIn == nil || mode != "" && mode != "navigate" {
+		return `Bearer realm="StreamBus"`
+	}
+	return `Basic realm="StreamBus", charset="UTF-8"`
 }
 
 // ServeHTTP implements http.Handler.
@@ -37,7 +51,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.As(err, &refused):
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrClusterAuthorizationFailed.With("%s", refused))
 	default:
-		w.Header().Set("WWW-Authenticate", `Basic realm="StreamBus", charset="UTF-8"`)
+		w.Header().Set("WWW-Authenticate", g.challenge(r))
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrSaslAuthenticationFailed.With("%w", err))
 	}
 	g.next.ServeHTTP(w, r.WithContext(rpc.WithInterrupt(ctx, request.InterruptRead)))

@@ -17,5 +17,5 @@ func newIcebergHandler(o *Options) http.Handler {
 		user, err := rpc.UserOf(ctx)
 		return user.Client, err
 	})
-	return icebergrest.WithoutPlaceholderToken(&guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: catalog})
+	return icebergrest.WithoutPlaceholderToken(newGuard(o, o.Login, catalog))
 }

@@ -178,7 +178,7 @@ var statuses = map[connect.Code]int{
 func writeError(w http.ResponseWriter, err error) {
 	e := rpc.Error(err)
 	status := Status(e)
-	if status == http.StatusUnauthorized {
+	if status == http.StatusUnauthorized && w.Header().Get("WWW-Authenticate") == "" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="StreamBus", charset="UTF-8"`)
 	}
 	writeJSON(w, status, appendError(nil, rpc.DetailOf(e)))

@@ -15,7 +15,7 @@ function make(tag, text, properties = {}) {
 
 // pageAt gets another page of the console, to take a part of it.
 async function pageAt(address, signal) {
-  const answer = await fetch(address, { signal });
+  const answer = await fetch(address, { signal, headers: { Accept: "text/html" } }); // so that an ended session redirects to the login
   if (answer.redirected && new URL(answer.url).pathname === "/login") {
     location.reload(); // the session has ended
   }
@@ -120,6 +120,7 @@ function search(box) {
     source.addEventListener("error", () => {
       stop();
       status.textContent += " · connection lost";
+      pageAt("/").catch(() => null); // leads to the login if the session has ended
     });
   };
   going.addEventListener("click", () => (source ? stop() : start(false)));

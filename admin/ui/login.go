@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -47,9 +48,18 @@ func backTo(to string) string {
 	return to
 }
 
+// hasEndedSession reports whether a request has the cookie of a session that is no longer valid. logOut names that cookie.
+func hasEndedSession(r *http.Request, logOut func(*http.Request) *http.Cookie) bool {
+	_, err := rpc.UserOf(r.Context())
+	return logOut != nil && errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) && len(r.CookiesNamed(logOut(r).Name)) > 0
+}
+
 func loginForm(v *visit) error {
 	v.Title, v.Bare, v.User = "Log in", true, ""
 	v.w.Header().Del("WWW-Authenticate")
+	if v.r.Method == http.MethodGet && v.r.URL.Path == loginPath && hasEndedSession(v.r, v.LogOut) {
+		v.add("").Notice = &notice{Title: "Your session has ended", Text: "It has expired or was revoked. Log in again to continue."}
+	}
 	if v.SingleSignOn != nil {
 		v.add("").Notice = oidcLoginNotice(v.SingleSignOn, backTo(v.get("to")))
 	} else if v.LogIn == nil {

@@ -1,8 +1,11 @@
 package ui
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
+
+	"github.com/streambus/streambus/security"
 )
 
 const (
@@ -45,6 +48,9 @@ func (oidcPages) redirect(v *visit, step func() (location string, err error)) er
 	if err != nil {
 		v.Errors = append(v.Errors, err.Error())
 		v.status = http.StatusForbidden
+		if errors.Is(err, security.ErrProviderUnavailable) {
+			v.status = http.StatusServiceUnavailable
+		}
 		return loginForm(v)
 	}
 	v.goTo = location
