@@ -4,6 +4,7 @@ package broker
 // and encodes its result or error.
 
 import (
+	"context"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,6 +20,11 @@ type callHandler func(s *Server, r *request, body []byte, authorize func(kmsg.AC
 type replicaCheck interface {
 	ServeCommand(body []byte, authorize func(kmsg.ACLOperation) error, mayDescribe func(topic string) bool) ([]byte, error)
 	ServeReplica(body []byte) ([]byte, error)
+}
+
+// keyRefresher is implemented by node/internal/auth/keyrefresh.
+type keyRefresher interface {
+	ServeCall(ctx context.Context, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error)
 }
 
 // handlerOf returns nil if this broker does not serve a call. It then ignores the tag, as Apache Kafka does.
@@ -37,6 +43,10 @@ func (s *Server) handlerOf(call *extension.Call) callHandler {
 	case call == extension.ForkTimeline && s.node.forkTimeline != nil:
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.forkTimeline(body)
+		}
+	case call == extension.RefreshKeys && s.node.keys != nil:
+		return func(s *Server, _ *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.node.keys.ServeCall(s.ctx, body, authorize)
 		}
 	case call == extension.ElectionPreview:
 		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {

@@ -87,6 +87,8 @@ type Options struct {
 	Health healthMonitor
 	// ReplicaCheck serves the replica consistency check. It may be nil.
 	ReplicaCheck replicaCheck
+	// Keys serves `streambus cluster refresh-keys`. It may be nil.
+	Keys keyRefresher
 	// IcebergStatus serves `streambus iceberg status`. It may be nil.
 	IcebergStatus icebergStatus
 	// Liveness is consulted before each Metadata response. It is nil if there are no other brokers. A server without
@@ -179,6 +181,7 @@ type nodeHooks struct {
 
 	replicaCheck  replicaCheck
 	icebergStatus icebergStatus
+	keys          keyRefresher
 	eviction      *gatewayEviction
 }
 
@@ -238,7 +241,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, newGatewayEviction(o.Health)}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.Keys, newGatewayEviction(o.Health)}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		links:           o.Links,
 		listenerOptions: o.Listeners,

@@ -22,6 +22,7 @@ import (
 	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/keyrefresh"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -41,6 +42,10 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 	extension.Verify: {
 		kmsg.ACLOperationDescribe: consistency.Request{Op: consistency.OpPlan},
 		kmsg.ACLOperationAlter:    consistency.Request{Op: consistency.OpCheck, Topic: "missing", Repair: true},
+	},
+	extension.RefreshKeys: {
+		kmsg.ACLOperationAlter:         keyrefresh.Request{},
+		kmsg.ACLOperationClusterAction: keyrefresh.Request{Local: true},
 	},
 	extension.ExplainACL:    {kmsg.ACLOperationDescribe: struct{}{}},
 	extension.ForkTimeline:  {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},

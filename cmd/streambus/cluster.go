@@ -19,7 +19,7 @@ func newCluster(a *app) *cobra.Command {
 	c.AddCommand(
 		newClusterDescribe(a), newClusterDrain(a), newClusterUndrain(a), newClusterBalance(a), newClusterRemove(a), newClusterAddVoter(a), newClusterRemoveVoter(a),
 		newClusterRecover(a), newClusterHealth(a), newClusterRestartCheck(a), a.answer(newClusterVerify(a.target, a.topicNames(false))),
-		newClusterTimeline(a.stdio, a.target, a.answer),
+		newClusterTimeline(a.stdio, a.target, a.answer), a.answer(newClusterRefreshKeys(a.target)),
 	)
 	group(c)
 	return c

@@ -121,7 +121,7 @@ var otherChanges = map[string]string{
 	"bench compare": "", "bench e2e": "", "bench groups": "", "bench produce": "", "bench sync-loop": "",
 	"cert create": "name", "cert create-ca": "",
 	"cluster add-voter": "1", "cluster drain": "1", "cluster recover": "", "cluster remove": "1", "cluster remove-voter": "1", "cluster undrain": "1",
-	"cluster verify": "orders", "cluster timeline fork": "", "cluster timeline take-over": "",
+	"cluster verify": "orders", "cluster refresh-keys": "", "cluster timeline fork": "", "cluster timeline take-over": "",
 	"debug request": "ElectLeaders {}", "entrypoint": "", "serve": "",
 	"feature downgrade": "name=0", "feature upgrade": "name",
 	"import": "file", "import back": "", "import finish": "file", "kubernetes ensure-secret": "name",

@@ -35,7 +35,7 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview, SyncLatency}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview, SyncLatency, RefreshKeys}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -68,6 +68,12 @@ var (
 		Name: "explain ACL", API: kmsg.DescribeCluster, Tag: 10120, MaxRequestBytes: 64 << 10,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe},
 		ErrUnsupported: errors.New("the broker cannot explain ACLs: it is Apache Kafka or an older release"),
+	}
+	// RefreshKeys carries a keyrefresh.Request. A local one comes from another broker, and needs CLUSTER_ACTION.
+	RefreshKeys = &Call{
+		Name: "refresh keys", API: kmsg.DescribeCluster, Tag: 10177, MaxRequestBytes: 256,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("the broker cannot refresh signing keys on request: it is Apache Kafka or an older release"),
 	}
 	// IcebergStatus carries an icebergstatus.Request. It needs DESCRIBE on the topics.
 	IcebergStatus = &Call{
@@ -109,7 +115,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -120,6 +126,8 @@ var (
 	AdminAPI = &Service{Name: "node"}
 	// IcebergTasks carries one task or status request (iceberg/transport.go).
 	IcebergTasks = &Service{Name: "iceberg"}
+	// NodeKeys refreshes the node's signing keys, and responds with one keyrefresh.Node as JSON. It reads no request.
+	NodeKeys = &Service{Name: "refresh keys"}
 )
 
 // ServiceNamed returns the service with a name, or nil.
