@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -97,6 +98,9 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	defer cancel()
 	if err := t.ping(ctx, client); err != nil {
 		client.Close()
+		if t.SASL.usesBearerToken() && errors.Is(err, kerr.SaslAuthenticationFailed) {
+			return nil, t.SASL.rejection(strings.Join(seeds, ","), err)
+		}
 		return nil, fmt.Errorf("cannot connect to a broker at %s: %w", strings.Join(seeds, ","), t.explainSecurity(err))
 	}
 	return client, nil

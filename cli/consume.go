@@ -73,7 +73,9 @@ func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (Co
 
 // ReadRecords gives records to a sink until the end that o asks for, or until ctx ends. The end of ctx is no error, because a
 // consumer without an end can only be stopped that way.
-func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (ConsumeSummary, error) {
+func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (_ ConsumeSummary, err error) {
+	ctx, t, finish := watchLogin(ctx, t)
+	defer func() { err = finish(err) }()
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return ConsumeSummary{}, err

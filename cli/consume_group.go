@@ -51,7 +51,9 @@ func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 // ReadAsMember gives records to a sink as a member of a group until the end that o asks for, or until ctx ends, which is no
 // error. It commits every few seconds, before partitions go to another member, and at the end, and only records that the sink has
 // taken. With UntilEnd it stops at the ends that its partitions had when the command started.
-func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (ConsumeSummary, error) {
+func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
+	ctx, t, finish := watchLogin(ctx, t)
+	defer func() { err = finish(err) }()
 	m := &membership{o: o, to: to, ends: map[topicPartition]int64{}, owned: map[topicPartition]bool{}, next: map[topicPartition]int64{}}
 	opts, err := m.clientOptions()
 	if err != nil {

@@ -22,7 +22,9 @@ func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 
 // ReadAsSharer gives records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is no error. It accepts the records
 // that the sink has taken. Where a new group begins is a property of the group.
-func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (ConsumeSummary, error) {
+func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
+	ctx, t, finish := watchLogin(ctx, t)
+	defer func() { err = finish(err) }()
 	o.UntilEnd = false
 	s := &sharer{o: o, to: to}
 	if err := (&membership{o: o}).look(ctx, t); err != nil {

@@ -30,8 +30,9 @@ const (
 type OIDC struct {
 	Issuer   string `yaml:"issuer"`
 	ClientID string `yaml:"client-id"`
-	Scope    string `yaml:"scope,omitempty"` // separated by spaces
-	CA       string `yaml:"ca,omitempty"`    // file with the provider's CA certificates; empty: the system's
+	Scope    string `yaml:"scope,omitempty"`    // separated by spaces
+	Audience string `yaml:"audience,omitempty"` // of the access token, for providers that take it as a parameter
+	CA       string `yaml:"ca,omitempty"`       // file with the provider's CA certificates; empty: the system's
 
 	AccessToken  string    `yaml:"access-token,omitempty"`
 	RefreshToken string    `yaml:"refresh-token,omitempty"`
@@ -43,7 +44,7 @@ type OIDC struct {
 
 // usesOIDC reports whether the stored login applies. A token or mechanism from flags or the environment overrides it.
 func (s SASL) usesOIDC() bool {
-	return s.OIDC.Issuer != "" && strings.EqualFold(s.Mechanism, oauthMechanism) && s.Password == "" && s.PasswordFile == ""
+	return s.OIDC.Issuer != "" && s.usesBearerToken() && s.Password == "" && s.PasswordFile == ""
 }
 
 func (o OIDC) discover(ctx context.Context) (*http.Client, *openid.Endpoints, error) {
@@ -72,7 +73,7 @@ func (o OIDC) with(token *oauth2.Token) OIDC {
 	return o
 }
 
-// LogIn runs the device flow (RFC 8628), and returns o with tokens. prompt tells the user where to confirm which code.
+// LogIn runs the device flow (RFC 8628) with PKCE, and returns o with tokens. prompt tells the user where to confirm which code.
 func (o OIDC) LogIn(ctx context.Context, prompt func(address, code string)) (OIDC, error) {
 	client, endpoints, err := o.discover(ctx)
 	if err != nil {
@@ -82,15 +83,23 @@ func (o OIDC) LogIn(ctx context.Context, prompt func(address, code string)) (OID
 		return o, fmt.Errorf("issuer %s does not offer the device flow", o.Issuer)
 	}
 	ctx = openid.WithClient(ctx, client)
-	device, err := o.config(endpoints).DeviceAuth(ctx)
+	verifier := oauth2.GenerateVerifier() // a provider without PKCE ignores its parameters
+	parameters := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(verifier)}
+	if o.Audience != "" {
+		parameters = append(parameters, oauth2.SetAuthURLParam("audience", o.Audience))
+	}
+	device, err := o.config(endpoints).DeviceAuth(ctx, parameters...)
+	if response, ok := errors.AsType[*oauth2.RetrieveError](err); ok && strings.HasSuffix(response.ErrorCode, "_client") {
+		return o, fmt.Errorf("login as client %s, which must be public and allow the device flow: %w", o.ClientID, openid.Describe(err))
+	}
 	if err != nil {
-		return o, fmt.Errorf("login as client %s, which must be public and allow the device flow: %w", o.ClientID, openid.Redact(err))
+		return o, fmt.Errorf("login as client %s: %w", o.ClientID, openid.Describe(err))
 	}
 	device.Interval = min(max(device.Interval, 0), 60)
 	prompt(cmp.Or(device.VerificationURIComplete, device.VerificationURI), device.UserCode)
-	token, err := o.config(endpoints).DeviceAccessToken(ctx, device)
+	token, err := o.config(endpoints).DeviceAccessToken(ctx, device, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return o, fmt.Errorf("the login was not confirmed: %w", openid.Redact(err))
+		return o, fmt.Errorf("the login was not confirmed: %w", openid.Describe(err, device.DeviceCode, verifier))
 	}
 	return o.with(token), nil
 }
@@ -125,12 +134,12 @@ func (o OIDC) auth(ctx context.Context) (oauth.Auth, error) {
 		profile := p.Profiles[o.profile]
 		stored := profile.SASL.OIDC
 		if stored.Issuer != o.Issuer || stored.AccessToken == "" {
-			return errors.New("not logged in")
+			return loginEndedError("not logged in")
 		}
 		if !time.Now().Before(stored.RefreshAt) {
 			// A cancellation could lose the only valid refresh token.
 			if stored, err = stored.refresh(context.WithoutCancel(ctx)); err != nil && !time.Now().Before(stored.Expires) {
-				return fmt.Errorf("the login has expired: %w", err)
+				return err
 			}
 		}
 		token = stored.AccessToken
@@ -138,24 +147,42 @@ func (o OIDC) auth(ctx context.Context) (oauth.Auth, error) {
 		p.Profiles[o.profile] = profile
 		return nil
 	})
-	if err != nil {
-		return oauth.Auth{}, fmt.Errorf("%v: run streambus login --profile %s", err, o.profile) // not wrapped: kgo would retry a network error
+	if _, ended := errors.AsType[loginEndedError](err); ended {
+		err = fmt.Errorf("%w: run streambus login --profile %s", err, o.profile)
 	}
-	return oauth.Auth{Token: token}, nil
+	return oauth.Auth{Token: token}, err
 }
+
+// loginEndedError means that only a new login helps.
+type loginEndedError string
+
+func (e loginEndedError) Error() string { return string(e) }
+
+// providerError means that the provider has not decided on a refresh. The login may still be valid.
+type providerError struct{ cause error }
+
+func (e providerError) Error() string {
+	return "cannot refresh the token, because the identity provider is unavailable: " + e.cause.Error()
+}
+
+// Temporary makes kgo retry, so that a running command resumes with the provider.
+func (providerError) Temporary() bool { return true }
 
 // refresh returns o unchanged with an error.
 func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	if o.RefreshToken == "" {
-		return o, errors.New("the provider issued no refresh token")
+		return o, loginEndedError("the login has expired: the provider issued no refresh token")
 	}
 	client, endpoints, err := o.discover(ctx)
 	if err != nil {
-		return o, err
+		return o, providerError{err}
 	}
 	token, err := o.config(endpoints).TokenSource(openid.WithClient(ctx, client), &oauth2.Token{RefreshToken: o.RefreshToken}).Token()
+	if openid.IsRejection(err) {
+		return o, loginEndedError("the login has expired: " + openid.Describe(err, o.RefreshToken).Error())
+	}
 	if err != nil {
-		return o, openid.Redact(err)
+		return o, providerError{openid.Redact(err)}
 	}
 	return o.with(token), nil
 }

@@ -112,7 +112,9 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 
 // ProduceRecords is Produce for records that next returns, until it returns io.EOF. A shared client of the target has its own settings for
 // how to send, so those of o have no effect then.
-func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (*ProduceSummary, error) {
+func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (_ *ProduceSummary, err error) {
+	ctx, t, finish := watchLogin(ctx, t)
+	defer func() { err = finish(err) }()
 	opts, err := produceClientOptions(o, t.Options)
 	if err != nil {
 		return nil, err

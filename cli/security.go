@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/streambus/streambus/internal/clientconfig"
 )
@@ -140,7 +139,7 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 		return nil, err
 	}
 	if s.usesOIDC() {
-		return oauth.Oauth(s.OIDC.auth), nil
+		return clientconfig.Bearer(s.OIDC.auth), nil
 	}
 	if mechanism, known := settings.WithPassword(password); known {
 		return mechanism, nil

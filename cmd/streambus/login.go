@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/jwt"
 )
 
 const defaultLoginScope = "openid profile offline_access"
@@ -36,6 +37,7 @@ Create the profile first, with the cluster's address and TLS settings. It rememb
 	f.StringVar(&l.flags.Issuer, "issuer", "", "issuer URL of the provider")
 	f.StringVar(&l.flags.ClientID, "oidc-client-id", "", "id of a public client that may use the device flow")
 	f.StringVar(&l.flags.Scope, "scope", "", `scopes to request, separated by spaces (default "`+defaultLoginScope+`")`)
+	f.StringVar(&l.flags.Audience, "audience", "", "audience to request for the access token; Auth0 needs it")
 	f.StringVar(&l.flags.CA, "issuer-ca", "", "PEM file with the provider's CA certificates (default: the system trust store)")
 	f.BoolVar(&l.printToken, "print-token", false, "print a valid access token of the existing login, for HTTP clients")
 	return c
@@ -89,6 +91,7 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 	login := cli.OIDC{
 		Issuer: cmp.Or(l.flags.Issuer, stored.OIDC.Issuer), ClientID: cmp.Or(l.flags.ClientID, stored.OIDC.ClientID),
 		Scope: cmp.Or(l.flags.Scope, stored.OIDC.Scope, defaultLoginScope), CA: cmp.Or(l.flags.CA, stored.OIDC.CA),
+		Audience: cmp.Or(l.flags.Audience, stored.OIDC.Audience),
 	}
 	if login.Issuer == "" || login.ClientID == "" {
 		return usage(c, errors.New("the first login needs --issuer and --oidc-client-id"))
@@ -104,6 +107,9 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 	}
 	if login.RefreshToken == "" {
 		l.app.say("warning: the provider issued no refresh token, so the login ends when the access token expires")
+	}
+	if jwt.Unverified(login.AccessToken) == nil {
+		l.app.say("warning: the access token is not a JWT, so StreamBus will reject it: log in with the cluster's --audience or --scope")
 	}
 	l.app.say("logged in with profile " + profile)
 	return nil
@@ -126,7 +132,7 @@ func (l *loginCommands) logOut(c *cobra.Command, profile string, stored cli.SASL
 	if login.Issuer == "" {
 		return usage(c, fmt.Errorf("profile %s does not use streambus login", profile))
 	}
-	if err := l.store(profile, cli.OIDC{Issuer: login.Issuer, ClientID: login.ClientID, Scope: login.Scope, CA: login.CA}); err != nil {
+	if err := l.store(profile, cli.OIDC{Issuer: login.Issuer, ClientID: login.ClientID, Scope: login.Scope, Audience: login.Audience, CA: login.CA}); err != nil {
 		return err
 	}
 	if err := login.Revoke(c.Context()); err != nil {

@@ -3,6 +3,7 @@
 package clientconfig
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -45,7 +46,7 @@ func (s SASL) WithPassword(password string) (sasl.Mechanism, bool) {
 	case "SCRAM-SHA-512":
 		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha512Mechanism(), true
 	case "OAUTHBEARER":
-		return oauth.Auth{Token: password}.AsMechanism(), true
+		return Bearer(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: password}, nil }), true
 	}
 	return nil, false
 }

@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"reflect"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// startIssuer serves discovery, and passes the other requests to respond.
+func startIssuer(t *testing.T, respond func(*http.Request) (status int, body map[string]any)) OIDC {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		base := "http://" + r.Host
+		status, body := http.StatusOK, map[string]any{"issuer": base, "token_endpoint": base + "/token", "device_authorization_endpoint": base + "/device"}
+		if r.Method == http.MethodPost && r.ParseForm() == nil {
+			status, body = respond(r)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		_ = json.NewEncoder(w).Encode(body)
+	}))
+	t.Cleanup(server.Close)
+	return OIDC{Issuer: server.URL, ClientID: "cli"}
+}
+
+func TestDeviceFlowSendsPKCEAndTheAudience(t *testing.T) {
+	t.Parallel()
+	var device atomic.Pointer[url.Values]
+	login := startIssuer(t, func(r *http.Request) (int, map[string]any) {
+		if r.URL.Path == "/device" {
+			device.Store(&r.Form)
+			return http.StatusOK, map[string]any{"device_code": "d", "interval": 1}
+		}
+		sum := sha256.Sum256([]byte(r.Form.Get("code_verifier")))
+		if d := device.Load(); d.Get("code_challenge_method") != "S256" || d.Get("code_challenge") != base64.RawURLEncoding.EncodeToString(sum[:]) {
+			return http.StatusBadRequest, map[string]any{"error": "invalid_grant"}
+		}
+		return http.StatusOK, map[string]any{"access_token": "for-" + device.Load().Get("audience")}
+	})
+	login.Audience = "streambus"
+	if login, err := login.LogIn(t.Context(), func(string, string) {}); err != nil || login.AccessToken != "for-streambus" {
+		t.Errorf("token %q: %v", login.AccessToken, err)
+	}
+}
+
+func TestOnlyARejectedRefreshEndsTheLogin(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		status int
+		code   string
+		ends   bool
+	}{{400, "invalid_grant", true}, {403, "invalid_grant", true}, {401, "", true}, {503, "", false}, {429, "slow_down", false}, {404, "", false}} {
+		login := startIssuer(t, func(r *http.Request) (int, map[string]any) {
+			return c.status, map[string]any{"error": c.code, "error_description": "no session for " + r.Form.Get("refresh_token")}
+		})
+		login.RefreshToken = "refresh-secret"
+		_, err := login.refresh(t.Context())
+		_, ended := errors.AsType[loginEndedError](err)
+		if err == nil || ended != c.ends || ended != strings.Contains(err.Error(), "no session") || strings.Contains(err.Error(), login.RefreshToken) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestWatchEndsACommandOnlyIfItsLoginHasEnded(t *testing.T) {
+	rejected := kerr.SaslAuthenticationFailed
+	for _, c := range []struct {
+		connects []error // one for each rejectionGrace
+		want     string
+	}{
+		{[]error{loginEndedError("not logged in")}, "not logged in"},
+		{[]error{rejected, rejected}, "rejected the token"},
+		{[]error{rejected, nil, rejected}, ""},
+		{[]error{providerError{errors.New("down")}, providerError{errors.New("down")}}, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, target, finish := watchLogin(t.Context(), Target{SASL: SASL{Mechanism: "OAUTHBEARER", Password: "token"}})
+			client, err := kgo.NewClient(append(target.Options, kgo.DisableClientMetrics())...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			watch := reflect.ValueOf(client.OptValue(kgo.WithHooks)).Index(0).Interface().(kgo.HookBrokerConnect)
+			client.Close()
+			for _, err := range c.connects {
+				watch.OnBrokerConnect(kgo.BrokerMetadata{}, 0, nil, err)
+				time.Sleep(rejectionGrace)
+			}
+			stopped := ctx.Err() != nil
+			if err := finish(nil); stopped != (c.want != "") || (err != nil) != stopped || stopped && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%v: stopped = %v with %v, want %q", c.connects, stopped, err, c.want)
+			}
+		})
+	}
+}
