@@ -46,6 +46,7 @@ var (
 		"partition.Partition":      128,
 	}
 	fieldExceptions = map[string]int{
+		"broker.Options":    31,
 		"broker.Server":     47,
 		"broker.conn":       53,
 		"log.Engine":        31,

@@ -1,5 +1,5 @@
-// Package jwt reads the claims of a JSON Web Token. It verifies nothing: security/jwks does. Nodes use it to select the keys for a token,
-// and the command line to explain a rejection. Read jwt.go.
+// Package jwt reads the claims of a JSON Web Token. It verifies nothing: security/jwks does. Nodes use it to select the keys for a token and
+// to look up claims in a verified one, and the command line uses it to explain why a broker has rejected a token. It does no I/O. Read jwt.go.
 package jwt
 
 import (
