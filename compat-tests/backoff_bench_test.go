@@ -12,7 +12,7 @@ import (
 // BenchmarkBackoffThroughput compares a worker for which 1% of the records fail with one for which none does. They take
 // turns, so that other load on the machine affects both. The second case includes retries, which are otherwise a minute away.
 func BenchmarkBackoffThroughput(t *testing.B) {
-	const turns, perTurn = 20, 250_000
+	const turns, perTurn = 20, 50_000
 	for _, backoff := range []time.Duration{time.Minute, 100 * time.Millisecond} {
 		t.Run(fmt.Sprint(backoff), func(t *testing.B) {
 			var workers [2]shareWorker

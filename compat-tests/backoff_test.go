@@ -51,14 +51,21 @@ func releaseEvery(n int64) func(*kgo.Record) kgo.AckStatus {
 func TestClosingWorkerHandsRecordsBack(t *testing.T) {
 	t.Parallel()
 	notKafka(t)
-	for name, flags := range map[string][]string{"direct": nil, "gateway": {"--set", "listener.name.plaintext.gateway=true"}} {
+	for _, name := range []string{"direct", "gateway"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := startBroker(t, flags...)
+			b := newBroker(t)
+			var front system = b
+			if name == "gateway" {
+				addr := freePorts(t, 1)[0]
+				b.addGateway(addr, addr)
+				front = elsewhere(addr)
+			}
+			b.start()
 			createTopic(t, b, "t", 1)
 			setGroup(t, b, "g", "share.auto.offset.reset", "earliest", "share.redelivery.backoff.ms", "3600000")
 			produceRoundRobin(t, b, 3000, 1)
-			first := openShareWorker(t, b)
+			first := openShareWorker(t, front)
 			first.process(10, acceptRecord)
 			first.PollRecords(t.Context(), 10)
 			first.Close()
