@@ -32,6 +32,7 @@ import (
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/admin/ui"
 	"github.com/streambus/streambus/registry"
+	"github.com/streambus/streambus/security"
 )
 
 // Options has the functions and handlers that a Server calls.
@@ -53,7 +54,7 @@ type Options struct {
 	MayScrape func(*http.Request) error
 	// API has the calls of the API. nil: there is none.
 	API *rpc.Server
-	// Login returns who makes a request. Its errors are ErrNoLogin, an ErrRefused, or say why the login has failed.
+	// Login returns who makes a request. Its errors are ErrNoLogin, an ErrRefused, security.ErrProviderUnavailable, or say why the login has failed.
 	Login func(*http.Request) (rpc.User, error)
 	// LogIn checks the password of a user, and returns a cookie by which Login knows him. LogOut returns the cookie that ends this.
 	// If LogIn is nil, the console has no password form.
@@ -218,6 +219,9 @@ func guarded(o *Options, may func(*http.Request) error, handler http.HandlerFunc
 		status := http.StatusUnauthorized
 		if refused := ErrRefused(""); errors.As(err, &refused) {
 			status = http.StatusForbidden
+		} else if errors.Is(err, security.ErrProviderUnavailable) {
+			status = http.StatusServiceUnavailable
+			w.Header().Set("Retry-After", retryAfterOutage)
 		} else {
 			w.Header().Set("WWW-Authenticate", o.challenge(r))
 		}

@@ -10,7 +10,11 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
+
+// retryAfterOutage is the Retry-After header, in seconds, of a request whose credential cannot be verified.
+const retryAfterOutage = "5"
 
 // guard finds out who makes a request of the API. Calls refuse a request that has no user, each in the way of its protocol.
 type guard struct {
@@ -50,6 +54,9 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case errors.As(err, &refused):
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrClusterAuthorizationFailed.With("%s", refused))
+	case errors.Is(err, security.ErrProviderUnavailable):
+		w.Header().Set("Retry-After", retryAfterOutage)
+		ctx = rpc.WithRefusal(ctx, budget.ErrUnverified)
 	default:
 		w.Header().Set("WWW-Authenticate", g.challenge(r))
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrSaslAuthenticationFailed.With("%w", err))

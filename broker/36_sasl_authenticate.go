@@ -7,12 +7,16 @@ package broker
 // Behaviour:
 //   - A failed authentication gets SASL_AUTHENTICATION_FAILED with Kafka's message, after a delay. The connection is
 //     then closed.
+//   - If a directory or token issuer is unavailable, the client is made to retry instead: see replyUnverified.
 //   - A request without a preceding SaslHandshake gets ILLEGAL_SASL_STATE.
 
 import (
+	"errors"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 const keySASLAuthenticate = 36
@@ -28,6 +32,10 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 		return
 	}
 	token, lifetime, err := c.stepSASL(r.req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
+	if errors.Is(err, security.ErrProviderUnavailable) {
+		replyUnverified(r, resp, err)
+		return
+	}
 	if err != nil {
 		resp.ErrorCode = kafkaproto.ErrSaslAuthenticationFailed.Num
 		resp.ErrorMessage = kmsg.StringPtr(c.failSASL(err))
@@ -35,5 +43,29 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 		resp.SASLAuthBytes, resp.SessionLifetimeMillis = token, lifetime.Milliseconds()
 		resp.ErrorMessage = kmsg.StringPtr("") // empty rather than null, as in Kafka
 	}
+	r.reply(resp)
+}
+
+// replyUnverified ends an authentication that has no verdict, in the way that makes the client reconnect and keep its work.
+// SASL_AUTHENTICATION_FAILED would be fatal for Java applications. No error code suits all clients:
+//
+//   - librdkafka fails every request that is queued for the broker with the code of this response, and retries all of them only after a
+//     transport error.
+//   - franz-go fails its buffered records if it cannot get a producer id for any reason but a lost connection. It does not retry a
+//     connection that is closed at ApiVersions, so the broker must not close it earlier.
+//   - Java reconnects after a disconnect, and after any code that is not an AuthenticationException. It logs the message of such a code,
+//     whereas for a disconnect it suggests wrong credentials or a firewall.
+//
+// So the connection is closed without a response, except at the first authentication of a client that has not named its software.
+// librdkafka and franz-go name it before they authenticate, and Java only afterwards.
+func replyUnverified(r *request, resp *kmsg.SASLAuthenticateResponse, err error) {
+	c := r.conn
+	c.failSASL(err)
+	if c.software != "" || c.sasl.mechanism != nil {
+		r.closeInsteadOfReply(c.sasl.failed)
+		return
+	}
+	resp.ErrorCode = kafkaproto.ErrRequestTimedOut.Num
+	resp.ErrorMessage = kmsg.StringPtr(security.ErrProviderUnavailable.Error())
 	r.reply(resp)
 }

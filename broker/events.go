@@ -14,6 +14,8 @@ type Events struct {
 	ConnectionFailed func(listener string, err error)
 	// Login is called after each successful or failed SASL authentication.
 	Login func(listener, mechanism string, ok bool)
+	// LoginUnavailable is called instead of Login if the credential could not be verified (security.ErrProviderUnavailable).
+	LoginUnavailable func(listener, mechanism string)
 	// Request is called when a response has been written, or its write has failed.
 	Request func(RequestEvent)
 	// PartitionError is called for each partition-level error code in a Produce or Fetch response.

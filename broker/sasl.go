@@ -206,8 +206,11 @@ func (c *conn) failSASL(err error) (text string) {
 
 // noteSASL reports the outcome of an authentication to metrics and to the audit log.
 func (c *conn) noteSASL(mechanism string, err error) {
-	if c.s.events.Login != nil {
-		c.s.events.Login(c.listener, mechanism, err == nil)
+	switch events := &c.s.events; {
+	case events.LoginUnavailable != nil && errors.Is(err, security.ErrProviderUnavailable):
+		events.LoginUnavailable(c.listener, mechanism)
+	case events.Login != nil:
+		events.Login(c.listener, mechanism, err == nil)
 	}
 	c.noteAuthentication(mechanism, err)
 }

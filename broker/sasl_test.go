@@ -2,8 +2,10 @@ package broker
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
@@ -163,6 +166,35 @@ func TestFailedAuthenticationUsesKafkasMessageAndCloses(t *testing.T) {
 	if resp := startServer(t, nil).dial().shake(1, "PLAIN"); resp.ErrorCode != 34 || len(resp.SupportedMechanisms) != 0 {
 		t.Errorf("where nobody logs in: %+v", resp)
 	}
+}
+
+func TestUnverifiedClientIsMadeToRetry(t *testing.T) {
+	var down atomic.Bool
+	b := startServer(t, nil, withLogin(LoginMechanism{Name: "PLAIN", MaxSession: time.Hour, Begin: func() security.Mechanism {
+		return &security.Plain{
+			Password: func(user string) (config.Secret, bool) { return config.NewSecret(user), !down.Load() },
+			Directory: func(time.Time, string, config.Secret) (*security.Login, error) {
+				return nil, fmt.Errorf("%w: internal address", security.ErrProviderUnavailable)
+			},
+		}
+	}}))
+	authenticated, named, unnamed := b.dial(), b.dial(), b.dial()
+	authenticated.authenticatePlain("alice")
+	roundTrip[*kmsg.ApiVersionsResponse](named, apiVersionsRequest(3))
+	down.Store(true)
+	const token = "\x00alice\x00alice"
+	for _, c := range []*client{authenticated, named} {
+		if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
+			t.Fatalf("%+v", resp)
+		}
+		c.send(&kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte(token)})
+		c.mustBeClosed()
+	}
+	unnamed.shake(1, "PLAIN")
+	if resp := unnamed.authenticate(token); resp.ErrorCode != kafkaproto.ErrRequestTimedOut.Num || *resp.ErrorMessage != security.ErrProviderUnavailable.Error() {
+		t.Errorf("%+v", resp)
+	}
+	unnamed.mustBeClosed()
 }
 
 func TestFailedAuthenticationResponseIsDelayed(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 
@@ -177,6 +178,10 @@ func (t Target) explainSecurity(err error) error {
 			return fmt.Errorf("%w (add the CA certificate to the trust store, ssl.truststore.location)", err)
 		}
 		return fmt.Errorf("%w (specify the CA certificate with --tls-ca)", err)
+	}
+	// kgo has an error of its own for a connection that is closed before the authentication.
+	if _, early := errors.AsType[*kgo.ErrFirstReadEOF](err); errors.Is(err, io.EOF) && !early && (t.SASL.User != "" || t.SASL.Mechanism != "") {
+		return fmt.Errorf("%w (the broker closed the connection: its LDAP directory or token issuer may be unavailable, try again later)", err)
 	}
 	return err
 }

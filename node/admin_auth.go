@@ -66,7 +66,7 @@ func (e *listenerSecurity) httpAuthenticators(n *Node, access *httpAccess, sessi
 		}
 		access.ownUsers = access.ownUsers || sources.Tokens != nil
 		o := adminauth.Options{Listener: l.Name, Sources: sources, Required: access.requiresAuthentication, Now: n.o.Env.Clock.Now, Audit: func(event audit.Event) {
-			if event.Event == audit.Failed {
+			if event.Event == audit.Failed && event.Detail != adminauth.UnverifiedDetail {
 				n.metrics.AdminRefused("password")
 			}
 			e.audit.Note(event)

@@ -53,7 +53,7 @@ func newBrokerMetrics(r *prometheus.Registry) brokerMetrics {
 		fetched:      counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch responses."),
 		errors:       counters(r, "streambus_partition_errors_total", "Partition errors in Produce and Fetch responses, by Kafka error name.", "api", "error"),
 		adminRefused: counters(r, "streambus_admin_refused_total", "Requests rejected by the admin listener.", "reason"),
-		logins:       counters(r, "streambus_logins_total", "SASL authentications by result: ok or failed.", "listener", "mechanism", "result"),
+		logins:       counters(r, "streambus_logins_total", "SASL authentications by result: ok, failed or unavailable.", "listener", "mechanism", "result"),
 		transactions: counters(r, "streambus_transactions_total", "Transactions completed by clients, by protocol version (1, 2) and commit or abort.", "version", "result"),
 	}
 	r.MustRegister(m.connections, m.handling)
@@ -85,6 +85,7 @@ func (m *Metrics) BrokerEvents() broker.Events {
 			}
 			b.logins.WithLabelValues(listener, mechanism, result).Inc()
 		},
+		LoginUnavailable: func(listener, mechanism string) { b.logins.WithLabelValues(listener, mechanism, "unavailable").Inc() },
 		Request: func(e broker.RequestEvent) {
 			b.observer(e.Key).Observe(e.Handling.Seconds())
 			m.latencies.observe(&e)

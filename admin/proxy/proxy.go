@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // Server answers requests. Close ends its consumers.
@@ -125,6 +126,8 @@ func failureOf(err error) *failure {
 	detail := rpc.DetailOf(rpc.Error(err))
 	kind := kafkaproto.ErrorForCode(int16(detail.Number))
 	switch {
+	case errors.Is(err, security.ErrProviderUnavailable):
+		return &failure{http.StatusServiceUnavailable, http.StatusServiceUnavailable, detail.Message}
 	case kind == kafkaproto.ErrSaslAuthenticationFailed:
 		return &failure{http.StatusUnauthorized, codeUnauthenticated, detail.Message}
 	case strings.HasSuffix(kind.Name, "_AUTHORIZATION_FAILED"):

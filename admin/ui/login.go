@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 const loginPath = "/login"
@@ -20,8 +21,8 @@ func isSessionPath(path string) bool {
 // mustLogIn tells whether a browser's request has failed because nobody has logged in. Programs get the error itself, and send a password with
 // each request.
 func (v *visit) mustLogIn(err error) bool {
-	if isSessionPath(v.r.URL.Path) {
-		return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed)
+	if isSessionPath(v.r.URL.Path) { // during an outage, a user can still log out, or log in as a local user
+		return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) || errors.Is(err, security.ErrProviderUnavailable)
 	}
 	return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) && strings.Contains(v.r.Header.Get("Accept"), "text/html") && v.r.Header.Get("Authorization") == ""
 }
@@ -86,6 +87,9 @@ func logIn(v *visit) error {
 	if err != nil {
 		_ = loginForm(v)
 		v.Errors, v.status = append(v.Errors, err.Error()), http.StatusForbidden
+		if errors.Is(err, security.ErrProviderUnavailable) {
+			v.status = http.StatusServiceUnavailable
+		}
 		return nil
 	}
 	http.SetCookie(v.w, cookie)

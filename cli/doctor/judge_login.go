@@ -26,6 +26,10 @@ func loginFinding(a *Answer) Finding {
 	case LoginRefused:
 		f := Finding{Severity: Problem, What: fmt.Sprintf("authentication failed for %s with %s: %s", who, c.Mechanism, s.Err)}
 		f.Why, f.Do = refusedBecause(c.Mechanism)
+		if s.Err == errUnverified.Error() {
+			f.Why = "the broker's LDAP directory or token issuer may be unavailable, and clients then retry; some other brokers reject a credential in this way"
+			f.Do = "run `streambus cluster health` as a local user, or check the broker's log"
+		}
 		return f
 	}
 	f := Finding{

@@ -11,6 +11,11 @@ import (
 // codeIllegalState answers a SASL handshake on a listener without SASL.
 const codeIllegalState = 34
 
+// A StreamBus broker that cannot verify a credential closes the connection, or responds with codeRequestTimedOut.
+const codeRequestTimedOut = 7
+
+var errUnverified = errors.New("closed the connection without accepting or rejecting the credential")
+
 // asConfigured reports whether the client gets so far that it would send its password: the listener uses TLS if the client does, and has a
 // certificate that the client accepts.
 func (a *Answer) asConfigured(now time.Time) bool {
@@ -65,7 +70,9 @@ func (s *session) authenticate(a *Answer, c *conn) error {
 	for done := false; (!done || len(message) > 0) && err == nil; { // GSSAPI ends with a message from the client
 		req, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
 		req.Version, req.SASLAuthBytes = version, message
-		if err := c.ask(req, resp); err != nil {
+		if err := c.ask(req, resp); errors.Is(err, errClosed) || err == nil && resp.ErrorCode == codeRequestTimedOut {
+			return errUnverified
+		} else if err != nil {
 			return err
 		}
 		if resp.ErrorCode != 0 {

@@ -3,6 +3,7 @@ package budget
 import (
 	"container/list"
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -140,6 +141,9 @@ func (r *Request) abort(err error) {
 	}
 }
 
+// ErrUnverified fails a request whose credential cannot be verified. It is retriable, and omits the cause.
+var ErrUnverified = kafkaproto.ErrNetworkException.With("%w", security.ErrProviderUnavailable)
+
 func (r *Request) check() {
 	limits := &r.limiter.limits
 	who := r.caller.Load()
@@ -161,7 +165,10 @@ func (r *Request) check() {
 		r.timer.Reset(limits.CheckInterval)
 	}
 	r.mu.Unlock()
-	if revoked {
+	switch {
+	case revoked && errors.Is(err, security.ErrProviderUnavailable):
+		_ = r.fail(ErrUnverified)
+	case revoked:
 		_ = r.fail(kafkaproto.ErrSaslAuthenticationFailed.With("session ended: %w", err))
 	}
 }

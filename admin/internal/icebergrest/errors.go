@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // apiError is the specification's ErrorModel.
@@ -31,6 +32,7 @@ var (
 	errNoTable         = apiError{Code: http.StatusNotFound, Type: "NoSuchTableException"}
 	errNoEndpoint      = apiError{Code: http.StatusNotFound, Type: "NotFoundException"}
 	errThrottled       = apiError{Code: http.StatusTooManyRequests, Type: "SlowDownException"}
+	errUnverified      = apiError{Code: http.StatusServiceUnavailable, Type: "ServiceUnavailableException"}
 	errInternal        = apiError{Code: http.StatusInternalServerError, Type: "InternalServerError"}
 
 	errWarehouse = apiError{http.StatusServiceUnavailable, "ServiceUnavailableException", "reading the warehouse failed: the node's log has the cause"}
@@ -45,6 +47,8 @@ func writeError(w http.ResponseWriter, err error) {
 	case errors.As(err, &kind):
 	case errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed):
 		kind = errUnauthenticated
+	case errors.Is(err, security.ErrProviderUnavailable):
+		kind = errUnverified
 	case errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed):
 		kind = errForbidden
 	case errors.Is(err, kafkaproto.ErrThrottlingQuotaExceeded):

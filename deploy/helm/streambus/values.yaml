@@ -139,6 +139,10 @@ ldap:
   userAttribute: ""
   groupFilter: ""
   groupAttribute: ""
+  # direct, nested, or tokenGroups for Active Directory. Empty: direct.
+  groupLookup: ""
+  # A user must be in one of these groups to log in. Empty: every user may.
+  requiredGroups: []
 
 # The bootstrap Service for clients inside Kubernetes. For other clients, see external.
 service:

@@ -122,6 +122,8 @@ func errorOf(err error) *state.Error {
 	switch {
 	case errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed):
 		code = state.Unauthenticated
+	case errors.Is(err, security.ErrProviderUnavailable):
+		code = state.Unavailable
 	case errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed):
 		code = state.Forbidden
 	case errors.Is(err, kafkaproto.ErrThrottlingQuotaExceeded):

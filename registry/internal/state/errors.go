@@ -41,6 +41,7 @@ const (
 	StoreFailed           Code = 50001
 	Timeout               Code = 50002
 	NoLeader              Code = 50004
+	Unavailable           Code = 503
 	Standby               Code = 50301
 )
 

@@ -27,6 +27,8 @@
   "sasl.ldap.user.name.attribute" .userAttribute
   "sasl.ldap.group.search.base" .groupBase
   "sasl.ldap.group.search.filter" .groupFilter
+  "sasl.ldap.group.lookup" .groupLookup
+  "sasl.ldap.required.group" (join "," .requiredGroups)
   "sasl.ldap.group.name.attribute" .groupAttribute) }}
 {{- end }}{{ end }}
 {{- if eq (toString .Values.admin.passwordLogin) "false" }}{{ $_ := set $all "admin.password.login.enable" "false" }}{{ end }}

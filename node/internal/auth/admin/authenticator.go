@@ -50,6 +50,9 @@ type Authenticator struct {
 
 const auditInterval = 10 * time.Minute
 
+// UnverifiedDetail marks the audit event of a credential that was neither accepted nor rejected.
+const UnverifiedDetail = "identity provider unavailable"
+
 // New returns an authenticator.
 func New(o Options) *Authenticator {
 	a := &Authenticator{o: o, passwords: newPasswords(&o.Sources, o.Now), audited: map[security.Client]time.Time{}}
@@ -135,8 +138,12 @@ func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
 		return a.o.Sources.verifyToken(now, token)
 	}
 	if a.o.Sessions != nil {
-		if session, ok := a.o.Sessions.find(r); ok && a.o.Sources.offers(session.mechanism) {
+		session, err := a.o.Sessions.lookUp(r)
+		if err == nil && a.o.Sources.offers(session.mechanism) {
 			return session.login, nil
+		}
+		if errors.Is(err, security.ErrProviderUnavailable) {
+			return nil, err
 		}
 	}
 	if hasCertificate(r) {
@@ -163,9 +170,14 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 	}
 	event.Event = audit.Failed
 	event.Reason = err.Error()
+	unverified := errors.Is(err, security.ErrProviderUnavailable)
 	if private, ok := errors.AsType[*security.LoginError](err); ok {
 		event.User = private.User
 		err = errors.New(private.ForClient)
+	}
+	if unverified {
+		event.Detail = UnverifiedDetail
+		err = security.ErrProviderUnavailable // without the cause, which has internal addresses
 	}
 	a.o.Audit(event)
 	return err

@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"net/netip"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
 	adminhttp "github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
+	"github.com/streambus/streambus/node/internal/auth/slots"
+	"github.com/streambus/streambus/security"
 )
 
 const (
@@ -41,7 +42,7 @@ type passwords struct {
 	throttle *throttle
 	hashing  chan struct{} // semaphore that leaves half of the CPUs to the broker
 	// attempts serialize the attempts of a user at an address, so that concurrent guesses can't outrun the counter.
-	attempts [256]sync.Mutex
+	attempts *slots.PerKey[digest]
 
 	mu       sync.Mutex
 	verified map[digest]verifiedLogin // by user and password
@@ -64,7 +65,7 @@ func (f failures) countAt(now time.Time) int {
 func newPasswords(sources *Sources, now func() time.Time) *passwords {
 	return &passwords{
 		sources: sources, key: []byte(rand.Text()), now: now, throttle: newThrottle(), hashing: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
-		verified: map[digest]verifiedLogin{}, failures: map[digest]failures{}, known: map[digest]bool{},
+		attempts: slots.New[digest](1), verified: map[digest]verifiedLogin{}, failures: map[digest]failures{}, known: map[digest]bool{},
 	}
 }
 
@@ -76,7 +77,7 @@ func (p *passwords) digest(user, other string) digest {
 
 func (p *passwords) clientKey(user string, from netip.Addr) digest {
 	if p.external {
-		user = strings.ToLower(strings.Join(strings.Fields(user), " "))
+		user = ldap.FoldName(user)
 	}
 	return p.digest(user, from.String())
 }
@@ -94,19 +95,26 @@ func (p *passwords) verifyUncached(now time.Time, user, password string) (verifi
 // guess.
 func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password string) (verifiedLogin, error) {
 	client := p.clientKey(user, from)
+	now := p.now() // before the waits, so that the attempts which queue up behind a slow query share its result
+	if !p.attempts.Acquire(client, ctx.Done()) {
+		return verifiedLogin{}, tooManyAttempts(from)
+	}
+	defer p.attempts.Release(client)
 	p.mu.Lock()
 	known := p.known[client]
 	p.mu.Unlock()
 	if known {
-		return p.check(p.now(), from, user, password)
+		return p.check(now, from, user, password)
 	}
 	release, err := p.throttle.acquire(ctx, p.now(), from)
 	if err != nil {
-		return verifiedLogin{}, adminhttp.ErrRefused(fmt.Sprintf("too many authentication attempts from %v: try again later", from))
+		return verifiedLogin{}, tooManyAttempts(from)
 	}
-	result, err := p.check(p.now(), from, user, password)
-	_, lockedOut := errors.AsType[adminhttp.ErrRefused](err)
-	release(err != nil && !lockedOut)
+	if p.external {
+		release = releaseInTime(release)
+	}
+	result, err := p.check(now, from, user, password)
+	release(isWrongPassword(err))
 	if err != nil {
 		return verifiedLogin{}, err
 	}
@@ -119,13 +127,22 @@ func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password 
 	return result, nil
 }
 
+func tooManyAttempts(from netip.Addr) error {
+	return adminhttp.ErrRefused(fmt.Sprintf("too many authentication attempts from %v: try again later", from))
+}
+
+// isWrongPassword reports whether an attempt has shown that a password is wrong. That may also be so during an outage of the directory,
+// if a local user has the same name.
+func isWrongPassword(err error) bool {
+	_, rejected := errors.AsType[*security.LoginError](err)
+	return rejected
+}
+
 // check verifies a password and counts failures. During a lockout it rejects even the correct password, because the
 // response would otherwise confirm a guess.
 func (p *passwords) check(now time.Time, from netip.Addr, user, password string) (verifiedLogin, error) {
 	client := p.clientKey(user, from)
 	given := p.digest(user, password)
-	p.attempts[client[0]].Lock()
-	defer p.attempts[client[0]].Unlock()
 	p.mu.Lock()
 	failed := p.failures[client]
 	cached, ok := p.verified[given]
@@ -138,7 +155,7 @@ func (p *passwords) check(now time.Time, from netip.Addr, user, password string)
 		return cached, nil
 	}
 	result, err := p.verifyUncached(now, user, password)
-	if result.mechanism == ldapMechanism || errors.Is(err, ldap.ErrUnavailable) {
+	if result.mechanism == ldapMechanism || err != nil && !isWrongPassword(err) {
 		return result, err
 	}
 	p.mu.Lock()

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
 )
 
@@ -121,30 +120,36 @@ func (s *Sessions) parseCookie(r *http.Request) (node int32, id sessionID, ok bo
 	return int32(number), idOf(token), err == nil
 }
 
-// find returns the valid session of a request. The credential of its login is the session.
+// find is lookUp for callers that need no reason.
 func (s *Sessions) find(r *http.Request) (verifiedLogin, bool) {
-	node, id, ok := s.parseCookie(r)
-	if !ok {
-		return verifiedLogin{}, false
-	}
-	if node != s.o.NodeID {
-		found, err := (&remoteSession{client: s.nodes, node: node, id: id}).lookUp(r.Context())
-		return found, err == nil
-	}
-	return s.findLocal(id)
+	found, err := s.lookUp(r)
+	return found, err == nil
 }
 
-func (s *Sessions) findLocal(id sessionID) (verifiedLogin, bool) {
+// lookUp returns the valid session of a request. The credential of its login is the session. After security.ErrProviderUnavailable, the
+// session may be valid again.
+func (s *Sessions) lookUp(r *http.Request) (verifiedLogin, error) {
+	node, id, ok := s.parseCookie(r)
+	if !ok {
+		return verifiedLogin{}, http.ErrNoCookie
+	}
+	if node != s.o.NodeID {
+		return (&remoteSession{client: s.nodes, node: node, id: id}).lookUp(r.Context())
+	}
+	return s.lookUpLocal(id)
+}
+
+func (s *Sessions) lookUpLocal(id sessionID) (verifiedLogin, error) {
 	found := s.get(id)
 	if found == nil {
-		return verifiedLogin{}, false
+		return verifiedLogin{}, security.ErrCredentialRevoked
 	}
 	groups, err := found.groups(s.o.Now())
 	if err != nil {
-		return verifiedLogin{}, false
+		return verifiedLogin{}, err
 	}
 	login := &security.Login{Principal: found.login.Principal, Groups: groups, Expires: found.expires, Credential: &sessionUse{found, groups}}
-	return verifiedLogin{login, found.mechanism}, true
+	return verifiedLogin{login, found.mechanism}, nil
 }
 
 func (s *Sessions) get(id sessionID) *session {
@@ -190,7 +195,7 @@ func (s *session) groups(now time.Time) (security.Groups, error) {
 	}
 	renewed, err := credential.Renew(now)
 	switch {
-	case errors.Is(err, ldap.ErrUnavailable): // the session resumes after the outage
+	case errors.Is(err, security.ErrProviderUnavailable): // the session resumes after the outage
 		return security.Groups{}, err
 	case err != nil || renewed.Principal != s.login.Principal:
 		s.owner.remove(s.id)

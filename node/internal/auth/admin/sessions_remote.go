@@ -2,7 +2,7 @@ package admin
 
 // Nodes query each other's sessions over the cluster listener:
 //
-//	GET    /sessions/ID   200 and a sessionInfo, or 404
+//	GET    /sessions/ID   200 and a sessionInfo, 404, or 503 while its directory or issuer is unavailable
 //	DELETE /sessions/ID   204
 //
 // A node of an earlier release responds with 404, which is right: it has no such session.
@@ -10,6 +10,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -42,8 +43,12 @@ func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	found, ok := s.findLocal(id)
-	if !ok || found.mechanism == security.PlainMechanism {
+	found, err := s.lookUpLocal(id)
+	if errors.Is(err, security.ErrProviderUnavailable) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	if err != nil || found.mechanism == security.PlainMechanism {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
@@ -92,6 +97,9 @@ func (s *remoteSession) lookUp(ctx context.Context) (verifiedLogin, error) {
 	status, body, err := s.send(ctx, http.MethodGet)
 	if err != nil {
 		return verifiedLogin{}, err
+	}
+	if status == http.StatusServiceUnavailable {
+		return verifiedLogin{}, fmt.Errorf("%w: reported by node %d", security.ErrProviderUnavailable, s.node)
 	}
 	if status != http.StatusOK {
 		return verifiedLogin{}, security.ErrCredentialRevoked

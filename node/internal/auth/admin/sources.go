@@ -115,7 +115,8 @@ const wrongPassword = "wrong user or password"
 // verifyPassword accepts users of PLAIN, LDAP and SCRAM, and the ID and HMAC of a delegation token.
 func (s *Sources) verifyPassword(now time.Time, user, password string) (verifiedLogin, error) {
 	failure := &security.LoginError{Reason: wrongPassword, ForClient: wrongPassword}
-	var unavailable, knownToScram bool
+	var unavailable error
+	var knownToScram bool
 	mechanisms := s.mechanisms()
 	if len(mechanisms) == 0 {
 		failure.ForClient += ": this listener has no users; set listener.name.admin.sasl.enabled.mechanisms (or listener.name.rest.*)"
@@ -134,7 +135,9 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 			if errors.Is(err, ldap.ErrRejected) && !knownToScram {
 				failure.Reason = err.Error()
 			}
-			unavailable = unavailable || errors.Is(err, ldap.ErrUnavailable)
+			if errors.Is(err, security.ErrProviderUnavailable) {
+				unavailable = err
+			}
 		} else if scram, ok := m.Begin().(*security.Scram); ok && scram.Knows(user) {
 			failure.User = user
 			knownToScram = true
@@ -147,10 +150,13 @@ func (s *Sources) verifyPassword(now time.Time, user, password string) (verified
 			return verifiedLogin{login, m.Name}, nil
 		}
 	}
-	if unavailable && failure.User == "" { // a wrong password of a local user must count towards the lockout
-		return verifiedLogin{}, ldap.ErrUnavailable
+	switch {
+	case unavailable == nil:
+		return verifiedLogin{}, failure
+	case failure.User != "": // the name is that of a local user too
+		return verifiedLogin{}, fmt.Errorf("%w; %w", unavailable, failure)
 	}
-	return verifiedLogin{}, failure
+	return verifiedLogin{}, unavailable
 }
 
 func requestsCertificates(l *broker.ListenerOptions) bool {

@@ -61,3 +61,14 @@ func (t *throttle) acquire(ctx context.Context, now time.Time, from netip.Addr) 
 		<-q.busy
 	}, nil
 }
+
+// releaseInTime wraps the result of acquire for an attempt that waits for a directory. The next attempt from the address begins after
+// failureDelay at the latest, so a slow user does not hold up the others behind a proxy, and guessing is no faster than before.
+func releaseInTime(release func(failed bool)) func(failed bool) {
+	timer := time.AfterFunc(failureDelay, func() { release(false) })
+	return func(failed bool) {
+		if timer.Stop() {
+			release(failed)
+		}
+	}
+}

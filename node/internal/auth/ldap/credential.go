@@ -18,40 +18,48 @@ type credential struct {
 	password  config.Secret
 	identity  identity
 
-	mu       sync.Mutex
-	due      time.Time
-	checking bool
-	revoked  error
+	mu            sync.Mutex
+	verifiedUntil time.Time // the end of the last successful result's cache time
+	due           time.Time // of the next recheck
+	checking      bool
+	failure       error // why the last recheck had no result, or nil
+	ended         error
 }
 
 // Check implements security.Credential. It never blocks: it reports the last result, and repeats the authentication in the background when
-// that is due. An unavailable directory revokes nothing.
+// that is due. While rechecks have no result, the login stays valid for Options.OutageGrace.
 func (c *credential) Check(now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.revoked == nil && !c.checking && !now.Before(c.due) {
+	if c.ended == nil && c.failure != nil && now.Sub(c.verifiedUntil) >= c.directory.o.OutageGrace {
+		c.ended = fmt.Errorf("sasl.provider.outage.grace.ms has passed: %w", c.failure)
+	}
+	if c.ended == nil && !c.checking && !now.Before(c.due) {
 		c.checking = true
 		go c.recheck(now)
 	}
-	return c.revoked
+	return c.ended
 }
 
 func (c *credential) recheck(now time.Time) {
-	c.directory.rechecks <- struct{}{}
+	release := c.directory.admission.admitRecheck(c.user)
 	login, err := c.Renew(now)
-	<-c.directory.rechecks
+	release()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.checking = false
+	c.failure = nil
 	switch {
-	case errors.Is(err, ErrUnavailable):
-		c.due = now.Add(c.directory.o.CacheTime)
+	case errors.Is(err, security.ErrProviderUnavailable):
+		c.failure = err
+		c.due = c.directory.o.Env.Clock.Now().Add(min(c.directory.o.CacheTime, retryInterval))
 	case err != nil:
-		c.revoked = fmt.Errorf("%w: %w", security.ErrCredentialRevoked, err)
+		c.ended = fmt.Errorf("%w: %w", security.ErrCredentialRevoked, err)
 	case c.identity != identity{login.Principal.Name, login.Groups}:
-		c.revoked = fmt.Errorf("%w: the user's name or groups have changed in the directory", security.ErrCredentialRevoked)
+		c.ended = fmt.Errorf("%w: the user's name or groups have changed in the directory", security.ErrCredentialRevoked)
 	default:
-		c.due = login.Credential.(*credential).due
+		c.verifiedUntil = login.Credential.(*credential).verifiedUntil
+		c.due = c.verifiedUntil
 	}
 }
 

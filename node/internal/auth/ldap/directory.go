@@ -1,6 +1,7 @@
 // Package ldap authenticates users and finds their groups in LDAP or Active Directory. It never writes to the directory, follows a
 // referral or connects without TLS. Package sasl passes it the PLAIN passwords of users that are not local. Read directory.go for the
-// cache and the handling of outages, and servers.go for the queries.
+// cache, admission.go for the limits that keep users apart, availability.go for failover and health, and servers.go, users.go and groups.go
+// for the queries.
 package ldap
 
 import (
@@ -12,12 +13,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
@@ -26,16 +29,18 @@ import (
 
 const (
 	maxEntries       = 10_000
-	maxQueries       = 16 // concurrent queries
-	maxRechecks      = 4  // how many of them may recheck open connections
 	maxUserBytes     = 256
 	maxPasswordBytes = 1024
+	// retryInterval is the time between probes, and the longest between failed rechecks of a connection.
+	retryInterval = 10 * time.Second
 )
 
-// ErrUnavailable means that the password could not be checked.
-var ErrUnavailable = &security.LoginError{Reason: "the LDAP directory is unavailable", ForClient: "Authentication failed: the directory is unavailable, try again later"}
+// unavailable returns the error of a password that could not be checked.
+func unavailable(cause error) error {
+	return fmt.Errorf("%w: LDAP: %w", security.ErrProviderUnavailable, cause)
+}
 
-// ErrRejected marks all other errors of Authenticate.
+// ErrRejected marks the errors of Authenticate that are not security.ErrProviderUnavailable.
 var ErrRejected = errors.New("LDAP login rejected")
 
 // rejected returns an error whose text for the client is the same as for a local user. user is empty unless the
@@ -48,6 +53,10 @@ func rejected(user, reason string) error {
 type Options struct {
 	Servers   Servers
 	CacheTime time.Duration
+	// OutageGrace is how long a login stays valid after CacheTime while it cannot be verified again.
+	OutageGrace time.Duration
+	// RequiredGroups, if not empty, admits only the members of one of them.
+	RequiredGroups []string
 	// CheckName rejects the names of local users.
 	CheckName func(name string) error
 	Env       env.Env
@@ -61,10 +70,8 @@ type Directory struct {
 	closing context.Context
 	close   context.CancelFunc
 
-	queries, rechecks chan struct{} // semaphores
-	preferred         atomic.Int32  // the server that responded last
-	// While the directory is down, one query at a time probes it, and the others fail at once.
-	down, probing atomic.Bool
+	admission    *admission
+	availability *availability
 
 	mu    sync.Mutex
 	cache map[cacheKey]*result
@@ -93,20 +100,20 @@ func (r *result) expired(now time.Time) bool { return !r.until.IsZero() && !now.
 func New(o Options) *Directory {
 	d := &Directory{
 		o: o, key: []byte(rand.Text()), cache: map[cacheKey]*result{},
-		queries: make(chan struct{}, maxQueries), rechecks: make(chan struct{}, maxRechecks),
+		admission: newAdmission(), availability: newAvailability(o.Servers.URLs, o.Logger),
 	}
 	d.closing, d.close = context.WithCancel(context.Background())
 	return d
 }
 
-// Close interrupts the running queries.
+// Close interrupts the running queries, and ends Probe.
 func (d *Directory) Close() { d.close() }
 
 // Handles reports whether Authenticate may query the directory for a name.
 func (d *Directory) Handles(user string) bool { return d.o.CheckName(user) == nil }
 
 // Authenticate verifies a password. The principal has the directory's spelling of the name, not the client's: LDAP ignores case and spaces,
-// and ACLs do not. Each error wraps a *security.LoginError.
+// and ACLs do not. Each error wraps security.ErrProviderUnavailable, or ErrRejected and a *security.LoginError.
 func (d *Directory) Authenticate(now time.Time, user string, password config.Secret) (*security.Login, error) {
 	// A bind with an empty password succeeds as anonymous (RFC 4513, section 5.1.2).
 	if size := len(password.Reveal()); size == 0 || size > maxPasswordBytes ||
@@ -123,8 +130,20 @@ func (d *Directory) Authenticate(now time.Time, user string, password config.Sec
 	if err := d.o.CheckName(r.name); err != nil {
 		return nil, rejected(r.name, err.Error())
 	}
-	c := &credential{directory: d, user: user, password: password, identity: r.identity, due: r.until}
+	if !d.admits(r.groups) {
+		return nil, rejected(r.name, "the user is in no group of sasl.ldap.required.group")
+	}
+	c := &credential{directory: d, user: user, password: password, identity: r.identity, verifiedUntil: r.until, due: r.until}
 	return &security.Login{Principal: security.User(r.name), Groups: r.groups, Credential: c}, nil
+}
+
+func (d *Directory) admits(groups security.Groups) bool {
+	for name := range groups.All() {
+		if slices.Contains(d.o.RequiredGroups, name) {
+			return true
+		}
+	}
+	return len(d.o.RequiredGroups) == 0
 }
 
 func (d *Directory) lookUp(now time.Time, user string, password config.Secret) *result {
@@ -164,45 +183,85 @@ func (d *Directory) reserve(now time.Time, key cacheKey) (r *result, found bool)
 	return r, false
 }
 
-// query authenticates a user at the directory. It limits the number of concurrent queries, and the time that clients
-// wait for one.
+// query authenticates a user at the directory, within the limits of admission.
 func (d *Directory) query(user string, password config.Secret) (identity, error) {
 	overdue := make(chan struct{})
 	timer := d.o.Env.Clock.AfterFunc(d.o.Servers.Timeout, func() { close(overdue) })
 	defer timer.Stop()
-	select {
-	case d.queries <- struct{}{}:
-		defer func() { <-d.queries }()
-	case <-overdue:
-		return identity{}, ErrUnavailable
+	release, ok := d.admission.admitQuery(user, overdue)
+	if !ok {
+		return identity{}, unavailable(fmt.Errorf("the query waited %v for others to end", d.o.Servers.Timeout))
 	}
-	if d.down.Load() {
-		if d.probing.Swap(true) {
-			return identity{}, ErrUnavailable
-		}
-		defer d.probing.Store(false)
+	defer release()
+	endAttempt, err := d.availability.beginAttempt()
+	if err != nil {
+		return identity{}, unavailable(err)
 	}
+	defer endAttempt()
 	return d.queryAnyServer(user, password)
 }
 
+// queryAnyServer tries the servers until one accepts or rejects the user. A failure counts against a server only if it precedes the
+// response to the service account's bind. Everything after that depends on the user, and counts against the user.
 func (d *Directory) queryAnyServer(user string, password config.Secret) (identity, error) {
-	var failures []error
-	urls := d.o.Servers.URLs
-	first := int(d.preferred.Load())
-	for i := range urls {
-		server := (first + i) % len(urls)
-		id, err := d.o.Servers.authenticate(d.closing, d.o.Env, urls[server], user, password)
+	var failures serverErrors
+	var ofUser error
+	for _, server := range d.availability.order() {
+		var id identity
+		bound, err := d.exchange(server, func(c *goldap.Conn) (err error) {
+			id, err = d.o.Servers.authenticate(c, user, password)
+			return err
+		})
+		if err == nil {
+			d.admission.setFailing(user, false)
+			d.availability.querySucceeded(server)
+		}
 		if err == nil || errors.Is(err, ErrRejected) {
-			d.preferred.Store(int32(server))
-			if d.down.Swap(false) {
-				d.o.Logger.Info("LDAP directory recovered", "server", urls[server].Host)
-			}
 			return id, err
 		}
-		failures = append(failures, fmt.Errorf("%s: %w", urls[server].Host, err))
+		failures = append(failures, fmt.Errorf("%s: %w", d.o.Servers.URLs[server].Host, err))
+		if bound {
+			ofUser = failures[len(failures)-1]
+		}
 	}
-	if !d.down.Swap(true) && d.closing.Err() == nil {
-		d.o.Logger.Warn("LDAP directory is unavailable, rejecting its users' logins", "error", errors.Join(failures...))
+	if ofUser != nil {
+		d.admission.setFailing(user, true)
+		d.availability.queryFailed(d.o.Env.Clock.Now(), FoldName(user), ofUser)
 	}
-	return identity{}, ErrUnavailable
+	return identity{}, unavailable(failures)
 }
+
+// exchange runs work at one server, and records whether the service account could bind. A success is recorded before work begins, so that
+// a slow query does not prolong an outage.
+func (d *Directory) exchange(server int, work func(*goldap.Conn) error) (bound bool, err error) {
+	err = d.o.Servers.connect(d.closing, d.o.Env, d.o.Servers.URLs[server], func(c *goldap.Conn) error {
+		bound = true
+		d.availability.setBindError(server, nil)
+		return work(c)
+	})
+	if !bound && d.closing.Err() == nil {
+		d.availability.setBindError(server, err)
+	}
+	return bound, err
+}
+
+// Probe checks every server periodically until Close, so that Status shows an outage and its end even if nobody logs in.
+func (d *Directory) Probe() {
+	for {
+		var probes sync.WaitGroup
+		for server := range d.o.Servers.URLs {
+			probes.Go(func() {
+				if bound, err := d.exchange(server, d.o.Servers.probe); bound && d.closing.Err() == nil {
+					d.availability.setSearchError(server, err)
+				}
+			})
+		}
+		probes.Wait()
+		if !env.Sleep(d.closing, d.o.Env.Clock, retryInterval) {
+			return
+		}
+	}
+}
+
+// Status returns the state that the latest queries and probes have found. It never blocks.
+func (d *Directory) Status() Status { return d.availability.status(d.o.Env.Clock.Now()) }

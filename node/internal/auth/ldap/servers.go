@@ -16,7 +16,12 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/security"
+)
+
+// Steps at which a connection to a server can fail.
+var (
+	ErrTLS         = errors.New("TLS handshake failed")
+	ErrServiceBind = errors.New("bind as sasl.ldap.bind.dn failed")
 )
 
 // Servers are the replicas of one directory.
@@ -28,6 +33,7 @@ type Servers struct {
 	BindPassword config.Secret
 	Users        Search
 	Groups       Search // skipped if it has no base
+	GroupLookup  GroupLookup
 }
 
 // Search finds entries in a subtree. {user} and {dn} in the filter stand for the user.
@@ -61,11 +67,11 @@ func (s Search) filter(user, dn string) string {
 	return strings.NewReplacer("{user}", goldap.EscapeFilter(user), "{dn}", goldap.EscapeFilter(dn)).Replace(s.Filter)
 }
 
-// run executes the search. It never returns a partial result: if more entries match than limit or the server's limit
+// run returns the entries that match a filter. It never returns a partial result: if more entries match than limit or the server's limit
 // allows, it rejects the user.
-func (s Search) run(c *goldap.Conn, user, dn string, limit int) ([]*goldap.Entry, error) {
+func (s Search) run(c *goldap.Conn, filter string, limit int) ([]*goldap.Entry, error) {
 	result, err := c.Search(&goldap.SearchRequest{
-		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: s.filter(user, dn), Attributes: []string{s.NameAttribute},
+		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: filter, Attributes: []string{s.NameAttribute},
 		SizeLimit: limit, EnforceSizeLimit: true,
 	})
 	if errors.Is(err, goldap.ErrSizeLimitExceeded) || goldap.IsErrorWithCode(err, goldap.LDAPResultSizeLimitExceeded) {
@@ -77,33 +83,41 @@ func (s Search) run(c *goldap.Conn, user, dn string, limit int) ([]*goldap.Entry
 	return result.Entries, nil
 }
 
-// authenticate verifies a password at one server. ErrRejected is final. After any other error, another server may be
-// tried.
-func (s *Servers) authenticate(ctx context.Context, e env.Env, server *url.URL, user string, password config.Secret) (identity, error) {
+// read returns the entry dn with one attribute, or nil if the server does not show it.
+func read(c *goldap.Conn, dn, attribute string) (*goldap.Entry, error) {
+	result, err := c.Search(&goldap.SearchRequest{BaseDN: dn, Scope: goldap.ScopeBaseObject, Filter: "(objectClass=*)", Attributes: []string{attribute}})
+	if err != nil || len(result.Entries) == 0 {
+		return nil, err
+	}
+	return result.Entries[0], nil
+}
+
+// connect calls work with a new connection on which the service account has bound. All of that must end within Timeout.
+func (s *Servers) connect(ctx context.Context, e env.Env, server *url.URL, work func(*goldap.Conn) error) error {
 	if err := ctx.Err(); err != nil {
-		return identity{}, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	socket, err := e.Net.Dial("tcp", server.Host, s.Timeout)
 	if err != nil {
-		return identity{}, err
+		return err
 	}
 	context.AfterFunc(ctx, func() { socket.Close() })
-	id, err := s.exchange(socket, server, user, password)
-	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("no response within %v", s.Timeout)
+	err = s.exchange(socket, server, work)
+	if err != nil && ctx.Err() != nil && !errors.Is(err, ErrRejected) {
+		return fmt.Errorf("no response within sasl.ldap.timeout.ms (%v): %w", s.Timeout, ctx.Err())
 	}
-	return id, err
+	return err
 }
 
-func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, password config.Secret) (identity, error) {
+func (s *Servers) exchange(socket net.Conn, server *url.URL, work func(*goldap.Conn) error) error {
 	trust := &tls.Config{ServerName: server.Hostname(), RootCAs: s.Roots}
 	startTLS := server.Scheme == "ldap"
 	if !startTLS {
 		encrypted := tls.Client(socket, trust)
 		if err := encrypted.Handshake(); err != nil {
-			return identity{}, err
+			return fmt.Errorf("%w: %w", ErrTLS, err)
 		}
 		socket = encrypted
 	}
@@ -113,9 +127,17 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, passwo
 	defer c.Close()
 	if startTLS {
 		if err := c.StartTLS(trust); err != nil {
-			return identity{}, fmt.Errorf("StartTLS: %w", err)
+			return fmt.Errorf("%w: StartTLS: %w", ErrTLS, err)
 		}
 	}
+	if err := s.bindForSearch(c); err != nil {
+		return err
+	}
+	return work(c)
+}
+
+// authenticate verifies a password at one server. ErrRejected is final. After any other error, another server may be tried.
+func (s *Servers) authenticate(c *goldap.Conn, user string, password config.Secret) (identity, error) {
 	dn, name, err := s.findUser(c, user)
 	if err != nil {
 		return identity{}, err
@@ -134,53 +156,19 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, user string, passwo
 func (s *Servers) bindForSearch(c *goldap.Conn) error {
 	_, err := c.SimpleBind(&goldap.SimpleBindRequest{Username: s.BindDN, Password: s.BindPassword.Reveal(), AllowEmptyPassword: s.BindDN == ""})
 	if err != nil {
-		return fmt.Errorf("bind as sasl.ldap.bind.dn: %w", err)
+		return fmt.Errorf("%w: %w", ErrServiceBind, err)
 	}
 	return nil
 }
 
-func (s *Servers) findUser(c *goldap.Conn, user string) (dn, name string, err error) {
-	if err := s.bindForSearch(c); err != nil {
-		return "", "", err
-	}
-	entries, err := s.Users.run(c, user, "", 2)
-	if err != nil {
-		return "", "", err
-	}
-	if len(entries) != 1 || entries[0].DN == "" {
-		return "", "", rejected("", fmt.Sprintf("%d entries match the user", len(entries)))
-	}
-	names := entries[0].GetEqualFoldAttributeValues(s.Users.NameAttribute)
-	if len(names) != 1 || names[0] == "" {
-		return "", "", rejected(user, "the user's entry must have exactly one "+s.Users.NameAttribute)
-	}
-	return entries[0].DN, names[0], nil
-}
+// probeName is a user name that is not expected to exist.
+const probeName = "streambus-health-probe"
 
-// findGroups returns a user's groups. It searches as the service account, because a user may be unable to see a group
-// that a DENY ACL names.
-func (s *Servers) findGroups(c *goldap.Conn, user, dn string) (security.Groups, error) {
-	if s.Groups.Base == "" {
-		return security.NewGroups()
+// probe checks that the service account can search for users and groups. It avoids the group filter, which may be expensive.
+func (s *Servers) probe(c *goldap.Conn) error {
+	_, err := s.Users.run(c, s.Users.filter(probeName, ""), 2)
+	if err == nil && s.Groups.Base != "" {
+		_, err = s.Groups.run(c, "("+s.Groups.NameAttribute+"="+probeName+")", 2)
 	}
-	if err := s.bindForSearch(c); err != nil {
-		return security.Groups{}, err
-	}
-	entries, err := s.Groups.run(c, user, dn, security.MaxGroups+1)
-	if err != nil {
-		return security.Groups{}, err
-	}
-	var names []string
-	for _, entry := range entries {
-		values := entry.GetEqualFoldAttributeValues(s.Groups.NameAttribute)
-		if len(values) == 0 {
-			return security.Groups{}, rejected(user, "group "+entry.DN+" has no readable "+s.Groups.NameAttribute)
-		}
-		names = append(names, values...)
-	}
-	groups, err := security.NewGroups(names...)
-	if err != nil {
-		return security.Groups{}, rejected(user, err.Error())
-	}
-	return groups, nil
+	return err
 }

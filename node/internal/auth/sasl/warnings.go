@@ -1,6 +1,13 @@
 package sasl
 
-import "github.com/streambus/streambus/controller"
+import (
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/security"
+)
 
 // LogWarnings reports settings that do not have their full effect, once all listeners are open. They are not errors, because nodes with
 // different listeners or releases may share a file.
@@ -8,8 +15,25 @@ func (b *Builder) LogWarnings() {
 	if len(b.directories) == 0 && len(b.o.Config.List(ldapURLs)) > 0 {
 		b.o.Logger.Warn(ldapURLs + " has no effect on this node: add PLAIN to sasl.enabled.mechanisms, or to listener.name.admin.sasl.enabled.mechanisms")
 	}
+	b.warnOfLDAPSettings()
 	if b.anyGroupsClaim() != "" && b.o.Image().Features()[controller.StreambusVersion] < controller.GroupACLLevel {
 		b.o.Logger.Warn("nodes of older releases ignore the groups of tokens, and so their DENY ACLs: upgrade all nodes, then raise "+controller.StreambusVersion,
 			"required", controller.GroupACLLevel)
+	}
+}
+
+// inChainRule is Active Directory's matching rule for nested membership. The server evaluates it for every group below the search base.
+const inChainRule = ":1.2.840.113556.1.4.1941:"
+
+func (b *Builder) warnOfLDAPSettings() {
+	const mechanisms = "sasl.enabled.mechanisms"
+	isScram := func(name string) bool { return strings.HasPrefix(name, "SCRAM-") }
+	admin := b.o.Config.Listener(config.AdminHTTP)
+	if own := admin.List(mechanisms); admin.Own(mechanisms) && len(admin.Mechanism(security.PlainMechanism).List(ldapURLs)) > 0 &&
+		slices.Contains(own, security.PlainMechanism) && !slices.ContainsFunc(own, isScram) && slices.ContainsFunc(b.o.Config.List(mechanisms), isScram) {
+		b.o.Logger.Warn("SCRAM users cannot use the admin listener, even while the LDAP directory is unavailable: add their mechanism to " + admin.Name(mechanisms))
+	}
+	if strings.Contains(b.o.Config.String(ldapGroupFilter), inChainRule) {
+		b.o.Logger.Warn("the in-chain filter times out in large directories: replace " + ldapGroupFilter + " with " + ldapGroupLookup + "=tokenGroups")
 	}
 }
