@@ -55,7 +55,7 @@ func startCompany(t *testing.T) *company {
 			"sasl.ldap.urls=" + []string{c.ldap, c.ldaps, strings.Replace(c.ldap, "ldap", "ldaps", 1) + "," + c.ldaps}[i],
 			"sasl.ldap.ca.file=" + c.ca, "sasl.ldap.bind.dn=" + ldapManager, "sasl.ldap.bind.password=manager-secret",
 			"sasl.ldap.user.search.base=ou=people,dc=example,dc=com", "sasl.ldap.group.search.base=ou=groups,dc=example,dc=com",
-			"sasl.ldap.cache.ms=500", "sasl.ldap.timeout.ms=30000",
+			"sasl.ldap.group.lookup=nested", "sasl.ldap.cache.ms=500", "sasl.ldap.timeout.ms=30000",
 			"admin.oidc.issuer.url=" + c.issuer, "admin.oidc.client.id=console", "admin.oidc.client.secret=console-secret",
 			"admin.oidc.redirect.url=" + c.console + "/oidc/callback", "sasl.oauthbearer.issuer.urls=" + c.issuer,
 			"sasl.oauthbearer.expected.audience=streambus", "sasl.oauthbearer.groups.claim.name=groups", "sasl.oauthbearer.required.scope=profile",
@@ -279,7 +279,17 @@ func (c *company) testDirectoryChanges(t *testing.T) {
 	c.modify(t, "dn: "+userDN("alice")+"\nchangetype: delete")
 	await("alice", "", kerr.SaslAuthenticationFailed)
 	c.slapd.Kill()
-	await("bob", "", kerr.SaslAuthenticationFailed)
+	await("bob", "", io.EOF) // which franz-go retries
+	t.Run("CLI", func(t *testing.T) {
+		login := " --sasl-user bob --sasl-password-file " + c.write(t, "password", "user-secret")
+		for _, command := range []string{"topic list", "doctor"} {
+			refusedAt(t, &broker{addr: c.sasl[2]}, command+login, "may be unavailable")
+		}
+	})
+	eventually(t, "health names the directory", func() bool {
+		report, _ := commandAt(c.cluster, "cluster health")
+		return strings.Contains(report, c.ldaps)
+	})
 }
 
 func (c *company) testAuditAndSecrets(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // companyServices are OpenLDAP and an OpenID Connect provider on loopback. In both, alice is in the group billing. In LDAP, bob is too,
-// and also in interns and in so many other groups that their names take 8 KB.
+// and also in interns, through a cycle of nested groups, and in so many other groups that their names take 8 KB.
 type companyServices struct {
 	dir, ca             string
 	ldap, ldaps, issuer string
@@ -90,7 +90,8 @@ access to * by tls_ssf=128 anonymous auth
 	groupOfBob := func(name string) string {
 		return "dn: cn=" + name + ",ou=groups,dc=example,dc=com\nobjectClass: groupOfNames\nmember: " + userDN("bob")
 	}
-	entries = append(entries, groupOfBob("interns"), groupOfBob("billing")+"\nmember: "+userDN("alice"))
+	entries = append(entries, groupOfBob("billing")+"\nmember: "+userDN("alice"), groupOfBob("summer")+"\nmember: cn=interns,ou=groups,dc=example,dc=com",
+		"dn: cn=interns,ou=groups,dc=example,dc=com\nobjectClass: groupOfNames\nmember: cn=summer,ou=groups,dc=example,dc=com")
 	for i := range 200 {
 		entries = append(entries, groupOfBob(fmt.Sprintf("%040d", i)))
 	}
