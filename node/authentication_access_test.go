@@ -33,6 +33,7 @@ const (
 	accessGranted         accessOutcome = "granted"
 	accessUnauthenticated accessOutcome = "unauthenticated"
 	accessDenied          accessOutcome = "denied"
+	accessUnavailable     accessOutcome = "unavailable"
 )
 
 // accessPath tries to read protected data. If it leaves a connection, stream or consumer open, ended reports whether
@@ -157,6 +158,10 @@ func sendHTTP(t *testing.T, c *http.Client, method, address, body string) (acces
 		return accessUnauthenticated, nil
 	case http.StatusForbidden:
 		return accessDenied, nil
+	case http.StatusServiceUnavailable:
+		if response.Header.Get("Retry-After") != "" && response.Header.Get("WWW-Authenticate") == "" {
+			return accessUnavailable, nil
+		}
 	}
 	return accessOutcome(response.Status), nil
 }
@@ -210,6 +215,8 @@ func (f *authFixture) byGRPC(t *testing.T, c testCredential) (accessOutcome, fun
 	case code == connect.CodeUnauthenticated, (code == connect.CodeUnavailable || code == connect.CodeCanceled) && c.certificate != nil:
 		// After a failed TLS handshake the client sees the alert, or a connection reset, which connect reports as canceled.
 		return accessUnauthenticated, nil
+	case code == connect.CodeUnavailable:
+		return accessUnavailable, nil
 	}
 	return accessOutcome(err.Error()), nil
 }

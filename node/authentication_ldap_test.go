@@ -15,16 +15,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// testDirectory is an LDAP server for equality filters. A user's DN is its name. compat-tests uses the real slapd.
+// testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user or a group is its name. The binds of users named slow* hang.
+// compat-tests uses the real slapd and Samba.
 type testDirectory struct {
 	listener net.Listener
 	users    sync.Map // of directoryUser, by name
 	hangs    atomic.Bool
 	hanging  atomic.Int32 // connections
 	badBinds atomic.Int32
+	down     atomic.Bool // connections are closed at once
 }
 
 type directoryUser struct {
@@ -85,11 +88,17 @@ func ldapEntry(attribute, name string) *ber.Packet {
 func (d *testDirectory) serve(c net.Conn) {
 	defer c.Close()
 	time.Sleep(time.Millisecond) // a failure is shared with the attempts that began before the query ended
-	if d.hangs.Load() {
+	hang := func() {
 		d.hanging.Add(1)
 		_, _ = io.Copy(io.Discard, c)
 	}
-	for request, err := ber.ReadPacket(c); err == nil; request, err = ber.ReadPacket(c) {
+	if d.hangs.Load() {
+		hang()
+	}
+	for request, err := ber.ReadPacket(c); err == nil && !d.down.Load(); request, err = ber.ReadPacket(c) {
+		if op := request.Children[1]; op.Tag == ldap.ApplicationBindRequest && strings.HasPrefix(op.Children[1].Data.String(), "slow") {
+			hang()
+		}
 		for _, response := range d.respond(request.Children[1]) {
 			_, _ = c.Write(berSequence(request.Children[0], response).Bytes())
 		}
@@ -105,12 +114,21 @@ func (d *testDirectory) respond(op *ber.Packet) (responses []*ber.Packet) {
 		}
 		return append(responses, ldapResult(ldap.ApplicationBindResponse, 0))
 	}
-	name := strings.ToLower(strings.TrimSpace(op.Children[6].Children[1].Data.String()))
-	if user, ok := d.find(name); ok && op.Children[0].Data.String() == "users" {
-		responses = append(responses, ldapEntry("uid", name))
-	} else {
-		for _, group := range user.groups {
-			responses = append(responses, ldapEntry("cn", group))
+	filters := []*ber.Packet{op.Children[6]}
+	switch filters[0].Tag {
+	case ldap.FilterOr:
+		filters = filters[0].Children
+	case ldap.FilterPresent:
+		filters = nil
+	}
+	for _, filter := range filters {
+		name := strings.ToLower(strings.TrimSpace(filter.Children[1].Data.String()))
+		if user, ok := d.find(name); ok && op.Children[0].Data.String() == "users" {
+			responses = append(responses, ldapEntry("uid", name))
+		} else {
+			for _, group := range user.groups {
+				responses = append(responses, ldapEntry("cn", group))
+			}
 		}
 	}
 	return append(responses, ldapResult(ldap.ApplicationSearchResultDone, 0))
@@ -143,11 +161,7 @@ func TestAuthenticationMatrixLDAP(t *testing.T) {
 		f.expectDemotion(demoted, sessions[2])
 
 		d.listener.Close()
-		testwait.Until(t, "the cached login has expired", func() bool {
-			outcome, _ := f.byPath("/metrics")(t, alice)
-			return outcome == accessUnauthenticated
-		})
-		f.expect("during an outage", alice, accessUnauthenticated)
+		f.expectOutage(alice)
 		delete(valid, "console") // each page needs the current groups
 		for name, ended := range valid {
 			if ended() {
@@ -191,5 +205,51 @@ func TestHangingDirectoryStallsNoLocalUser(t *testing.T) {
 		testwait.Until(t, "a login waits for the directory", func() bool { return d.hanging.Load() > 0 })
 		f.expect("of a local user", f.setScram(kadm.ScramSha512, "local", "secret"), accessGranted)
 		f.node.listenerSecurity.saslBuilder.Close() // or the shutdown would wait for that login
+	})
+}
+
+func TestNestedAndRequiredGroups(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t, "sasl.ldap.group.lookup=nested", "sasl.ldap.required.group=admins,employees")
+		d.set("team", "", "department")
+		d.set("department", "", "team", "staff", "employees")
+		d.set("summer", "", "interns")
+		alice := d.set("alice", "secret", "team")
+		sessions := f.expect("in nested groups", alice, accessGranted)
+		f.expect("in a denied parent group", d.set("bob", "secret", "team", "summer"), accessDenied)
+		f.expect("without a required group", d.set("carol", "secret", "staff"), accessUnauthenticated)
+		f.expect("with a domain that the server does not have", plainCredential(`OTHER\alice`, "secret"), accessUnauthenticated)
+		d.set("department", "", "staff")
+		f.expectEnd("removed from the required group", alice, sessions)
+	})
+}
+
+func TestMissingTokenGroupsAreNotAnEmptySet(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t, "sasl.ldap.group.lookup=tokenGroups")
+		f.expectOutage(d.set("alice", "secret"))
+		f.awaitProviderFinding("", "")
+		f.expectOutage(d.set("bob", "secret"))
+		f.awaitProviderFinding("identity_provider_degraded", "tokenGroups cannot be read")
+	})
+}
+
+func TestIneffectiveGroupSettingsFailStartup(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		const base = "listeners=SASL_PLAINTEXT://127.0.0.1:0 sasl.enabled.mechanisms=PLAIN sasl.ldap.urls=ldap://127.0.0.1:1 sasl.ldap.user.search.base=o=x "
+		const filter = "sasl.ldap.group.search.base=o=x sasl.ldap.group.search.filter=(memberUid={user}) "
+		for settings, want := range map[string]string{
+			"sasl.ldap.required.group=staff":              "group.search.base must be set",
+			"sasl.ldap.group.lookup=nested":               "group.search.base must be set",
+			filter + "sasl.ldap.group.lookup=nested":      "must contain {dn}",
+			filter + "sasl.ldap.group.lookup=tokenGroups": "uses no filter",
+		} {
+			if _, err := tryNode(t, env.NewMem(), strings.Fields(base+settings)...); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", settings, err, want)
+			}
+		}
 	})
 }

@@ -24,6 +24,9 @@ func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
 	node.WatchLinks(func(tell func(string, cli.LinkLag, int64, int)) { tell("old", cli.LinkLag{}, 0, 0) })
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
+	node.WatchIdentityProviders(func() []health.IdentityProvider {
+		return []health.IdentityProvider{{Kind: "ldap", Name: "ldaps://a", Reason: "tls"}}
+	})
 	served, listed := registered(t, node), map[string]bool{}
 	for _, s := range catalog.Sections {
 		for _, m := range s.Metrics {

@@ -41,6 +41,8 @@ type Sources struct {
 	Probation func() time.Duration
 	// TimelineConflict returns why the node may not write to the object store, or "". It may be nil.
 	TimelineConflict func() string
+	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
+	IdentityProviders func() []health.IdentityProvider
 	// The remaining fields are nil on a dedicated controller.
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
@@ -197,6 +199,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.IdentityProviders != nil {
+		status.IdentityProviders = s.IdentityProviders()
 	}
 	if s.TimelineConflict != nil {
 		status.ObjectStores.TimelineConflict = s.TimelineConflict()
