@@ -7,7 +7,7 @@ package broker
 // Behaviour:
 //   - A failed authentication gets SASL_AUTHENTICATION_FAILED with Kafka's message, after a delay. The connection is
 //     then closed.
-//   - If a directory or token issuer is unavailable, the client is made to retry instead: see replyUnverified.
+//   - If a directory or token issuer is unavailable, the client is made to retry instead: see retriesOnlyAfterDisconnect.
 //   - A request without a preceding SaslHandshake gets ILLEGAL_SASL_STATE.
 
 import (
@@ -32,21 +32,26 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 		return
 	}
 	token, lifetime, err := c.stepSASL(r.req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
-	if errors.Is(err, security.ErrProviderUnavailable) {
-		replyUnverified(r, resp, err)
-		return
-	}
-	if err != nil {
+	switch {
+	case errors.Is(err, security.ErrProviderUnavailable):
+		c.failSASL(err)
+		if c.retriesOnlyAfterDisconnect() {
+			r.closeInsteadOfReply(c.sasl.failed)
+			return
+		}
+		resp.ErrorCode = kafkaproto.ErrRequestTimedOut.Num
+		resp.ErrorMessage = kmsg.StringPtr(security.ErrProviderUnavailable.Error())
+	case err != nil:
 		resp.ErrorCode = kafkaproto.ErrSaslAuthenticationFailed.Num
 		resp.ErrorMessage = kmsg.StringPtr(c.failSASL(err))
-	} else {
+	default:
 		resp.SASLAuthBytes, resp.SessionLifetimeMillis = token, lifetime.Milliseconds()
 		resp.ErrorMessage = kmsg.StringPtr("") // empty rather than null, as in Kafka
 	}
 	r.reply(resp)
 }
 
-// replyUnverified ends an authentication that has no verdict, in the way that makes the client reconnect and keep its work.
+// retriesOnlyAfterDisconnect decides how to end an authentication that has no verdict, so that the client reconnects and keeps its work.
 // SASL_AUTHENTICATION_FAILED would be fatal for Java applications. No error code suits all clients:
 //
 //   - librdkafka fails every request that is queued for the broker with the code of this response, and retries all of them only after a
@@ -58,14 +63,4 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 //
 // So the connection is closed without a response, except at the first authentication of a client that has not named its software.
 // librdkafka and franz-go name it before they authenticate, and Java only afterwards.
-func replyUnverified(r *request, resp *kmsg.SASLAuthenticateResponse, err error) {
-	c := r.conn
-	c.failSASL(err)
-	if c.software != "" || c.sasl.mechanism != nil {
-		r.closeInsteadOfReply(c.sasl.failed)
-		return
-	}
-	resp.ErrorCode = kafkaproto.ErrRequestTimedOut.Num
-	resp.ErrorMessage = kmsg.StringPtr(security.ErrProviderUnavailable.Error())
-	r.reply(resp)
-}
+func (c *conn) retriesOnlyAfterDisconnect() bool { return c.software != "" || c.sasl.mechanism != nil }

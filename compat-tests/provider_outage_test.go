@@ -66,10 +66,12 @@ func (a *application) awaitProgress() {
 }
 
 // finish checks that every record was acknowledged and consumed. Records may expire only if the outage was too long for the producer.
+// Java also forgets its metadata when no broker accepts it, so that send blocks, and gives up on its record after max.block.ms, one minute.
 func (a *application) finish(outage time.Duration) {
 	a.stop()
 	for _, failure := range a.failed {
-		if outage < deliveryMargin || rejectedLogin.MatchString(failure) {
+		blocked := strings.Contains(failure, "not present in metadata after 60000 ms")
+		if outage < deliveryMargin && !blocked || rejectedLogin.MatchString(failure) {
 			a.t.Fatalf("%s failed %d records in an outage of %v: %s", a.name, len(a.failed), outage, failure)
 		}
 	}
@@ -102,7 +104,7 @@ func rideOutOutage(t *testing.T, o providerOutage) {
 	stopped := time.Now()
 	o.stop()
 	eventually(t, "health names the outage", named)
-	t.Logf("health after %v: %s", time.Since(stopped).Round(time.Second), report)
+	t.Logf("health after %v: %s", time.Since(stopped).Round(time.Second), regexp.MustCompile(`"detail": .*`).FindString(report))
 	for time.Since(stopped) < providerOutageTime {
 		time.Sleep(time.Second)
 		for _, a := range applications {

@@ -132,7 +132,7 @@ func TestConsoleSessionResumesAfterAnOutage(t *testing.T) {
 	})
 }
 
-func TestSlowDirectoryUserAffectsNobodyElse(t *testing.T) {
+func TestSlowDirectoryUserDelaysNoOtherUser(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		f, d := startLDAPFixture(t, "sasl.ldap.timeout.ms=3000")
@@ -184,5 +184,21 @@ func TestHealthNamesFailingProviders(t *testing.T) {
 		d.set("service", "secret")
 		f.awaitProviderFinding("", "")
 		expectMetric("up" + directory + "} 1")
+		failOn(t, f.disk.WriteFileAtomic("/jwks.json", []byte("not JSON")))
+		f.awaitProviderFinding("identity_provider_degraded", "jwks.json")
+		expectMetric(`up{kind="issuer",provider="file:///jwks.json"} 1`)
+	})
+}
+
+func TestIssuerWithoutKeysMakesClientsRetry(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		f := startAuthFixture(t, "SASL_SSL", "sasl.oauthbearer.jwks.endpoint.url=file:///later.json")
+		token := f.trusted.token("alice", time.Now().Add(time.Hour))
+		f.expectOutage(token)
+		f.awaitProviderFinding("identity_provider_unavailable", "later.json")
+		failOn(t, f.disk.WriteFileAtomic("/later.json", keySetOf(t, f.trusted)))
+		f.awaitProviderFinding("", "")
+		f.expect("after the outage", token, accessGranted)
 	})
 }

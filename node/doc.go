@@ -10,7 +10,8 @@
 // Subpackages:
 //
 //   - internal/auth builds authentication from the configuration: sasl for listeners, admin for HTTP, cluster between
-//     nodes, and the ldap and oidc clients. keyrefresh makes all nodes fetch their signing keys.
+//     nodes, and the ldap and oidc clients. keyrefresh makes all nodes fetch their signing keys, and slots limits
+//     the concurrent logins of a user.
 //   - internal/balancer executes the reassignment plans of package balance on the active controller.
 //   - internal/eventlog logs broker, leader and ISR changes.
 //   - internal/liveness keeps Metadata responses from naming a crashed broker, and probes brokers while there is no

@@ -49,6 +49,7 @@ var (
 		"broker.Options":    31,
 		"broker.Server":     47,
 		"broker.conn":       53,
+		"health.NodeStatus": 31,
 		"log.Engine":        31,
 		"log.Log":           38,
 		"log.Options":       34,

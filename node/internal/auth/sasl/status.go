@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/security/jwks"
 )
 
 // maxCauseBytes limits a cause, which may quote a server's response.
@@ -26,6 +27,12 @@ func (b *Builder) MonitorProviders() func() []health.IdentityProvider {
 			return providerState("ldap", s.Name, s.Unavailable, s.Err)
 		})
 	}
+	for _, i := range b.issuers {
+		sources = append(sources, func() health.IdentityProvider { return issuerState(i.Status()) })
+	}
+	for _, p := range b.providers {
+		sources = append(sources, func() health.IdentityProvider { return issuerState(p.Status()) })
+	}
 	return func() []health.IdentityProvider {
 		all := make([]health.IdentityProvider, len(sources))
 		for i, state := range sources {
@@ -33,6 +40,15 @@ func (b *Builder) MonitorProviders() func() []health.IdentityProvider {
 		}
 		return worstByName(all)
 	}
+}
+
+var errNoKeys = errors.New("the issuer has no signing key")
+
+func issuerState(s jwks.Status) health.IdentityProvider {
+	if s.Keys == 0 {
+		s.Err = cmp.Or(s.Err, errNoKeys)
+	}
+	return providerState("issuer", s.URL, s.Keys == 0, s.Err)
 }
 
 func providerState(kind, name string, unavailable bool, err error) health.IdentityProvider {
