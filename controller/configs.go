@@ -72,7 +72,7 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 		d.emit(e)
 	}
 	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig && config.IcebergModeOf(current) != config.IcebergModeOf(next) {
-		BindIcebergTable{Topic: t.ID, Table: ""}.emit(d)
+		d.changeIcebergMode(t.ID, config.IcebergModeOf(current), config.IcebergModeOf(next))
 	}
 	return nil
 }

@@ -201,6 +201,8 @@ func (d *decision) decide(c Command) (any, error) {
 	case BindIcebergTable:
 		c.decide(d)
 		return nil, nil
+	case SwapIcebergState:
+		return nil, c.decide(d)
 	case SetPendingRole:
 		d.emit(c.event())
 		return nil, nil

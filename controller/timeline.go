@@ -71,7 +71,7 @@ func restoreTimeline(r restoreInput) []Event {
 	if r.options.ForkedAt == 0 {
 		return nil
 	}
-	return forkEvents(r.img.Timeline(), r.options.ForkedAt)
+	return append(forkEvents(r.img.Timeline(), r.options.ForkedAt), inheritIcebergTables(r.img)...)
 }
 
 // mintTimeline starts a timeline if the new cluster's ID may have been used before. A metadata-only restore continues its timeline.

@@ -105,6 +105,7 @@ var commandCodecs = []commandCodec{
 		sliceOf(c, v, func(c *coder, p *ElectionPreview) { p.code(c) })
 	}),
 	codecOf[ReportSlowReplicas, none](func(c *coder, v *ReportSlowReplicas) { v.code(c) }, nil),
+	codecOf[SwapIcebergState, none](func(c *coder, v *SwapIcebergState) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -182,6 +183,8 @@ func commandKind(c Command) uint64 {
 		return 35
 	case ReportSlowReplicas:
 		return 36
+	case SwapIcebergState:
+		return 37
 	}
 	return 0
 }
@@ -191,7 +194,7 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
-		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState:
 		return true
 	}
 	return false

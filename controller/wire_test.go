@@ -78,6 +78,7 @@ var exchanges = []struct {
 	{SwapWarehouseToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
 	{BindIcebergTable{Topic: kafkaproto.TopicID{1}, Mode: "schema", Table: "a"}, nil},
 	{BindWarehouse{Marker: "a"}, nil},
+	{SwapIcebergState{Topic: kafkaproto.TopicID{1}, Mode: "schema", Old: IcebergState{Replay: 1}, New: IcebergState{Own: IcebergTable{Serial: 2}}, Table: "a"}, nil},
 	{SetPendingRole{ID: 3, Role: VoterRole}, nil},
 	{AlterLink{Link: aLink, PeerEpoch: 5, Copied: -1, ValidateOnly: true, Seed: 6}, nil},
 	{MirrorTopics{Link: "l", Seed: 1, Topics: []MirrorTopic{{"t", kafkaproto.TopicID{1}, Origin{Link: "l"}, []int32{2}, []int32{0}, 3, map[string]*string{"k": ptr("v")}}}},
