@@ -116,6 +116,10 @@ var (
 		"Check with `streambus iceberg status TOPIC --partitions` that the lag falls. Raise `iceberg.retention.bytes` to keep the records until then", "IcebergLag"}
 	icebergGap = &Check{"iceberg_gap", Warning, "Iceberg tables differ from their topics",
 		"`streambus iceberg status` lists the offsets. If retention or compaction removed them, raise `iceberg.retention.bytes`", "IcebergGap"}
+	icebergDeadLetters = &Check{"iceberg_dead_letters", Warning, "A rising share of records cannot be converted for Iceberg tables",
+		"Apply the remedy for each table's most frequent reason, then run `streambus iceberg replay TOPIC`", "IcebergDeadLetters"}
+	icebergNotContinued = &Check{"iceberg_not_continued", Info, "Iceberg tables have only the restored records, not the rows of the original cluster's tables",
+		"If the original cluster is lost, run `streambus iceberg take-over --all`. A drill needs no action", ""}
 
 	notChecked = &Check{"not_checked", Unknown, "Some checks could not run",
 		"Resolve the other findings first. Nodes of older releases report their status once they are upgraded", "HealthUnknown"}
@@ -159,9 +163,10 @@ var ClusterChecks = []*Check{
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew, identityProviderDegraded,
-	icebergCommitFailing, icebergLag, icebergGap,
+	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,
-	syncsSlow, recordsLost, groupInactive, upgradeUnfinished, identityRulesDiffer, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	syncsSlow, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
+	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -22,6 +22,8 @@ type IcebergTable struct {
 	MaintenanceError string        `json:"maintenanceError,omitempty"`
 	Gap              string        `json:"gap,omitempty"` // describes the latest one
 	GapAge           time.Duration `json:"gapAge,omitempty"`
+	DeadLetters      string        `json:"deadLetters,omitempty"` // describes a rising share, its reason and the remedy
+	ParentTable      string        `json:"parentTable,omitempty"` // the location of a table that could be taken over
 }
 
 func (fs *findings) checkIceberg(n *NodeStatus) {
@@ -37,6 +39,12 @@ func (fs *findings) checkIceberg(n *NodeStatus) {
 		}
 		if t.Gap != "" && t.GapAge < maxIcebergGapAge {
 			fs.add(icebergGap, topic, "%s, detected %s ago", t.Gap, t.GapAge.Round(time.Second))
+		}
+		if t.DeadLetters != "" {
+			fs.add(icebergDeadLetters, topic, "%s", t.DeadLetters)
+		}
+		if t.ParentTable != "" {
+			fs.add(icebergNotContinued, topic, "the original's table is at %s", t.ParentTable)
 		}
 	}
 }

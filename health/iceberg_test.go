@@ -11,9 +11,10 @@ func TestIcebergFindings(t *testing.T) {
 		{CommitInterval: time.Hour, Behind: 5 * time.Hour, Failing: 2 * time.Hour}:        "",
 		{CommitInterval: time.Second, Behind: 6 * time.Minute}:                            "iceberg_lag",
 		{CommitInterval: time.Second, Failing: 11 * time.Second}:                          "iceberg_commit_failing",
-		{MaintenanceError: "denied"}:                                                      "iceberg_commit_failing",
-		{Gap: "deleted", GapAge: 23 * time.Hour}:                                          "iceberg_gap",
-		{Gap: "deleted", GapAge: 25 * time.Hour}:                                          "",
+		{DeadLetters: "all"}:                     "iceberg_dead_letters",
+		{MaintenanceError: "denied"}:             "iceberg_commit_failing",
+		{Gap: "deleted", GapAge: 23 * time.Hour}: "iceberg_gap",
+		{Gap: "deleted", GapAge: 25 * time.Hour}: "",
 	} {
 		c := healthyCluster()
 		c.Nodes[1].ObjectStores.IcebergTables = []IcebergTable{table}
