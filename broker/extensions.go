@@ -36,6 +36,10 @@ func (s *Server) handlerOf(call *extension.Call) callHandler {
 		return serveHealth
 	case call == extension.IcebergStatus && s.node.icebergStatus != nil:
 		return s.node.icebergStatus.serve
+	case call == extension.IcebergAlter && s.node.icebergTables != nil:
+		return serveIcebergAlter
+	case call == extension.IcebergTakeOver && s.node.icebergTables != nil:
+		return serveIcebergTakeOver
 	case call == extension.ImportBack && s.node.importBack != nil:
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.importBack(body)

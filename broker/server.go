@@ -91,6 +91,8 @@ type Options struct {
 	Keys keyRefresher
 	// IcebergStatus serves `streambus iceberg status`. It may be nil.
 	IcebergStatus icebergStatus
+	// IcebergTables serves the other subcommands of `streambus iceberg`. It may be nil.
+	IcebergTables icebergTables
 	// Liveness is consulted before each Metadata response. It is nil if there are no other brokers. A server without
 	// it also reserves no producer ids in advance.
 	Liveness Liveness
@@ -181,6 +183,7 @@ type nodeHooks struct {
 
 	replicaCheck  replicaCheck
 	icebergStatus icebergStatus
+	icebergTables icebergTables
 	keys          keyRefresher
 	eviction      *gatewayEviction
 }
@@ -241,7 +244,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.Keys, newGatewayEviction(o.Health)}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.IcebergTables, o.Keys, newGatewayEviction(o.Health)}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		links:           o.Links,
 		listenerOptions: o.Listeners,

@@ -93,6 +93,8 @@ func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Entr
 	for _, e := range entries {
 		if t, ok := c.s.topicNamed(image, e.Topic); ok {
 			latest[e.Topic] = t.table.ID
+		} else if id, ok := c.s.takenOverTable(image, e.Topic); ok {
+			latest[e.Topic] = id.ID
 		} else if !e.DeadLetters && e.Root == c.s.lineage[0] {
 			latest[e.Topic] = e.ID
 		}

@@ -52,13 +52,23 @@ func (r *round) base() commitBase {
 
 // commit stores the round's files, schema and progress atomically, unless nothing has changed.
 func (r *round) commit(ctx context.Context) error {
+	p, err := r.prepare()
+	if p == nil {
+		return err
+	}
+	return r.submit(ctx, p)
+}
+
+// prepare returns nil if nothing has changed.
+func (r *round) prepare() (*preparedCommit, error) {
+	r.progress.Recent = r.progress.Recent.add(countRecords(r.files), countRecords(r.letters), r.rows.Totals().Records, r.reasons, r.began)
 	r.progress.Mapping = r.layout.Mapping
 	r.progress.DeadLetterFiles += int64(len(r.letters))
 	r.progress.Pending = append(r.progress.Pending, r.letters...)
 	r.progress.addGaps(r.gaps)
 	text, err := json.Marshal(r.progress)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	base := r.base()
 	change := table.Change{Files: r.files, Transform: r.layout.Transform, Properties: map[string]string{progressProperty: string(text)}}
@@ -67,11 +77,11 @@ func (r *round) commit(ctx context.Context) error {
 		change.LastColumnID = r.layout.LastColumnID
 	}
 	if change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == base.progress {
-		return nil
+		return nil, nil
 	}
-	return r.submit(ctx, &preparedCommit{
+	return &preparedCommit{
 		base: base, began: r.began, change: change, letters: r.letters, gaps: r.gaps, backlog: r.backlog, partialErr: r.partialErr,
-	})
+	}, nil
 }
 
 // retryFailedCommit must succeed before records are uploaded again. No sweep runs while commits fail, so each round would otherwise leave
@@ -152,6 +162,9 @@ func (r *round) revalidate(ctx context.Context, p *preparedCommit) (commitState,
 	filesErr := cmp.Or(r.checkFiles(ctx, r.topic.table, p.change.Files), r.checkFiles(ctx, r.topic.deadLetterTable(), p.letters))
 	if err := r.rows.track(r.rows.Reload(ctx)); err != nil {
 		return commitObsolete, err
+	}
+	if _, err := r.writableProgress(); err != nil {
+		return commitObsolete, r.rows.track(err)
 	}
 	current := r.base()
 	switch {

@@ -44,7 +44,7 @@ func newCommitTest(t *testing.T) *commitTest {
 	}
 	orders := &topic{Topic: &controller.Topic{Name: id.Topic}, config: config.TopicIceberg{Mode: config.IcebergKeyValue}, table: id}
 	c.round = &round{
-		committer: &committer{s: &Service{o: Options{Env: e, Warehouse: &Warehouse{tables: w}}}}, topic: orders, began: c.clock.Now(),
+		committer: &committer{s: &Service{o: Options{Env: e, Warehouse: &Warehouse{tables: w}}, lineage: []string{id.Root}}}, topic: orders, began: c.clock.Now(),
 		progress: progress{Version: progressVersion, Positions: []position{{Offset: 2}}}, files: upload(id), letters: upload(orders.deadLetterTable()),
 	}
 	c.check(c.round.rows.load(t.Context(), w, id))

@@ -51,9 +51,9 @@ func startCommitter(s *Service, t *topic) *committer {
 	return c
 }
 
-// update passes on the topic's metadata. Changed configs start a round.
+// update passes on the topic's metadata. Changed configs and a request for a replay start a round.
 func (c *committer) update(t *topic) {
-	if c.topic.Swap(t).config == t.config {
+	if old := c.topic.Swap(t); old.config == t.config && old.state.Replay == t.state.Replay {
 		return
 	}
 	select {
@@ -138,10 +138,14 @@ func (c *committer) open(ctx context.Context, t *topic) error {
 	}
 	err := c.rows.load(ctx, o.Warehouse.tables, t.table)
 	if errors.Is(err, table.ErrNotFound) {
-		return fmt.Errorf("the table at %s is missing: check that all brokers share the warehouse and the catalog, "+
-			"or start a new table by setting iceberg.mode to disabled and back", o.Warehouse.tables.Location(t.table))
+		return c.errMissing(t)
 	}
 	return err
+}
+
+func (c *committer) errMissing(t *topic) error {
+	return fmt.Errorf("the table at %s is missing: check that all brokers share the warehouse and the catalog, "+
+		"or start a new table with `streambus iceberg new-table`", c.s.o.Warehouse.tables.Location(t.table))
 }
 
 // bind resumes or creates the table after iceberg.mode was set.
@@ -167,6 +171,9 @@ func (c *committer) bind(ctx context.Context, t *topic) error {
 }
 
 func (c *committer) create(ctx context.Context, t *topic) error {
+	if t.state.TakenOver { // its directory is another timeline's
+		return c.errMissing(t)
+	}
 	w := c.s.o.Warehouse.tables
 	c.deadLetters = openTable{}
 	switch _, err := w.Load(ctx, t.deadLetterTable()); {
@@ -185,12 +192,15 @@ func (c *committer) create(ctx context.Context, t *topic) error {
 }
 
 func (c *committer) maintain(ctx context.Context, r *round) error {
+	if r.topic.state.Replay != 0 && !r.replaySettled { // the files of replayed dead letters would look like orphans
+		return nil
+	}
 	m := table.Maintenance{
 		SnapshotRetention: r.topic.config.SnapshotRetention, CommitInterval: r.topic.config.CommitInterval,
 		MaxFileBytes: c.s.limits.mergedFileBytes(), Merge: c.s.merge,
 	}
 	err := c.rows.track(c.rows.Maintain(ctx, m))
-	if c.deadLetters.current && len(r.progress.Pending) == 0 { // pending files look like orphans
+	if c.deadLetters.current && len(r.progress.Pending) == 0 && !c.replaying() { // pending files look like orphans
 		err = errors.Join(err, c.deadLetters.track(c.deadLetters.Maintain(ctx, m)))
 	}
 	return err

@@ -18,12 +18,16 @@ type publishedStatus struct {
 	icebergstatus.Topic
 	caughtUpAt time.Time
 	failedAt   time.Time // the first of the consecutive failed rounds
+	recent     *recentLetters
 }
 
 func (c *committer) currentStatus(partitions bool) icebergstatus.Topic {
 	last := c.status.Load()
 	status := last.Topic
-	overdue := c.s.o.Env.Clock.Now().Sub(last.caughtUpAt) > c.topic.Load().config.CommitInterval+overdueTime
+	now := c.s.o.Env.Clock.Now()
+	interval := c.topic.Load().config.CommitInterval
+	status.RecentDeadLetters = last.recent.report(status.Records, status.DeadLetters, interval, now)
+	overdue := now.Sub(last.caughtUpAt) > interval+overdueTime
 	if overdue || status.Lag > 0 || status.State != icebergstatus.Running {
 		status.BehindSince = last.caughtUpAt
 	}
@@ -56,6 +60,9 @@ func (c *committer) publish(r *round) {
 		status.Location = c.s.o.Warehouse.tables.Location(r.topic.table)
 		if committed, err := readProgress(c.rows.Table, len(r.topic.Partitions)); err == nil { // else the round has failed with it
 			status.setProgress(committed, r.partitions)
+			if id := r.topic.state.Replay; id != 0 && committed.DeadLetterFiles == 0 {
+				status.Replay = &icebergstatus.Replay{ID: id, Done: true}
+			}
 		}
 	}
 	if status.Lag == 0 && r.report.Err == nil {
@@ -67,6 +74,7 @@ func (c *committer) publish(r *round) {
 func (s *publishedStatus) setProgress(committed progress, results map[int32]partitionResult) {
 	previous := s.Partitions
 	s.Partitions = make([]icebergstatus.Partition, len(committed.Positions))
+	s.recent = committed.Recent
 	s.Gaps = committed.Gaps
 	s.MissingOffsets = committed.MissingOffsets
 	s.Lag = 0
@@ -103,6 +111,9 @@ func (c *committer) publishTotals(status *publishedStatus) {
 	if c.deadLetters.current {
 		status.DeadLetterTable = c.deadLetters.Name()
 		status.DeadLetters = c.deadLetters.Totals().Records
+		if state, err := readReplay(c.deadLetters.Table); err == nil && state.ID != 0 {
+			status.Replay = new(state.Replay)
+		}
 	}
 	c.status.Store(status)
 }

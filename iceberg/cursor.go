@@ -19,6 +19,8 @@ const (
 	readBytes = 1 << 20
 	// tieredPollInterval is the pause while records are on their way from tiered storage.
 	tieredPollInterval = 5 * time.Millisecond
+	// unparsableBatch is part of the reason of a dead letter that is not a record. Tables store it, so it must not change.
+	unparsableBatch = "cannot be parsed, so the value is their whole record batch"
 )
 
 // sink is a translate.Translator. After an error it has not taken the record.
@@ -33,6 +35,7 @@ type cursor struct {
 	clock       env.Clock
 	p           *partition.Partition
 	leaderEpoch kafkaproto.LeaderEpoch
+	tableStart  kafkaproto.Offset // where a new table begins; 0: at the log start offset
 	// turnOver is checked after each record. One read can outlast the task, for example if each record needs a registry request.
 	turnOver atomic.Bool
 }
@@ -66,6 +69,11 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 	c.End = latest.Offset
 	if !c.Position.started() {
 		c.Position.seek(min(p.Hold.Begin(start.Offset), start.Offset), start.LeaderEpoch)
+		if from := min(c.tableStart, ends.Written); from > start.Offset {
+			c.Position.seek(from, p.EpochBelow(from))
+		} else if from > 0 {
+			c.Position.seek(from, start.LeaderEpoch)
+		}
 		c.Position.InitialEnd = ends.Written
 	}
 	// A later epoch has reused lost offsets, and their deletion has removed the start of that epoch from the log.
@@ -100,7 +108,7 @@ func (c *cursor) followTruncation(endOf func(kafkaproto.LeaderEpoch) (replicatio
 		return err
 	}
 	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
-	if c.End <= shared.Offset {
+	if c.End <= shared.Offset && !c.Position.Restored {
 		c.Position.Lost = c.Position.Offset - shared.Offset
 		return nil
 	}
@@ -109,6 +117,7 @@ func (c *cursor) followTruncation(endOf func(kafkaproto.LeaderEpoch) (replicatio
 	}
 	c.Position = shared
 	c.Position.Lost = 0
+	c.Position.Restored = false
 	return nil
 }
 
@@ -212,7 +221,7 @@ func (c *cursor) copyBatch(b kafkaproto.Batch, out sink, records *recordBuffer) 
 		return nil
 	}
 	// The checksum is valid, so no retry and no other replica would do better.
-	reason := fmt.Sprintf("offsets %d to %d cannot be parsed, so the value is their whole record batch: %v", first, next-1, err)
+	reason := fmt.Sprintf("offsets %d to %d %s: %v", first, next-1, unparsableBatch, err)
 	if err := out.Reject(c.Partition, &kafkaproto.Record{Offset: first, Timestamp: b.MaxTimestamp(), Value: b}, reason); err != nil {
 		return err
 	}

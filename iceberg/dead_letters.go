@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
 	"github.com/streambus/streambus/iceberg/internal/translate"
+	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -81,9 +82,13 @@ func (r *round) appendPending(ctx context.Context) error {
 	if lost := lacking - int64(len(files)); lost > 0 {
 		r.s.o.Logger.Warn("accepting the loss of Iceberg dead letters, because iceberg.mode was set again", "topic", r.topic.Name, "files", lost)
 	}
-	return r.deadLetters.Commit(ctx, table.Change{
-		Files: files, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
-	})
+	properties := map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)}
+	if id := r.topic.state.Replay; id != 0 && int64(len(r.letters)) == r.progress.DeadLetterFiles { // the request preceded all dead letters
+		if properties[replayProperty], err = (replayState{Replay: icebergstatus.Replay{ID: id, Done: true}}).encode(); err != nil {
+			return err
+		}
+	}
+	return r.deadLetters.Commit(ctx, table.Change{Files: files, Properties: properties})
 }
 
 // hasFieldIDs reports whether a table has the columns with which dead letters are written, which happens before it exists.

@@ -9,6 +9,8 @@
 // can only leave orphan files, and neither committers nor leaders need fencing. The log is the only buffer between rounds, so memory depends
 // on neither the backlog nor the number of partitions.
 //
+// Operators act through alter.go, replay.go and take_over.go.
+//
 // The formats are private: internal/translate converts records to rows, internal/datafile writes Parquet, internal/table commits to tables and
 // maintains them, and internal/spec has the types of the table specification.
 package iceberg

@@ -20,6 +20,8 @@ type position struct {
 	InitialEnd kafkaproto.Offset `json:"initialEnd,omitempty"`
 	// Lost counts the offsets below Offset that the log has lost, and not yet reused.
 	Lost kafkaproto.Offset `json:"lost,omitempty"`
+	// Restored is set from a take-over until the position is compared with the restored log, whose lost records cannot return.
+	Restored bool `json:"restored,omitempty"`
 }
 
 type epochStart struct {
@@ -48,6 +50,7 @@ func (p *position) advance(epoch kafkaproto.LeaderEpoch, next kafkaproto.Offset)
 func (p *position) seek(offset kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
 	p.Offset = offset
 	p.Lost = 0
+	p.Restored = false
 	p.Epochs = []epochStart{{epoch, offset}}
 }
 

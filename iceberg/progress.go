@@ -15,6 +15,8 @@ const (
 	// and the expiry of other engines.
 	progressProperty = "streambus.progress"
 	progressVersion  = 1
+	// takenOverVersion is that of a progress with a Writer. It stops release 0.4.0, which would ignore that field.
+	takenOverVersion = 2
 	maxGaps          = 100
 )
 
@@ -25,6 +27,8 @@ type progress struct {
 	Gaps           []icebergstatus.Gap `json:"gaps,omitempty"`
 	MissingOffsets int64               `json:"missingOffsets,omitempty"`
 	Mapping        string              `json:"mapping,omitempty"` // translate.Layout.Mapping
+	Writer         string              `json:"writer,omitempty"`  // the root of the timeline that has taken the table over
+	Recent         *recentLetters      `json:"recent,omitempty"`
 
 	// DeadLetterFiles counts all files of dead letters. Pending are the last of them, which the dead-letter table may still lack.
 	DeadLetterFiles int64           `json:"deadLetterFiles,omitempty"`
@@ -37,7 +41,7 @@ func readProgress(t *table.Table, partitions int) (progress, error) {
 	text := t.Property(progressProperty)
 	if text == "" && t.Totals().Records == 0 {
 		p.Version = progressVersion
-	} else if json.Unmarshal([]byte(text), &p) != nil || p.Version != progressVersion {
+	} else if json.Unmarshal([]byte(text), &p) != nil || p.Version != progressVersion && p.Version != takenOverVersion {
 		return p, fmt.Errorf("the property %s of table %s is missing, corrupt or from a newer release: restore it from the table's previous metadata file",
 			progressProperty, t.Name())
 	}

@@ -28,6 +28,7 @@ type round struct {
 	layout     translate.Layout
 	files      []spec.DataFile
 	letters    []spec.DataFile
+	reasons    reasonCounts // of letters
 	gaps       []icebergstatus.Gap
 	partitions map[int32]partitionResult
 
@@ -36,6 +37,8 @@ type round struct {
 	emptyCommit  bool  // the round has only tested whether commits succeed
 	partialErr   error // the first error that did not prevent the commit
 	report       icebergstatus.Round
+	// replaySettled is set if the main table is known to have the files of all replayed dead letters.
+	replaySettled bool
 }
 
 func (r *round) run(ctx context.Context) error {
@@ -55,6 +58,9 @@ func (r *round) run(ctx context.Context) error {
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
 		Plain: empty.Plain, MaxInferredColumns: r.topic.config.JSONMaxColumns, JSONSubject: r.topic.config.JSONSubject,
 	}
+	if err := r.replay(ctx); err != nil {
+		return err
+	}
 	r.runTasks(ctx)
 	if err := r.commit(ctx); err != nil {
 		return err
@@ -68,7 +74,7 @@ func (r *round) run(ctx context.Context) error {
 
 // loadProgress reads the main table's progress, and brings the dead-letter table up to it.
 func (r *round) loadProgress(ctx context.Context) (err error) {
-	if r.progress, err = readProgress(r.rows.Table, len(r.topic.Partitions)); err != nil {
+	if r.progress, err = r.writableProgress(); err != nil {
 		return r.rows.track(err)
 	}
 	err = r.commitDeadLetters(ctx)
@@ -104,6 +110,7 @@ func (r *round) tasks() map[int32]*task {
 // runTasks collects the results of all brokers. A failure affects only the partitions of its broker.
 func (r *round) runTasks(ctx context.Context) {
 	r.partitions = map[int32]partitionResult{}
+	r.reasons = reasonCounts{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for broker, t := range r.tasks() {
@@ -156,6 +163,9 @@ func (r *round) add(result taskResult) {
 	r.files = append(r.files, result.Files...)
 	r.letters = append(r.letters, result.DeadLetters...)
 	r.awaitsSchema = cmp.Or(r.awaitsSchema, result.AwaitsSchema)
+	for reason, n := range result.Reasons {
+		r.reasons[reason] += n
+	}
 	for _, p := range result.Partitions {
 		r.partitions[p.Partition] = p
 		r.progress.Positions[p.Partition] = p.Position

@@ -100,6 +100,8 @@ func (s *Service) Apply(image *controller.Image, changes controller.Changes) {
 	for _, resource := range changes.Configs {
 		if t, ok := image.Topic(resource.Name); ok && resource.Kind == controller.TopicConfig {
 			s.reconcile(image, t.ID)
+		} else if id, err := kafkaproto.ParseTopicID(resource.Name); err == nil { // its controller.IcebergState
+			s.reconcile(image, id)
 		}
 	}
 }
@@ -125,6 +127,10 @@ type topic struct {
 	*controller.Topic
 	config config.TopicIceberg
 	table  table.Identity
+
+	state          controller.IcebergState
+	start          []kafkaproto.Offset // of the table, by partition
+	parentLocation string              // see icebergstatus.Topic
 }
 
 // topic returns false for a topic that does not exist, or has no iceberg.mode.
@@ -138,10 +144,34 @@ func (s *Service) topic(image *controller.Image, id kafkaproto.TopicID) (*topic,
 		return nil, false
 	}
 	c.CommitInterval = cmp.Or(c.CommitInterval, s.o.Config.Duration("iceberg.commit.interval.ms"))
-	// Offsets have a meaning only within one history of one topic, and the mode decides the type of the value column.
+	state := image.IcebergState(id)
+	current := state.Own
+	current.Mode = c.Mode
+	result := &topic{Topic: t, config: c, state: state}
+	if state.TakenOver {
+		current = *state.Parent
+	} else if state.Parent != nil && state.Parent.Serial == current.Serial && s.o.Warehouse != nil {
+		result.parentLocation = s.o.Warehouse.tables.Location(s.identity(image, t, *state.Parent))
+	}
+	result.table = s.identity(image, t, current)
+	result.table.Name = tableName(t.Name, c)
+	result.start = current.Start
+	return result, true
+}
+
+// identity returns the identity of one of a topic's tables. Offsets have a meaning only within one history of one topic, and the mode
+// decides the columns.
+func (s *Service) identity(image *controller.Image, t *controller.Topic, which controller.IcebergTable) table.Identity {
 	root := s.lineage[0]
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %x %d %s", root, id[:], image.Generation(id), c.Mode))
-	return &topic{t, c, table.Identity{Root: root, Topic: t.Name, ID: hex.EncodeToString(sum[:16]), Name: tableName(t.Name, c)}}, true
+	if which.Timeline != "" {
+		root = timeline.Root(image.ClusterID(), which.Timeline)
+	}
+	text := fmt.Appendf(nil, "%s %x %d %s", root, t.ID[:], image.Generation(t.ID), which.Mode)
+	if which.Serial > 0 {
+		text = fmt.Appendf(text, " %d", which.Serial)
+	}
+	sum := sha256.Sum256(text)
+	return table.Identity{Root: root, Topic: t.Name, ID: hex.EncodeToString(sum[:16])}
 }
 
 func (s *Service) topicNamed(image *controller.Image, name string) (*topic, bool) {

@@ -104,5 +104,6 @@ func (s *Service) callForStatus(ctx context.Context, broker int32, req statusReq
 func (t *topic) status(state icebergstatus.State) icebergstatus.Topic {
 	return icebergstatus.Topic{
 		Topic: t.Name, Mode: string(t.config.Mode), State: state, Committer: committerOf(t.Topic), CommitIntervalMs: t.config.CommitInterval.Milliseconds(),
+		ParentLocation: t.parentLocation,
 	}
 }

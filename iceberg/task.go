@@ -51,6 +51,7 @@ type taskResult struct {
 	DeadLetters   []spec.DataFile    `json:"deadLetters,omitempty"`
 	SchemaChanges []json.RawMessage  `json:"schemaChanges,omitempty"` // that the next records need
 	AwaitsSchema  *partitionPosition `json:"awaitsSchema,omitempty"`
+	Reasons       reasonCounts       `json:"reasons,omitempty"` // of DeadLetters
 }
 
 type partitionResult struct {
@@ -85,6 +86,9 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 	for i, from := range work.Leads {
 		result.Partitions[i].partitionPosition = from
 		c := &cursor{partitionResult: &result.Partitions[i], clock: s.o.Env.Clock}
+		if int(from.Partition) < len(t.start) {
+			c.tableStart = t.start[from.Partition]
+		}
 		p, err := s.partition(t, from.Partition)
 		if err == nil {
 			err = c.open(p)
@@ -109,6 +113,18 @@ func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
 	return s.o.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(id)})
 }
 
+func (s *Service) newTranslator(ctx context.Context, t *topic, work *task, onReject func(reason string)) (*translate.Translator, error) {
+	return translate.New(ctx, translate.Options{
+		Topic: t.Name, Layout: *work.Layout, AwaitSchemas: work.AwaitSchemas, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
+		Put: func(deadLetters bool, content objstore.Content) (string, error) {
+			id := t.table
+			id.DeadLetters = deadLetters
+			return s.o.Warehouse.tables.PutData(ctx, id, content)
+		},
+		OnReject: onReject,
+	})
+}
+
 // translate advances the cursors, and adds the files of their records to the result.
 func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors []*cursor, result *taskResult) (err error) {
 	defer s.recoverAs(&err)
@@ -118,14 +134,8 @@ func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors [
 		return context.Cause(ctx) // if it is nil, the records remain as a backlog
 	}
 	defer s.limits.workers.release()
-	out, err := translate.New(ctx, translate.Options{
-		Topic: t.Name, Layout: *work.Layout, AwaitSchemas: work.AwaitSchemas, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
-		Put: func(deadLetters bool, content objstore.Content) (string, error) {
-			id := t.table
-			id.DeadLetters = deadLetters
-			return s.o.Warehouse.tables.PutData(ctx, id, content)
-		},
-	})
+	result.Reasons = reasonCounts{}
+	out, err := s.newTranslator(ctx, t, work, result.Reasons.counter())
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-// WarehouseOptions configure a Warehouse. All fields are required.
+// WarehouseOptions configure a Warehouse. Fields are required unless their comment allows nil.
 type WarehouseOptions struct {
 	Env    env.Env
 	Config *config.Config
@@ -22,13 +22,16 @@ type WarehouseOptions struct {
 	// CheckStore returns an error if Store is not the one that the cluster has used at this URL, as with an empty mount point. It is called
 	// before a table is created or resumed.
 	CheckStore func(context.Context) error
+	// CheckStopped returns an error if a cluster still writes to Store on the timeline with a root. If it is nil, no table can be taken over.
+	CheckStopped func(ctx context.Context, root string) error
 }
 
 // Warehouse is the object store and the catalog that hold a cluster's tables.
 type Warehouse struct {
-	tables      *table.Warehouse
-	permitWrite func(context.Context) error
-	checkStore  func(context.Context) error
+	tables       *table.Warehouse
+	permitWrite  func(context.Context) error
+	checkStore   func(context.Context) error
+	checkStopped func(ctx context.Context, root string) error
 }
 
 // NewWarehouse validates the iceberg.* properties and returns the warehouse that they describe. It does no network I/O.
@@ -43,7 +46,10 @@ func NewWarehouse(o WarehouseOptions) (*Warehouse, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Warehouse{tables: tables, permitWrite: o.PermitWrite, checkStore: o.CheckStore}, nil
+	if o.CheckStopped == nil {
+		o.CheckStopped = func(context.Context, string) error { return errors.ErrUnsupported }
+	}
+	return &Warehouse{tables: tables, permitWrite: o.PermitWrite, checkStore: o.CheckStore, checkStopped: o.CheckStopped}, nil
 }
 
 // CheckConfig returns an error if an iceberg.* property is set without one that it requires. It also applies to a broker without a warehouse.

@@ -75,6 +75,9 @@ func (n *Node) openWarehouse(ctx context.Context) error {
 	})
 	n.bindEventually(ctx, w.binding)
 	guard := n.startGuard(ctx, store, true)
-	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.Check})
+	probe := &ownership.WarehouseProbe{Env: n.o.Env, Store: store}
+	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{
+		Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.Check, CheckStopped: probe.CheckStopped,
+	})
 	return err
 }

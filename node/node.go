@@ -365,7 +365,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,
 		NodeLogin: n.secret.saslMechanism(), AnyoneMayBeANode: n.secret.optional, Audit: n.listenerSecurity.audit, Schemas: schemas,
-		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status, Keys: n.listenerSecurity.keyRefresher(n),
+		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status, IcebergTables: n.stores.iceberg, Keys: n.listenerSecurity.keyRefresher(n),
 	})
 	n.running.Go(n.session.run)
 	n.startLinks(ctx, links)

@@ -47,10 +47,11 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationAlter:         keyrefresh.Request{},
 		kmsg.ACLOperationClusterAction: keyrefresh.Request{Local: true},
 	},
-	extension.ExplainACL:    {kmsg.ACLOperationDescribe: struct{}{}},
-	extension.ForkTimeline:  {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},
-	extension.SyncLatency:   {kmsg.ACLOperationClusterAction: struct{}{}},
-	extension.VerifyReplica: {kmsg.ACLOperationClusterAction: struct{}{}},
+	extension.IcebergTakeOver: {kmsg.ACLOperationAlter: struct{}{}},
+	extension.ExplainACL:      {kmsg.ACLOperationDescribe: struct{}{}},
+	extension.ForkTimeline:    {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},
+	extension.SyncLatency:     {kmsg.ACLOperationClusterAction: struct{}{}},
+	extension.VerifyReplica:   {kmsg.ACLOperationClusterAction: struct{}{}},
 }
 
 // clusterGrants are the operations on the cluster that each user may perform, apart from the super user admin.

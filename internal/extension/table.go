@@ -35,7 +35,10 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview, SyncLatency, RefreshKeys}
+var Calls = []*Call{
+	Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, IcebergAlter, IcebergTakeOver,
+	ElectionPreview, SyncLatency, RefreshKeys,
+}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -79,6 +82,17 @@ var (
 	IcebergStatus = &Call{
 		Name: "Iceberg status", API: kmsg.DescribeCluster, Tag: 10125, MaxRequestBytes: 256 << 10, TopicACLs: true,
 		ErrUnsupported: errors.New("the broker does not support Iceberg topics: it is Apache Kafka or an older release"),
+	}
+	// IcebergAlter carries an icebergstatus.AlterRequest. It needs ALTER_CONFIGS on the topic, which can also change iceberg.mode.
+	IcebergAlter = &Call{
+		Name: "alter Iceberg table", API: kmsg.DescribeCluster, Tag: 10176, MaxRequestBytes: 256 << 10, TopicACLs: true,
+		ErrUnsupported: errors.New("the broker cannot alter Iceberg tables: it is Apache Kafka or an older release"),
+	}
+	// IcebergTakeOver carries an icebergstatus.TakeOverRequest. Like ForkTimeline, it affects another cluster.
+	IcebergTakeOver = &Call{
+		Name: "take over Iceberg table", API: kmsg.DescribeCluster, Tag: 10175, MaxRequestBytes: 1024,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter},
+		ErrUnsupported: errors.New("the broker cannot take over Iceberg tables: it is Apache Kafka or an older release"),
 	}
 	// ElectionPreview carries an electionpreview.Request. It needs DESCRIBE on the topics.
 	ElectionPreview = &Call{

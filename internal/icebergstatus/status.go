@@ -1,8 +1,11 @@
-// Package icebergstatus has the messages of `streambus iceberg status`, which the CLI and brokers share. Health findings and metrics derive
+// Package icebergstatus has the messages of `streambus iceberg`, which the CLI and brokers share. Health findings and metrics derive
 // from them too. They are JSON: add fields, but never rename one.
 package icebergstatus
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // State summarizes a topic's table.
 type State string
@@ -45,7 +48,34 @@ type Topic struct {
 	Gaps           []Gap `json:"gaps,omitempty"` // the latest ones, oldest first
 	MissingOffsets int64 `json:"missingOffsets"` // in all Deleted gaps
 
+	// RecentDeadLetters is set while a rising share of the latest records are dead letters.
+	RecentDeadLetters *RecentDeadLetters `json:"recentDeadLetters,omitempty"`
+	// Replay is the last replay of dead letters that the committer has begun.
+	Replay *Replay `json:"replay,omitempty"`
+	// ParentLocation is the table of the cluster that this one was restored from, until it is taken over or the topic gets a new table.
+	ParentLocation string `json:"parentLocation,omitempty"`
+
 	Partitions []Partition `json:"partitions,omitempty"` // only if requested
+}
+
+// RecentDeadLetters describes the dead letters among a table's latest records.
+type RecentDeadLetters struct {
+	Percent int32  `json:"percent"`
+	Reason  string `json:"reason"` // the most frequent one, without the content of records
+	Remedy  string `json:"remedy"`
+}
+
+func (r RecentDeadLetters) String() string {
+	return fmt.Sprintf("%d%% of the latest records are dead letters; most frequent reason: %s; remedy: %s", r.Percent, r.Reason, r.Remedy)
+}
+
+// Replay is the progress of a replay of dead letters.
+type Replay struct {
+	ID       int64 `json:"id"` // higher for a later request
+	Done     bool  `json:"done"`
+	Rows     int64 `json:"rows"`     // dead letters that have become rows
+	Rejected int64 `json:"rejected"` // dead letters that still cannot be converted
+	Skipped  int64 `json:"skipped"`  // dead letters in files that are unreadable, or that another engine has changed
 }
 
 // Partition is the progress of one partition.

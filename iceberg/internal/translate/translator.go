@@ -47,6 +47,8 @@ type Options struct {
 	Put         func(deadLetters bool, content objstore.Content) (uri string, err error)
 	// AwaitSchemas makes a schema that the registry lacks an ErrUnknownSchema instead of a dead letter.
 	AwaitSchemas bool
+	// OnReject receives the reason of each dead letter. It may be nil.
+	OnReject func(reason string)
 }
 
 // ErrFull means that a record needs a file beyond the Translator's limit. Close it and continue with a new one.
@@ -65,6 +67,7 @@ type Translator struct {
 	layout            Layout
 	rows, deadLetters *columns
 	files             files
+	onReject          func(reason string)
 	partitioning      *partitioning
 	plans             *plans     // nil unless the layout is typed
 	inference         *inference // nil unless the values are plain JSON
@@ -83,7 +86,7 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters}
+	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters, onReject: o.OnReject}
 	if t.partitioning, err = newPartitioning(o.Layout, rows.schema); err != nil {
 		return nil, err
 	}
@@ -184,6 +187,9 @@ func (t *Translator) Reject(partition int32, r *kafkaproto.Record, reason string
 	writeNullable(row, t.deadLetters.value, 0, r.Value)
 	row.Bytes(t.deadLetters.reason, 0, []byte(validUTF8(reason[:min(len(reason), maxReasonLength)])))
 	t.files.commit(f)
+	if t.onReject != nil {
+		t.onReject(reason)
+	}
 	return nil
 }
 

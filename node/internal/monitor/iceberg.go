@@ -17,13 +17,18 @@ func icebergTables(topics []icebergstatus.Topic, now time.Time) (tables []health
 		return now.Sub(since)
 	}
 	for _, t := range topics {
-		if t.BehindSince.IsZero() && t.FailingSince.IsZero() && t.MaintenanceError == "" && len(t.Gaps) == 0 {
+		if t.BehindSince.IsZero() && t.FailingSince.IsZero() && t.MaintenanceError == "" && len(t.Gaps) == 0 &&
+			t.RecentDeadLetters == nil && t.ParentLocation == "" {
 			continue
 		}
 		table := health.IcebergTable{
 			Topic: t.Topic, CommitInterval: time.Duration(t.CommitIntervalMs) * time.Millisecond,
 			Lag: t.Lag, Behind: age(t.BehindSince), Failing: age(t.FailingSince),
 			Error: fmt.Sprintf("%.400s", t.Error), MaintenanceError: fmt.Sprintf("%.400s", t.MaintenanceError),
+			ParentTable: t.ParentLocation,
+		}
+		if t.RecentDeadLetters != nil {
+			table.DeadLetters = t.RecentDeadLetters.String()
 		}
 		if len(t.Gaps) > 0 {
 			latest := t.Gaps[len(t.Gaps)-1]

@@ -76,5 +76,6 @@
 //   - A quorum recovery or metadata restore may have lost the latest tokens. The recovered cluster may replace an
 //     unknown token, unless that token's owner responds to its challenge.
 //
-// A Binding (binding.go) makes the converse check: whether a store is the one that this cluster has been using.
+// A Binding (binding.go) makes the converse check: whether a store is the one that this cluster has been using. A
+// WarehouseProbe (probe.go) checks whether the owner of another timeline has stopped.
 package ownership

@@ -44,28 +44,36 @@ func (s storedToken) replacedBy(t controller.WriterToken) storedToken {
 	return storedToken{Sequence: t.Sequence, ID: t.ID, version: s.version}
 }
 
-func (g *Guard) read(ctx context.Context) (s storedToken, err error) {
+func (g *Guard) read(ctx context.Context) (storedToken, error) {
+	return readToken(ctx, g.o.Store, g.object)
+}
+
+func (g *Guard) write(ctx context.Context, s storedToken) error {
+	return writeToken(ctx, g.o.Store, g.object, s)
+}
+
+func readToken(ctx context.Context, store *objstore.Store, object string) (s storedToken, err error) {
 	var data bytes.Buffer
-	o, err := g.o.Store.Get(ctx, g.object, 0, maxTokenBytes, &data)
+	o, err := store.Get(ctx, object, 0, maxTokenBytes, &data)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return s, nil
 	case err != nil && !errors.Is(err, objstore.ErrRange):
 		return s, err
 	case json.Unmarshal(data.Bytes(), &s) != nil || s.Format != formatVersion || s.ID == "":
-		return s, fmt.Errorf("%s in %s is corrupt, or from a newer release: stop all clones of the cluster and delete that object, which holds no records", g.object, g.o.Store)
+		return s, fmt.Errorf("%s in %s is corrupt, or from a newer release: stop all clones of the cluster and delete that object, which holds no records", object, store)
 	}
 	s.version = o.Version
 	return s, nil
 }
 
-// write stores s if the object still has the version that s was derived from. A conflict is not an error, because
+// writeToken stores s if the object still has the version that s was derived from. A conflict is not an error, because
 // callers read the token again.
-func (g *Guard) write(ctx context.Context, s storedToken) error {
+func writeToken(ctx context.Context, store *objstore.Store, object string, s storedToken) error {
 	s.Format = formatVersion
 	data, err := json.Marshal(s)
 	if err == nil {
-		_, err = g.o.Store.Put(ctx, g.object, bytes.NewReader(data), s.version)
+		_, err = store.Put(ctx, object, bytes.NewReader(data), s.version)
 	}
 	if errors.Is(err, objstore.ErrConflict) {
 		return nil
