@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -47,6 +48,8 @@ type Restored struct {
 	Bytes              int64 // of records written to the disk
 	Tiered             int   // logs whose older records stay in the store
 	Gaps               []string
+	IcebergTopics      []string  // the sorted topics with an iceberg.mode
+	Heartbeat          time.Time // when the original cluster last reported to the store; zero if unknown
 }
 
 // ErrNotEmpty: there is something where a restore would write.
@@ -90,9 +93,11 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil && !o.DryRun {
 		return Restored{}, err
 	}
-	if d, err := timeline.Read(ctx, c.store, c.root); err != nil && !errors.Is(err, timeline.ErrDescriptor) {
+	d, err := timeline.Read(ctx, c.store, c.root)
+	if err != nil && !errors.Is(err, timeline.ErrDescriptor) {
 		return Restored{}, err
-	} else if d.Retired && o.Warn != nil {
+	}
+	if d.Retired && o.Warn != nil {
 		o.Warn("the restored cluster will delete this backup: " + retiredHint(d.ID))
 	}
 	pl, err := c.settled(ctx, p, allTopics)
@@ -102,7 +107,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	p = pl.Point
 	r := &restore{
 		c: c, o: o, at: p.timestamp(), logs: pl.logs, open: map[kafkaproto.TopicPartition]*restoredLog{},
-		outcomes: newOutcomes(p.timestamp()), found: Restored{At: p.At, Gaps: pl.gaps},
+		outcomes: newOutcomes(p.timestamp()), found: Restored{At: p.At, Gaps: pl.gaps, IcebergTopics: icebergTopics(p.image), Heartbeat: d.Heartbeat},
 	}
 	if len(pl.gaps) > 0 && !o.AcceptGaps {
 		return r.found, gapsError(pl.gaps)
@@ -136,6 +141,16 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 		err = errors.Join(err, empty(o.Env.FS, o.Dirs))
 	}
 	return r.found, err
+}
+
+func icebergTopics(image *controller.Image) (topics []string) {
+	for name := range image.ConfigNames(controller.TopicConfig) {
+		if config.IcebergModeOf(image.Config(controller.TopicConfig, name)) != "" {
+			topics = append(topics, name)
+		}
+	}
+	slices.Sort(topics)
+	return topics
 }
 
 // lostAndFound is in directories that are the root of a disk.

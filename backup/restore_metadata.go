@@ -42,5 +42,5 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 	if err == nil && !dryRun {
 		err = writeImage(o.Env.FS, dir, image)
 	}
-	return Restored{At: p.At, Topics: p.image.NumTopics(), Partitions: p.image.NumPartitions()}, err
+	return Restored{At: p.At, Topics: p.image.NumTopics(), Partitions: p.image.NumPartitions(), IcebergTopics: icebergTopics(p.image)}, err
 }

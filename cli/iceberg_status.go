@@ -58,12 +58,14 @@ func (list IcebergTopics) Err() error {
 	return errors.Join(errs...)
 }
 
-// WriteTable prints the tables, and then their locations, partitions and gaps if there are any.
+// WriteTable prints the tables, and then their locations, partitions, gaps, replays and notes if there are any.
 func (list IcebergTopics) WriteTable(w io.Writer) error {
 	tables := [][]any{{"TOPIC", "MODE", "STATE", "TABLE", "ROWS", "DEAD-LETTERS", "SIZE", "LAG", "LAST-COMMIT"}}
 	locations := [][]any{{"TOPIC", "LOCATION"}}
 	partitions := [][]any{{"TOPIC", "PARTITION", "NEXT-OFFSET", "LAG", "ERROR"}}
 	gaps := [][]any{{"TOPIC", "PARTITION", "GAP", "FIRST-OFFSET", "LAST-OFFSET", "DETECTED"}}
+	replays := [][]any{replayColumns}
+	notes := [][]any{{"TOPIC", "NOTE"}}
 	for _, t := range list {
 		figures := []any{"-", "-", "-", "-", "-"}
 		if t.State != icebergstatus.Unknown && t.Table != "" {
@@ -79,9 +81,18 @@ func (list IcebergTopics) WriteTable(w io.Writer) error {
 		for _, g := range t.Gaps {
 			gaps = append(gaps, []any{t.Topic, g.Partition, g.Kind, g.From, g.To - 1, icebergTime(g.At)})
 		}
+		if t.Replay != nil {
+			replays = append(replays, replayRow(t.Topic, *t.Replay))
+		}
+		if t.RecentDeadLetters != nil {
+			notes = append(notes, []any{t.Topic, t.RecentDeadLetters.String()})
+		}
+		if t.ParentLocation != "" {
+			notes = append(notes, []any{t.Topic, "the table has only the restored records; `streambus iceberg take-over` continues " + t.ParentLocation})
+		}
 	}
 	out := NewTableWriter(w)
-	for i, rows := range [][][]any{tables, locations, partitions, gaps} {
+	for i, rows := range [][][]any{tables, locations, partitions, gaps, replays, notes} {
 		if i > 0 {
 			if len(rows) == 1 {
 				continue

@@ -44,6 +44,9 @@ var routes = []route{
 	{"GET", "/v1/topics/{topic}/producers", "Topic.ListProducers", noBody, ""},
 	{"POST", "/v1/partitions:elect", "Topic.ElectLeaders", jsonBody, ""},
 	{"GET", "/v1/iceberg", "Iceberg.GetIcebergStatus", noBody, ""},
+	{"POST", "/v1/topics/{topic}/iceberg:new-table", "Iceberg.CreateIcebergTable", jsonBody, ""},
+	{"POST", "/v1/topics/{topic}/iceberg:replay", "Iceberg.ReplayIcebergDeadLetters", noBody, ""},
+	{"POST", "/v1/topics/{topic}/iceberg:take-over", "Iceberg.TakeOverIcebergTable", noBody, ""},
 
 	{"GET", "/v1/topics/{topic}/records", "Record.Read", noBody, "record"},
 	{"POST", "/v1/topics/{topic}/records", "Record.Produce", valueBody, ""},

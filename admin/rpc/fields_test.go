@@ -31,7 +31,8 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		{cli.ACL{}, &v1.ACL{}}, {cli.ACLChange{}, &v1.ACLChange{}}, {cli.Credential{}, &v1.User{}}, {cli.QuotaChange{}, &v1.QuotaChange{}},
 		{cli.TransactionSummary{}, &v1.Transaction{}}, {cli.TransactionDescription{}, &v1.TransactionDescription{}}, {cli.HangingTransaction{}, &v1.HangingTransaction{}},
 		{cli.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {cli.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
-		{icebergstatus.Topic{}, &v1.IcebergTopic{}},
+		{icebergstatus.Topic{}, &v1.IcebergTopic{}}, {cli.NewIcebergTableResult{}, &v1.CreateIcebergTableResponse{}},
+		{cli.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
 	} {
 		checkFields(t, reflect.TypeOf(c.result), c.answer.ProtoReflect().Descriptor())
 	}

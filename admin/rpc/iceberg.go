@@ -22,3 +22,42 @@ func (icebergService) GetIcebergStatus(ctx context.Context, req *v1.GetIcebergSt
 	}
 	return answer(&v1.GetIcebergStatusResponse{}, rows{"topics": list})
 }
+
+// CreateIcebergTable implements v1.IcebergServiceHandler.
+func (icebergService) CreateIcebergTable(ctx context.Context, req *v1.CreateIcebergTableRequest) (*v1.CreateIcebergTableResponse, error) {
+	if err := checkNames("topic", []string{req.Topic}); err != nil {
+		return nil, err
+	}
+	if req.From == "" && len(req.Offsets) == 0 {
+		return nil, invalid("specify from or offsets")
+	}
+	table, err := cli.NewIcebergTable(ctx, target(ctx), cli.NewIcebergTableOptions{Topic: req.Topic, From: req.From, Offsets: req.Offsets, DryRun: req.DryRun})
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.CreateIcebergTableResponse{}, table)
+}
+
+// ReplayIcebergDeadLetters implements v1.IcebergServiceHandler.
+func (icebergService) ReplayIcebergDeadLetters(ctx context.Context, req *v1.ReplayIcebergDeadLettersRequest) (*v1.ReplayIcebergDeadLettersResponse, error) {
+	if err := checkNames("topic", []string{req.Topic}); err != nil {
+		return nil, err
+	}
+	replay, err := cli.ReplayIcebergDeadLetters(ctx, target(ctx), req.Topic, 0)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.ReplayIcebergDeadLettersResponse{}, replay)
+}
+
+// TakeOverIcebergTable implements v1.IcebergServiceHandler.
+func (icebergService) TakeOverIcebergTable(ctx context.Context, req *v1.TakeOverIcebergTableRequest) (*v1.TakeOverIcebergTableResponse, error) {
+	if err := checkNames("topic", []string{req.Topic}); err != nil {
+		return nil, err
+	}
+	tables, err := cli.TakeOverIcebergTables(ctx, target(ctx), cli.TakeOverIcebergOptions{Topics: []string{req.Topic}})
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.TakeOverIcebergTableResponse{}, tables[0])
+}

@@ -59,6 +59,9 @@ func icebergSummary(t *v1.IcebergTopic) *part {
 	if t.MaintenanceError != nil {
 		p.say("bad", link{Text: "Table maintenance failed: " + t.GetMaintenanceError()})
 	}
+	if r := t.RecentDeadLetters; r != nil {
+		p.say("bad", link{Text: fmt.Sprintf("%d%% of the latest records are dead letters. Most frequent reason: %s. Remedy: %s.", r.Percent, r.Reason, r.Remedy)})
+	}
 	if t.Table == nil {
 		return p // the counts are unknown, not zero
 	}

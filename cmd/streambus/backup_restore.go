@@ -146,6 +146,7 @@ func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup
 		}
 		found, err := catalog.RestoreMetadata(point, target, r.dry)
 		result.Topics, result.Partitions, result.metadata = found.Topics, found.Partitions, !r.dry
+		result.Iceberg = describeRestoredTables(found, cfg, true, time.Now())
 		return result, err
 	}
 	if !r.a.forPrograms {
@@ -161,6 +162,7 @@ func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup
 	bar.Done()
 	result.At, result.Topics, result.Partitions, result.Bytes, result.Tiered = found.At, found.Topics, found.Partitions, found.Bytes, found.Tiered
 	result.Gaps, result.took = append(result.Gaps, found.Gaps...), time.Since(began)
+	result.Iceberg = describeRestoredTables(found, cfg, false, time.Now())
 	if err == nil && found.Tiered > 0 && isOtherStore(cfg.String("remote.log.storage.url"), url) {
 		target.Warn(fmt.Sprintf("tiered records stay in %s, which is not this node's remote.log.storage.url: "+
 			"set the property to it, or copy it to the node's store with `streambus backup copy`", storeLocation(url)))
@@ -180,15 +182,16 @@ func storeLocation(url string) string {
 }
 
 type restoredNode struct {
-	Cluster    string    `json:"cluster"`
-	Timeline   string    `json:"timeline"`
-	Node       int32     `json:"node"`
-	At         time.Time `json:"at"`
-	Topics     int       `json:"topics"`
-	Partitions int       `json:"partitions"`
-	Bytes      int64     `json:"bytes"`
-	Tiered     int       `json:"tieredPartitions"`
-	Gaps       []string  `json:"gaps"`
+	Cluster    string          `json:"cluster"`
+	Timeline   string          `json:"timeline"`
+	Node       int32           `json:"node"`
+	At         time.Time       `json:"at"`
+	Topics     int             `json:"topics"`
+	Partitions int             `json:"partitions"`
+	Bytes      int64           `json:"bytes"`
+	Tiered     int             `json:"tieredPartitions"`
+	Gaps       []string        `json:"gaps"`
+	Iceberg    *restoredTables `json:"iceberg,omitempty"`
 	dry        bool
 	took       time.Duration
 	metadata   bool // alone was restored
@@ -198,6 +201,9 @@ type restoredNode struct {
 func (r *restoredNode) WriteTable(w io.Writer) error {
 	for _, g := range r.Gaps {
 		fmt.Fprintln(w, g)
+	}
+	if r.Iceberg != nil {
+		fmt.Fprintln(w, r.Iceberg)
 	}
 	if r.metadata {
 		_, err := fmt.Fprintf(w, "node %d has the metadata of cluster %s as it was at %s, with %d topics. Restore the other nodes, then start them all\n",

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
@@ -45,6 +48,33 @@ func TestRestoreNoticesAnotherStore(t *testing.T) {
 	for configured, want := range map[string]bool{"": false, "s3://copy/p/?region=x": false, "s3://copy/q": true, "s3://first/p": true} {
 		if got := isOtherStore(configured, "s3://copy/p"); got != want {
 			t.Errorf("%q: %v, want %v", configured, got, want)
+		}
+	}
+}
+
+func TestRestoreSaysWhatBecomesOfIcebergTables(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1e9, 0)
+	for want, c := range map[tablesCase]struct {
+		flags        map[string]string
+		silent       time.Duration
+		onlyMetadata bool
+	}{
+		tablesContinue:  {onlyMetadata: true},
+		tablesOfDrill:   {flags: map[string]string{"backup.enable": "false"}, silent: time.Hour},
+		originalRunning: {silent: time.Minute},
+		originalStopped: {silent: time.Hour},
+	} {
+		cfg, _, err := config.Load(config.Sources{Flags: c.flags})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := describeRestoredTables(backup.Restored{IcebergTopics: []string{"orders"}, Heartbeat: now.Add(-c.silent)}, cfg, c.onlyMetadata, now)
+		if got.Case != want || strings.Contains(got.String(), "take-over") != (want == originalRunning || want == originalStopped) {
+			t.Errorf("got %+v, want %s", got, want)
+		}
+		if got := describeRestoredTables(backup.Restored{}, cfg, c.onlyMetadata, now); got != nil {
+			t.Errorf("without tables: %+v", got)
 		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-func newIceberg(target func() cli.Target, topics completion,
+func newIceberg(streams stdio, target func() cli.Target, topics completion,
 	answer func(*cobra.Command, func(context.Context, []string) (cli.Printable, error)) *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "iceberg",
-		Short: "Inspect the Iceberg tables of topics",
+		Short: "Inspect and manage the Iceberg tables of topics",
 		Long:  `Brokers with iceberg.warehouse.url copy each topic that has iceberg.mode to an Apache Iceberg table.`,
 		Example: `  streambus topic create orders --config iceberg.mode=key_value
   streambus iceberg status orders`,
@@ -37,6 +37,13 @@ The exit code is 1 if a named topic has no table, if commits or maintenance fail
 		}
 		return list, list.Err()
 	}))
+	add := func(sub *cobra.Command, run icebergAction) {
+		sub.ValidArgsFunction = topics
+		c.AddCommand(answer(sub, run))
+	}
+	add(newIcebergNewTable(target))
+	add(newIcebergReplay(target))
+	add(newIcebergTakeOver(streams, target))
 	group(c)
 	return c
 }

@@ -26,6 +26,15 @@ const (
 	// IcebergServiceGetIcebergStatusProcedure is the procedure name of the IcebergService's
 	// GetIcebergStatus RPC.
 	IcebergServiceGetIcebergStatusProcedure = "/streambus.v1.IcebergService/GetIcebergStatus"
+	// IcebergServiceCreateIcebergTableProcedure is the procedure name of the IcebergService's
+	// CreateIcebergTable RPC.
+	IcebergServiceCreateIcebergTableProcedure = "/streambus.v1.IcebergService/CreateIcebergTable"
+	// IcebergServiceReplayIcebergDeadLettersProcedure is the procedure name of the IcebergService's
+	// ReplayIcebergDeadLetters RPC.
+	IcebergServiceReplayIcebergDeadLettersProcedure = "/streambus.v1.IcebergService/ReplayIcebergDeadLetters"
+	// IcebergServiceTakeOverIcebergTableProcedure is the procedure name of the IcebergService's
+	// TakeOverIcebergTable RPC.
+	IcebergServiceTakeOverIcebergTableProcedure = "/streambus.v1.IcebergService/TakeOverIcebergTable"
 )
 
 var (
@@ -37,12 +46,40 @@ var (
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
+	icebergServiceCreateIcebergTableSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("CreateIcebergTable"),
+			Procedure:  IcebergServiceCreateIcebergTableProcedure,
+		}
+	})
+	icebergServiceReplayIcebergDeadLettersSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("ReplayIcebergDeadLetters"),
+			Procedure:  IcebergServiceReplayIcebergDeadLettersProcedure,
+		}
+	})
+	icebergServiceTakeOverIcebergTableSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("TakeOverIcebergTable"),
+			Procedure:  IcebergServiceTakeOverIcebergTableProcedure,
+		}
+	})
 )
 
 // IcebergServiceClient is a client for the streambus.v1.IcebergService service.
 type IcebergServiceClient interface {
-	// GetIcebergStatus returns the state, lag and gaps of tables. It fails with RESOURCE_NOT_FOUND if a named topic has no table.
+	// GetIcebergStatus returns the state, lag and gaps of tables. It needs DESCRIBE on the topics, and fails with RESOURCE_NOT_FOUND if a named topic has no table.
 	GetIcebergStatus(context.Context, *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error)
+	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
+	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
+	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
+	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
+	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
+	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
+	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
 }
 
 // NewIcebergServiceClient constructs a client for the streambus.v1.IcebergService service. Multiple
@@ -53,8 +90,15 @@ func NewIcebergServiceClient(client *connect.Client) IcebergServiceClient {
 
 // IcebergServiceHandler is an implementation of the streambus.v1.IcebergService service.
 type IcebergServiceHandler interface {
-	// GetIcebergStatus returns the state, lag and gaps of tables. It fails with RESOURCE_NOT_FOUND if a named topic has no table.
+	// GetIcebergStatus returns the state, lag and gaps of tables. It needs DESCRIBE on the topics, and fails with RESOURCE_NOT_FOUND if a named topic has no table.
 	GetIcebergStatus(context.Context, *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error)
+	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
+	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
+	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
+	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
+	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
+	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
+	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
 }
 
 // RegisterIcebergServiceHandler registers svc as the streambus.v1.IcebergService implementation on
@@ -63,6 +107,9 @@ func RegisterIcebergServiceHandler(server *connect.Server, svc IcebergServiceHan
 	adapter := icebergServiceHandler{svc: svc}
 	server.Register(
 		connect.Method{Spec: icebergServiceGetIcebergStatusSpec(), Handler: adapter.getIcebergStatus},
+		connect.Method{Spec: icebergServiceCreateIcebergTableSpec(), Handler: adapter.createIcebergTable},
+		connect.Method{Spec: icebergServiceReplayIcebergDeadLettersSpec(), Handler: adapter.replayIcebergDeadLetters},
+		connect.Method{Spec: icebergServiceTakeOverIcebergTableSpec(), Handler: adapter.takeOverIcebergTable},
 	)
 }
 
@@ -71,6 +118,18 @@ type UnimplementedIcebergServiceHandler struct{}
 
 func (UnimplementedIcebergServiceHandler) GetIcebergStatus(context.Context, *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.GetIcebergStatus is not implemented")
+}
+
+func (UnimplementedIcebergServiceHandler) CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.CreateIcebergTable is not implemented")
+}
+
+func (UnimplementedIcebergServiceHandler) ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.ReplayIcebergDeadLetters is not implemented")
+}
+
+func (UnimplementedIcebergServiceHandler) TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.TakeOverIcebergTable is not implemented")
 }
 
 type icebergServiceClient struct {
@@ -85,6 +144,30 @@ func (c *icebergServiceClient) GetIcebergStatus(ctx context.Context, req *GetIce
 	return &res, nil
 }
 
+func (c *icebergServiceClient) CreateIcebergTable(ctx context.Context, req *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
+	var res CreateIcebergTableResponse
+	if err := c.client.CallUnary(ctx, icebergServiceCreateIcebergTableSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *icebergServiceClient) ReplayIcebergDeadLetters(ctx context.Context, req *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
+	var res ReplayIcebergDeadLettersResponse
+	if err := c.client.CallUnary(ctx, icebergServiceReplayIcebergDeadLettersSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *icebergServiceClient) TakeOverIcebergTable(ctx context.Context, req *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
+	var res TakeOverIcebergTableResponse
+	if err := c.client.CallUnary(ctx, icebergServiceTakeOverIcebergTableSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
 type icebergServiceHandler struct{ svc IcebergServiceHandler }
 
 func (h icebergServiceHandler) getIcebergStatus(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
@@ -93,6 +176,42 @@ func (h icebergServiceHandler) getIcebergStatus(ctx context.Context, _ connect.S
 		return err
 	}
 	res, err := h.svc.GetIcebergStatus(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h icebergServiceHandler) createIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req CreateIcebergTableRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.CreateIcebergTable(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h icebergServiceHandler) replayIcebergDeadLetters(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req ReplayIcebergDeadLettersRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ReplayIcebergDeadLetters(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h icebergServiceHandler) takeOverIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req TakeOverIcebergTableRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.TakeOverIcebergTable(ctx, &req)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,346 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CreateIcebergTableRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Where the partitions that offsets omits begin: earliest, now, or an offset.
+	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	// By partition, the first offset; -1: now.
+	Offsets       map[int32]int64 `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	DryRun        bool            `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateIcebergTableRequest) Reset() {
+	*x = CreateIcebergTableRequest{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateIcebergTableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateIcebergTableRequest) ProtoMessage() {}
+
+func (x *CreateIcebergTableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateIcebergTableRequest.ProtoReflect.Descriptor instead.
+func (*CreateIcebergTableRequest) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CreateIcebergTableRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *CreateIcebergTableRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *CreateIcebergTableRequest) GetOffsets() map[int32]int64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+func (x *CreateIcebergTableRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type CreateIcebergTableResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Topic  string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	DryRun bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Not set in a dry run, or while iceberg.mode is disabled.
+	Location *string `protobuf:"bytes,3,opt,name=location,proto3,oneof" json:"location,omitempty"`
+	// The first offset of each partition.
+	Offsets       []int64 `protobuf:"varint,4,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateIcebergTableResponse) Reset() {
+	*x = CreateIcebergTableResponse{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateIcebergTableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateIcebergTableResponse) ProtoMessage() {}
+
+func (x *CreateIcebergTableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateIcebergTableResponse.ProtoReflect.Descriptor instead.
+func (*CreateIcebergTableResponse) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CreateIcebergTableResponse) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *CreateIcebergTableResponse) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *CreateIcebergTableResponse) GetLocation() string {
+	if x != nil && x.Location != nil {
+		return *x.Location
+	}
+	return ""
+}
+
+func (x *CreateIcebergTableResponse) GetOffsets() []int64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+type ReplayIcebergDeadLettersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplayIcebergDeadLettersRequest) Reset() {
+	*x = ReplayIcebergDeadLettersRequest{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplayIcebergDeadLettersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplayIcebergDeadLettersRequest) ProtoMessage() {}
+
+func (x *ReplayIcebergDeadLettersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplayIcebergDeadLettersRequest.ProtoReflect.Descriptor instead.
+func (*ReplayIcebergDeadLettersRequest) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReplayIcebergDeadLettersRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+type ReplayIcebergDeadLettersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Replay        *IcebergReplay         `protobuf:"bytes,2,opt,name=replay,proto3" json:"replay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplayIcebergDeadLettersResponse) Reset() {
+	*x = ReplayIcebergDeadLettersResponse{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplayIcebergDeadLettersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplayIcebergDeadLettersResponse) ProtoMessage() {}
+
+func (x *ReplayIcebergDeadLettersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplayIcebergDeadLettersResponse.ProtoReflect.Descriptor instead.
+func (*ReplayIcebergDeadLettersResponse) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReplayIcebergDeadLettersResponse) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *ReplayIcebergDeadLettersResponse) GetReplay() *IcebergReplay {
+	if x != nil {
+		return x.Replay
+	}
+	return nil
+}
+
+type TakeOverIcebergTableRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverIcebergTableRequest) Reset() {
+	*x = TakeOverIcebergTableRequest{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverIcebergTableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverIcebergTableRequest) ProtoMessage() {}
+
+func (x *TakeOverIcebergTableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverIcebergTableRequest.ProtoReflect.Descriptor instead.
+func (*TakeOverIcebergTableRequest) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TakeOverIcebergTableRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+type TakeOverIcebergTableResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Location      string                 `protobuf:"bytes,2,opt,name=location,proto3" json:"location,omitempty"`
+	Records       int64                  `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverIcebergTableResponse) Reset() {
+	*x = TakeOverIcebergTableResponse{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverIcebergTableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverIcebergTableResponse) ProtoMessage() {}
+
+func (x *TakeOverIcebergTableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverIcebergTableResponse.ProtoReflect.Descriptor instead.
+func (*TakeOverIcebergTableResponse) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TakeOverIcebergTableResponse) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *TakeOverIcebergTableResponse) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+func (x *TakeOverIcebergTableResponse) GetRecords() int64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
 type GetIcebergStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// None: all topics with a table that the user may describe.
@@ -34,7 +374,7 @@ type GetIcebergStatusRequest struct {
 
 func (x *GetIcebergStatusRequest) Reset() {
 	*x = GetIcebergStatusRequest{}
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[0]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -46,7 +386,7 @@ func (x *GetIcebergStatusRequest) String() string {
 func (*GetIcebergStatusRequest) ProtoMessage() {}
 
 func (x *GetIcebergStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[0]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -59,7 +399,7 @@ func (x *GetIcebergStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIcebergStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetIcebergStatusRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{0}
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetIcebergStatusRequest) GetTopics() []string {
@@ -85,7 +425,7 @@ type GetIcebergStatusResponse struct {
 
 func (x *GetIcebergStatusResponse) Reset() {
 	*x = GetIcebergStatusResponse{}
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[1]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -97,7 +437,7 @@ func (x *GetIcebergStatusResponse) String() string {
 func (*GetIcebergStatusResponse) ProtoMessage() {}
 
 func (x *GetIcebergStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[1]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -110,7 +450,7 @@ func (x *GetIcebergStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIcebergStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetIcebergStatusResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{1}
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetIcebergStatusResponse) GetTopics() []*IcebergTopic {
@@ -151,13 +491,19 @@ type IcebergTopic struct {
 	// Offsets that were deleted before they reached the table.
 	MissingOffsets int64               `protobuf:"varint,20,opt,name=missing_offsets,json=missingOffsets,proto3" json:"missing_offsets,omitempty"`
 	Partitions     []*IcebergPartition `protobuf:"bytes,21,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Set while a rising share of the latest records are dead letters.
+	RecentDeadLetters *IcebergRecentDeadLetters `protobuf:"bytes,22,opt,name=recent_dead_letters,json=recentDeadLetters,proto3" json:"recent_dead_letters,omitempty"`
+	// The last replay of dead letters.
+	Replay *IcebergReplay `protobuf:"bytes,23,opt,name=replay,proto3" json:"replay,omitempty"`
+	// The table of the cluster that this one was restored from, until it is taken over or the topic gets a new table.
+	ParentLocation *string `protobuf:"bytes,24,opt,name=parent_location,json=parentLocation,proto3,oneof" json:"parent_location,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *IcebergTopic) Reset() {
 	*x = IcebergTopic{}
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[2]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -169,7 +515,7 @@ func (x *IcebergTopic) String() string {
 func (*IcebergTopic) ProtoMessage() {}
 
 func (x *IcebergTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[2]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -182,7 +528,7 @@ func (x *IcebergTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IcebergTopic.ProtoReflect.Descriptor instead.
 func (*IcebergTopic) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{2}
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *IcebergTopic) GetTopic() string {
@@ -332,6 +678,168 @@ func (x *IcebergTopic) GetPartitions() []*IcebergPartition {
 	return nil
 }
 
+func (x *IcebergTopic) GetRecentDeadLetters() *IcebergRecentDeadLetters {
+	if x != nil {
+		return x.RecentDeadLetters
+	}
+	return nil
+}
+
+func (x *IcebergTopic) GetReplay() *IcebergReplay {
+	if x != nil {
+		return x.Replay
+	}
+	return nil
+}
+
+func (x *IcebergTopic) GetParentLocation() string {
+	if x != nil && x.ParentLocation != nil {
+		return *x.ParentLocation
+	}
+	return ""
+}
+
+type IcebergRecentDeadLetters struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Percent int32                  `protobuf:"varint,1,opt,name=percent,proto3" json:"percent,omitempty"`
+	// The most frequent one, without the content of records.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IcebergRecentDeadLetters) Reset() {
+	*x = IcebergRecentDeadLetters{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IcebergRecentDeadLetters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IcebergRecentDeadLetters) ProtoMessage() {}
+
+func (x *IcebergRecentDeadLetters) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IcebergRecentDeadLetters.ProtoReflect.Descriptor instead.
+func (*IcebergRecentDeadLetters) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *IcebergRecentDeadLetters) GetPercent() int32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *IcebergRecentDeadLetters) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *IcebergRecentDeadLetters) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+type IcebergReplay struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Higher for a later request.
+	Id   int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Done bool  `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	// Dead letters that have become rows.
+	Rows int64 `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	// Dead letters that still cannot be converted.
+	Rejected int64 `protobuf:"varint,4,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// Dead letters in files that are unreadable, or that another engine has changed.
+	Skipped       int64 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IcebergReplay) Reset() {
+	*x = IcebergReplay{}
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IcebergReplay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IcebergReplay) ProtoMessage() {}
+
+func (x *IcebergReplay) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IcebergReplay.ProtoReflect.Descriptor instead.
+func (*IcebergReplay) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *IcebergReplay) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *IcebergReplay) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *IcebergReplay) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *IcebergReplay) GetRejected() int64 {
+	if x != nil {
+		return x.Rejected
+	}
+	return 0
+}
+
+func (x *IcebergReplay) GetSkipped() int64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
 type IcebergPartition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Partition int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -345,7 +853,7 @@ type IcebergPartition struct {
 
 func (x *IcebergPartition) Reset() {
 	*x = IcebergPartition{}
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[3]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +865,7 @@ func (x *IcebergPartition) String() string {
 func (*IcebergPartition) ProtoMessage() {}
 
 func (x *IcebergPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[3]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +878,7 @@ func (x *IcebergPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IcebergPartition.ProtoReflect.Descriptor instead.
 func (*IcebergPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{3}
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *IcebergPartition) GetPartition() int32 {
@@ -417,7 +925,7 @@ type IcebergGap struct {
 
 func (x *IcebergGap) Reset() {
 	*x = IcebergGap{}
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[4]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +937,7 @@ func (x *IcebergGap) String() string {
 func (*IcebergGap) ProtoMessage() {}
 
 func (x *IcebergGap) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_iceberg_proto_msgTypes[4]
+	mi := &file_streambus_v1_iceberg_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +950,7 @@ func (x *IcebergGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IcebergGap.ProtoReflect.Descriptor instead.
 func (*IcebergGap) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_iceberg_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *IcebergGap) GetKind() string {
@@ -484,14 +992,39 @@ var File_streambus_v1_iceberg_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_iceberg_proto_rawDesc = "" +
 	"\n" +
-	"\x1astreambus/v1/iceberg.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"Q\n" +
+	"\x1astreambus/v1/iceberg.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x01\n" +
+	"\x19CreateIcebergTableRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\tR\x04from\x12N\n" +
+	"\aoffsets\x18\x03 \x03(\v24.streambus.v1.CreateIcebergTableRequest.OffsetsEntryR\aoffsets\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x1a:\n" +
+	"\fOffsetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x93\x01\n" +
+	"\x1aCreateIcebergTableResponse\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1f\n" +
+	"\blocation\x18\x03 \x01(\tH\x00R\blocation\x88\x01\x01\x12\x18\n" +
+	"\aoffsets\x18\x04 \x03(\x03R\aoffsetsB\v\n" +
+	"\t_location\"7\n" +
+	"\x1fReplayIcebergDeadLettersRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"m\n" +
+	" ReplayIcebergDeadLettersResponse\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x123\n" +
+	"\x06replay\x18\x02 \x01(\v2\x1b.streambus.v1.IcebergReplayR\x06replay\"3\n" +
+	"\x1bTakeOverIcebergTableRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"j\n" +
+	"\x1cTakeOverIcebergTableResponse\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1a\n" +
+	"\blocation\x18\x02 \x01(\tR\blocation\x12\x18\n" +
+	"\arecords\x18\x03 \x01(\x03R\arecords\"Q\n" +
 	"\x17GetIcebergStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x01(\bR\n" +
 	"partitions\"N\n" +
 	"\x18GetIcebergStatusResponse\x122\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1a.streambus.v1.IcebergTopicR\x06topics\"\xf0\x06\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.streambus.v1.IcebergTopicR\x06topics\"\xbf\b\n" +
 	"\fIcebergTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x14\n" +
@@ -517,12 +1050,26 @@ const file_streambus_v1_iceberg_proto_rawDesc = "" +
 	"\x0fmissing_offsets\x18\x14 \x01(\x03R\x0emissingOffsets\x12>\n" +
 	"\n" +
 	"partitions\x18\x15 \x03(\v2\x1e.streambus.v1.IcebergPartitionR\n" +
-	"partitionsB\b\n" +
+	"partitions\x12V\n" +
+	"\x13recent_dead_letters\x18\x16 \x01(\v2&.streambus.v1.IcebergRecentDeadLettersR\x11recentDeadLetters\x123\n" +
+	"\x06replay\x18\x17 \x01(\v2\x1b.streambus.v1.IcebergReplayR\x06replay\x12,\n" +
+	"\x0fparent_location\x18\x18 \x01(\tH\x05R\x0eparentLocation\x88\x01\x01B\b\n" +
 	"\x06_tableB\x14\n" +
 	"\x12_dead_letter_tableB\v\n" +
 	"\t_locationB\b\n" +
 	"\x06_errorB\x14\n" +
-	"\x12_maintenance_error\"\x7f\n" +
+	"\x12_maintenance_errorB\x12\n" +
+	"\x10_parent_location\"d\n" +
+	"\x18IcebergRecentDeadLetters\x12\x18\n" +
+	"\apercent\x18\x01 \x01(\x05R\apercent\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"}\n" +
+	"\rIcebergReplay\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\x12\x12\n" +
+	"\x04rows\x18\x03 \x01(\x03R\x04rows\x12\x1a\n" +
+	"\brejected\x18\x04 \x01(\x03R\brejected\x12\x18\n" +
+	"\askipped\x18\x05 \x01(\x03R\askipped\"\x7f\n" +
 	"\x10IcebergPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x10\n" +
@@ -535,9 +1082,12 @@ const file_streambus_v1_iceberg_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x03R\x02to\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at2x\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at2\xcb\x03\n" +
 	"\x0eIcebergService\x12f\n" +
-	"\x10GetIcebergStatus\x12%.streambus.v1.GetIcebergStatusRequest\x1a&.streambus.v1.GetIcebergStatusResponse\"\x03\x90\x02\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
+	"\x10GetIcebergStatus\x12%.streambus.v1.GetIcebergStatusRequest\x1a&.streambus.v1.GetIcebergStatusResponse\"\x03\x90\x02\x01\x12g\n" +
+	"\x12CreateIcebergTable\x12'.streambus.v1.CreateIcebergTableRequest\x1a(.streambus.v1.CreateIcebergTableResponse\x12y\n" +
+	"\x18ReplayIcebergDeadLetters\x12-.streambus.v1.ReplayIcebergDeadLettersRequest\x1a..streambus.v1.ReplayIcebergDeadLettersResponse\x12m\n" +
+	"\x14TakeOverIcebergTable\x12).streambus.v1.TakeOverIcebergTableRequest\x1a*.streambus.v1.TakeOverIcebergTableResponseBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
 var (
 	file_streambus_v1_iceberg_proto_rawDescOnce sync.Once
@@ -551,30 +1101,49 @@ func file_streambus_v1_iceberg_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_iceberg_proto_rawDescData
 }
 
-var file_streambus_v1_iceberg_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_streambus_v1_iceberg_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_streambus_v1_iceberg_proto_goTypes = []any{
-	(*GetIcebergStatusRequest)(nil),  // 0: streambus.v1.GetIcebergStatusRequest
-	(*GetIcebergStatusResponse)(nil), // 1: streambus.v1.GetIcebergStatusResponse
-	(*IcebergTopic)(nil),             // 2: streambus.v1.IcebergTopic
-	(*IcebergPartition)(nil),         // 3: streambus.v1.IcebergPartition
-	(*IcebergGap)(nil),               // 4: streambus.v1.IcebergGap
-	(*timestamppb.Timestamp)(nil),    // 5: google.protobuf.Timestamp
+	(*CreateIcebergTableRequest)(nil),        // 0: streambus.v1.CreateIcebergTableRequest
+	(*CreateIcebergTableResponse)(nil),       // 1: streambus.v1.CreateIcebergTableResponse
+	(*ReplayIcebergDeadLettersRequest)(nil),  // 2: streambus.v1.ReplayIcebergDeadLettersRequest
+	(*ReplayIcebergDeadLettersResponse)(nil), // 3: streambus.v1.ReplayIcebergDeadLettersResponse
+	(*TakeOverIcebergTableRequest)(nil),      // 4: streambus.v1.TakeOverIcebergTableRequest
+	(*TakeOverIcebergTableResponse)(nil),     // 5: streambus.v1.TakeOverIcebergTableResponse
+	(*GetIcebergStatusRequest)(nil),          // 6: streambus.v1.GetIcebergStatusRequest
+	(*GetIcebergStatusResponse)(nil),         // 7: streambus.v1.GetIcebergStatusResponse
+	(*IcebergTopic)(nil),                     // 8: streambus.v1.IcebergTopic
+	(*IcebergRecentDeadLetters)(nil),         // 9: streambus.v1.IcebergRecentDeadLetters
+	(*IcebergReplay)(nil),                    // 10: streambus.v1.IcebergReplay
+	(*IcebergPartition)(nil),                 // 11: streambus.v1.IcebergPartition
+	(*IcebergGap)(nil),                       // 12: streambus.v1.IcebergGap
+	nil,                                      // 13: streambus.v1.CreateIcebergTableRequest.OffsetsEntry
+	(*timestamppb.Timestamp)(nil),            // 14: google.protobuf.Timestamp
 }
 var file_streambus_v1_iceberg_proto_depIdxs = []int32{
-	2, // 0: streambus.v1.GetIcebergStatusResponse.topics:type_name -> streambus.v1.IcebergTopic
-	5, // 1: streambus.v1.IcebergTopic.last_commit:type_name -> google.protobuf.Timestamp
-	5, // 2: streambus.v1.IcebergTopic.behind_since:type_name -> google.protobuf.Timestamp
-	5, // 3: streambus.v1.IcebergTopic.failing_since:type_name -> google.protobuf.Timestamp
-	4, // 4: streambus.v1.IcebergTopic.gaps:type_name -> streambus.v1.IcebergGap
-	3, // 5: streambus.v1.IcebergTopic.partitions:type_name -> streambus.v1.IcebergPartition
-	5, // 6: streambus.v1.IcebergGap.at:type_name -> google.protobuf.Timestamp
-	0, // 7: streambus.v1.IcebergService.GetIcebergStatus:input_type -> streambus.v1.GetIcebergStatusRequest
-	1, // 8: streambus.v1.IcebergService.GetIcebergStatus:output_type -> streambus.v1.GetIcebergStatusResponse
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	13, // 0: streambus.v1.CreateIcebergTableRequest.offsets:type_name -> streambus.v1.CreateIcebergTableRequest.OffsetsEntry
+	10, // 1: streambus.v1.ReplayIcebergDeadLettersResponse.replay:type_name -> streambus.v1.IcebergReplay
+	8,  // 2: streambus.v1.GetIcebergStatusResponse.topics:type_name -> streambus.v1.IcebergTopic
+	14, // 3: streambus.v1.IcebergTopic.last_commit:type_name -> google.protobuf.Timestamp
+	14, // 4: streambus.v1.IcebergTopic.behind_since:type_name -> google.protobuf.Timestamp
+	14, // 5: streambus.v1.IcebergTopic.failing_since:type_name -> google.protobuf.Timestamp
+	12, // 6: streambus.v1.IcebergTopic.gaps:type_name -> streambus.v1.IcebergGap
+	11, // 7: streambus.v1.IcebergTopic.partitions:type_name -> streambus.v1.IcebergPartition
+	9,  // 8: streambus.v1.IcebergTopic.recent_dead_letters:type_name -> streambus.v1.IcebergRecentDeadLetters
+	10, // 9: streambus.v1.IcebergTopic.replay:type_name -> streambus.v1.IcebergReplay
+	14, // 10: streambus.v1.IcebergGap.at:type_name -> google.protobuf.Timestamp
+	6,  // 11: streambus.v1.IcebergService.GetIcebergStatus:input_type -> streambus.v1.GetIcebergStatusRequest
+	0,  // 12: streambus.v1.IcebergService.CreateIcebergTable:input_type -> streambus.v1.CreateIcebergTableRequest
+	2,  // 13: streambus.v1.IcebergService.ReplayIcebergDeadLetters:input_type -> streambus.v1.ReplayIcebergDeadLettersRequest
+	4,  // 14: streambus.v1.IcebergService.TakeOverIcebergTable:input_type -> streambus.v1.TakeOverIcebergTableRequest
+	7,  // 15: streambus.v1.IcebergService.GetIcebergStatus:output_type -> streambus.v1.GetIcebergStatusResponse
+	1,  // 16: streambus.v1.IcebergService.CreateIcebergTable:output_type -> streambus.v1.CreateIcebergTableResponse
+	3,  // 17: streambus.v1.IcebergService.ReplayIcebergDeadLetters:output_type -> streambus.v1.ReplayIcebergDeadLettersResponse
+	5,  // 18: streambus.v1.IcebergService.TakeOverIcebergTable:output_type -> streambus.v1.TakeOverIcebergTableResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_iceberg_proto_init() }
@@ -582,15 +1151,16 @@ func file_streambus_v1_iceberg_proto_init() {
 	if File_streambus_v1_iceberg_proto != nil {
 		return
 	}
-	file_streambus_v1_iceberg_proto_msgTypes[2].OneofWrappers = []any{}
-	file_streambus_v1_iceberg_proto_msgTypes[3].OneofWrappers = []any{}
+	file_streambus_v1_iceberg_proto_msgTypes[1].OneofWrappers = []any{}
+	file_streambus_v1_iceberg_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_iceberg_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_iceberg_proto_rawDesc), len(file_streambus_v1_iceberg_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
