@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -160,9 +161,15 @@ func (f *icebergFaults) loseResponse(match func(*http.Request) bool) {
 
 // hold delays the next matching request. release executes it and returns its status.
 func (f *icebergFaults) hold(match func(*http.Request) bool) (release func() int) {
+	return f.holdAfter(match, func() {})
+}
+
+// holdAfter is hold for a request that trigger causes.
+func (f *icebergFaults) holdAfter(match func(*http.Request) bool, trigger func()) (release func() int) {
 	var held atomic.Pointer[func() int]
 	ctx, cancel := context.WithCancel(f.t.Context())
-	f.intercept("a request is in flight", func() bool { return held.Load() != nil }, func(r *http.Request, apply func() int) bool {
+	trigger = sync.OnceFunc(trigger)
+	f.intercept("a request is in flight", func() bool { trigger(); return held.Load() != nil }, func(r *http.Request, apply func() int) bool {
 		if match(r) && held.CompareAndSwap(nil, &apply) {
 			<-ctx.Done()
 		}
