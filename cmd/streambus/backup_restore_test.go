@@ -52,7 +52,7 @@ func TestRestoreNoticesAnotherStore(t *testing.T) {
 	}
 }
 
-func TestRestoreSaysWhatBecomesOfIcebergTables(t *testing.T) {
+func TestRestoreReportsWhatBecomesOfIcebergTables(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1e9, 0)
 	for want, c := range map[tablesCase]struct {

@@ -1,5 +1,5 @@
-// Package icebergstatus has the messages of `streambus iceberg`, which the CLI and brokers share. Health findings and metrics derive
-// from them too. They are JSON: add fields, but never rename one.
+// Package icebergstatus has the messages of the `streambus iceberg` commands, which the CLI and brokers share. Health findings and metrics derive
+// from them too. They are JSON: add fields, but never rename one. Start with status.go; request.go has the requests.
 package icebergstatus
 
 import (

@@ -18,18 +18,18 @@ type WarehouseProbe struct {
 	Env   env.Env
 	Store *objstore.Store // unguarded
 
-	unanswered sync.Map // the storedToken whose challenge has timed out, by timeline root
+	timedOut sync.Map // the storedToken whose challenge has timed out, by timeline root
 }
 
-// CheckStopped returns nil if the owner of a timeline has shut down, or does not respond within challengeTimeout. While a challenge stays
-// unanswered, later calls do not wait again.
+// CheckStopped returns nil if the owner of a timeline has shut down, or does not respond within challengeTimeout. While that challenge has
+// no response, later calls do not wait again.
 func (p *WarehouseProbe) CheckStopped(ctx context.Context, root string) error {
 	object := warehousePrefix + tokenPrefix + root
 	first, err := readToken(ctx, p.Store, object)
 	if err != nil || first.Released {
 		return err
 	}
-	if known, ok := p.unanswered.Load(root); ok && known == first {
+	if known, ok := p.timedOut.Load(root); ok && known == first {
 		return nil
 	}
 	if first.exists() && first.Challenge == "" { // a running owner replaces a missing token by itself
@@ -49,7 +49,7 @@ func (p *WarehouseProbe) CheckStopped(ctx context.Context, root string) error {
 		case stored.ID != first.ID, stored.exists() && stored.Challenge == "":
 			return errRunning
 		case expired:
-			p.unanswered.Store(root, stored)
+			p.timedOut.Store(root, stored)
 			return nil
 		}
 		if !env.Sleep(ctx, p.Env.Clock, retryInterval) {

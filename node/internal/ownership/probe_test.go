@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-func TestProbeTellsRunningFromStoppedOwner(t *testing.T) {
+func TestProbeDistinguishesRunningFromStoppedOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.warehouse = true
