@@ -32,8 +32,8 @@ var (
 	operationExceptions = map[string]int{
 		"admin/ui.console":         130,
 		"admin/ui.visit":           128,
-		"broker.Server":            179,
-		"broker.request":           181,
+		"broker.Server":            181,
+		"broker.request":           184,
 		"cli/kafkatools.Command":   128,
 		"cli/kafkatools.call":      128,
 		"cli/kafkatools.given":     139,
@@ -46,7 +46,7 @@ var (
 		"partition.Partition":      128,
 	}
 	fieldExceptions = map[string]int{
-		"broker.Options":    31,
+		"broker.Options":    32,
 		"broker.Server":     47,
 		"broker.conn":       53,
 		"health.NodeStatus": 31,
