@@ -34,6 +34,7 @@ func TestIcebergReaders(t *testing.T) {
 	t.Run("key_value", s.testKeyValue)
 	t.Run("transactions", s.testTransactions)
 	t.Run("partitioning", s.testPartitioning)
+	t.Run("column_partitioning", s.testColumnPartitioning)
 	t.Run("dead_letters", s.testDeadLetters)
 	t.Run("re-created_topic", s.testRecreatedTopic)
 	t.Run("duckdb", s.testDuckDB)
