@@ -82,6 +82,10 @@ type Options struct {
 	RegistryLogin func(*http.Request) (rpc.User, error)
 	// Iceberg enables the Iceberg REST catalog under /iceberg. It requires API.
 	Iceberg *IcebergOptions
+	// IssueIcebergToken exchanges a password for a bearer token, and IcebergTokenUser is Login for such a token, which only the catalog
+	// accepts. Their errors are those of Login. If they are nil, the catalog issues no tokens.
+	IssueIcebergToken func(r *http.Request, user, password string) (token string, lifetime time.Duration, err error)
+	IcebergTokenUser  func(r *http.Request, token string) (rpc.User, error)
 }
 
 // ErrNoLogin: nobody has logged in.

@@ -64,18 +64,25 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.next.ServeHTTP(w, r.WithContext(rpc.WithInterrupt(ctx, request.InterruptRead)))
 }
 
-// admit refuses what a page of another site may have sent: such a page can make a browser call any address, also by a name that it lets
-// point there.
 func (g *guard) admit(r *http.Request) (rpc.User, error) {
+	if err := g.checkOrigin(r); err != nil {
+		return rpc.User{}, err
+	}
+	return g.login(r)
+}
+
+// checkOrigin refuses what a page of another site may have sent: such a page can make a browser call any address, also by a name that it lets
+// point there.
+func (g *guard) checkOrigin(r *http.Request) error {
 	if name := hostName(r.Host); !isAddress(name) && name != "localhost" && !strings.HasSuffix(name, ".localhost") && !g.knownHost(name) {
 		g.refused("host")
-		return rpc.User{}, ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
+		return ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
 	}
 	if err := g.origins.Check(r); err != nil {
 		g.refused("origin")
-		return rpc.User{}, ErrRefused("cross-origin write rejected: " + err.Error())
+		return ErrRefused("cross-origin write rejected: " + err.Error())
 	}
-	return g.login(r)
+	return nil
 }
 
 func hostName(host string) string {

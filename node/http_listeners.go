@@ -161,6 +161,8 @@ func (n *Node) serveHTTPListeners() error {
 	}
 	if auth.AcceptsPasswords() {
 		o.LogIn = auth.LogIn
+		o.IssueIcebergToken = auth.CatalogTokenIssuer(n.o.Config.Duration("iceberg.token.lifetime.ms"))
+		o.IcebergTokenUser = auth.CatalogUser
 	}
 	if n.o.Config.String("admin.metrics.authentication") == "required" {
 		o.MayScrape = func(r *http.Request) error { return access.authorize(auth, r, kmsg.ACLOperationDescribe) }

@@ -77,10 +77,14 @@ func (a *Authenticator) User(r *http.Request) (rpc.User, error) {
 
 // Authenticate is like User, but always requires a credential.
 func (a *Authenticator) Authenticate(r *http.Request) (rpc.User, error) {
+	return a.authenticateBy(r, a.verify)
+}
+
+func (a *Authenticator) authenticateBy(r *http.Request, verify func(*http.Request) (*security.Login, error)) (rpc.User, error) {
 	if err := a.checkTransport(r); err != nil {
 		return rpc.User{}, err
 	}
-	login, err := a.verify(r)
+	login, err := verify(r)
 	if err == nil {
 		err = login.Check(a.o.Now())
 	}

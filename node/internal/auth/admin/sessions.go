@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -66,30 +67,34 @@ func NewSessions(o SessionOptions) *Sessions {
 
 func (s *Sessions) begin(r *http.Request, verified verifiedLogin) *http.Cookie {
 	token := rand.Text()
+	s.add(idOf(token), verified, sessionLifetime, maxSessions)
+	cookie := s.ExpiredCookie(r)
+	cookie.Value = fmt.Sprintf("%d.%s", s.o.NodeID, token)
+	cookie.MaxAge = int(sessionLifetime / time.Second)
+	return cookie
+}
+
+// add begins a session. If the principal has reached the limit for sessions of that kind, it ends the oldest one.
+func (s *Sessions) add(id sessionID, verified verifiedLogin, lifetime time.Duration, limit int) {
 	now := s.o.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var oldest *session
 	count := 0
-	for id, other := range s.open {
+	for _, other := range s.open {
 		if !now.Before(other.expires) {
-			delete(s.open, id)
-		} else if other.login.Principal == verified.login.Principal {
+			delete(s.open, other.id)
+		} else if other.login.Principal == verified.login.Principal && other.id.isCatalogToken() == id.isCatalogToken() {
 			count++
 			if oldest == nil || other.expires.Before(oldest.expires) {
 				oldest = other
 			}
 		}
 	}
-	if count >= maxSessions {
+	if count >= limit {
 		delete(s.open, oldest.id)
 	}
-	id := idOf(token)
-	s.open[id] = &session{owner: s, id: id, verifiedLogin: verified, expires: now.Add(sessionLifetime)}
-	cookie := s.ExpiredCookie(r)
-	cookie.Value = fmt.Sprintf("%d.%s", s.o.NodeID, token)
-	cookie.MaxAge = int(sessionLifetime / time.Second)
-	return cookie
+	s.open[id] = &session{owner: s, id: id, verifiedLogin: verified, expires: now.Add(lifetime)}
 }
 
 // ExpiredCookie returns the cookie that removes a session's cookie from the browser.
@@ -133,8 +138,12 @@ func (s *Sessions) lookUp(r *http.Request) (verifiedLogin, error) {
 	if !ok {
 		return verifiedLogin{}, http.ErrNoCookie
 	}
+	return s.lookUpAt(r.Context(), node, id)
+}
+
+func (s *Sessions) lookUpAt(ctx context.Context, node int32, id sessionID) (verifiedLogin, error) {
 	if node != s.o.NodeID {
-		return (&remoteSession{client: s.nodes, node: node, id: id}).lookUp(r.Context())
+		return (&remoteSession{client: s.nodes, node: node, id: id}).lookUp(ctx)
 	}
 	return s.lookUpLocal(id)
 }

@@ -36,6 +36,7 @@ type sessionInfo struct {
 }
 
 // ServeHTTP serves the queries of other nodes. Sessions of PLAIN users are not shared, because those users are configured per node.
+// Their catalog tokens are, since every broker serves the same catalog.
 func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := sessionID(path.Base(r.URL.Path))
 	if r.Method == http.MethodDelete {
@@ -48,7 +49,7 @@ func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
-	if err != nil || found.mechanism == security.PlainMechanism {
+	if err != nil || found.mechanism == security.PlainMechanism && !id.isCatalogToken() {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
