@@ -1,9 +1,9 @@
 package cli
 
 import (
-	"slices"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 

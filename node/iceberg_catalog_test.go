@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -9,8 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 )
 
@@ -112,4 +117,14 @@ func TestCatalogTokenWorksOnAllNodesAndNowhereElse(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		form.expect("GET /iceberg/v1/config", "", 401, "request a new one")
 	})
+}
+
+func TestIcebergNameGoesToOneTopicOfARequest(t *testing.T) {
+	w := newIcebergTest(t)
+	w.startOn(env.NewMem())
+	configs := map[string]*string{"iceberg.mode": new("key_value"), "iceberg.table.name": new("shared")}
+	created, err := kadm.NewClient(w.client).CreateTopics(t.Context(), 1, 1, configs, "a", "b")
+	if err != nil || created["a"].Err != nil || !errors.Is(created["b"].Err, kerr.InvalidConfig) {
+		t.Errorf("%+v, %v", created, err)
+	}
 }

@@ -1,5 +1,6 @@
 // Package rest is a client of an Iceberg REST catalog, limited to loading, creating, renaming and committing to tables.
-// It never repeats a request that may have been applied. Start with tables.go.
+// Package table drives it. It never repeats a request that may have been applied. Start with tables.go; oauth.go and sigv4.go
+// authenticate the requests.
 package rest
 
 import (
