@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/node/internal/eventlog"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/telemetry"
@@ -31,11 +32,15 @@ func (n *Node) connectMonitor() {
 // startMonitoring is the last step of startup: from here on, the node reports itself as up. Both arguments are nil on a
 // dedicated controller.
 func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
+	builders := []*sasl.Builder{n.listenerSecurity.saslBuilder}
+	if tools := n.listenerSecurity.tools; tools != nil {
+		builders = append(builders, tools.listenerSecurity.saslBuilder)
+	}
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
-		IdentityProviders: n.listenerSecurity.saslBuilder.MonitorProviders(),
+		IdentityProviders: sasl.MonitorProviders(builders...),
 	}
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
 	if n.settings.broker {

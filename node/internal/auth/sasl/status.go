@@ -16,10 +16,25 @@ import (
 // maxCauseBytes limits a cause, which may quote a server's response.
 const maxCauseBytes = 1024
 
-// MonitorProviders starts to probe the directories until Close, and returns the function that reports the state of every directory and
-// token issuer. Call it once, when all listeners are open.
-func (b *Builder) MonitorProviders() func() []health.IdentityProvider {
+// MonitorProviders starts to probe the builders' directories until they are closed, and returns the function that reports the state of
+// every directory and token issuer. Call it once, when all listeners are open. A builder may be nil.
+func MonitorProviders(builders ...*Builder) func() []health.IdentityProvider {
 	var sources []func() health.IdentityProvider
+	for _, b := range builders {
+		if b != nil {
+			sources = append(sources, b.monitor()...)
+		}
+	}
+	return func() []health.IdentityProvider {
+		all := make([]health.IdentityProvider, len(sources))
+		for i, state := range sources {
+			all[i] = state()
+		}
+		return worstByName(all)
+	}
+}
+
+func (b *Builder) monitor() (sources []func() health.IdentityProvider) {
 	for _, d := range b.directories {
 		go d.Probe()
 		sources = append(sources, func() health.IdentityProvider {
@@ -33,13 +48,7 @@ func (b *Builder) MonitorProviders() func() []health.IdentityProvider {
 	for _, p := range b.providers {
 		sources = append(sources, func() health.IdentityProvider { return issuerState(p.Status()) })
 	}
-	return func() []health.IdentityProvider {
-		all := make([]health.IdentityProvider, len(sources))
-		for i, state := range sources {
-			all[i] = state()
-		}
-		return worstByName(all)
-	}
+	return sources
 }
 
 var errNoKeys = errors.New("the issuer has no signing key")
