@@ -24,7 +24,8 @@ tls: {secretName: certs}
 sasl: {secretName: users, superGroups: [ops]}
 admin: {passwordLogin: false}
 oidc: {issuerUrl: "https://127.0.0.1:1", clientId: console, secretName: sso, redirectUrl: "https://console.test/oidc/callback", audience: kafka}
-ldap: {urls: ["ldaps://127.0.0.1:1"], bindDn: 'CORP\reader', secretName: reader, caSecretName: corp, userBase: "ou=people,dc=test"}
+ldap: {urls: ["ldaps://127.0.0.1:1"], bindDn: 'CORP\reader', secretName: reader, caSecretName: corp, userBase: "ou=people,dc=test",
+  groupBase: "dc=test", groupLookup: tokenGroups, requiredGroups: [staff, admins]}
 `,
 	"node ports": `
 replicas: 1
@@ -197,6 +198,7 @@ func TestCompanyLogins(t *testing.T) {
 	for _, want := range []string{
 		"sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN,OAUTHBEARER\n", "super.users=User:admin;Group:ops\n", "admin.password.login.enable=false\n",
 		"sasl.oauthbearer.issuer.urls=https://127.0.0.1:1\n", `sasl.ldap.bind.dn=CORP\\reader`,
+		"sasl.ldap.group.lookup=tokenGroups\n", "sasl.ldap.required.group=staff,admins\n",
 		"admin.oidc.client.secret=${directory:/etc/streambus/oidc:clientSecret}\n",
 		"mountPath: /etc/streambus/oidc,", "mountPath: /etc/streambus/ldap,", "mountPath: /etc/streambus/ldap-ca,",
 	} {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -133,5 +134,38 @@ func TestSessionsEndOnAllNodes(t *testing.T) {
 	server.Close()
 	if _, ok := other.find(r); ok || other.End(r) == nil {
 		t.Error("a session is accepted, or reported as ended, although its node is unreachable")
+	}
+}
+
+// external is a renewable credential.
+type external struct {
+	revocable
+	down atomic.Bool
+}
+
+func (e *external) Renew(time.Time) (*security.Login, error) {
+	if e.down.Load() {
+		return nil, security.ErrProviderUnavailable
+	}
+	return &security.Login{Principal: security.User("bob")}, nil
+}
+
+func TestSessionOutlastsAnOutageOnAllNodes(t *testing.T) {
+	t.Parallel()
+	owner := NewSessions(SessionOptions{NodeID: 1, Now: time.Now})
+	server := httptest.NewServer(owner)
+	defer server.Close()
+	other := NewSessions(SessionOptions{NodeID: 2, Now: time.Now, DialNode: func(int32) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) }})
+	defer other.Close()
+	password := &external{}
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	r.AddCookie(owner.begin(r, verifiedLogin{&security.Login{Principal: security.User("bob"), Credential: password}, ldapMechanism}))
+	for _, want := range []error{security.ErrProviderUnavailable, nil} {
+		password.down.Store(want != nil)
+		for _, at := range []*Sessions{owner, other} {
+			if _, err := at.lookUp(r); !errors.Is(err, want) {
+				t.Errorf("node %d: got %v, want %v", at.o.NodeID, err, want)
+			}
+		}
 	}
 }
