@@ -27,7 +27,8 @@ func wantDue(t *testing.T, p *Partition, want string) {
 		}
 		for _, timestamp := range []int64{LatestTimestamp, MaxTimestamp, 0} {
 			got, err := p.ListOffset(ListRequest{Timestamp: timestamp, ReadCommitted: committed, CurrentLeaderEpoch: -1})
-			if err != nil || got.Offset > end || (got.Offset == end) != (timestamp == LatestTimestamp) {
+			atEnd := timestamp == LatestTimestamp || timestamp == 0 && end == 0 // a time finds the first waiting record
+			if err != nil || got.Offset > end || (got.Offset == end) != atEnd {
 				t.Fatalf("ListOffset(%d) = %d, %v; the due offset is %d", timestamp, got.Offset, err, end)
 			}
 		}
@@ -76,6 +77,38 @@ func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
 		}
 		wantWake(t, p, func() { n.happen(setConfigs("t", delayKey, "0")...) })
 		wantDue(t, p, "abc")
+	})
+}
+
+func TestLookupByTimeUsesDueTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", delayKey, "2500")
+		for _, value := range []string{"a", "b", "c", "d"} {
+			n.send(p, -1, batch(value)).waitOK()
+			n.advance(time.Second)
+		}
+		wantDue(t, p, "ab")
+		for _, row := range []struct {
+			at        kafkaproto.Timestamp // relative to the first append, like timestamp
+			undelayed bool
+			offset    kafkaproto.Offset
+			timestamp kafkaproto.Timestamp
+		}{
+			{at: 1, offset: 0, timestamp: 2500},
+			{at: 2500, offset: 0, timestamp: 2500},
+			{at: 2501, offset: 1, timestamp: 3500},
+			{at: 4000, offset: 2, timestamp: 4500}, // now
+			{at: 5000, offset: 2, timestamp: 5500}, // not past the due offset
+			{at: 5501, offset: -1, timestamp: -1 - testTime},
+			{at: 1, undelayed: true, offset: 1, timestamp: 1000},
+			{at: 3000, undelayed: true, offset: 3, timestamp: 3000},
+		} {
+			got, err := p.ListOffset(ListRequest{Timestamp: int64(testTime + row.at), Undelayed: row.undelayed, CurrentLeaderEpoch: -1})
+			if err != nil || got.Offset != row.offset || got.Timestamp != testTime+row.timestamp {
+				t.Errorf("%+v: got %+v, %v", row, got, err)
+			}
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"sort"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -38,9 +39,9 @@ type ListResult struct {
 var noListResult = ListResult{Offset: kafkaproto.NoOffset, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: kafkaproto.NoLeaderEpoch}
 
 // ListOffset serves ListOffsets for one partition. For a time, it returns the first record at or after that time that a
-// consumer could fetch: below the high watermark and the due offset and, with ReadCommitted, below the last stable
-// offset. It returns OFFSET_NOT_AVAILABLE while the high watermark may be below one that consumers have seen from an
-// earlier leader (KIP-207).
+// consumer could fetch: below the high watermark and, with ReadCommitted, below the last stable offset. On a delayed
+// topic, the time is a due time (findByDueTime). It returns OFFSET_NOT_AVAILABLE while the high watermark may be below
+// one that consumers have seen from an earlier leader (KIP-207).
 func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	v := p.snapshot(r.CurrentLeaderEpoch)
 	if v.err != nil {
@@ -50,6 +51,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	if r.ReadCommitted {
 		bound = p.lastStable(bound)
 	}
+	undelayedBound := bound
 	if !r.Replica && !r.Undelayed && (r.Timestamp >= LatestTimestamp || r.Timestamp == MaxTimestamp) {
 		var err error
 		if v.high, err = p.Gate.awaitDue(v.high); err != nil {
@@ -81,14 +83,41 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		if r.Timestamp < 0 {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
-		if ends := p.log().Ends(); ends.Start < ends.Local {
-			if at, ok, err := p.findTiered(kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
-				return p.searchResult(v, at, ok && at.Offset < bound, err)
-			}
+		if delay := p.topic.Load().delay; delay > 0 && !r.Replica && !r.Undelayed {
+			return p.findByDueTime(v, kafkaproto.Timestamp(r.Timestamp), delay, undelayedBound)
 		}
-		at, ok, err := p.log().FindTimestamp(kafkaproto.Timestamp(r.Timestamp), bound)
-		return p.searchResult(v, at, ok, err)
+		return p.findByTime(v, kafkaproto.Timestamp(r.Timestamp), bound)
 	}
+}
+
+// findByTime returns the first record below bound whose timestamp is at or after a time.
+func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset) (ListResult, error) {
+	if ends := p.log().Ends(); ends.Start < ends.Local {
+		if at, ok, err := p.findTiered(timestamp, ends.Local); ok || err != nil {
+			return p.searchResult(v, at, ok && at.Offset < bound, err)
+		}
+	}
+	at, ok, err := p.log().FindTimestamp(timestamp, bound)
+	return p.searchResult(v, at, ok, err)
+}
+
+// findByDueTime returns the first record that is due at or after a time, with its due time. v.high is the due offset.
+//
+// A consumer that seeks to a time expects the records that it could not have read before. A search by append time would skip those that
+// were waiting then. The search includes the records that are still waiting, because a Java consumer with auto.offset.reset=by_duration
+// retries until it gets an offset. The result never passes the due offset, so it skips none of them.
+func (p *Partition) findByDueTime(v snapshot, due kafkaproto.Timestamp, delay time.Duration, bound kafkaproto.Offset) (ListResult, error) {
+	millis := kafkaproto.Timestamp(delay.Milliseconds())
+	found, err := p.findByTime(v, max(due-millis, 0), bound)
+	if err != nil || found.Offset < 0 {
+		return found, err
+	}
+	found.Timestamp = max(found.Timestamp+millis, due)
+	if found.Offset > v.high {
+		found.Offset = v.high
+		found.LeaderEpoch = p.epochAt(v.high)
+	}
+	return found, nil
 }
 
 // resultAt returns the result for an offset that was not looked up by time.
