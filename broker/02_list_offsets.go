@@ -13,7 +13,8 @@ package broker
 //   - A duplicate partition gets a single entry, with INVALID_REQUEST.
 //   - Nodes attach a consumer lag query to lookups of the latest offset (kafkaproto.TagUnreadFrom).
 //   - In a topic with delivery.delay.ms, the latest offset is that of the first record that is not due yet
-//     (partition/delay.go).
+//     (partition/delay.go). A timestamp is a due time, and selects no offset past that one.
+//   - Lookups of the latest offset can also count or list waiting records (delay.go).
 //
 // Limitations:
 //   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
@@ -56,6 +57,7 @@ type offsetListing struct {
 	image            *controller.Image
 	duplicates       map[partitionKey]bool // true for partitions that the request lists more than once
 	listedDuplicates map[partitionKey]bool // duplicates that are already in the response
+	backoffRanges    int                   // in the response so far
 }
 
 // alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
@@ -108,6 +110,7 @@ func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicP
 		if p.UnknownTags.Len() > 0 && p.Timestamp == partition.LatestTimestamp {
 			addUnread(part, p, &out)
 			l.addWaiting(part, p, &out)
+			l.addBackoffs(part, p, &out)
 		}
 	}
 	return out

@@ -42,3 +42,36 @@ func TestUndelayedFetchNeedsDescribeConfigs(t *testing.T) {
 		})
 	}
 }
+
+func TestListingBackoffsNeedsGroupAndTopicACLs(t *testing.T) {
+	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
+	b := startBroker(t, func(s *brokerSetup) { s.authorizer = rec })
+	b.createTopic("jobs", 1)
+	c := b.dial()
+	const valid = `{"group":"g","limit":1}`
+	for _, row := range []struct {
+		body   string
+		denied permission
+		err    *kafkaproto.Error
+	}{
+		{body: valid},
+		{body: valid, denied: describeGroup, err: kafkaproto.ErrGroupAuthorizationFailed},
+		{body: valid, denied: readTopic, err: kafkaproto.ErrTopicAuthorizationFailed},
+		{body: `{"group":"g","limit":-1}`, err: kafkaproto.ErrInvalidRequest},
+		{body: "{", err: kafkaproto.ErrInvalidRequest},
+	} {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Timestamp = -1
+		p.UnknownTags.Set(kafkaproto.TagBackoffs, []byte(row.body))
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.Version = 7
+		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "jobs", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+		rec.during(func(need permission) bool { return need == row.denied }, func() {
+			got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
+			mustBeCode(t, row.body, got.ErrorCode, row.err)
+			if kafkaproto.HasTag(&got.UnknownTags, kafkaproto.TagBackoffs) != (row.err == nil) {
+				t.Errorf("%+v: got %+v", row, got)
+			}
+		})
+	}
+}

@@ -10,6 +10,7 @@
 //   - group_*, config_*, topic_*, partition_*, cluster_*, txn_*, acl_*, user, token, quota: one file for each command. group_reset_to.go
 //     has the rules of Kafka's reset-offsets, group_csv.go reads offsets files, partition_selection.go finds the partitions that a command
 //     line names.
+//   - waiting.go counts the records that a delay or a backoff holds back, and waiting_page.go lists them. record_scan.go reads chosen offsets.
 //   - output.go writes tables, JSON and YAML, escape.go keeps control characters out of them. format.go is the language of
 //     consume's --format. progress.go shows how far long work is.
 //   - text_input.go reads text files of any editor. security.go does TLS and SASL. profile.go stores addresses and credentials.

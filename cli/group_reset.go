@@ -41,7 +41,7 @@ type ResetOffset struct {
 	Partition int32  `json:"partition"`
 	Before    *int64 `json:"before"` // null: nothing was committed
 	Offset    int64  `json:"offset"`
-	Warning   string `json:"warning,omitempty"` // why it differs from the offset that was asked for
+	Warning   string `json:"warning,omitempty"` // why it differs from the requested offset, or which waiting records it skips
 }
 
 // WriteTable prints one line for each partition.

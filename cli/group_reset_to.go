@@ -188,7 +188,7 @@ func (s *resetScenario) offsets(
 			errs = append(errs, fmt.Errorf("%v: %w", p, err))
 			continue
 		}
-		offsets[p] = o
+		offsets[p] = limits[p].warnOfWaiting(o)
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
@@ -240,6 +240,7 @@ func (s *resetScenario) offset(group string, p topicPartition, l limits, committ
 type limits struct {
 	start, end, time int64
 	timeFound        bool
+	waiting          int64 // offsets before end that are not due yet; see includeWaiting
 }
 
 func (l limits) clamp(offset int64) newOffset {
@@ -250,6 +251,19 @@ func (l limits) clamp(offset int64) newOffset {
 		return newOffset{l.start, fmt.Sprintf("offset %d is before the log start offset, using %d", offset, l.start)}
 	}
 	return newOffset{offset: offset}
+}
+
+// warnOfWaiting adds a warning if a new offset is past the due offset of a delayed partition.
+func (l limits) warnOfWaiting(o newOffset) newOffset {
+	due := l.end - l.waiting
+	if l.waiting == 0 || o.offset <= due {
+		return o
+	}
+	if o.warning != "" {
+		o.warning += "; "
+	}
+	o.warning += fmt.Sprintf("skips offsets %d to %d, which are not due yet: reset to the latest offset to keep them", due, o.offset-1)
+	return o
 }
 
 func askLimits(ctx context.Context, admin *kadm.Client, wanted []topicPartition, s *resetScenario) (map[topicPartition]limits, error) {

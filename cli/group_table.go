@@ -52,6 +52,9 @@ func (d *GroupDescription) writeOffsets(w io.Writer) error {
 		if backoff {
 			cells = append(cells, p.Backoff.cells()...)
 		}
+		if p.Backoff != nil && p.Backoff.AtLimit {
+			cells = append(cells, "new records are paused: backoff limit reached")
+		}
 		if p.Error != "" {
 			cells = append(cells, p.Error)
 		}

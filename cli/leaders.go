@@ -2,18 +2,23 @@ package cli
 
 import (
 	"context"
+	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+var errNoLeaderResponse = errors.New("no response from the partition leader")
+
 // askLeaders asks the leaders of partitions for offsets (ListOffsets, key 2). ask completes the question about each, and found takes the answer.
-// Partitions whose leader does not answer, or with an error, are left out.
+// It returns the errors of the other partitions.
 func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPartition]T,
 	ask func(T, *kmsg.ListOffsetsRequestTopicPartition), found func(T, *kmsg.ListOffsetsResponseTopicPartition),
-) {
+) (failed map[topicPartition]error) {
+	failed = map[topicPartition]error{}
 	if len(of) == 0 {
-		return
+		return failed
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
@@ -23,6 +28,7 @@ func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPart
 			topic.Topic = key.topic
 			req.Topics = append(req.Topics, topic)
 		}
+		failed[key] = errNoLeaderResponse
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition = key.partition
 		ask(of[key], &p)
@@ -32,15 +38,25 @@ func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPart
 	for _, shard := range client.RequestSharded(ctx, req) {
 		resp, ok := shard.Resp.(*kmsg.ListOffsetsResponse)
 		if shard.Err != nil || !ok {
+			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, p := range t.Partitions {
+					failed[topicPartition{t.Topic, p.Partition}] = firstOf(shard.Err, errNoLeaderResponse)
+				}
+			}
 			continue
 		}
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
-				if asked, ok := of[topicPartition{t.Topic, p.Partition}]; ok && p.ErrorCode == 0 {
+				key := topicPartition{t.Topic, p.Partition}
+				if asked, ok := of[key]; ok && p.ErrorCode == 0 {
+					delete(failed, key)
 					found(asked, p)
+				} else if ok {
+					failed[key] = kerr.ErrorForCode(p.ErrorCode)
 				}
 			}
 		}
 	}
+	return failed
 }

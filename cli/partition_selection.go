@@ -139,7 +139,7 @@ func listedOffset(listed kadm.ListedOffsets, p topicPartition) (*int64, error) {
 		if ok && o.Err != nil {
 			return nil, o.Err
 		}
-		return nil, errors.New("no response from the partition leader")
+		return nil, errNoLeaderResponse
 	case o.Err != nil:
 		return nil, o.Err
 	}

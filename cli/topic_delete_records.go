@@ -10,6 +10,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // DeleteRecordsOptions says which records of a topic to delete.
@@ -65,6 +69,7 @@ type DeletedPartition struct {
 	Start     int64  `json:"start"`
 	End       int64  `json:"end"`
 	Deleted   int64  `json:"deleted"`
+	Waiting   int64  `json:"waiting,omitempty"` // offsets of a delayed topic that remain, and are not due yet
 	Error     string `json:"error,omitempty"`
 }
 
@@ -75,6 +80,8 @@ func (d *DeletedRecords) WriteTable(w io.Writer) error {
 		cells := []any{p.Partition, p.Before, p.Start, p.End, p.Deleted}
 		if p.Error != "" {
 			cells = append(cells, p.Error)
+		} else if p.Waiting > 0 {
+			cells = append(cells, fmt.Sprintf("waiting records kept: %d", p.Waiting))
 		}
 		t.Row(cells...)
 	}
@@ -102,11 +109,10 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 	if err != nil {
 		return nil, prefixed("delete records", err)
 	}
-	s := &resetScenario{kind: resetToEarliest}
-	if !o.Before.IsZero() {
-		s.kind, s.time = resetToTime, o.Before
+	ends, err := askLimits(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
+	if err == nil && !o.Before.IsZero() {
+		err = findByTimestamp(ctx, client, ends, o.Before)
 	}
-	ends, err := askLimits(ctx, admin, partitions, s)
 	if err != nil {
 		return nil, prefixed("delete records of "+o.Topic, err)
 	}
@@ -119,10 +125,44 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 		}
 		d.Partitions = append(d.Partitions, row)
 	}
+	d.countWaiting(ctx, client)
 	if o.DryRun {
 		return d, nil
 	}
 	return d, d.execute(ctx, admin)
+}
+
+// findByTimestamp adds to ends the first record at or after a time, up to the end offset. On a delayed topic too, it compares the records'
+// timestamps, and not their due times.
+func findByTimestamp(ctx context.Context, client *kgo.Client, ends map[topicPartition]limits, at time.Time) error {
+	keys := map[topicPartition]topicPartition{}
+	for p := range ends {
+		keys[p] = p
+	}
+	failed := askLeaders(ctx, client, keys, func(_ topicPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
+		req.Timestamp = max(at.UnixMilli(), 0)
+		req.UnknownTags.Set(kafkaproto.TagUndelayed, nil)
+	}, func(p topicPartition, resp *kmsg.ListOffsetsResponseTopicPartition) {
+		l := ends[p]
+		l.time = min(resp.Offset, l.end)
+		l.timeFound = resp.Offset >= 0
+		ends[p] = l
+	})
+	var errs []error
+	for _, p := range sortedKeys(failed) {
+		errs = append(errs, fmt.Errorf("%v: %w", p, failed[p]))
+	}
+	return errors.Join(errs...)
+}
+
+func (d *DeletedRecords) countWaiting(ctx context.Context, client *kgo.Client) {
+	rows := map[topicPartition]*DeletedPartition{}
+	for i, p := range d.Partitions {
+		rows[topicPartition{d.Topic, p.Partition}] = &d.Partitions[i]
+	}
+	queryWaiting(ctx, client, "", rows, func(p *DeletedPartition, due int64, w *WaitingRecords) {
+		p.Waiting = max(due+w.Records-max(due, p.Start), 0)
+	})
 }
 
 // row plans one partition. It refuses an offset behind the end, as the broker would, but before anything is deleted.

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,6 +16,7 @@ import (
 type WaitingRecords struct {
 	Records int64  `json:"records"`
 	NextDue string `json:"nextDue,omitempty"` // RFC 3339, by the leader's clock; empty without records
+	AtLimit bool   `json:"atLimit,omitempty"` // so many records are in backoff that the partition delivers no new ones
 }
 
 func (w *WaitingRecords) cells() []any {
@@ -37,9 +37,9 @@ func queryWaiting[T any](ctx context.Context, client *kgo.Client, group string, 
 		if !ok {
 			return
 		}
-		waiting := &WaitingRecords{Records: w.Records}
+		waiting := &WaitingRecords{Records: w.Records, AtLimit: w.AtLimit}
 		if w.Records > 0 {
-			waiting.NextDue = time.UnixMilli(int64(w.NextDue)).UTC().Format("2006-01-02T15:04:05.000Z")
+			waiting.NextDue = formatDue(int64(w.NextDue))
 		}
 		found(row, p.Offset, waiting)
 	})
@@ -93,7 +93,7 @@ func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicParti
 		}
 	}
 	queryWaiting(ctx, client, "", past, func(p topicPartition, end int64, w *WaitingRecords) {
-		ends[p] = limits{start: ends[p].start, end: end + w.Records}
+		ends[p] = limits{start: ends[p].start, end: end + w.Records, waiting: w.Records}
 	})
 }
 

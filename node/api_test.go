@@ -136,6 +136,8 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.TopicServiceDescribePartitionsProcedure, "GET /v1/topics/orders/partitions", "", topic, `"inSync":true`},
 			{v1.TopicServiceElectLeadersProcedure, "POST /v1/partitions:elect", `{"all":true}`, cluster, "not needed"},
 			{v1.TopicServiceListProducersProcedure, "GET /v1/topics/orders/producers", "", topic, "producerId"},
+			{v1.TopicServiceListWaitingRecordsProcedure, "GET /v1/topics/orders/waiting", "", topic, "has no delivery.delay.ms"},
+			{v1.GroupServiceListBackoffRecordsProcedure, "GET /v1/groups/billing/waiting", "", group, "GROUP_ID_NOT_FOUND"},
 			{v1.IcebergServiceGetIcebergStatusProcedure, "GET /v1/iceberg?topics=orders", "", topic, "has no Iceberg table"},
 			{v1.IcebergServiceCreateIcebergTableProcedure, "POST /v1/topics/orders/iceberg:new-table", `{"from":"now"}`, topic, "has no iceberg.warehouse.url"},
 			{v1.IcebergServiceReplayIcebergDeadLettersProcedure, "POST /v1/topics/orders/iceberg:replay", "", topic, "has no iceberg.warehouse.url"},

@@ -42,6 +42,7 @@ var routes = []route{
 	{"DELETE", "/v1/topics/{topics}", "Topic.DeleteTopics", noBody, ""},
 	{"GET", "/v1/topics/{topic}/partitions", "Topic.DescribePartitions", noBody, ""},
 	{"GET", "/v1/topics/{topic}/producers", "Topic.ListProducers", noBody, ""},
+	{"GET", "/v1/topics/{topic}/waiting", "Topic.ListWaitingRecords", noBody, ""},
 	{"POST", "/v1/partitions:elect", "Topic.ElectLeaders", jsonBody, ""},
 	{"GET", "/v1/iceberg", "Iceberg.GetIcebergStatus", noBody, ""},
 	{"POST", "/v1/topics/{topic}/iceberg:new-table", "Iceberg.CreateIcebergTable", jsonBody, ""},
@@ -58,6 +59,7 @@ var routes = []route{
 
 	{"GET", "/v1/groups", "Group.ListGroups", noBody, ""},
 	{"GET", "/v1/groups/{groups}", "Group.DescribeGroups", noBody, ""},
+	{"GET", "/v1/groups/{group}/waiting", "Group.ListBackoffRecords", noBody, ""},
 	{"DELETE", "/v1/groups/{groups}", "Group.DeleteGroups", noBody, ""},
 	{"POST", "/v1/groups/{group}/offsets:reset", "Group.ResetOffsets", jsonBody, ""},
 	{"POST", "/v1/groups/{group}/offsets:delete", "Group.DeleteOffsets", jsonBody, ""},

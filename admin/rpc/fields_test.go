@@ -33,6 +33,7 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		{cli.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {cli.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
 		{icebergstatus.Topic{}, &v1.IcebergTopic{}}, {cli.NewIcebergTableResult{}, &v1.CreateIcebergTableResponse{}},
 		{cli.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
+		{cli.WaitingPage{}, &v1.WaitingPage{}},
 	} {
 		checkFields(t, reflect.TypeOf(c.result), c.answer.ProtoReflect().Descriptor())
 	}

@@ -106,9 +106,7 @@ func group(v *visit) error {
 		}
 		v.include(history)
 	}
-	if stats := waitingStats("Waiting", g.Partitions, (*v1.GroupPartition).GetBackoff); stats != nil {
-		v.add("Redelivery backoff").Stats = stats
-	}
+	v.include(backoffSummary(g))
 	members := v.add("Members")
 	members.Table = &table{Head: head("Client ID", "Host", "Member ID", "Assignment"), Empty: "The group has no members."}
 	for _, member := range g.Members[:min(len(g.Members), pageSize)] {

@@ -35,12 +35,17 @@ func record(v *visit) error {
 		return invalid("invalid partition or offset: %.40s/%.40s", v.r.PathValue("partition"), v.r.PathValue("offset"))
 	}
 	place := fmt.Sprintf("%d:%d-%d", partition, offset, offset+1)
-	one := &oneRecord{}
-	one.request = &v1.ReadRequest{Topic: name, Ranges: []string{place}}
-	if err := v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, one); err != nil {
+	r, err := readRecord(v, name, place)
+	if err == nil && r == nil {
+		var waiting bool
+		if waiting, err = showWaitingRecord(v, name, int32(partition), offset); waiting || err != nil {
+			return err
+		}
+		r, err = readRecord(v, name, place) // it may have become due meanwhile
+	}
+	if err != nil {
 		return err
 	}
-	r := one.record
 	if r == nil {
 		return kafkaproto.ErrOffsetOutOfRange.With("no record at %s:%d:%d: it was deleted or compacted, or is a transaction marker", name, partition, offset)
 	}
@@ -101,6 +106,14 @@ func sizeOf(b []byte) string {
 		return "null"
 	}
 	return size(ptr(int64(len(b)))).Text
+}
+
+// readRecord returns the record in a range of one offset, or nil.
+func readRecord(v *visit, topic, offsets string) (*v1.Record, error) {
+	one := &oneRecord{}
+	one.request = &v1.ReadRequest{Topic: topic, Ranges: []string{offsets}}
+	err := v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, one)
+	return one.record, err
 }
 
 // oneRecord is a call that reads one record.

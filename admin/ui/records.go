@@ -108,12 +108,16 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
+		"On a delayed topic, times refer to when records became due.",
 	}}
 }
 
 func nothingFound(query url.Values, t *v1.TopicDescription, may allowed) string {
 	if query.Get("filter")+query.Get("from")+query.Get("to")+query.Get("at") != "" {
 		return "No matching records."
+	}
+	if slices.ContainsFunc(t.Partitions, func(p *v1.Partition) bool { return p.Waiting.GetRecords() > 0 }) {
+		return "No record is due yet. Select Waiting to list the records."
 	}
 	if !may.with(t.Name, "WRITE") {
 		return "The topic has no records."

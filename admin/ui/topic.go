@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,7 +42,12 @@ func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
 	v.Summary = []stat{
 		{"Status", topicStatus(t)}, {"Partitions", number(len(t.Partitions))}, {"Replication factor", number(t.ReplicationFactor)}, {"Records", recordCount(t)},
 	}
-	v.Summary = append(v.Summary, waitingStats("Waiting", t.Partitions, (*v1.Partition).GetWaiting)...)
+	if stats := waitingStats("Waiting", t.Partitions, (*v1.Partition).GetWaiting); stats != nil {
+		v.Summary = append(v.Summary, stats...)
+		if tab := (link{"Waiting", topicPage(name, "/waiting")}); !slices.Contains(v.Tabs, tab) {
+			v.Tabs = append(v.Tabs, tab)
+		}
+	}
 	return t, nil
 }
 

@@ -26,6 +26,7 @@ var views = map[string]view{
 	"GET /topics/{topic}/partitions":                   partitions,
 	"POST /topics/{topic}/partitions":                  addPartitions,
 	"GET /topics/{topic}/producers":                    topicProducers,
+	"GET /topics/{topic}/waiting":                      topicWaiting,
 	"GET /topics/{topic}/groups":                       topicGroups,
 	"GET /topics/{topic}/configs":                      topicConfigs,
 	"GET /topics/{topic}/schema":                       topicSchema,
@@ -33,6 +34,7 @@ var views = map[string]view{
 
 	"GET /groups":        groups,
 	"GET /group":         group,
+	"GET /group/waiting": groupWaiting,
 	"POST /group:reset":  resetGroup,
 	"POST /group:delete": deleteGroup,
 

@@ -47,6 +47,8 @@ var reads = []struct {
 	{v1.TopicServiceDescribeTopicsProcedure, `{"topics":["orders"]}`, "topics/orders", "topics", "topic describe orders", "retention.ms"},
 	{v1.TopicServiceDescribePartitionsProcedure, `{"topic":"orders"}`, "topics/orders/partitions", "partitions", "partition describe orders", `"replicas"`},
 	{v1.TopicServiceListProducersProcedure, `{"topic":"orders"}`, "topics/orders/producers", "producers", "partition producers orders", "producerId"},
+	{v1.TopicServiceListWaitingRecordsProcedure, `{"topic":"later"}`, "topics/later/waiting", "", "topic waiting later", "tomorrow"},
+	{v1.GroupServiceListBackoffRecordsProcedure, `{"group":"share"}`, "groups/share/waiting", "records", "", ""},
 	{v1.RecordServiceReadProcedure, `{"topic":"orders"}`, "topics/orders/records", "record", "consume orders --until-end", "hello"},
 	{v1.RecordServiceReadBatchesProcedure, `{"topic":"orders"}`, "topics/orders/batches", "batch", "", "hello"},
 	{v1.GroupServiceListGroupsProcedure, `{"details":true}`, "groups?details=true", "groups", "group list", "streams"},
@@ -151,6 +153,8 @@ func fillCluster(t *testing.T, addresses, admin string) {
 	b := "-b=" + addresses
 	must(t, "", "topic", "create", "orders", "--partitions", "4", "--replication-factor", "3", "--config", "retention.ms=100000000", b)
 	must(t, "hello\nworld\n", "produce", "orders", b)
+	must(t, "", "topic", "create", "later", "--config", "delivery.delay.ms=86400000", b)
+	must(t, "tomorrow\n", "produce", "later", b)
 	must(t, "", "acl", "add", "--topic", "orders", "--allow-principal", "alice", "--operation", "read", b)
 	must(t, "", "quota", "set", "--user", "alice", "--client-defaults", "producer_byte_rate=1000000", b)
 	open := func(o ...kgo.Opt) *kgo.Client {

@@ -124,7 +124,7 @@ var otherChanges = map[string]string{
 	"cluster verify": "orders", "cluster refresh-keys": "", "cluster timeline fork": "", "cluster timeline take-over": "",
 	"debug request": "ElectLeaders {}", "entrypoint": "", "serve": "",
 	"feature downgrade": "name=0", "feature upgrade": "name",
-	"iceberg new-table": "orders", "iceberg replay": "orders", "iceberg take-over": "orders",
+	"group redrive": "group", "iceberg new-table": "orders", "iceberg replay": "orders", "iceberg take-over": "orders",
 	"import": "file", "import back": "", "import finish": "file", "kubernetes ensure-secret": "name",
 	"kubernetes check-config": "name", "kubernetes check-upgrade": "",
 	"link create": "name", "link delete": "name", "link promote": "name", "link switch": "name", "link users": "file",

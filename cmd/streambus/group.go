@@ -18,7 +18,7 @@ func newGroup(a *app) *cobra.Command {
   streambus group reset-offsets billing --topic orders --to-earliest --execute
   streambus group delete billing`,
 	}
-	c.AddCommand(newGroupList(a), newGroupDescribe(a), newGroupResetOffsets(a), newGroupDelete(a), newGroupDeleteOffsets(a))
+	c.AddCommand(newGroupList(a), newGroupDescribe(a), newGroupResetOffsets(a), newGroupDelete(a), newGroupDeleteOffsets(a), newGroupWaiting(a), newGroupRedrive(a))
 	group(c)
 	return c
 }
@@ -142,7 +142,7 @@ func newGroupResetOffsets(a *app) *cobra.Command {
 		Short: "Reset the committed offsets of inactive groups",
 		Long: `Shows the new offsets, and commits them only with --execute. The flags match kafka-consumer-groups --reset-offsets. An
 out-of-range offset is clamped, with a warning. A time after the last record selects the end offset. Times without a
-zone are UTC.
+zone are UTC. On a delayed topic, a time selects the first record that was not due before it.
 
 --from-file reads one line per partition, TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, as written by --export
 and by Kafka's tool. Fields can also be separated by semicolons, tabs or spaces, and a header line is optional. --export

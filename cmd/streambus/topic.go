@@ -18,7 +18,7 @@ func newTopic(a *app) *cobra.Command {
   streambus topic alter orders --partitions 24
   streambus topic delete orders`,
 	}
-	c.AddCommand(newTopicCreate(a), newTopicList(a), newTopicDescribe(a), newTopicAlter(a), newTopicDelete(a), newTopicDeleteRecords(a))
+	c.AddCommand(newTopicCreate(a), newTopicList(a), newTopicDescribe(a), newTopicAlter(a), newTopicDelete(a), newTopicDeleteRecords(a), newTopicWaiting(a))
 	group(c)
 	return c
 }

@@ -1300,8 +1300,10 @@ type DeletedPartition struct {
 	Start       int64                  `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`
 	End         int64                  `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
 	// Offsets, not records: compaction and transactions leave gaps.
-	Deleted       int64   `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	Error         *string `protobuf:"bytes,6,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	Deleted int64   `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Error   *string `protobuf:"bytes,6,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	// For a delayed topic: the offsets that remain, and are not due yet.
+	Waiting       *int64 `protobuf:"varint,7,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1376,6 +1378,13 @@ func (x *DeletedPartition) GetError() string {
 		return *x.Error
 	}
 	return ""
+}
+
+func (x *DeletedPartition) GetWaiting() int64 {
+	if x != nil && x.Waiting != nil {
+		return *x.Waiting
+	}
+	return 0
 }
 
 var File_streambus_v1_records_proto protoreflect.FileDescriptor
@@ -1504,15 +1513,18 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x03 \x03(\v2\x1e.streambus.v1.DeletedPartitionR\n" +
 	"partitions\x12+\n" +
-	"\x06errors\x18\x04 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xba\x01\n" +
+	"\x06errors\x18\x04 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xe5\x01\n" +
 	"\x10DeletedPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12!\n" +
 	"\fstart_before\x18\x02 \x01(\x03R\vstartBefore\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\x03R\x05start\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\x03R\adeleted\x12\x19\n" +
-	"\x05error\x18\x06 \x01(\tH\x00R\x05error\x88\x01\x01B\b\n" +
-	"\x06_error2\xb0\x04\n" +
+	"\x05error\x18\x06 \x01(\tH\x00R\x05error\x88\x01\x01\x12\x1d\n" +
+	"\awaiting\x18\a \x01(\x03H\x01R\awaiting\x88\x01\x01B\b\n" +
+	"\x06_errorB\n" +
+	"\n" +
+	"\b_waiting2\xb0\x04\n" +
 	"\rRecordService\x12D\n" +
 	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12F\n" +
 	"\aProduce\x12\x1c.streambus.v1.ProduceRequest\x1a\x1d.streambus.v1.ProduceResponse\x12H\n" +

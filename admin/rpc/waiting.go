@@ -1,0 +1,37 @@
+package rpc
+
+import (
+	"context"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// ListWaitingRecords implements v1.TopicServiceHandler.
+func (topicService) ListWaitingRecords(ctx context.Context, req *v1.ListWaitingRecordsRequest) (*v1.WaitingPage, error) {
+	selection, err := selected(req.Topic, req.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	return waitingPage(cli.ListWaitingRecords(ctx, target(ctx), cli.WaitingOptions{Topics: selection, PageSize: int(req.PageSize), PageToken: req.PageToken}))
+}
+
+// ListBackoffRecords implements v1.GroupServiceHandler.
+func (groupService) ListBackoffRecords(ctx context.Context, req *v1.ListBackoffRecordsRequest) (*v1.WaitingPage, error) {
+	if err := checkNames("group", []string{req.Group}); err != nil {
+		return nil, err
+	}
+	selections, err := parseSelections(distinct(req.Topics))
+	if err != nil {
+		return nil, err
+	}
+	o := cli.WaitingOptions{Topics: selections, PageSize: int(req.PageSize), PageToken: req.PageToken}
+	return waitingPage(cli.ListBackoffRecords(ctx, target(ctx), req.Group, o))
+}
+
+func waitingPage(page *cli.WaitingPage, err error) (*v1.WaitingPage, error) {
+	if page == nil {
+		return nil, err
+	}
+	return answer(&v1.WaitingPage{Errors: errorsOf(err)}, page)
+}
