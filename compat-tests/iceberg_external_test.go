@@ -18,7 +18,7 @@ func testIcebergExternalCatalog(t *testing.T, serializers, python, java *driver)
 		"--set", "iceberg.catalog.url="+catalog.URI, "--set", "iceberg.catalog.credential=client:s3cret")...)
 	s := &icebergSite{sys: b, catalog: catalog.URI, external: true, registry: "http://" + registry, serializers: serializers}
 	s.connect(t, python, java)
-	t.Run("evolution", func(t *testing.T) { icebergEvolutionCases[0].run(t, *s) })
+	t.Run("evolution", func(t *testing.T) { icebergEvolutionCases[0].run(t, *s, "schema") })
 	t.Run("partitioning", s.testPartitioning)
 	t.Run("column_partitioning", s.testColumnPartitioning)
 	t.Run("dead_letters", s.testDeadLetters)

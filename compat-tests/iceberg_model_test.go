@@ -22,7 +22,7 @@ import (
 
 func startIcebergDriver(t *testing.T, name string) *driver {
 	t.Helper()
-	versions := map[string]string{"python": "0.12", "java": "1.12", "spark": "1.12", "serializers": "2."}
+	versions := map[string]string{"python": "0.12", "java": "1.12", "spark": "1.12", "serializers": "2.", "polars": "2.", "chdb": "4."}
 	return startDriver(t, &broker{}, client{Name: name, Version: versions[name], Command: []string{"iceberg/run"}})
 }
 
@@ -89,6 +89,7 @@ type icebergTopic struct {
 	name        string
 	table       string
 	producer    *kgo.Client
+	flat        bool // the value's fields are top-level columns; rows and valueType still have the form of schema mode
 	valueType   any
 	transform   string
 	rows        []fields
@@ -101,6 +102,7 @@ func (s *icebergSite) createTopic(t *testing.T, name, mode string, configs ...st
 	t.Helper()
 	createTopic(t, s.sys, name, icebergPartitions, append(configs, "iceberg.mode", mode, "iceberg.commit.interval.ms", "100", "retention.ms", "-1")...)
 	x := &icebergTopic{t: t, site: s, name: name, table: name, valueType: "binary", transform: "day"}
+	x.flat = mode != "key_value" && mode != "schema"
 	x.producer = x.newProducer()
 	return x
 }
@@ -284,18 +286,46 @@ func (x *icebergTopic) check() {
 	x.t.Helper()
 	x.await()
 	for _, d := range x.site.readers {
-		x.checkTable(d, x.table, fields{"value": x.valueType}, x.transform, x.rows)
+		x.checkTable(d, x.table, x.arrange(withMetadataTypes(fields{"value": x.valueType}), "boolean"), x.transform, x.tableRows())
 		if len(x.deadLetters) > 0 || x.site.totals(x.t, x.deadLetterTable()).Records > 0 {
-			x.checkTable(d, x.deadLetterTable(), fields{"value": "binary", "reason": "string"}, "", x.deadLetters)
+			x.checkTable(d, x.deadLetterTable(), withMetadataTypes(fields{"value": "binary", "reason": "string"}), "", x.deadLetters)
 		}
 	}
 }
 
-func (x *icebergTopic) checkTable(d *driver, table string, types fields, transform string, rows []fields) {
-	x.t.Helper()
+func withMetadataTypes(types fields) fields {
 	maps.Copy(types, fields{
 		"partition": "int", "offset": "long", "timestamp": "timestamptz", "key": "binary", "headers": []any{fields{"key": "string", "value": "binary"}},
 	})
+	return types
+}
+
+// arrange converts a row, or its types, to the table's layout.
+func (x *icebergTopic) arrange(row fields, tombstone any) fields {
+	if !x.flat {
+		return row
+	}
+	metadata := maps.Clone(row)
+	metadata["tombstone"] = tombstone
+	delete(metadata, "value")
+	flat := fields{"_kafka": metadata}
+	if value, ok := row["value"].(fields); ok {
+		maps.Copy(flat, value)
+	} else if row["value"] != nil {
+		flat["_value"] = row["value"]
+	}
+	return flat
+}
+
+func (x *icebergTopic) tableRows() (rows []fields) {
+	for _, row := range x.rows {
+		rows = append(rows, x.arrange(row, row["value"] == nil))
+	}
+	return rows
+}
+
+func (x *icebergTopic) checkTable(d *driver, table string, types fields, transform string, rows []fields) {
+	x.t.Helper()
 	scan := x.scan(d, table, icebergFilter{})
 	what := d.client.Name + ": " + table
 	if got, want := formatNotation(x.t, scan.Types), formatNotation(x.t, types); got != want {
@@ -304,7 +334,7 @@ func (x *icebergTopic) checkTable(d *driver, table string, types fields, transfo
 	if scan.Transform != transform {
 		x.t.Errorf("%s is partitioned by %q, want %q", what, scan.Transform, transform)
 	}
-	x.compare(what, scan, rows, types["reason"] != nil)
+	x.compare(d, what, scan, rows, table != x.table)
 }
 
 // checkFilter returns the most files that a reader had to open.
@@ -312,7 +342,7 @@ func (x *icebergTopic) checkFilter(where icebergFilter) (files int) {
 	x.t.Helper()
 	for _, d := range x.site.readers {
 		scan := x.scan(d, x.table, where)
-		x.compare(fmt.Sprintf("%s: %s where %v", d.client.Name, x.name, where), scan, slices.DeleteFunc(slices.Clone(x.rows), where.excludes), false)
+		x.compare(d, fmt.Sprintf("%s: %s where %v", d.client.Name, x.name, where), scan, slices.DeleteFunc(x.tableRows(), where.excludes), false)
 		files = max(files, scan.Files)
 	}
 	return files
@@ -323,7 +353,7 @@ func (x *icebergTopic) checkLookups(columns ...string) {
 	x.t.Helper()
 	seen := map[icebergFilter]bool{}
 	for _, column := range columns {
-		for _, row := range x.rows {
+		for _, row := range x.tableRows() {
 			where := icebergFilter{Column: column, Op: "="}
 			where.Literal = where.valueIn(row)
 			if !seen[where] {
@@ -334,7 +364,7 @@ func (x *icebergTopic) checkLookups(columns ...string) {
 	}
 }
 
-func (x *icebergTopic) compare(what string, got icebergScan, want []fields, withReason bool) {
+func (x *icebergTopic) compare(d *driver, what string, got icebergScan, want []fields, withReason bool) {
 	x.t.Helper()
 	surplus := map[string]int{}
 	reasons := map[string]string{}
@@ -345,12 +375,12 @@ func (x *icebergTopic) compare(what string, got icebergScan, want []fields, with
 			x.t.Errorf("%s: no reason in %s", what, text)
 		}
 		delete(row, "reason")
-		key := formatNotation(x.t, row)
+		key := formatNotation(x.t, x.asReadBy(d, row))
 		surplus[key]++
 		reasons[key] = reason
 	}
 	for _, row := range want {
-		surplus[formatNotation(x.t, row)]--
+		surplus[formatNotation(x.t, x.asReadBy(d, row))]--
 	}
 	var diff []string
 	for _, row := range slices.Sorted(maps.Keys(surplus)) {

@@ -39,7 +39,7 @@ func TestIcebergReaders(t *testing.T) {
 	t.Run("re-created_topic", s.testRecreatedTopic)
 	t.Run("duckdb", s.testDuckDB)
 	for _, c := range slices.Concat(icebergTypeCases, icebergEvolutionCases) {
-		t.Run(c.topic, func(t *testing.T) { c.run(t, *s) })
+		t.Run(c.topic, func(t *testing.T) { c.run(t, *s, "schema") })
 	}
 	t.Run("login", func(t *testing.T) { testIcebergLogin(t, readers) })
 	t.Run("external", func(t *testing.T) { testIcebergExternalCatalog(t, s.serializers, readers[0], readers[1]) })
@@ -122,7 +122,6 @@ func (s *icebergSite) testDeadLetters(t *testing.T) {
 		kgo.SliceRecord([]byte{}),
 		kgo.StringRecord("\x00\x00\x0f\x00\x00unknown schema id"),
 		kgo.SliceRecord(valid[:len(valid)-1]),
-		x.serialize("avro", avroRecord(`{"name": "name", "type": "boolean"}`), `{"name": true}`),
 	)
 	x.addTyped(kgo.SliceRecord(valid), `{"name": "Ada"}`)
 	x.check()

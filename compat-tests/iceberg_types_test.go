@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// icebergCase is a topic in schema mode.
+// icebergCase is a topic with a schema.
 type icebergCase struct {
 	topic   string
 	kind    string
@@ -26,9 +26,9 @@ type typedRecord struct {
 }
 
 // run checks the table with one file per record, and again after these files are merged.
-func (c icebergCase) run(t *testing.T, s icebergSite) {
+func (c icebergCase) run(t *testing.T, s icebergSite, mode string) {
 	s.readers = slices.DeleteFunc(slices.Clone(s.readers), func(d *driver) bool { return d.client.Name == c.except })
-	x := s.createTopic(t, c.topic, "schema")
+	x := s.createTopic(t, c.topic, mode)
 	x.valueType = parseNotation(t, c.types)
 	tombstone := func() { x.add(&kgo.Record{Key: []byte("tombstone")}) }
 	tombstone() // into a file without the column value
@@ -41,7 +41,10 @@ func (c icebergCase) run(t *testing.T, s icebergSite) {
 	check := func() {
 		x.check()
 		for name := range strings.FieldsSeq(c.lookups) {
-			x.checkLookups("value." + name)
+			if !x.flat {
+				name = "value." + name
+			}
+			x.checkLookups(name)
 		}
 	}
 	check()

@@ -184,8 +184,8 @@ iceberg_works() { [ -f "$(iceberg_folder "$1")/complete" ]; }
 iceberg_install() {
   local reader="$1" folder="$2"
   case "$reader" in
-    python) python3 -m venv "$folder" &&
-      "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r drivers/iceberg/requirements.txt ;;
+    python | engines) python3 -m venv "$folder" &&
+      "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r "drivers/iceberg/${reader/python/requirements}.txt" ;;
     *) mvn -q -B -f "drivers/iceberg/$reader.xml" dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
       javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" drivers/iceberg/{ReaderDriver,"$(iceberg_class "$reader")"}.java ;;
   esac && touch "$folder/complete"
@@ -247,6 +247,7 @@ if [ "$tier" = all ]; then
   for language in java python node; do
     have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
   done
+  have "Polars and chdb" iceberg_works engines -- into "$(iceberg_folder engines)" iceberg_install engines
   have "the schema registry client for node" registry_works node -- into "$(registry_folder node)" registry_install node
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"

@@ -6,6 +6,7 @@ iceberg_class() { case "$1" in java) echo CatalogDriver ;; spark) echo SparkDriv
 iceberg_folder() {
   case "$1" in
     python) cached iceberg-python "$drivers/iceberg/requirements.txt" ;;
+    polars | chdb | engines) cached iceberg-engines "$drivers/iceberg/"{requirements.txt,engines.txt} ;;
     *) cached "iceberg-$1" "$drivers/iceberg/"{"$1.xml",ReaderDriver.java,"$(iceberg_class "$1").java"} ;;
   esac
 }

@@ -86,4 +86,5 @@ class Reader:
         return {"rows": connection.sql(query).fetchall()}
 
 
-serve("python", pyiceberg.__version__, Reader())
+if __name__ == "__main__":
+    serve("python", pyiceberg.__version__, Reader())
