@@ -96,6 +96,7 @@ func (b *replayBatch) add(ctx context.Context, letter *translate.DeadLetter) (er
 			next, err := translate.Evolve(b.layout, evolve.Change)
 			if convertible = err == nil && attempt <= maxSchemaChanges; convertible {
 				b.layout = next
+				b.layout.Transform = b.round.rows.ResolveTransformFor(next.Schema) // a partition column may be new
 			}
 		} else if !errors.Is(err, translate.ErrFull) {
 			return err

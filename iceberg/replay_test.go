@@ -33,12 +33,16 @@ type replayTest struct {
 }
 
 func newReplayTest(t *testing.T) *replayTest {
+	return newReplayTestWith(t, map[string]string{"iceberg.mode": "key_value"})
+}
+
+func newReplayTestWith(t *testing.T, configs map[string]string) *replayTest {
 	x := &replayTest{T: t, env: env.System()}
 	x.env.Clock = env.NewFakeClock(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	x.store = objstore.NewMem(x.env.Clock).Store("", objstore.Options{Env: x.env, Attempts: 1})
 	x.topic = &topic{
 		Topic:  &controller.Topic{Name: "orders"},
-		config: config.IcebergOf(map[string]string{"iceberg.mode": "key_value"}),
+		config: config.IcebergOf(configs),
 		table:  table.Identity{Root: "cluster", Topic: "orders", ID: strings.Repeat("ab", 16)},
 	}
 	c := x.newCommitter(nil)
@@ -53,7 +57,7 @@ func newReplayTest(t *testing.T) *replayTest {
 			if offset == 3 {
 				reason = unparsableBatch
 			}
-			x.check(out.Reject(0, &kafkaproto.Record{Offset: offset, Value: []byte("v")}, reason))
+			x.check(out.Reject(0, &kafkaproto.Record{Offset: offset, Value: fmt.Appendf(nil, `{"odd": %d, "f%d": 1}`, offset%2, offset/5)}, reason))
 		}
 		_, r.letters, err = out.Close()
 		x.check(err)
@@ -182,6 +186,16 @@ func TestReplayIsExactlyOnceIfAFormerCommitterResumesAtAnyWrite(t *testing.T) {
 		if writes < pauseAt {
 			return
 		}
+	}
+}
+
+func TestReplayAddsColumnsAndPartitionsByThem(t *testing.T) {
+	x := newReplayTestWith(t, map[string]string{"iceberg.mode": "json", "iceberg.partition.by": "identity(odd)"})
+	got, err := x.replay(x.newCommitter(nil))
+	x.check(err)
+	// Offset 5 adds a column, and so begins a third file.
+	if rows, files := x.files(x.topic.table); got != firstReplay || len(files) != 3 || len(rows.Schema().Fields) < 4 {
+		t.Errorf("%+v, files %+v, columns %+v", got, files, rows.Schema().Fields)
 	}
 }
 

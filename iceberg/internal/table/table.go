@@ -79,6 +79,13 @@ func (t *Table) ResolveTransform(partitionBy string) spec.Transform {
 	return transform
 }
 
+// ResolveTransformFor is the last ResolveTransform for a schema that has not been committed yet.
+func (t *Table) ResolveTransformFor(schema spec.Schema) spec.Transform {
+	current, _ := t.state.metadata.Spec(t.state.metadata.DefaultSpecID)
+	transform, _ := spec.ResolveTransform(t.partitionBy, schema, current)
+	return transform
+}
+
 func (t *Table) resolveTransform() (spec.Transform, error) {
 	current, _ := t.state.metadata.Spec(t.state.metadata.DefaultSpecID)
 	return spec.ResolveTransform(t.partitionBy, t.Schema(), current)
