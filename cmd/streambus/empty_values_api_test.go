@@ -43,6 +43,11 @@ var apiChanges = map[protoreflect.Name]struct {
 	"TerminateTransactions": {"POST /v1/transactions:terminate", `{"transactionalIds":"payments"}`, 404},
 	"UndrainBroker":         {"DELETE /v1/nodes/{node}/drain", `{"node":"1"}`, 200},
 	"UpdateFeatures":        {"PATCH /v1/features", `{"levels":"streambus.version"}`, 200},
+
+	// The node has no warehouse.
+	"CreateIcebergTable":       {"POST /v1/topics/{topic}/iceberg:new-table", `{"topic":"orders","from":"now"}`, 400},
+	"ReplayIcebergDeadLetters": {"POST /v1/topics/{topic}/iceberg:replay", `{"topic":"orders"}`, 400},
+	"TakeOverIcebergTable":     {"POST /v1/topics/{topic}/iceberg:take-over", `{"topic":"orders"}`, 400},
 }
 
 // send makes a request such as "GET /v1/topics" as a super user, and follows no redirect.
