@@ -46,27 +46,54 @@ func benchOrder(random *rand.Rand) []byte {
 	return b
 }
 
+// benchOrderJSON returns about 370 bytes of plain JSON with the fields of benchOrderSchema.
+func benchOrderJSON(random *rand.Rand) []byte {
+	b := fmt.Appendf(make([]byte, 0, 400), `{"id":%d,"customer":{"email":"customer%d@example.com","session":"%016x%016x"},`,
+		random.IntN(1e9), random.IntN(1e6), random.Uint64(), random.Uint64())
+	b = fmt.Appendf(b, `"note":"leave the parcel at door %d of building %d","items":[`, random.IntN(100), random.IntN(100))
+	for range 4 {
+		b = fmt.Appendf(b, `{"sku":"article-%05d","count":%d,"price":%.2f},`, random.IntN(50_000), 1+random.IntN(5), float64(random.IntN(10_000))/100)
+	}
+	return append(b[:len(b)-1], "]}"...)
+}
+
+const benchOrderJSONSchema = `{"properties":{"id":{"type":"integer"},"note":{"type":"string"},
+	"customer":{"properties":{"email":{"type":"string"},"session":{"type":"string"}}},
+	"items":{"type":"array","items":{"properties":{"sku":{"type":"string"},"count":{"type":"integer"},"price":{"type":"number"}}}}}}`
+
 // BenchmarkIcebergBacklog measures the whole broker while it translates a backlog of lz4 batches into a directory.
 func BenchmarkIcebergBacklog(t *testing.B) {
 	const budget = 1 << 30
 	for _, row := range []struct {
-		mode                  string
+		mode, format          string
 		partitions, megabytes int
 		target                float64
-	}{{"key_value", 12, 500, 50}, {"key_value", 12, 4000, 50}, {"key_value", 12, 8000, 50}, {"schema", 12, 1000, 20}, {"schema", 1000, 1000, 20}} {
-		t.Run(fmt.Sprintf("%s %d partitions %d MB", row.mode, row.partitions, row.megabytes), func(t *testing.B) {
+	}{
+		{"key_value", "AVRO", 12, 500, 50}, {"key_value", "AVRO", 12, 4000, 50}, {"key_value", "AVRO", 12, 8000, 50},
+		{"schema", "AVRO", 12, 1000, 20}, {"schema", "AVRO", 1000, 1000, 20},
+		{"columns", "AVRO", 12, 500, 20}, {"columns", "JSON", 12, 500, 20}, {"json", "JSON", 12, 500, 15}, {"text", "JSON", 12, 500, 50},
+	} {
+		t.Run(fmt.Sprintf("%s %s %d partitions %d MB", row.mode, row.format, row.partitions, row.megabytes), func(t *testing.B) {
 			b := startBroker(t, "--set", "iceberg.warehouse.url=file://"+t.TempDir(), "--set", "schema.registry.listener=127.0.0.1:0",
 				"--set", fmt.Sprint("node.memory.bytes=", budget))
 			createTopic(t, b, "t", row.partitions)
-			schema, err := json.Marshal(map[string]string{"schema": benchOrderSchema})
+			generate, text := benchOrder, benchOrderSchema
+			configs := []kadm.AlterConfig{{Name: "iceberg.mode", Value: &row.mode}}
+			if row.format == "JSON" {
+				generate, text = benchOrderJSON, benchOrderJSONSchema
+			}
+			if row.format == "JSON" && row.mode == "columns" {
+				configs = append(configs, kadm.AlterConfig{Name: "iceberg.json.subject", Value: new("t-value")})
+			}
+			schema, err := json.Marshal(map[string]string{"schema": text, "schemaType": row.format})
 			noError(t, err)
 			b.call("POST", "/schema-registry/subjects/t-value/versions", string(schema))
-			records := produceBenchOrders(t, b, row.partitions, row.megabytes*1e6)
+			records := produceBenchOrders(t, b, row.partitions, row.megabytes*1e6, generate)
 			b.stop() // resets the peak memory
 			b.start()
 
 			before := cpuTime(t, b.pid())
-			_, err = kadm.NewClient(openClient(t, b)).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "iceberg.mode", Value: &row.mode}}, "t")
+			_, err = kadm.NewClient(openClient(t, b)).AlterTopicConfigs(t.Context(), configs, "t")
 			noError(t, err)
 			const translated = `streambus_iceberg_records_total{topic="t"}`
 			eventuallyWithin(t, 10*time.Minute, "the table has all records", func() bool {
@@ -81,13 +108,13 @@ func BenchmarkIcebergBacklog(t *testing.B) {
 	}
 }
 
-func produceBenchOrders(t *testing.B, b *broker, partitions, bytes int) (records int) {
+func produceBenchOrders(t *testing.B, b *broker, partitions, bytes int, generate func(*rand.Rand) []byte) (records int) {
 	client := openClient(t, b, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(16<<10), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
 	defer client.Close()
 	random := rand.New(rand.NewPCG(1, 1))
 	for ; bytes > 0; records++ {
-		r := &kgo.Record{Partition: int32(records / 64 % partitions), Value: benchOrder(random)}
+		r := &kgo.Record{Partition: int32(records / 64 % partitions), Value: generate(random)}
 		bytes -= len(r.Value)
 		client.Produce(t.Context(), r, func(_ *kgo.Record, err error) {
 			if err != nil {

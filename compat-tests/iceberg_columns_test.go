@@ -27,6 +27,8 @@ func TestIcebergColumnsAcrossSchemaChanges(t *testing.T) {
 		t.Run(c.topic, func(t *testing.T) { c.run(t, *s, "columns") })
 	}
 	t.Run("keys_and_strays", func(t *testing.T) { testIcebergKeysAndStrays(t, *s) })
+	t.Run("plain_json", s.testPlainJSON)
+	t.Run("text", s.testText)
 }
 
 // testIcebergKeysAndStrays begins with a record of another subject, whose column gives up its name.

@@ -20,10 +20,16 @@ import (
 func TestIcebergIsExactlyOnceUnderFaults(t *testing.T) {
 	parallel(t)
 	notKafka(t)
+	for _, mode := range []string{"schema", "columns", "json", "text"} {
+		t.Run(mode, func(t *testing.T) { testIcebergFaults(t, mode) })
+	}
+}
+
+func testIcebergFaults(t *testing.T, mode string) {
 	python := startIcebergDriver(t, "python")
-	f := startIcebergFaults(t)
+	f := startIcebergFaults(t, mode)
 	random := rand.New(rand.NewPCG(runSeed(t, 1), 0))
-	load := startIcebergLoad(f.topic, random)
+	load := startIcebergLoad(f.topic, mode, random)
 	faults := f.all()
 	for end := time.Now().Add(runTime(t, 0)); ; {
 		for _, i := range random.Perm(len(faults)) {
@@ -53,7 +59,7 @@ type icebergFaults struct {
 	topic   *icebergTopic
 }
 
-func startIcebergFaults(t *testing.T) *icebergFaults {
+func startIcebergFaults(t *testing.T, mode string) *icebergFaults {
 	store := startMockS3(t)
 	c := newCluster(t, nil, append([]string{"--set", "iceberg.delete.delay.ms=1000"}, twoInSync...)...)
 	registries := freePorts(t, clusterNodes)
@@ -63,7 +69,11 @@ func startIcebergFaults(t *testing.T) *icebergFaults {
 	}
 	c.start()
 	site := &icebergSite{sys: c, catalog: builtInCatalog(c.nodes[0]), registry: "http://" + registries[0]}
-	return &icebergFaults{t, c, store, site.createTopic(t, "orders", "schema", "iceberg.snapshot.retention.ms", "2000")}
+	configs := []string{"iceberg.snapshot.retention.ms", "2000"}
+	if mode == "columns" {
+		configs = append(configs, "iceberg.json.subject", "orders-value")
+	}
+	return &icebergFaults{t, c, store, site.createTopic(t, "orders", mode, configs...)}
 }
 
 type icebergFault struct {

@@ -116,7 +116,7 @@ func TestIcebergReplayIsExactlyOnceUnderKills(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	python := startIcebergDriver(t, "python")
-	f := startIcebergFaults(t)
+	f := startIcebergFaults(t, "schema")
 	x := f.topic
 	x.configure("iceberg.snapshot.retention.ms", "3600000")
 	x.valueType = fields{"n": "long"}

@@ -14,9 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
-// icebergLoad interleaves the transactions of two producers. Record n has the key n and the Avro value {"n": n}, or a value without a schema.
+// icebergLoad interleaves the transactions of two producers. Record n has the key n, and the value that convert describes.
 type icebergLoad struct {
 	topic    *icebergTopic
+	mode     string
 	schemaID uint32
 	last     atomic.Int64
 	stopping atomic.Bool
@@ -24,16 +25,16 @@ type icebergLoad struct {
 	outcomes sync.Map // from n to whether it was committed; no entry if the producer could not tell
 }
 
-func startIcebergLoad(x *icebergTopic, random *rand.Rand) *icebergLoad {
+func startIcebergLoad(x *icebergTopic, mode string, random *rand.Rand) *icebergLoad {
 	registry, err := sr.NewClient(sr.URLs(x.site.registry))
 	noError(x.t, err)
-	l := &icebergLoad{topic: x}
+	l := &icebergLoad{topic: x, mode: mode}
 	eventually(x.t, "the schema is registered", func() bool {
 		schema, err := registry.CreateSchema(x.t.Context(), x.name+"-value", sr.Schema{Schema: avroRecord(`{"name": "n", "type": "long"}`)})
 		l.schemaID = uint32(schema.ID)
 		return err == nil
 	})
-	x.valueType = fields{"n": "long"}
+	x.valueType = fields{}
 	for id := range 2 {
 		own := rand.New(rand.NewPCG(random.Uint64(), 0))
 		l.running.Go(func() {
@@ -48,14 +49,27 @@ func startIcebergLoad(x *icebergTopic, random *rand.Rand) *icebergLoad {
 	return l
 }
 
-func isConvertible(n int64) bool { return n%5 != 0 }
+// convert returns the value of record n, and its columns, which are nil for a dead letter.
+func (l *icebergLoad) convert(n int64) (value []byte, columns fields) {
+	switch {
+	case n%5 == 0:
+		return []byte("invalid \xff"), nil
+	case l.mode == "text":
+		return fmt.Append(nil, n), fields{"value": fmt.Sprint(n)}
+	case l.mode == "json": // columns are added throughout the faults, but fewer than the limit
+		name := fmt.Sprint("f", min(n/200, 90))
+		rest := fmt.Sprintf(`"big":%d00000000000000000000`, n)
+		return fmt.Appendf(nil, `{"n":%d,%q:%d,%s}`, n, name, n, rest), fields{"n": n, name: n, "_additional_properties": "{" + rest + "}"}
+	case l.mode == "columns" && n%2 == 0:
+		return fmt.Appendf(nil, `{"n":%d}`, n), fields{"n": n}
+	}
+	return binary.AppendVarint(binary.BigEndian.AppendUint32([]byte{0}, l.schemaID), n), fields{"n": n}
+}
 
 func (l *icebergLoad) record(partition int32) (int64, *kgo.Record) {
 	n := l.last.Add(1)
-	r := &kgo.Record{Partition: partition, Key: fmt.Append(nil, n), Value: []byte("no schema")}
-	if isConvertible(n) {
-		r.Value = binary.AppendVarint(binary.BigEndian.AppendUint32([]byte{0}, l.schemaID), n)
-	}
+	r := &kgo.Record{Partition: partition, Key: fmt.Append(nil, n)}
+	r.Value, _ = l.convert(n)
 	return n, r
 }
 
@@ -108,8 +122,15 @@ func (l *icebergLoad) finish() {
 		n, err := strconv.ParseInt(string(r.Key), 10, 64)
 		noError(x.t, err)
 		consumed[n] = true
-		if row := icebergRow(r); isConvertible(n) {
-			row["value"] = fields{"n": n}
+		row := icebergRow(r)
+		if _, columns := l.convert(n); columns != nil {
+			row["value"] = columns
+			for name, value := range columns {
+				x.valueType.(fields)[name] = "string"
+				if _, isLong := value.(int64); isLong {
+					x.valueType.(fields)[name] = "long"
+				}
+			}
 			x.rows = append(x.rows, row)
 		} else {
 			x.deadLetters = append(x.deadLetters, row)

@@ -4,7 +4,7 @@
 #   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
 #   setup.sh gate    for `make test-gate`: also strace, systemd, Chromium, Kerberos, slapd, Python and Node.js, the newest Java client,
 #                    confluent-kafka and the Iceberg readers
-#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
+#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
@@ -46,6 +46,7 @@ missing_tools() {
   [ -x /usr/sbin/samba ] && [ -x /usr/sbin/winbindd ] || echo samba-ad-dc
   [ -d /usr/share/samba/setup/ad-schema ] || echo samba-ad-provision
   command -v ldbadd >/dev/null || echo ldb-tools
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || command -v initdb >/dev/null || echo postgresql
   command -v promtool >/dev/null || echo prometheus
   command -v dockerd >/dev/null || echo docker.io
   command -v docker-compose >/dev/null || echo docker-compose
