@@ -64,6 +64,7 @@ func (t *Translator) addJSON(partition int32, r *kafkaproto.Record) error {
 // records was fixed, so it includes every version that was registered before they were produced.
 type latestSchema struct {
 	id     client.ID
+	avro   *client.AvroType // once it is needed
 	buffer bytes.Buffer
 }
 
@@ -80,6 +81,19 @@ func (l *latestSchema) hasSchemaID(r *kafkaproto.Record) bool {
 	return err != nil
 }
 
+// encode converts JSON to the binary encoding of an Avro or Protobuf schema.
+func (l *latestSchema) encode(schema *client.ParsedSchema, text decode.PlainJSON) (payload []byte, err error) {
+	if avro, ok := schema.Parsed.(*client.AvroSchema); ok {
+		if l.avro == nil {
+			l.avro = avro.Root()
+		}
+		if text, err = text.ForAvro(l.avro); err != nil {
+			return nil, err
+		}
+	}
+	return schema.Encode(text, "")
+}
+
 // findLatest is find for a value without a schema id.
 func (ps *plans) findLatest(value []byte) (*plan, []byte, error) {
 	text, err := decode.ParsePlainJSON(&ps.latest.buffer, value)
@@ -92,7 +106,7 @@ func (ps *plans) findLatest(value []byte) (*plan, []byte, error) {
 	}
 	payload := []byte(text)
 	if s.rejection == nil && s.schema.Type() != client.JSON {
-		if payload, err = s.schema.Encode(text, ""); err != nil {
+		if payload, err = ps.latest.encode(s.schema, text); err != nil {
 			return &plan{rejection: fmt.Errorf("schema %s: the JSON does not match: %.500q", s.id, err)}, nil, nil
 		}
 	}

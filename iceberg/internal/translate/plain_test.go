@@ -284,6 +284,22 @@ func TestPlainJSONUsesTheLatestSchema(t *testing.T) {
 	}
 }
 
+func TestPlainJSONHasAvroLogicalTypesAsStrings(t *testing.T) {
+	f := newSubjectFixture(t)
+	f.register(client.Avro, record("R", "prices", array(`["null",`+decimal(20, 2)+`]`), "note", `"string"`,
+		"at", `["null",`+record("At", "day", logical("int", "date"), "time", logical("long", "timestamp-millis"))+`]`))
+	f.addPlain(
+		`{"prices":["12.50",null,123456789012345678.91,"-1"],"note":"12.50","at":{"day":"1970-01-03","time":"1970-01-01T00:00:01.5Z"}}`,
+		`{"prices":[],"note":"","at":{"At":{"day":3,"time":"1970-01-01 00:01"}}}`,
+		`{"prices":["free"],"note":""}`, `{"prices":[""],"note":""}`, `{"prices":["0.001"],"note":""}`,
+	)
+	f.expectReasons("not a decimal number", "not a decimal number", "does not match")
+	f.expectFields(
+		`{"at":{"day":2,"time":1500000},"note":"12.50","prices":[1250,null,12345678901234567891,-100]}`,
+		`{"at":{"day":3,"time":60000000},"note":"","prices":[]}`,
+	)
+}
+
 // FuzzPlainJSON checks that any value ends in exactly one readable row, after at most one schema change.
 func FuzzPlainJSON(fuzz *testing.F) {
 	fuzz.Add(`{"a":1,"a":"x","A":null}`, "\xff\xfe{\x00}\x00")

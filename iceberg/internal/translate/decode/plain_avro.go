@@ -1,0 +1,115 @@
+package decode
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/streambus/streambus/registry/client"
+)
+
+// ForAvro replaces the strings that ordinary serializers write for decimals, dates and timestamps with numbers. Avro's own JSON encoding
+// would read the characters of "12.50" as the bytes of an unscaled value, which is another number.
+func (j PlainJSON) ForAvro(t *client.AvroType) (PlainJSON, error) {
+	w := avroJSONRewriter{jsonReader: jsonReader{data: j}}
+	w.value(appendBranches(nil, t))
+	return append(w.text, j[w.copied:]...), w.err
+}
+
+type avroJSONRewriter struct {
+	jsonReader
+	text   []byte // replaces data[:copied]
+	copied int
+	err    error
+}
+
+func appendBranches(types []*client.AvroType, t *client.AvroType) []*client.AvroType {
+	for _, branch := range t.Branches {
+		types = appendBranches(types, branch)
+	}
+	if t.Kind == "union" || slices.Contains(types, t) {
+		return types
+	}
+	return append(types, t)
+}
+
+// value takes the types that the next value can have. The encoder rejects a value that has none of them.
+func (w *avroJSONRewriter) value(types []*client.AvroType) {
+	switch first := w.peek(); {
+	case len(types) == 0:
+		w.raw()
+	case first == '"':
+		w.string(types)
+	case first == '[' || first == '{':
+		for w.pos++; w.more(); {
+			var name []byte
+			if first == '{' {
+				name, _ = unquote(w.raw())
+			}
+			w.value(childTypes(types, string(name)))
+		}
+	default:
+		w.raw()
+	}
+}
+
+func childTypes(types []*client.AvroType, name string) (children []*client.AvroType) {
+	for _, t := range types {
+		if t.Element != nil {
+			children = appendBranches(children, t.Element)
+		}
+		for _, f := range t.Fields {
+			if f.Name == name {
+				children = appendBranches(children, f.Type)
+			}
+		}
+		if name == cmp.Or(t.FullName, t.Kind) { // the tag of a union
+			children = appendBranches(children, t)
+		}
+	}
+	return children
+}
+
+func (w *avroJSONRewriter) string(types []*client.AvroType) {
+	start := w.pos
+	text, _ := unquote(w.raw())
+	if slices.ContainsFunc(types, func(t *client.AvroType) bool { return t.Kind == "string" || t.Kind == "enum" }) {
+		return
+	}
+	for _, t := range types {
+		if number := avroNumber(t.Logical, text); number != nil {
+			w.text = append(append(w.text, w.data[w.copied:start]...), number...)
+			w.copied = w.pos
+			return
+		}
+	}
+	if slices.ContainsFunc(types, func(t *client.AvroType) bool { return t.Logical == "decimal" }) {
+		w.err = fmt.Errorf("%.50q is not a decimal number", text)
+	}
+}
+
+// avroNumber returns nil unless the text is a value of the logical type.
+func avroNumber(logical string, text []byte) []byte {
+	var n int64
+	var ok bool
+	switch logical {
+	case "decimal":
+		if json.Valid(text) && (text[0] == '-' || isDigit(text[0])) {
+			return text
+		}
+	case "date":
+		n, ok = parseDate(text)
+	case "timestamp-micros", "local-timestamp-micros":
+		n, ok = parseDateTime(text)
+	case "timestamp-millis", "local-timestamp-millis":
+		n, ok = parseDateTime(text)
+		n = time.UnixMicro(n).UnixMilli()
+	}
+	if !ok {
+		return nil
+	}
+	return strconv.AppendInt(nil, n, 10)
+}
