@@ -12,5 +12,6 @@
 // Operators act through alter.go, replay.go and take_over.go.
 //
 // The formats are private: internal/translate converts records to rows, internal/datafile writes Parquet, internal/table commits to tables and
-// maintains them, and internal/spec has the types of the table specification.
+// maintains them, and internal/spec has the types of the table specification. Only tests use internal/parquettest, which reads Parquet, and
+// internal/evolutiontest, which generates schema changes.
 package iceberg

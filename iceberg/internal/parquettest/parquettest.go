@@ -1,4 +1,6 @@
-// Package parquettest reads the data files of a table with parquet-go's reader, for tests.
+// Package parquettest reads the data files of a table with parquet-go's reader, which shares no code with the writer of
+// package datafile. It checks that the levels of all columns agree, and reads neither manifests nor metadata. Only tests import it, and
+// Read is all that they need.
 package parquettest
 
 import (

@@ -81,8 +81,8 @@ func (m *matcher) familyOf(f *decode.Shape) string {
 // claim reserves a family of another name, if all its columns allow that.
 func (m *matcher) claim(name string, allows func(history) bool) bool {
 	family := m.families[name]
-	refuses := func(i int) bool { return !m.mayChange(m.history(i)) || !allows(m.history(i)) }
-	if len(family) == 0 || m.claimed[name] || slices.ContainsFunc(family, refuses) {
+	rejects := func(i int) bool { return !m.mayChange(m.history(i)) || !allows(m.history(i)) }
+	if len(family) == 0 || m.claimed[name] || slices.ContainsFunc(family, rejects) {
 		return false
 	}
 	m.claimed[name] = true
