@@ -132,8 +132,9 @@ func TestRecordsInBackoffAreListedOnEveryNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, admins := startWaitingCluster(t)
 		u := admins[0]
-		u.must("POST /v1/topics", `{"topic":"jobs","partitions":2}`)
+		// A leader that knows the topic has then applied the configs too.
 		u.must("PATCH /v1/configs/group/workers", `{"set":{"share.auto.offset.reset":"earliest","share.redelivery.backoff.ms":"3600000"}}`)
+		u.must("POST /v1/topics", `{"topic":"jobs","partitions":2}`)
 		for partition, values := range []string{"ok bad-a bad-b bad-c ok bad-d", "ok bad-e"} {
 			for value := range strings.FieldsSeq(values) {
 				u.must("POST /v1/records?topic=jobs", fmt.Sprintf(`{"partition":%d,"value":%q}`, partition, value))
