@@ -66,6 +66,12 @@ const maxSessionLifetime = 100 * 365 * 24 * time.Hour
 // minReauthInterval is the minimum time between two re-authentications, as in Kafka.
 const minReauthInterval = time.Second
 
+// expiresSoon reports whether a login is exempt from minReauthInterval. A client that cannot renew its token, because the issuer is
+// down, gets ever shorter sessions and re-authenticates before the end of each. ILLEGAL_SASL_STATE would end a Java application.
+func expiresSoon(l *security.Login, now time.Time) bool {
+	return !l.Expires.IsZero() && l.Expires.Sub(now) < 2*minReauthInterval
+}
+
 // requireSASL puts a new connection into the unauthenticated state.
 func (c *conn) requireSASL() {
 	c.sasl.required = true
@@ -126,7 +132,7 @@ func (c *conn) beginSASL(name string, now time.Time) error {
 		return kafkaproto.ErrIllegalSaslState
 	}
 	if c.sasl.mechanism != nil {
-		if c.authCheckAfter == noAuthCheck || now.Sub(c.sasl.lastReauth) < minReauthInterval {
+		if c.authCheckAfter == noAuthCheck || now.Sub(c.sasl.lastReauth) < minReauthInterval && !expiresSoon(c.credentials.sasl.Load(), now) {
 			return kafkaproto.ErrIllegalSaslState
 		}
 		c.sasl.lastReauth = now

@@ -311,6 +311,27 @@ func TestHandshakeDuringExchangeIsRejected(t *testing.T) {
 	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 }
 
+func TestExpiringTokenMayReauthenticateOften(t *testing.T) {
+	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
+	expires := clock.Now().Add(3 * time.Second)
+	b := startServer(t, nil, withClock(clock), withLogin(LoginMechanism{Name: "TOKEN", Begin: func() security.Mechanism {
+		return &twoSteps{challenged: true, expires: expires}
+	}}))
+	c := b.dial()
+	for i, step := range []struct {
+		after time.Duration
+		code  int16
+	}{{0, 0}, {0, 0}, {0, 34}, {2500 * time.Millisecond, 0}, {400 * time.Millisecond, 0}, {90 * time.Millisecond, 0}} {
+		clock.Advance(step.after)
+		if resp := c.shake(1, "TOKEN"); resp.ErrorCode != step.code {
+			t.Fatalf("handshake %d: %+v", i, resp)
+		}
+		if step.code == 0 {
+			c.authenticate("alice")
+		}
+	}
+}
+
 func TestSessionWithDistantExpiry(t *testing.T) {
 	b := startServer(t, nil, withLogin(LoginMechanism{Name: "TOKEN", Begin: func() security.Mechanism {
 		return &twoSteps{challenged: true, expires: time.Unix(9999999999, 0)}
