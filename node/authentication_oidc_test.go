@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -231,6 +234,76 @@ func TestOIDCSessionEndsWithItsToken(t *testing.T) {
 			time.Sleep(100 * time.Millisecond) // each attempt costs a TLS handshake
 			return outcome() == accessUnauthenticated
 		})
+	})
+}
+
+func TestOIDCSessionRefresh(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		p := startProvider(t)
+		f := startGroupFixture(t, append(p.settings(), "audit.file=audit.log")...)
+		const lifetime = 10 * time.Second
+		begin := func(user string, access any) testCredential {
+			return p.session(f, claims{"sub": user, "exp": time.Now().Add(lifetime).Unix(), accessClaims: access})
+		}
+		opaque := begin("opaque", nil)
+		demoted := begin("demoted", claims{"sub": "demoted"})
+		renamed := begin("renamed", claims{"sub": "renamed"})
+		diverged := begin("diverged", claims{"sub": "diverged"})
+		removed := begin("removed", nil)
+		topic := f.byPath("/v1/topics/payroll")
+		all := []testCredential{opaque, demoted, renamed, diverged, removed}
+		for _, c := range all {
+			f.expectAt("new", c, accessGranted, topic)
+		}
+
+		p.down.Store(true)
+		time.Sleep(lifetime)
+		for _, c := range all {
+			f.expectAt("expired during an outage", c, accessUnavailable, topic)
+		}
+		p.grants.Store("opaque", claims{"sub": "opaque", withoutIDToken: true})
+		p.grants.Store("demoted", claims{"sub": "demoted", withoutIDToken: true, accessClaims: claims{"sub": "demoted", "realm": nil}})
+		p.grants.Store("renamed", claims{"sub": "renamed", withoutIDToken: true, accessClaims: claims{"sub": "other"}})
+		p.grants.Store("diverged", claims{"sub": "diverged", accessClaims: claims{"sub": "diverged", "realm": nil}})
+		p.down.Store(false)
+		time.Sleep(2 * time.Second)
+		f.expectAt("refreshed without an ID token", opaque, accessGranted, topic)
+		f.expectAt("without its group in the access token", demoted, accessDenied, topic)
+		for _, c := range []testCredential{renamed, diverged, removed} {
+			f.expectAt("whose refresh has failed", c, accessUnauthenticated, topic, topic)
+		}
+
+		for _, path := range []string{"/topics", "/v1/topics", "/metrics"} {
+			for mode, want := range map[string]string{"cors": "Bearer", "navigate": "Basic"} {
+				request, err := http.NewRequest(http.MethodGet, f.adminURL()+path, nil)
+				failOn(t, err)
+				request.Header.Set("Sec-Fetch-Mode", mode)
+				response, err := f.https(t, removed, false).Do(request)
+				failOn(t, err)
+				response.Body.Close()
+				if got := response.Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, want) {
+					t.Errorf("%s, mode %s: the challenge is %q, want %s", path, mode, got, want)
+				}
+			}
+		}
+		for _, c := range []testCredential{removed, opaque, {}} {
+			_, body := sendHTTP(t, f.https(t, c, false), http.MethodGet, f.adminURL()+"/login", "")
+			page, err := io.ReadAll(body)
+			failOn(t, err)
+			if got, want := strings.Contains(string(page), "Your session has ended"), slices.Equal(c.cookies, removed.cookies); got != want {
+				t.Errorf("the login page reports an ended session: %v, want %v", got, want)
+			}
+		}
+
+		f.node.listenerSecurity.audit.Close()
+		log, err := f.disk.ReadFile("audit.log")
+		failOn(t, err)
+		for _, reason := range []string{"claim sub has changed", "claim realm.groups differs", "session refresh failed: the provider responded with status 400"} {
+			if strings.Count(string(log), reason) != 1 {
+				t.Errorf("want %q once in the audit log:\n%s", reason, log)
+			}
+		}
 	})
 }
 

@@ -43,21 +43,23 @@ func (b *Builder) monitor() (sources []func() health.IdentityProvider) {
 		})
 	}
 	for _, i := range b.issuers {
-		sources = append(sources, func() health.IdentityProvider { return issuerState(i.Status()) })
+		sources = append(sources, func() health.IdentityProvider { return b.issuerState(i.Status()) })
 	}
 	for _, p := range b.providers {
-		sources = append(sources, func() health.IdentityProvider { return issuerState(p.Status()) })
+		sources = append(sources, func() health.IdentityProvider { return b.issuerState(p.Status()) })
 	}
 	return sources
 }
 
 var errNoKeys = errors.New("the issuer has no signing key")
 
-func issuerState(s jwks.Status) health.IdentityProvider {
+func (b *Builder) issuerState(s jwks.Status) health.IdentityProvider {
 	if s.Keys == 0 {
 		s.Err = cmp.Or(s.Err, errNoKeys)
 	}
-	return providerState("issuer", s.URL, s.Keys == 0, s.Err)
+	p := providerState("issuer", s.URL, s.Keys == 0, s.Err)
+	p.Rule = b.rules.describe(s.URL)
+	return p
 }
 
 func providerState(kind, name string, unavailable bool, err error) health.IdentityProvider {
