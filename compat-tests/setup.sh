@@ -18,6 +18,7 @@ esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
 source drivers/iceberg/folders.sh
+source drivers/keycloak/folders.sh
 source drivers/registry/folders.sh
 
 missing_tools() {
@@ -249,6 +250,7 @@ if [ "$tier" = all ]; then
     have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
   done
   have "Polars and chdb" iceberg_works engines -- into "$(iceberg_folder engines)" iceberg_install engines
+  have "Keycloak" keycloak_works -- into "$(keycloak_folder)" keycloak_install
   have "the schema registry client for node" registry_works node -- into "$(registry_folder node)" registry_install node
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"

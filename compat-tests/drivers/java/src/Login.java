@@ -25,6 +25,12 @@ final class Login {
                 p.put("ssl.keystore.key", file(given.get("ssl.key.location")));
             }
         }
+        if ("OAUTHBEARER".equals(given.get("sasl.mechanism"))) {
+            String url = given.get("sasl.oauthbearer.token.endpoint.url");
+            System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", url);
+            p.put("sasl.oauthbearer.token.endpoint.url", url);
+            p.put("sasl.login.callback.handler.class", MODULES + "oauthbearer.OAuthBearerLoginCallbackHandler");
+        }
         if (protocol.startsWith("SASL")) {
             p.put("sasl.mechanism", given.get("sasl.mechanism"));
             p.put("sasl.jaas.config", jaas(given));
@@ -39,6 +45,9 @@ final class Login {
             module = "plain.PlainLoginModule";
         } else if (mechanism.startsWith("SCRAM-")) {
             module = "scram.ScramLoginModule";
+        } else if (mechanism.equals("OAUTHBEARER") && Login.class.getResource("/com/fasterxml/jackson/databind/ObjectMapper.class") != null) {
+            return MODULES + "oauthbearer.OAuthBearerLoginModule required clientId=" + quoted(given.get("sasl.oauthbearer.client.id"))
+                + " clientSecret=" + quoted(given.get("sasl.oauthbearer.client.secret")) + ";";
         } else {
             throw new Unsupported("the driver does not log in by " + mechanism);
         }
