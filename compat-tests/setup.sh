@@ -4,7 +4,7 @@
 #   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
 #   setup.sh gate    for `make test-gate`: also strace, systemd, Chromium, Kerberos, slapd, Python and Node.js, the newest Java client,
 #                    confluent-kafka and the Iceberg readers
-#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
+#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL, Keycloak and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
