@@ -40,6 +40,10 @@ type Filler struct {
 	configs *map[string]string // applied by Close; a pointer keeps Filler comparable
 	delay   time.Duration      // delivery.delay.ms
 	slot    atomic.Int64       // of the buffered records; see splitByDueTime
+	// batches takes all records from the first one whose timestamp the Kafka client cannot send, which keeps their order.
+	batches    *batchProducer
+	useBatches atomic.Bool
+
 	mu      sync.Mutex
 	failed  error
 	records int64
@@ -95,6 +99,7 @@ func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partit
 		f.large.Close()
 		return nil, fmt.Errorf("create topic %s: %w", topic, err)
 	}
+	f.batches = &batchProducer{client: f.client, topic: topic, done: f.count, open: map[int32]*openBatch{}}
 	return f, nil
 }
 
@@ -112,15 +117,13 @@ func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 		size += len(h.Key) + len(h.Value) + 2
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
-	done := func(r *kgo.Record, err error) {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if err != nil && f.failed == nil {
-			f.failed = err
-		}
-		f.records, f.bytes = f.records+1, f.bytes+int64(len(r.Key)+len(r.Value))
+	done := func(r *kgo.Record, err error) { f.count(1, int64(len(r.Key)+len(r.Value)), err) }
+	if checkTimestamp(out) != nil && !f.useBatches.Swap(true) {
+		f.count(0, 0, f.client.Flush(ctx))
 	}
-	if size < largeRecord {
+	if f.useBatches.Load() {
+		f.batches.produce(ctx, out, size)
+	} else if size < largeRecord {
 		f.client.Produce(ctx, out, done)
 	} else if err := f.client.Flush(ctx); err != nil {
 		return err
@@ -130,6 +133,21 @@ func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failed
+}
+
+// count records the result of a write.
+func (f *Filler) count(records, bytes int64, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failed == nil {
+		f.failed = err
+	}
+	f.records, f.bytes = f.records+records, f.bytes+bytes
+}
+
+func (f *Filler) flush(ctx context.Context) error {
+	f.batches.flush(ctx)
+	return f.client.Flush(ctx)
 }
 
 // splitByDueTime ends the open batches before a waiting record of another time slot, because a batch is due only when its newest record is.
@@ -142,7 +160,7 @@ func (f *Filler) splitByDueTime(ctx context.Context, appended time.Time) error {
 	if f.slot.Swap(slot) == slot {
 		return nil
 	}
-	return f.client.Flush(ctx)
+	return f.flush(ctx)
 }
 
 // Written counts the records that were acknowledged, and the bytes of their keys and values.
@@ -156,7 +174,7 @@ func (f *Filler) Written() (records, bytes int64) {
 func (f *Filler) Close(ctx context.Context) error {
 	defer f.client.Close()
 	defer f.large.Close()
-	if err := errors.Join(f.client.Flush(ctx), f.applyConfigs(ctx)); err != nil {
+	if err := errors.Join(f.flush(ctx), f.applyConfigs(ctx)); err != nil {
 		return err
 	}
 	f.mu.Lock()
