@@ -101,6 +101,9 @@ func (c *Catalog) list(ctx context.Context, topic string) (map[string]table.Entr
 	}
 	tables := make(map[string]table.Entry, len(entries))
 	for _, e := range entries {
+		if e.TakenOver {
+			continue
+		}
 		name := e.Topic
 		if e.ID != latest[e.Topic] {
 			name += separator + e.ID[:shortIDLength]

@@ -54,6 +54,9 @@ func (s *Service) TakeOver(ctx context.Context, topic string) (result icebergsta
 	if _, err := s.o.Submit(ctx, swap); err != nil {
 		return result, err
 	}
+	if err := s.o.Warehouse.tables.RecordTakeOver(ctx, s.lineage[0], id); err != nil {
+		return result, kafkaproto.ErrInvalidRequest.With("topic %s continues its table, but the catalog has no record of that: run the command again: %w", topic, err)
+	}
 	location := s.o.Warehouse.tables.Location(id)
 	s.o.Logger.Info("took over an Iceberg table", "topic", topic, "location", location)
 	return icebergstatus.TakenOver{Topic: topic, Location: location, Records: records}, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 var withRegistry = []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}
@@ -136,6 +137,12 @@ func TestIcebergRestoredClusterTakesTheTableOver(t *testing.T) {
 			original.expectNew(table, "z")
 			restored.expect(c.want, c.gaps...)
 			restored.alter("iceberg.mode", "disabled")
+			restored.expectTable("orders", c.want)
+			restored.api().must("DELETE /v1/topics/orders", "")
+			testwait.Until(t, "the topic is deleted", func() bool {
+				_, exists := restored.node.quorum.LatestImage().Topic("orders")
+				return !exists
+			})
 			restored.expectTable("orders", c.want)
 		})
 	}

@@ -14,6 +14,8 @@ import (
 type Entry struct {
 	Identity
 	Created time.Time
+	// TakenOver marks an entry that is no table. It records that Root took over another root's table with this ID, at the time Created.
+	TakenOver bool
 }
 
 // indexPrefix is followed by <topic>/<key>.<creation time>, or by a name record. Its last letters allow topics that begin with a dot.
@@ -23,6 +25,15 @@ func indexPrefix(root string) string { return "iceberg/" + root + "/index/t-" }
 func (c builtinCatalog) index(ctx context.Context, id Identity, s state) error {
 	name := fmt.Sprintf("%s%s/%s.%d", indexPrefix(id.Root), id.Topic, id.key(), s.millis(createdProperty))
 	_, err := c.files.ensure(ctx, name, s.metadata.Location)
+	return err
+}
+
+const takenOverPrefix = "taken-over-" // of the time in an index object's name
+
+// RecordTakeOver lists a table under the root that continues it. The built-in catalog needs that after the topic is gone.
+func (w *Warehouse) RecordTakeOver(ctx context.Context, root string, id Identity) error {
+	name := fmt.Sprintf("%s%s/%s.%s%d", indexPrefix(root), id.Topic, id.ID, takenOverPrefix, w.env.Clock.Now().UnixMilli())
+	_, err := w.files.ensure(ctx, name, w.Location(id))
 	return err
 }
 
@@ -61,8 +72,9 @@ func parseIndexName(root, name string) (Entry, bool) {
 	topic, file, _ := strings.Cut(strings.TrimPrefix(name, indexPrefix(root)), "/")
 	key, created, _ := strings.Cut(file, ".")
 	id, deadLetters := strings.CutSuffix(key, deadLettersSuffix)
+	created, takenOver := strings.CutPrefix(created, takenOverPrefix)
 	millis, err := strconv.ParseInt(created, 10, 64)
-	entry := Entry{Identity{Root: root, Topic: topic, ID: id, DeadLetters: deadLetters}, time.UnixMilli(millis)}
+	entry := Entry{Identity{Root: root, Topic: topic, ID: id, DeadLetters: deadLetters}, time.UnixMilli(millis), takenOver}
 	return entry, err == nil && entry.validate() == nil
 }
 

@@ -18,7 +18,7 @@ func TestListHasTheLastName(t *testing.T) {
 		f.configureName(name.Namespace, name.Table)
 		f.ok(f.append(1))
 		f.ok(f.maintainAfter(0))
-		f.equal("entries", must(f.w.List(f.ctx, "cluster", "")), []Entry{{f.id, f.clock.Now().Local()}})
+		f.equal("entries", must(f.w.List(f.ctx, "cluster", "")), []Entry{{Identity: f.id, Created: f.clock.Now().Local()}})
 	}
 	f.checkRows(3)
 }

@@ -17,7 +17,7 @@ func TestListFindsTablesOfAnyTopicName(t *testing.T) {
 			f.restart()
 			f.ok(f.append(1))
 		}
-		f.equal("entries", must(f.w.List(f.ctx, "cluster", topic))[1:], []Entry{{f.id, f.clock.Now().Local()}})
+		f.equal("entries", must(f.w.List(f.ctx, "cluster", topic))[1:], []Entry{{Identity: f.id, Created: f.clock.Now().Local()}})
 	}
 	f.equal("tables", len(must(f.w.List(f.ctx, "cluster", ""))), 2*len(topics))
 	f.equal("tables of a", len(must(f.w.List(f.ctx, "cluster", "a"))), 2)
