@@ -192,7 +192,8 @@ func (c *committer) create(ctx context.Context, t *topic) error {
 }
 
 func (c *committer) maintain(ctx context.Context, r *round) error {
-	if r.topic.state.Replay != 0 && !r.replaySettled { // the files of replayed dead letters would look like orphans
+	// The files of replayed dead letters would look like orphans. The original of a restored cluster may have begun a replay after the backup.
+	if state := r.topic.state; (state.Replay != 0 || state.TakenOver) && !r.replaySettled {
 		return nil
 	}
 	m := table.Maintenance{

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -46,6 +49,28 @@ func TestOnlyOneRestoredClusterTakesATableFromAStoppedWriter(t *testing.T) {
 	})
 	if _, err := x.replay(original); err == nil || !strings.Contains(err.Error(), "belongs to another cluster") {
 		t.Errorf("a round of the original: %v", err)
+	}
+}
+
+func TestTakenOverTableKeepsFilesThatAReplayMayNeed(t *testing.T) {
+	x := newReplayTest(t)
+	x.topic.state = controller.IcebergState{TakenOver: true}
+	c := x.newCommitter(nil)
+	row := spec.DataFile{Bytes: 3}
+	var err error
+	row.Path, err = c.s.o.Warehouse.tables.PutData(t.Context(), x.topic.table, strings.NewReader("row"))
+	x.check(err)
+	x.check(c.open(t.Context(), x.topic))
+	for _, settled := range []bool{false, true} {
+		for range 3 {
+			x.env.Clock.(*env.FakeClock).Advance(2 * time.Hour)
+			r := x.newRound(c)
+			r.replaySettled = settled
+			x.check(c.maintain(t.Context(), r))
+		}
+		if err := c.s.o.Warehouse.tables.CheckData(t.Context(), x.topic.table, row); (err != nil) != settled {
+			t.Errorf("the dead-letter table was read: %t; the file: %v", settled, err)
+		}
 	}
 }
 
