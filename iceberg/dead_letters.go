@@ -11,7 +11,6 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
 	"github.com/streambus/streambus/iceberg/internal/translate"
-	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -83,8 +82,8 @@ func (r *round) appendPending(ctx context.Context) error {
 		r.s.o.Logger.Warn("accepting the loss of Iceberg dead letters, because iceberg.mode was set again", "topic", r.topic.Name, "files", lost)
 	}
 	properties := map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)}
-	if id := r.topic.state.Replay; id != 0 && int64(len(r.letters)) == r.progress.DeadLetterFiles { // the request preceded all dead letters
-		if properties[replayProperty], err = (replayState{Replay: icebergstatus.Replay{ID: id, Done: true}}).encode(); err != nil {
+	if received == 0 {
+		if properties[replayProperty], err = r.firstReplayState(); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -169,13 +170,42 @@ func (r *round) commitReplay(ctx context.Context, state replayState, remove []ta
 	return r.deadLetters.Replace(ctx, remove, add, map[string]string{replayProperty: text})
 }
 
+// errBehindReplay means that another committer has changed both tables, or that only the dead-letter table was restored from a copy.
+// Replaying it would duplicate rows.
+var errBehindReplay = errors.New("the dead-letter table is older than the last replay: restore its newest metadata file, " +
+	"or accept the loss by deleting what remains of that table, and setting iceberg.mode to disabled and back")
+
+func (r *round) replayedBatch() (int64, error) {
+	batch, err := strconv.ParseInt(cmp.Or(r.rows.Property(replayedBatchProperty), "0"), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("invalid property %s: %w", replayedBatchProperty, err)
+	}
+	return batch, nil
+}
+
+// firstReplayState returns the replayProperty of a new dead-letter table, or "". It may replace a table that was replayed and then lost.
+func (r *round) firstReplayState() (string, error) {
+	state := replayState{Replay: icebergstatus.Replay{Done: true}}
+	if int64(len(r.letters)) == r.progress.DeadLetterFiles { // any request preceded all dead letters
+		state.ID = r.topic.state.Replay
+	}
+	var err error
+	if state.Batch, err = r.replayedBatch(); err != nil || state.ID == 0 && state.Batch == 0 {
+		return "", err
+	}
+	return state.encode()
+}
+
 // applyReplayed is step 4. It returns the number of the last batch in the main table.
 func (r *round) applyReplayed(ctx context.Context, state replayState) (int64, error) {
-	applied, err := strconv.ParseInt(cmp.Or(r.rows.Property(replayedBatchProperty), "0"), 10, 64)
+	applied, err := r.replayedBatch()
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("invalid property %s: %w", replayedBatchProperty, err)
-	case state.Batch <= applied:
+		return 0, err
+	case state.Batch < applied:
+		r.replaySettled = true
+		return 0, errBehindReplay
+	case state.Batch == applied:
 		r.replaySettled = true
 		return applied, nil
 	case state.Batch > applied+1 || len(state.Files) == 0:

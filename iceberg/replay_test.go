@@ -199,6 +199,37 @@ func TestReplayAddsColumnsAndPartitionsByThem(t *testing.T) {
 	}
 }
 
+func TestReplayRejectsADeadLetterTableFromBeforeAnEarlierReplay(t *testing.T) {
+	x := newReplayTest(t)
+	c := x.newCommitter(nil)
+	dir := strings.TrimPrefix(c.s.o.Warehouse.tables.Location(x.topic.deadLetterTable()), testWarehouseURL+"/")
+	hint := dir + "/metadata/version-hint.text"
+	var older strings.Builder
+	_, err := x.store.Get(t.Context(), hint, 0, 1000, &older)
+	x.check(err)
+	x.finish("the first replay", firstReplay)
+
+	x.check(x.store.Delete(t.Context(), hint))
+	_, err = x.store.Put(t.Context(), hint, strings.NewReader(older.String()), objstore.Absent)
+	x.check(err)
+	_, err = x.replay(c)
+	if rows := x.offsets(x.topic.table); !errors.Is(err, errBehindReplay) || fmt.Sprint(rows) != "[0 1 2 4 5]" {
+		t.Fatalf("rows %v, %v", rows, err)
+	}
+
+	var names []string
+	for object, err := range x.store.List(t.Context(), dir+"/") {
+		x.check(err)
+		names = append(names, object.Name)
+	}
+	for _, name := range names {
+		x.check(x.store.Delete(t.Context(), name))
+	}
+	if got, err := x.replay(x.newCommitter(nil)); err != nil || got != (icebergstatus.Replay{ID: 1, Done: true}) {
+		t.Errorf("after accepting the loss: %+v, %v", got, err)
+	}
+}
+
 func TestReplaySkipsACorruptFile(t *testing.T) {
 	x := newReplayTest(t)
 	_, files := x.files(x.topic.deadLetterTable())
