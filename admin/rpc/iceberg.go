@@ -23,8 +23,10 @@ func (icebergService) GetIcebergStatus(ctx context.Context, req *v1.GetIcebergSt
 	return answer(&v1.GetIcebergStatusResponse{}, rows{"topics": list})
 }
 
-// CreateIcebergTable implements v1.IcebergServiceHandler.
-func (icebergService) CreateIcebergTable(ctx context.Context, req *v1.CreateIcebergTableRequest) (*v1.CreateIcebergTableResponse, error) {
+type icebergTableService struct{}
+
+// CreateIcebergTable implements v1.IcebergTableServiceHandler.
+func (icebergTableService) CreateIcebergTable(ctx context.Context, req *v1.CreateIcebergTableRequest) (*v1.CreateIcebergTableResponse, error) {
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}
@@ -38,8 +40,8 @@ func (icebergService) CreateIcebergTable(ctx context.Context, req *v1.CreateIceb
 	return answer(&v1.CreateIcebergTableResponse{}, table)
 }
 
-// ReplayIcebergDeadLetters implements v1.IcebergServiceHandler.
-func (icebergService) ReplayIcebergDeadLetters(ctx context.Context, req *v1.ReplayIcebergDeadLettersRequest) (*v1.ReplayIcebergDeadLettersResponse, error) {
+// ReplayIcebergDeadLetters implements v1.IcebergTableServiceHandler.
+func (icebergTableService) ReplayIcebergDeadLetters(ctx context.Context, req *v1.ReplayIcebergDeadLettersRequest) (*v1.ReplayIcebergDeadLettersResponse, error) {
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}
@@ -50,8 +52,8 @@ func (icebergService) ReplayIcebergDeadLetters(ctx context.Context, req *v1.Repl
 	return answer(&v1.ReplayIcebergDeadLettersResponse{}, replay)
 }
 
-// TakeOverIcebergTable implements v1.IcebergServiceHandler.
-func (icebergService) TakeOverIcebergTable(ctx context.Context, req *v1.TakeOverIcebergTableRequest) (*v1.TakeOverIcebergTableResponse, error) {
+// TakeOverIcebergTable implements v1.IcebergTableServiceHandler.
+func (icebergTableService) TakeOverIcebergTable(ctx context.Context, req *v1.TakeOverIcebergTableRequest) (*v1.TakeOverIcebergTableResponse, error) {
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}

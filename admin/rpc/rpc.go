@@ -93,6 +93,8 @@ func New(o Options) *Server {
 	v1.RegisterBrokerServiceHandler(s.Server, brokerService{})
 	v1.RegisterTopicServiceHandler(s.Server, topicService{s})
 	v1.RegisterIcebergServiceHandler(s.Server, icebergService{})
+	v1.RegisterIcebergTableServiceHandler(s.Server, icebergTableService{})
+	v1.RegisterWaitingServiceHandler(s.Server, waitingService{})
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
 	v1.RegisterConfigServiceHandler(s.Server, configService{s})

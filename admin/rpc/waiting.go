@@ -7,8 +7,10 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// ListWaitingRecords implements v1.TopicServiceHandler.
-func (topicService) ListWaitingRecords(ctx context.Context, req *v1.ListWaitingRecordsRequest) (*v1.WaitingPage, error) {
+type waitingService struct{}
+
+// ListWaitingRecords implements v1.WaitingServiceHandler.
+func (waitingService) ListWaitingRecords(ctx context.Context, req *v1.ListWaitingRecordsRequest) (*v1.WaitingPage, error) {
 	selection, err := selected(req.Topic, req.Partitions)
 	if err != nil {
 		return nil, err
@@ -16,8 +18,8 @@ func (topicService) ListWaitingRecords(ctx context.Context, req *v1.ListWaitingR
 	return waitingPage(cli.ListWaitingRecords(ctx, target(ctx), cli.WaitingOptions{Topics: selection, PageSize: int(req.PageSize), PageToken: req.PageToken}))
 }
 
-// ListBackoffRecords implements v1.GroupServiceHandler.
-func (groupService) ListBackoffRecords(ctx context.Context, req *v1.ListBackoffRecordsRequest) (*v1.WaitingPage, error) {
+// ListBackoffRecords implements v1.WaitingServiceHandler.
+func (waitingService) ListBackoffRecords(ctx context.Context, req *v1.ListBackoffRecordsRequest) (*v1.WaitingPage, error) {
 	if err := checkNames("group", []string{req.Group}); err != nil {
 		return nil, err
 	}

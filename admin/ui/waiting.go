@@ -67,7 +67,7 @@ func topicWaiting(v *visit) error {
 	if _, err := v.describeTopic(name); err != nil {
 		return err
 	}
-	found, err := ask[*v1.WaitingPage](v, v1.TopicServiceListWaitingRecordsProcedure, &v1.ListWaitingRecordsRequest{Topic: name, PageToken: token})
+	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, &v1.ListWaitingRecordsRequest{Topic: name, PageToken: token})
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func groupWaiting(v *visit) error {
 	v.Parent = link{name, groupPage(name)}
 	v.Command = command(append([]string{"group", "waiting", given(name)}, flags("--page-token", token)...)...)
 	v.Curl = v.shell.curl("/v1/groups"+segment(name)+"/waiting", "pageToken", token)
-	found, err := ask[*v1.WaitingPage](v, v1.GroupServiceListBackoffRecordsProcedure, &v1.ListBackoffRecordsRequest{Group: name, PageToken: token})
+	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListBackoffRecordsProcedure, &v1.ListBackoffRecordsRequest{Group: name, PageToken: token})
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func showWaitingRecord(v *visit, topic string, partition int32, offset int64) (b
 	v.Command = command("topic", "waiting", given(topic), "--page-token="+position, "--page-size=1")
 	v.Curl = v.shell.curl("/v1/topics"+segment(topic)+"/waiting", "pageToken", position, "pageSize", "1")
 	request := &v1.ListWaitingRecordsRequest{Topic: topic, Partitions: []int32{partition}, PageToken: position, PageSize: 1}
-	found, err := ask[*v1.WaitingPage](v, v1.TopicServiceListWaitingRecordsProcedure, request)
+	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, request)
 	switch {
 	case denied(err):
 		v.add("").say("", link{"Record " + position + " is stored, and waits for the topic's delivery delay. Reading it before it is due needs DESCRIBE_CONFIGS on the topic.", ""})

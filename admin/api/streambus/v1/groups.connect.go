@@ -34,9 +34,6 @@ const (
 	GroupServiceDeleteOffsetsProcedure = "/streambus.v1.GroupService/DeleteOffsets"
 	// GroupServiceDeleteGroupsProcedure is the procedure name of the GroupService's DeleteGroups RPC.
 	GroupServiceDeleteGroupsProcedure = "/streambus.v1.GroupService/DeleteGroups"
-	// GroupServiceListBackoffRecordsProcedure is the procedure name of the GroupService's
-	// ListBackoffRecords RPC.
-	GroupServiceListBackoffRecordsProcedure = "/streambus.v1.GroupService/ListBackoffRecords"
 )
 
 var (
@@ -77,14 +74,6 @@ var (
 			Procedure:  GroupServiceDeleteGroupsProcedure,
 		}
 	})
-	groupServiceListBackoffRecordsSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType:       connect.StreamTypeUnary,
-			Schema:           File_streambus_v1_groups_proto.Services().ByName("GroupService").Methods().ByName("ListBackoffRecords"),
-			Procedure:        GroupServiceListBackoffRecordsProcedure,
-			IdempotencyLevel: connect.IdempotencyNoSideEffects,
-		}
-	})
 )
 
 // GroupServiceClient is a client for the streambus.v1.GroupService service.
@@ -99,8 +88,6 @@ type GroupServiceClient interface {
 	DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error)
 	// DeleteGroups deletes groups without members.
 	DeleteGroups(context.Context, *DeleteGroupsRequest) (*DeleteGroupsResponse, error)
-	// ListBackoffRecords returns a page of a share group's records in redelivery backoff. It needs DESCRIBE on the group and READ on the topics.
-	ListBackoffRecords(context.Context, *ListBackoffRecordsRequest) (*WaitingPage, error)
 }
 
 // NewGroupServiceClient constructs a client for the streambus.v1.GroupService service. Multiple
@@ -121,8 +108,6 @@ type GroupServiceHandler interface {
 	DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error)
 	// DeleteGroups deletes groups without members.
 	DeleteGroups(context.Context, *DeleteGroupsRequest) (*DeleteGroupsResponse, error)
-	// ListBackoffRecords returns a page of a share group's records in redelivery backoff. It needs DESCRIBE on the group and READ on the topics.
-	ListBackoffRecords(context.Context, *ListBackoffRecordsRequest) (*WaitingPage, error)
 }
 
 // RegisterGroupServiceHandler registers svc as the streambus.v1.GroupService implementation on
@@ -135,7 +120,6 @@ func RegisterGroupServiceHandler(server *connect.Server, svc GroupServiceHandler
 		connect.Method{Spec: groupServiceResetOffsetsSpec(), Handler: adapter.resetOffsets},
 		connect.Method{Spec: groupServiceDeleteOffsetsSpec(), Handler: adapter.deleteOffsets},
 		connect.Method{Spec: groupServiceDeleteGroupsSpec(), Handler: adapter.deleteGroups},
-		connect.Method{Spec: groupServiceListBackoffRecordsSpec(), Handler: adapter.listBackoffRecords},
 	)
 }
 
@@ -160,10 +144,6 @@ func (UnimplementedGroupServiceHandler) DeleteOffsets(context.Context, *DeleteOf
 
 func (UnimplementedGroupServiceHandler) DeleteGroups(context.Context, *DeleteGroupsRequest) (*DeleteGroupsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.GroupService.DeleteGroups is not implemented")
-}
-
-func (UnimplementedGroupServiceHandler) ListBackoffRecords(context.Context, *ListBackoffRecordsRequest) (*WaitingPage, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.GroupService.ListBackoffRecords is not implemented")
 }
 
 type groupServiceClient struct {
@@ -205,14 +185,6 @@ func (c *groupServiceClient) DeleteOffsets(ctx context.Context, req *DeleteOffse
 func (c *groupServiceClient) DeleteGroups(ctx context.Context, req *DeleteGroupsRequest) (*DeleteGroupsResponse, error) {
 	var res DeleteGroupsResponse
 	if err := c.client.CallUnary(ctx, groupServiceDeleteGroupsSpec(), req, &res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-func (c *groupServiceClient) ListBackoffRecords(ctx context.Context, req *ListBackoffRecordsRequest) (*WaitingPage, error) {
-	var res WaitingPage
-	if err := c.client.CallUnary(ctx, groupServiceListBackoffRecordsSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -274,18 +246,6 @@ func (h groupServiceHandler) deleteGroups(ctx context.Context, _ connect.Spec, s
 		return err
 	}
 	res, err := h.svc.DeleteGroups(ctx, &req)
-	if err != nil {
-		return err
-	}
-	return stream.Send(res)
-}
-
-func (h groupServiceHandler) listBackoffRecords(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
-	var req ListBackoffRecordsRequest
-	if err := stream.Receive(&req); err != nil {
-		return err
-	}
-	res, err := h.svc.ListBackoffRecords(ctx, &req)
 	if err != nil {
 		return err
 	}

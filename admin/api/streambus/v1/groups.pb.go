@@ -21,77 +21,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type ListBackoffRecordsRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Topics, or partitions such as orders:0,3-5. Empty: all that the group reads.
-	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// At most 1,000; 0: 100.
-	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// The first record, as TOPIC:PARTITION:OFFSET. Empty: the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListBackoffRecordsRequest) Reset() {
-	*x = ListBackoffRecordsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListBackoffRecordsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListBackoffRecordsRequest) ProtoMessage() {}
-
-func (x *ListBackoffRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListBackoffRecordsRequest.ProtoReflect.Descriptor instead.
-func (*ListBackoffRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *ListBackoffRecordsRequest) GetGroup() string {
-	if x != nil {
-		return x.Group
-	}
-	return ""
-}
-
-func (x *ListBackoffRecordsRequest) GetTopics() []string {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-func (x *ListBackoffRecordsRequest) GetPageSize() int32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *ListBackoffRecordsRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only groups whose name contains this text (case-insensitive).
@@ -114,7 +43,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[1]
+	mi := &file_streambus_v1_groups_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -126,7 +55,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[1]
+	mi := &file_streambus_v1_groups_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -139,7 +68,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{1}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *ListGroupsRequest) GetFilter() string {
@@ -203,7 +132,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[2]
+	mi := &file_streambus_v1_groups_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +144,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[2]
+	mi := &file_streambus_v1_groups_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +157,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{2}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -271,7 +200,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	mi := &file_streambus_v1_groups_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +212,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	mi := &file_streambus_v1_groups_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +225,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Group) GetGroup() string {
@@ -369,7 +298,7 @@ type DescribeGroupsRequest struct {
 
 func (x *DescribeGroupsRequest) Reset() {
 	*x = DescribeGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +310,7 @@ func (x *DescribeGroupsRequest) String() string {
 func (*DescribeGroupsRequest) ProtoMessage() {}
 
 func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +323,7 @@ func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DescribeGroupsRequest) GetGroups() []string {
@@ -428,7 +357,7 @@ type DescribeGroupsResponse struct {
 
 func (x *DescribeGroupsResponse) Reset() {
 	*x = DescribeGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +369,7 @@ func (x *DescribeGroupsResponse) String() string {
 func (*DescribeGroupsResponse) ProtoMessage() {}
 
 func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +382,7 @@ func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DescribeGroupsResponse) GetGroups() []*GroupDescription {
@@ -492,7 +421,7 @@ type GroupDescription struct {
 
 func (x *GroupDescription) Reset() {
 	*x = GroupDescription{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +433,7 @@ func (x *GroupDescription) String() string {
 func (*GroupDescription) ProtoMessage() {}
 
 func (x *GroupDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +446,7 @@ func (x *GroupDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDescription.ProtoReflect.Descriptor instead.
 func (*GroupDescription) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GroupDescription) GetGroup() string {
@@ -608,7 +537,7 @@ type GroupCoordinator struct {
 
 func (x *GroupCoordinator) Reset() {
 	*x = GroupCoordinator{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +549,7 @@ func (x *GroupCoordinator) String() string {
 func (*GroupCoordinator) ProtoMessage() {}
 
 func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +562,7 @@ func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCoordinator.ProtoReflect.Descriptor instead.
 func (*GroupCoordinator) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GroupCoordinator) GetId() int32 {
@@ -675,7 +604,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +616,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +629,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GroupMember) GetMemberId() string {
@@ -764,7 +693,7 @@ type GroupTasks struct {
 
 func (x *GroupTasks) Reset() {
 	*x = GroupTasks{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +705,7 @@ func (x *GroupTasks) String() string {
 func (*GroupTasks) ProtoMessage() {}
 
 func (x *GroupTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +718,7 @@ func (x *GroupTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupTasks.ProtoReflect.Descriptor instead.
 func (*GroupTasks) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupTasks) GetActive() []string {
@@ -816,7 +745,7 @@ type PartitionList struct {
 
 func (x *PartitionList) Reset() {
 	*x = PartitionList{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +757,7 @@ func (x *PartitionList) String() string {
 func (*PartitionList) ProtoMessage() {}
 
 func (x *PartitionList) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +770,7 @@ func (x *PartitionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionList.ProtoReflect.Descriptor instead.
 func (*PartitionList) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PartitionList) GetPartitions() []int32 {
@@ -873,7 +802,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +814,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +827,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -994,7 +923,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +935,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +948,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1069,7 +998,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1010,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1023,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResetOffsetsResponse) GetExecuted() bool {
@@ -1134,7 +1063,7 @@ type ResetOffset struct {
 
 func (x *ResetOffset) Reset() {
 	*x = ResetOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1075,7 @@ func (x *ResetOffset) String() string {
 func (*ResetOffset) ProtoMessage() {}
 
 func (x *ResetOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1088,7 @@ func (x *ResetOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffset.ProtoReflect.Descriptor instead.
 func (*ResetOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetOffset) GetGroup() string {
@@ -1215,7 +1144,7 @@ type DeleteOffsetsRequest struct {
 
 func (x *DeleteOffsetsRequest) Reset() {
 	*x = DeleteOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1156,7 @@ func (x *DeleteOffsetsRequest) String() string {
 func (*DeleteOffsetsRequest) ProtoMessage() {}
 
 func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1169,7 @@ func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteOffsetsRequest) GetGroup() string {
@@ -1268,7 +1197,7 @@ type DeleteOffsetsResponse struct {
 
 func (x *DeleteOffsetsResponse) Reset() {
 	*x = DeleteOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1209,7 @@ func (x *DeleteOffsetsResponse) String() string {
 func (*DeleteOffsetsResponse) ProtoMessage() {}
 
 func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1222,7 @@ func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteOffsetsResponse) GetGroup() string {
@@ -1329,7 +1258,7 @@ type DeletedOffset struct {
 
 func (x *DeletedOffset) Reset() {
 	*x = DeletedOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1270,7 @@ func (x *DeletedOffset) String() string {
 func (*DeletedOffset) ProtoMessage() {}
 
 func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1283,7 @@ func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedOffset.ProtoReflect.Descriptor instead.
 func (*DeletedOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeletedOffset) GetTopic() string {
@@ -1390,7 +1319,7 @@ type DeleteGroupsRequest struct {
 
 func (x *DeleteGroupsRequest) Reset() {
 	*x = DeleteGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1331,7 @@ func (x *DeleteGroupsRequest) String() string {
 func (*DeleteGroupsRequest) ProtoMessage() {}
 
 func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1344,7 @@ func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteGroupsRequest) GetGroups() []string {
@@ -1452,7 +1381,7 @@ type DeleteGroupsResponse struct {
 
 func (x *DeleteGroupsResponse) Reset() {
 	*x = DeleteGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1464,7 +1393,7 @@ func (x *DeleteGroupsResponse) String() string {
 func (*DeleteGroupsResponse) ProtoMessage() {}
 
 func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1477,7 +1406,7 @@ func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteGroupsResponse) GetDeleted() []string {
@@ -1512,13 +1441,7 @@ var File_streambus_v1_groups_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\x1a\x19streambus/v1/topics.proto\"\x85\x01\n" +
-	"\x19ListBackoffRecordsRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
-	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xca\x01\n" +
+	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\x1a\x19streambus/v1/topics.proto\"\xca\x01\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\x12\x14\n" +
@@ -1666,15 +1589,14 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\adeleted\x18\x01 \x03(\tR\adeleted\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12+\n" +
-	"\x06errors\x18\x04 \x03(\v2\x13.streambus.v1.ErrorR\x06errors2\xad\x04\n" +
+	"\x06errors\x18\x04 \x03(\v2\x13.streambus.v1.ErrorR\x06errors2\xce\x03\n" +
 	"\fGroupService\x12T\n" +
 	"\n" +
 	"ListGroups\x12\x1f.streambus.v1.ListGroupsRequest\x1a .streambus.v1.ListGroupsResponse\"\x03\x90\x02\x01\x12`\n" +
 	"\x0eDescribeGroups\x12#.streambus.v1.DescribeGroupsRequest\x1a$.streambus.v1.DescribeGroupsResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\fResetOffsets\x12!.streambus.v1.ResetOffsetsRequest\x1a\".streambus.v1.ResetOffsetsResponse\x12X\n" +
 	"\rDeleteOffsets\x12\".streambus.v1.DeleteOffsetsRequest\x1a#.streambus.v1.DeleteOffsetsResponse\x12U\n" +
-	"\fDeleteGroups\x12!.streambus.v1.DeleteGroupsRequest\x1a\".streambus.v1.DeleteGroupsResponse\x12]\n" +
-	"\x12ListBackoffRecords\x12'.streambus.v1.ListBackoffRecordsRequest\x1a\x19.streambus.v1.WaitingPage\"\x03\x90\x02\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
+	"\fDeleteGroups\x12!.streambus.v1.DeleteGroupsRequest\x1a\".streambus.v1.DeleteGroupsResponseBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
 var (
 	file_streambus_v1_groups_proto_rawDescOnce sync.Once
@@ -1688,64 +1610,60 @@ func file_streambus_v1_groups_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_groups_proto_rawDescData
 }
 
-var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_streambus_v1_groups_proto_goTypes = []any{
-	(*ListBackoffRecordsRequest)(nil), // 0: streambus.v1.ListBackoffRecordsRequest
-	(*ListGroupsRequest)(nil),         // 1: streambus.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),        // 2: streambus.v1.ListGroupsResponse
-	(*Group)(nil),                     // 3: streambus.v1.Group
-	(*DescribeGroupsRequest)(nil),     // 4: streambus.v1.DescribeGroupsRequest
-	(*DescribeGroupsResponse)(nil),    // 5: streambus.v1.DescribeGroupsResponse
-	(*GroupDescription)(nil),          // 6: streambus.v1.GroupDescription
-	(*GroupCoordinator)(nil),          // 7: streambus.v1.GroupCoordinator
-	(*GroupMember)(nil),               // 8: streambus.v1.GroupMember
-	(*GroupTasks)(nil),                // 9: streambus.v1.GroupTasks
-	(*PartitionList)(nil),             // 10: streambus.v1.PartitionList
-	(*GroupPartition)(nil),            // 11: streambus.v1.GroupPartition
-	(*ResetOffsetsRequest)(nil),       // 12: streambus.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),      // 13: streambus.v1.ResetOffsetsResponse
-	(*ResetOffset)(nil),               // 14: streambus.v1.ResetOffset
-	(*DeleteOffsetsRequest)(nil),      // 15: streambus.v1.DeleteOffsetsRequest
-	(*DeleteOffsetsResponse)(nil),     // 16: streambus.v1.DeleteOffsetsResponse
-	(*DeletedOffset)(nil),             // 17: streambus.v1.DeletedOffset
-	(*DeleteGroupsRequest)(nil),       // 18: streambus.v1.DeleteGroupsRequest
-	(*DeleteGroupsResponse)(nil),      // 19: streambus.v1.DeleteGroupsResponse
-	nil,                               // 20: streambus.v1.GroupMember.AssignmentEntry
-	(*Error)(nil),                     // 21: streambus.v1.Error
-	(*WaitingRecords)(nil),            // 22: streambus.v1.WaitingRecords
-	(*WaitingPage)(nil),               // 23: streambus.v1.WaitingPage
+	(*ListGroupsRequest)(nil),      // 0: streambus.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),     // 1: streambus.v1.ListGroupsResponse
+	(*Group)(nil),                  // 2: streambus.v1.Group
+	(*DescribeGroupsRequest)(nil),  // 3: streambus.v1.DescribeGroupsRequest
+	(*DescribeGroupsResponse)(nil), // 4: streambus.v1.DescribeGroupsResponse
+	(*GroupDescription)(nil),       // 5: streambus.v1.GroupDescription
+	(*GroupCoordinator)(nil),       // 6: streambus.v1.GroupCoordinator
+	(*GroupMember)(nil),            // 7: streambus.v1.GroupMember
+	(*GroupTasks)(nil),             // 8: streambus.v1.GroupTasks
+	(*PartitionList)(nil),          // 9: streambus.v1.PartitionList
+	(*GroupPartition)(nil),         // 10: streambus.v1.GroupPartition
+	(*ResetOffsetsRequest)(nil),    // 11: streambus.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),   // 12: streambus.v1.ResetOffsetsResponse
+	(*ResetOffset)(nil),            // 13: streambus.v1.ResetOffset
+	(*DeleteOffsetsRequest)(nil),   // 14: streambus.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil),  // 15: streambus.v1.DeleteOffsetsResponse
+	(*DeletedOffset)(nil),          // 16: streambus.v1.DeletedOffset
+	(*DeleteGroupsRequest)(nil),    // 17: streambus.v1.DeleteGroupsRequest
+	(*DeleteGroupsResponse)(nil),   // 18: streambus.v1.DeleteGroupsResponse
+	nil,                            // 19: streambus.v1.GroupMember.AssignmentEntry
+	(*Error)(nil),                  // 20: streambus.v1.Error
+	(*WaitingRecords)(nil),         // 21: streambus.v1.WaitingRecords
 }
 var file_streambus_v1_groups_proto_depIdxs = []int32{
-	3,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
-	21, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
-	6,  // 2: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
-	21, // 3: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
-	7,  // 4: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
-	8,  // 5: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
-	11, // 6: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
-	20, // 7: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
-	9,  // 8: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
-	22, // 9: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
-	14, // 10: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
-	21, // 11: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
-	17, // 12: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
-	21, // 13: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
-	21, // 14: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
-	10, // 15: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
-	1,  // 16: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
-	4,  // 17: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
-	12, // 18: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
-	15, // 19: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
-	18, // 20: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
-	0,  // 21: streambus.v1.GroupService.ListBackoffRecords:input_type -> streambus.v1.ListBackoffRecordsRequest
-	2,  // 22: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
-	5,  // 23: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
-	13, // 24: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
-	16, // 25: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
-	19, // 26: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
-	23, // 27: streambus.v1.GroupService.ListBackoffRecords:output_type -> streambus.v1.WaitingPage
-	22, // [22:28] is the sub-list for method output_type
-	16, // [16:22] is the sub-list for method input_type
+	2,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
+	20, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
+	5,  // 2: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
+	20, // 3: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
+	6,  // 4: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
+	7,  // 5: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
+	10, // 6: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
+	19, // 7: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
+	8,  // 8: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
+	21, // 9: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
+	13, // 10: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
+	20, // 11: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
+	16, // 12: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
+	20, // 13: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
+	20, // 14: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
+	9,  // 15: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
+	0,  // 16: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
+	3,  // 17: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
+	11, // 18: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
+	14, // 19: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
+	17, // 20: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
+	1,  // 21: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
+	4,  // 22: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
+	12, // 23: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
+	15, // 24: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
+	18, // 25: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
+	21, // [21:26] is the sub-list for method output_type
+	16, // [16:21] is the sub-list for method input_type
 	16, // [16:16] is the sub-list for extension type_name
 	16, // [16:16] is the sub-list for extension extendee
 	0,  // [0:16] is the sub-list for field type_name
@@ -1758,19 +1676,19 @@ func file_streambus_v1_groups_proto_init() {
 	}
 	file_streambus_v1_error_proto_init()
 	file_streambus_v1_topics_proto_init()
-	file_streambus_v1_groups_proto_msgTypes[3].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[6].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[8].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[11].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[14].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[17].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[2].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[10].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[13].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_groups_proto_rawDesc), len(file_streambus_v1_groups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

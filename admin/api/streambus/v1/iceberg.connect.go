@@ -13,6 +13,8 @@ import (
 const (
 	// IcebergServiceName is the fully-qualified name of the IcebergService service.
 	IcebergServiceName = "streambus.v1.IcebergService"
+	// IcebergTableServiceName is the fully-qualified name of the IcebergTableService service.
+	IcebergTableServiceName = "streambus.v1.IcebergTableService"
 )
 
 // These constants are the procedure names of the RPCs defined in this package. They're exposed at
@@ -26,15 +28,15 @@ const (
 	// IcebergServiceGetIcebergStatusProcedure is the procedure name of the IcebergService's
 	// GetIcebergStatus RPC.
 	IcebergServiceGetIcebergStatusProcedure = "/streambus.v1.IcebergService/GetIcebergStatus"
-	// IcebergServiceCreateIcebergTableProcedure is the procedure name of the IcebergService's
+	// IcebergTableServiceCreateIcebergTableProcedure is the procedure name of the IcebergTableService's
 	// CreateIcebergTable RPC.
-	IcebergServiceCreateIcebergTableProcedure = "/streambus.v1.IcebergService/CreateIcebergTable"
-	// IcebergServiceReplayIcebergDeadLettersProcedure is the procedure name of the IcebergService's
-	// ReplayIcebergDeadLetters RPC.
-	IcebergServiceReplayIcebergDeadLettersProcedure = "/streambus.v1.IcebergService/ReplayIcebergDeadLetters"
-	// IcebergServiceTakeOverIcebergTableProcedure is the procedure name of the IcebergService's
-	// TakeOverIcebergTable RPC.
-	IcebergServiceTakeOverIcebergTableProcedure = "/streambus.v1.IcebergService/TakeOverIcebergTable"
+	IcebergTableServiceCreateIcebergTableProcedure = "/streambus.v1.IcebergTableService/CreateIcebergTable"
+	// IcebergTableServiceReplayIcebergDeadLettersProcedure is the procedure name of the
+	// IcebergTableService's ReplayIcebergDeadLetters RPC.
+	IcebergTableServiceReplayIcebergDeadLettersProcedure = "/streambus.v1.IcebergTableService/ReplayIcebergDeadLetters"
+	// IcebergTableServiceTakeOverIcebergTableProcedure is the procedure name of the
+	// IcebergTableService's TakeOverIcebergTable RPC.
+	IcebergTableServiceTakeOverIcebergTableProcedure = "/streambus.v1.IcebergTableService/TakeOverIcebergTable"
 )
 
 var (
@@ -46,40 +48,12 @@ var (
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
-	icebergServiceCreateIcebergTableSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType: connect.StreamTypeUnary,
-			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("CreateIcebergTable"),
-			Procedure:  IcebergServiceCreateIcebergTableProcedure,
-		}
-	})
-	icebergServiceReplayIcebergDeadLettersSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType: connect.StreamTypeUnary,
-			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("ReplayIcebergDeadLetters"),
-			Procedure:  IcebergServiceReplayIcebergDeadLettersProcedure,
-		}
-	})
-	icebergServiceTakeOverIcebergTableSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType: connect.StreamTypeUnary,
-			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergService").Methods().ByName("TakeOverIcebergTable"),
-			Procedure:  IcebergServiceTakeOverIcebergTableProcedure,
-		}
-	})
 )
 
 // IcebergServiceClient is a client for the streambus.v1.IcebergService service.
 type IcebergServiceClient interface {
 	// GetIcebergStatus returns the state, lag and gaps of tables. It needs DESCRIBE on the topics, and fails with RESOURCE_NOT_FOUND if a named topic has no table.
 	GetIcebergStatus(context.Context, *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error)
-	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
-	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
-	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
-	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
-	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
-	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
-	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
 }
 
 // NewIcebergServiceClient constructs a client for the streambus.v1.IcebergService service. Multiple
@@ -92,13 +66,6 @@ func NewIcebergServiceClient(client *connect.Client) IcebergServiceClient {
 type IcebergServiceHandler interface {
 	// GetIcebergStatus returns the state, lag and gaps of tables. It needs DESCRIBE on the topics, and fails with RESOURCE_NOT_FOUND if a named topic has no table.
 	GetIcebergStatus(context.Context, *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error)
-	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
-	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
-	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
-	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
-	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
-	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
-	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
 }
 
 // RegisterIcebergServiceHandler registers svc as the streambus.v1.IcebergService implementation on
@@ -107,9 +74,6 @@ func RegisterIcebergServiceHandler(server *connect.Server, svc IcebergServiceHan
 	adapter := icebergServiceHandler{svc: svc}
 	server.Register(
 		connect.Method{Spec: icebergServiceGetIcebergStatusSpec(), Handler: adapter.getIcebergStatus},
-		connect.Method{Spec: icebergServiceCreateIcebergTableSpec(), Handler: adapter.createIcebergTable},
-		connect.Method{Spec: icebergServiceReplayIcebergDeadLettersSpec(), Handler: adapter.replayIcebergDeadLetters},
-		connect.Method{Spec: icebergServiceTakeOverIcebergTableSpec(), Handler: adapter.takeOverIcebergTable},
 	)
 }
 
@@ -120,18 +84,6 @@ func (UnimplementedIcebergServiceHandler) GetIcebergStatus(context.Context, *Get
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.GetIcebergStatus is not implemented")
 }
 
-func (UnimplementedIcebergServiceHandler) CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.CreateIcebergTable is not implemented")
-}
-
-func (UnimplementedIcebergServiceHandler) ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.ReplayIcebergDeadLetters is not implemented")
-}
-
-func (UnimplementedIcebergServiceHandler) TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergService.TakeOverIcebergTable is not implemented")
-}
-
 type icebergServiceClient struct {
 	client *connect.Client
 }
@@ -139,30 +91,6 @@ type icebergServiceClient struct {
 func (c *icebergServiceClient) GetIcebergStatus(ctx context.Context, req *GetIcebergStatusRequest) (*GetIcebergStatusResponse, error) {
 	var res GetIcebergStatusResponse
 	if err := c.client.CallUnary(ctx, icebergServiceGetIcebergStatusSpec(), req, &res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-func (c *icebergServiceClient) CreateIcebergTable(ctx context.Context, req *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
-	var res CreateIcebergTableResponse
-	if err := c.client.CallUnary(ctx, icebergServiceCreateIcebergTableSpec(), req, &res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-func (c *icebergServiceClient) ReplayIcebergDeadLetters(ctx context.Context, req *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
-	var res ReplayIcebergDeadLettersResponse
-	if err := c.client.CallUnary(ctx, icebergServiceReplayIcebergDeadLettersSpec(), req, &res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-func (c *icebergServiceClient) TakeOverIcebergTable(ctx context.Context, req *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
-	var res TakeOverIcebergTableResponse
-	if err := c.client.CallUnary(ctx, icebergServiceTakeOverIcebergTableSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -182,7 +110,115 @@ func (h icebergServiceHandler) getIcebergStatus(ctx context.Context, _ connect.S
 	return stream.Send(res)
 }
 
-func (h icebergServiceHandler) createIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+var (
+	icebergTableServiceCreateIcebergTableSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergTableService").Methods().ByName("CreateIcebergTable"),
+			Procedure:  IcebergTableServiceCreateIcebergTableProcedure,
+		}
+	})
+	icebergTableServiceReplayIcebergDeadLettersSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergTableService").Methods().ByName("ReplayIcebergDeadLetters"),
+			Procedure:  IcebergTableServiceReplayIcebergDeadLettersProcedure,
+		}
+	})
+	icebergTableServiceTakeOverIcebergTableSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     File_streambus_v1_iceberg_proto.Services().ByName("IcebergTableService").Methods().ByName("TakeOverIcebergTable"),
+			Procedure:  IcebergTableServiceTakeOverIcebergTableProcedure,
+		}
+	})
+)
+
+// IcebergTableServiceClient is a client for the streambus.v1.IcebergTableService service.
+type IcebergTableServiceClient interface {
+	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
+	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
+	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
+	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
+	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
+	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
+	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
+}
+
+// NewIcebergTableServiceClient constructs a client for the streambus.v1.IcebergTableService
+// service. Multiple service clients may share a single connect.Client.
+func NewIcebergTableServiceClient(client *connect.Client) IcebergTableServiceClient {
+	return &icebergTableServiceClient{client: client}
+}
+
+// IcebergTableServiceHandler is an implementation of the streambus.v1.IcebergTableService service.
+type IcebergTableServiceHandler interface {
+	// CreateIcebergTable gives a topic a new table. The previous one stays as it is. It needs DESCRIBE and ALTER_CONFIGS on the topic.
+	CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error)
+	// ReplayIcebergDeadLetters starts to convert a table's dead letters again. It has finished when the topic's status has a replay that is done,
+	// with at least the returned id. It needs ALTER_CONFIGS on the topic.
+	ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error)
+	// TakeOverIcebergTable makes a restored cluster continue a table of the original cluster, which must have stopped. It needs ALTER on the cluster.
+	TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error)
+}
+
+// RegisterIcebergTableServiceHandler registers svc as the streambus.v1.IcebergTableService
+// implementation on server.
+func RegisterIcebergTableServiceHandler(server *connect.Server, svc IcebergTableServiceHandler) {
+	adapter := icebergTableServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: icebergTableServiceCreateIcebergTableSpec(), Handler: adapter.createIcebergTable},
+		connect.Method{Spec: icebergTableServiceReplayIcebergDeadLettersSpec(), Handler: adapter.replayIcebergDeadLetters},
+		connect.Method{Spec: icebergTableServiceTakeOverIcebergTableSpec(), Handler: adapter.takeOverIcebergTable},
+	)
+}
+
+// UnimplementedIcebergTableServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedIcebergTableServiceHandler struct{}
+
+func (UnimplementedIcebergTableServiceHandler) CreateIcebergTable(context.Context, *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergTableService.CreateIcebergTable is not implemented")
+}
+
+func (UnimplementedIcebergTableServiceHandler) ReplayIcebergDeadLetters(context.Context, *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergTableService.ReplayIcebergDeadLetters is not implemented")
+}
+
+func (UnimplementedIcebergTableServiceHandler) TakeOverIcebergTable(context.Context, *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.IcebergTableService.TakeOverIcebergTable is not implemented")
+}
+
+type icebergTableServiceClient struct {
+	client *connect.Client
+}
+
+func (c *icebergTableServiceClient) CreateIcebergTable(ctx context.Context, req *CreateIcebergTableRequest) (*CreateIcebergTableResponse, error) {
+	var res CreateIcebergTableResponse
+	if err := c.client.CallUnary(ctx, icebergTableServiceCreateIcebergTableSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *icebergTableServiceClient) ReplayIcebergDeadLetters(ctx context.Context, req *ReplayIcebergDeadLettersRequest) (*ReplayIcebergDeadLettersResponse, error) {
+	var res ReplayIcebergDeadLettersResponse
+	if err := c.client.CallUnary(ctx, icebergTableServiceReplayIcebergDeadLettersSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *icebergTableServiceClient) TakeOverIcebergTable(ctx context.Context, req *TakeOverIcebergTableRequest) (*TakeOverIcebergTableResponse, error) {
+	var res TakeOverIcebergTableResponse
+	if err := c.client.CallUnary(ctx, icebergTableServiceTakeOverIcebergTableSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+type icebergTableServiceHandler struct{ svc IcebergTableServiceHandler }
+
+func (h icebergTableServiceHandler) createIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	var req CreateIcebergTableRequest
 	if err := stream.Receive(&req); err != nil {
 		return err
@@ -194,7 +230,7 @@ func (h icebergServiceHandler) createIcebergTable(ctx context.Context, _ connect
 	return stream.Send(res)
 }
 
-func (h icebergServiceHandler) replayIcebergDeadLetters(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+func (h icebergTableServiceHandler) replayIcebergDeadLetters(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	var req ReplayIcebergDeadLettersRequest
 	if err := stream.Receive(&req); err != nil {
 		return err
@@ -206,7 +242,7 @@ func (h icebergServiceHandler) replayIcebergDeadLetters(ctx context.Context, _ c
 	return stream.Send(res)
 }
 
-func (h icebergServiceHandler) takeOverIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+func (h icebergTableServiceHandler) takeOverIcebergTable(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	var req TakeOverIcebergTableRequest
 	if err := stream.Receive(&req); err != nil {
 		return err

@@ -1082,9 +1082,10 @@ const file_streambus_v1_iceberg_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x03R\x02to\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at2\xcb\x03\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at2x\n" +
 	"\x0eIcebergService\x12f\n" +
-	"\x10GetIcebergStatus\x12%.streambus.v1.GetIcebergStatusRequest\x1a&.streambus.v1.GetIcebergStatusResponse\"\x03\x90\x02\x01\x12g\n" +
+	"\x10GetIcebergStatus\x12%.streambus.v1.GetIcebergStatusRequest\x1a&.streambus.v1.GetIcebergStatusResponse\"\x03\x90\x02\x012\xe8\x02\n" +
+	"\x13IcebergTableService\x12g\n" +
 	"\x12CreateIcebergTable\x12'.streambus.v1.CreateIcebergTableRequest\x1a(.streambus.v1.CreateIcebergTableResponse\x12y\n" +
 	"\x18ReplayIcebergDeadLetters\x12-.streambus.v1.ReplayIcebergDeadLettersRequest\x1a..streambus.v1.ReplayIcebergDeadLettersResponse\x12m\n" +
 	"\x14TakeOverIcebergTable\x12).streambus.v1.TakeOverIcebergTableRequest\x1a*.streambus.v1.TakeOverIcebergTableResponseBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
@@ -1132,13 +1133,13 @@ var file_streambus_v1_iceberg_proto_depIdxs = []int32{
 	10, // 9: streambus.v1.IcebergTopic.replay:type_name -> streambus.v1.IcebergReplay
 	14, // 10: streambus.v1.IcebergGap.at:type_name -> google.protobuf.Timestamp
 	6,  // 11: streambus.v1.IcebergService.GetIcebergStatus:input_type -> streambus.v1.GetIcebergStatusRequest
-	0,  // 12: streambus.v1.IcebergService.CreateIcebergTable:input_type -> streambus.v1.CreateIcebergTableRequest
-	2,  // 13: streambus.v1.IcebergService.ReplayIcebergDeadLetters:input_type -> streambus.v1.ReplayIcebergDeadLettersRequest
-	4,  // 14: streambus.v1.IcebergService.TakeOverIcebergTable:input_type -> streambus.v1.TakeOverIcebergTableRequest
+	0,  // 12: streambus.v1.IcebergTableService.CreateIcebergTable:input_type -> streambus.v1.CreateIcebergTableRequest
+	2,  // 13: streambus.v1.IcebergTableService.ReplayIcebergDeadLetters:input_type -> streambus.v1.ReplayIcebergDeadLettersRequest
+	4,  // 14: streambus.v1.IcebergTableService.TakeOverIcebergTable:input_type -> streambus.v1.TakeOverIcebergTableRequest
 	7,  // 15: streambus.v1.IcebergService.GetIcebergStatus:output_type -> streambus.v1.GetIcebergStatusResponse
-	1,  // 16: streambus.v1.IcebergService.CreateIcebergTable:output_type -> streambus.v1.CreateIcebergTableResponse
-	3,  // 17: streambus.v1.IcebergService.ReplayIcebergDeadLetters:output_type -> streambus.v1.ReplayIcebergDeadLettersResponse
-	5,  // 18: streambus.v1.IcebergService.TakeOverIcebergTable:output_type -> streambus.v1.TakeOverIcebergTableResponse
+	1,  // 16: streambus.v1.IcebergTableService.CreateIcebergTable:output_type -> streambus.v1.CreateIcebergTableResponse
+	3,  // 17: streambus.v1.IcebergTableService.ReplayIcebergDeadLetters:output_type -> streambus.v1.ReplayIcebergDeadLettersResponse
+	5,  // 18: streambus.v1.IcebergTableService.TakeOverIcebergTable:output_type -> streambus.v1.TakeOverIcebergTableResponse
 	15, // [15:19] is the sub-list for method output_type
 	11, // [11:15] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -1162,7 +1163,7 @@ func file_streambus_v1_iceberg_proto_init() {
 			NumEnums:      0,
 			NumMessages:   14,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_streambus_v1_iceberg_proto_goTypes,
 		DependencyIndexes: file_streambus_v1_iceberg_proto_depIdxs,

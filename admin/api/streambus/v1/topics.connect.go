@@ -41,9 +41,6 @@ const (
 	TopicServiceElectLeadersProcedure = "/streambus.v1.TopicService/ElectLeaders"
 	// TopicServiceListProducersProcedure is the procedure name of the TopicService's ListProducers RPC.
 	TopicServiceListProducersProcedure = "/streambus.v1.TopicService/ListProducers"
-	// TopicServiceListWaitingRecordsProcedure is the procedure name of the TopicService's
-	// ListWaitingRecords RPC.
-	TopicServiceListWaitingRecordsProcedure = "/streambus.v1.TopicService/ListWaitingRecords"
 )
 
 var (
@@ -107,14 +104,6 @@ var (
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
-	topicServiceListWaitingRecordsSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType:       connect.StreamTypeUnary,
-			Schema:           File_streambus_v1_topics_proto.Services().ByName("TopicService").Methods().ByName("ListWaitingRecords"),
-			Procedure:        TopicServiceListWaitingRecordsProcedure,
-			IdempotencyLevel: connect.IdempotencyNoSideEffects,
-		}
-	})
 )
 
 // TopicServiceClient is a client for the streambus.v1.TopicService service.
@@ -135,8 +124,6 @@ type TopicServiceClient interface {
 	ElectLeaders(context.Context, *ElectLeadersRequest) (*ElectLeadersResponse, error)
 	// ListProducers returns the active producers of partitions.
 	ListProducers(context.Context, *ListProducersRequest) (*ListProducersResponse, error)
-	// ListWaitingRecords returns a page of a delayed topic's records that are not due yet. It needs READ and DESCRIBE_CONFIGS on the topic.
-	ListWaitingRecords(context.Context, *ListWaitingRecordsRequest) (*WaitingPage, error)
 }
 
 // NewTopicServiceClient constructs a client for the streambus.v1.TopicService service. Multiple
@@ -163,8 +150,6 @@ type TopicServiceHandler interface {
 	ElectLeaders(context.Context, *ElectLeadersRequest) (*ElectLeadersResponse, error)
 	// ListProducers returns the active producers of partitions.
 	ListProducers(context.Context, *ListProducersRequest) (*ListProducersResponse, error)
-	// ListWaitingRecords returns a page of a delayed topic's records that are not due yet. It needs READ and DESCRIBE_CONFIGS on the topic.
-	ListWaitingRecords(context.Context, *ListWaitingRecordsRequest) (*WaitingPage, error)
 }
 
 // RegisterTopicServiceHandler registers svc as the streambus.v1.TopicService implementation on
@@ -180,7 +165,6 @@ func RegisterTopicServiceHandler(server *connect.Server, svc TopicServiceHandler
 		connect.Method{Spec: topicServiceDescribePartitionsSpec(), Handler: adapter.describePartitions},
 		connect.Method{Spec: topicServiceElectLeadersSpec(), Handler: adapter.electLeaders},
 		connect.Method{Spec: topicServiceListProducersSpec(), Handler: adapter.listProducers},
-		connect.Method{Spec: topicServiceListWaitingRecordsSpec(), Handler: adapter.listWaitingRecords},
 	)
 }
 
@@ -217,10 +201,6 @@ func (UnimplementedTopicServiceHandler) ElectLeaders(context.Context, *ElectLead
 
 func (UnimplementedTopicServiceHandler) ListProducers(context.Context, *ListProducersRequest) (*ListProducersResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.TopicService.ListProducers is not implemented")
-}
-
-func (UnimplementedTopicServiceHandler) ListWaitingRecords(context.Context, *ListWaitingRecordsRequest) (*WaitingPage, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.TopicService.ListWaitingRecords is not implemented")
 }
 
 type topicServiceClient struct {
@@ -286,14 +266,6 @@ func (c *topicServiceClient) ElectLeaders(ctx context.Context, req *ElectLeaders
 func (c *topicServiceClient) ListProducers(ctx context.Context, req *ListProducersRequest) (*ListProducersResponse, error) {
 	var res ListProducersResponse
 	if err := c.client.CallUnary(ctx, topicServiceListProducersSpec(), req, &res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-func (c *topicServiceClient) ListWaitingRecords(ctx context.Context, req *ListWaitingRecordsRequest) (*WaitingPage, error) {
-	var res WaitingPage
-	if err := c.client.CallUnary(ctx, topicServiceListWaitingRecordsSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -391,18 +363,6 @@ func (h topicServiceHandler) listProducers(ctx context.Context, _ connect.Spec, 
 		return err
 	}
 	res, err := h.svc.ListProducers(ctx, &req)
-	if err != nil {
-		return err
-	}
-	return stream.Send(res)
-}
-
-func (h topicServiceHandler) listWaitingRecords(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
-	var req ListWaitingRecordsRequest
-	if err := stream.Receive(&req); err != nil {
-		return err
-	}
-	res, err := h.svc.ListWaitingRecords(ctx, &req)
 	if err != nil {
 		return err
 	}

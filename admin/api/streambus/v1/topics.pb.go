@@ -667,290 +667,6 @@ func (x *WaitingRecords) GetAtLimit() bool {
 	return false
 }
 
-type ListWaitingRecordsRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Empty: all.
-	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// At most 1,000; 0: 100.
-	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// The first record, as TOPIC:PARTITION:OFFSET. Empty: the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListWaitingRecordsRequest) Reset() {
-	*x = ListWaitingRecordsRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListWaitingRecordsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListWaitingRecordsRequest) ProtoMessage() {}
-
-func (x *ListWaitingRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListWaitingRecordsRequest.ProtoReflect.Descriptor instead.
-func (*ListWaitingRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *ListWaitingRecordsRequest) GetTopic() string {
-	if x != nil {
-		return x.Topic
-	}
-	return ""
-}
-
-func (x *ListWaitingRecordsRequest) GetPartitions() []int32 {
-	if x != nil {
-		return x.Partitions
-	}
-	return nil
-}
-
-func (x *ListWaitingRecordsRequest) GetPageSize() int32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *ListWaitingRecordsRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-// WaitingPage has records that a delivery delay or a redelivery backoff holds back, sorted by topic, partition and offset.
-type WaitingPage struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Records []*WaitingRecord       `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// Not set on the last page.
-	NextPageToken *string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3,oneof" json:"next_page_token,omitempty"`
-	// Why no record can wait.
-	Note *string `protobuf:"bytes,3,opt,name=note,proto3,oneof" json:"note,omitempty"`
-	// Partitions whose records are missing.
-	Errors        []*Error `protobuf:"bytes,4,rep,name=errors,proto3" json:"errors,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WaitingPage) Reset() {
-	*x = WaitingPage{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WaitingPage) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WaitingPage) ProtoMessage() {}
-
-func (x *WaitingPage) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WaitingPage.ProtoReflect.Descriptor instead.
-func (*WaitingPage) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *WaitingPage) GetRecords() []*WaitingRecord {
-	if x != nil {
-		return x.Records
-	}
-	return nil
-}
-
-func (x *WaitingPage) GetNextPageToken() string {
-	if x != nil && x.NextPageToken != nil {
-		return *x.NextPageToken
-	}
-	return ""
-}
-
-func (x *WaitingPage) GetNote() string {
-	if x != nil && x.Note != nil {
-		return *x.Note
-	}
-	return ""
-}
-
-func (x *WaitingPage) GetErrors() []*Error {
-	if x != nil {
-		return x.Errors
-	}
-	return nil
-}
-
-type WaitingRecord struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offset    int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	// In RFC 3339.
-	Due string `protobuf:"bytes,4,opt,name=due,proto3" json:"due,omitempty"`
-	// For a record in backoff: its deliveries so far.
-	Deliveries *int32 `protobuf:"varint,5,opt,name=deliveries,proto3,oneof" json:"deliveries,omitempty"`
-	// The first 1,024 bytes. Not set: null.
-	Key *string `protobuf:"bytes,6,opt,name=key,proto3,oneof" json:"key,omitempty"`
-	// base64 if the key is not UTF-8.
-	KeyEncoding *string `protobuf:"bytes,7,opt,name=key_encoding,json=keyEncoding,proto3,oneof" json:"key_encoding,omitempty"`
-	// Of the whole key.
-	KeySize *int32 `protobuf:"varint,8,opt,name=key_size,json=keySize,proto3,oneof" json:"key_size,omitempty"`
-	// The first 1,024 bytes. Not set: null.
-	Value *string `protobuf:"bytes,9,opt,name=value,proto3,oneof" json:"value,omitempty"`
-	// base64 if the value is not UTF-8.
-	ValueEncoding *string `protobuf:"bytes,10,opt,name=value_encoding,json=valueEncoding,proto3,oneof" json:"value_encoding,omitempty"`
-	// Of the whole value.
-	ValueSize *int32 `protobuf:"varint,11,opt,name=value_size,json=valueSize,proto3,oneof" json:"value_size,omitempty"`
-	// The key and value are unknown: the record is deleted, or could not be read.
-	Unread        *bool `protobuf:"varint,12,opt,name=unread,proto3,oneof" json:"unread,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WaitingRecord) Reset() {
-	*x = WaitingRecord{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WaitingRecord) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WaitingRecord) ProtoMessage() {}
-
-func (x *WaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WaitingRecord.ProtoReflect.Descriptor instead.
-func (*WaitingRecord) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *WaitingRecord) GetTopic() string {
-	if x != nil {
-		return x.Topic
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetPartition() int32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *WaitingRecord) GetOffset() int64 {
-	if x != nil {
-		return x.Offset
-	}
-	return 0
-}
-
-func (x *WaitingRecord) GetDue() string {
-	if x != nil {
-		return x.Due
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetDeliveries() int32 {
-	if x != nil && x.Deliveries != nil {
-		return *x.Deliveries
-	}
-	return 0
-}
-
-func (x *WaitingRecord) GetKey() string {
-	if x != nil && x.Key != nil {
-		return *x.Key
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetKeyEncoding() string {
-	if x != nil && x.KeyEncoding != nil {
-		return *x.KeyEncoding
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetKeySize() int32 {
-	if x != nil && x.KeySize != nil {
-		return *x.KeySize
-	}
-	return 0
-}
-
-func (x *WaitingRecord) GetValue() string {
-	if x != nil && x.Value != nil {
-		return *x.Value
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetValueEncoding() string {
-	if x != nil && x.ValueEncoding != nil {
-		return *x.ValueEncoding
-	}
-	return ""
-}
-
-func (x *WaitingRecord) GetValueSize() int32 {
-	if x != nil && x.ValueSize != nil {
-		return *x.ValueSize
-	}
-	return 0
-}
-
-func (x *WaitingRecord) GetUnread() bool {
-	if x != nil && x.Unread != nil {
-		return *x.Unread
-	}
-	return false
-}
-
 type CreateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -970,7 +686,7 @@ type CreateTopicRequest struct {
 
 func (x *CreateTopicRequest) Reset() {
 	*x = CreateTopicRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[11]
+	mi := &file_streambus_v1_topics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +698,7 @@ func (x *CreateTopicRequest) String() string {
 func (*CreateTopicRequest) ProtoMessage() {}
 
 func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[11]
+	mi := &file_streambus_v1_topics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +711,7 @@ func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicRequest.ProtoReflect.Descriptor instead.
 func (*CreateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateTopicRequest) GetTopic() string {
@@ -1061,7 +777,7 @@ type CreateTopicResponse struct {
 
 func (x *CreateTopicResponse) Reset() {
 	*x = CreateTopicResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[12]
+	mi := &file_streambus_v1_topics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +789,7 @@ func (x *CreateTopicResponse) String() string {
 func (*CreateTopicResponse) ProtoMessage() {}
 
 func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[12]
+	mi := &file_streambus_v1_topics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +802,7 @@ func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicResponse.ProtoReflect.Descriptor instead.
 func (*CreateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateTopicResponse) GetName() string {
@@ -1149,7 +865,7 @@ type AlterTopicRequest struct {
 
 func (x *AlterTopicRequest) Reset() {
 	*x = AlterTopicRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[13]
+	mi := &file_streambus_v1_topics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +877,7 @@ func (x *AlterTopicRequest) String() string {
 func (*AlterTopicRequest) ProtoMessage() {}
 
 func (x *AlterTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[13]
+	mi := &file_streambus_v1_topics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +890,7 @@ func (x *AlterTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterTopicRequest.ProtoReflect.Descriptor instead.
 func (*AlterTopicRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AlterTopicRequest) GetTopic() string {
@@ -1233,7 +949,7 @@ type AlterTopicResponse struct {
 
 func (x *AlterTopicResponse) Reset() {
 	*x = AlterTopicResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[14]
+	mi := &file_streambus_v1_topics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +961,7 @@ func (x *AlterTopicResponse) String() string {
 func (*AlterTopicResponse) ProtoMessage() {}
 
 func (x *AlterTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[14]
+	mi := &file_streambus_v1_topics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +974,7 @@ func (x *AlterTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterTopicResponse.ProtoReflect.Descriptor instead.
 func (*AlterTopicResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AlterTopicResponse) GetName() string {
@@ -1310,7 +1026,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[15]
+	mi := &file_streambus_v1_topics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1038,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[15]
+	mi := &file_streambus_v1_topics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1051,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConfigChange) GetName() string {
@@ -1378,7 +1094,7 @@ type DeleteTopicsRequest struct {
 
 func (x *DeleteTopicsRequest) Reset() {
 	*x = DeleteTopicsRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[16]
+	mi := &file_streambus_v1_topics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1106,7 @@ func (x *DeleteTopicsRequest) String() string {
 func (*DeleteTopicsRequest) ProtoMessage() {}
 
 func (x *DeleteTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[16]
+	mi := &file_streambus_v1_topics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1119,7 @@ func (x *DeleteTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteTopicsRequest) GetTopics() []string {
@@ -1440,7 +1156,7 @@ type DeleteTopicsResponse struct {
 
 func (x *DeleteTopicsResponse) Reset() {
 	*x = DeleteTopicsResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[17]
+	mi := &file_streambus_v1_topics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1168,7 @@ func (x *DeleteTopicsResponse) String() string {
 func (*DeleteTopicsResponse) ProtoMessage() {}
 
 func (x *DeleteTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[17]
+	mi := &file_streambus_v1_topics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1181,7 @@ func (x *DeleteTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteTopicsResponse) GetDeleted() []string {
@@ -1507,7 +1223,7 @@ type DescribePartitionsRequest struct {
 
 func (x *DescribePartitionsRequest) Reset() {
 	*x = DescribePartitionsRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[18]
+	mi := &file_streambus_v1_topics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1235,7 @@ func (x *DescribePartitionsRequest) String() string {
 func (*DescribePartitionsRequest) ProtoMessage() {}
 
 func (x *DescribePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[18]
+	mi := &file_streambus_v1_topics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1248,7 @@ func (x *DescribePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DescribePartitionsRequest) GetTopic() string {
@@ -1559,7 +1275,7 @@ type DescribePartitionsResponse struct {
 
 func (x *DescribePartitionsResponse) Reset() {
 	*x = DescribePartitionsResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[19]
+	mi := &file_streambus_v1_topics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1287,7 @@ func (x *DescribePartitionsResponse) String() string {
 func (*DescribePartitionsResponse) ProtoMessage() {}
 
 func (x *DescribePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[19]
+	mi := &file_streambus_v1_topics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1300,7 @@ func (x *DescribePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DescribePartitionsResponse) GetPartitions() []*PartitionDescription {
@@ -1634,7 +1350,7 @@ type PartitionDescription struct {
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[20]
+	mi := &file_streambus_v1_topics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1362,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[20]
+	mi := &file_streambus_v1_topics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1375,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{20}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionDescription) GetTopic() string {
@@ -1805,7 +1521,7 @@ type ReplicaState struct {
 
 func (x *ReplicaState) Reset() {
 	*x = ReplicaState{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[21]
+	mi := &file_streambus_v1_topics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1533,7 @@ func (x *ReplicaState) String() string {
 func (*ReplicaState) ProtoMessage() {}
 
 func (x *ReplicaState) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[21]
+	mi := &file_streambus_v1_topics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1546,7 @@ func (x *ReplicaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaState.ProtoReflect.Descriptor instead.
 func (*ReplicaState) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{21}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplicaState) GetBroker() int32 {
@@ -1925,7 +1641,7 @@ type ElectLeadersRequest struct {
 
 func (x *ElectLeadersRequest) Reset() {
 	*x = ElectLeadersRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[22]
+	mi := &file_streambus_v1_topics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +1653,7 @@ func (x *ElectLeadersRequest) String() string {
 func (*ElectLeadersRequest) ProtoMessage() {}
 
 func (x *ElectLeadersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[22]
+	mi := &file_streambus_v1_topics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +1666,7 @@ func (x *ElectLeadersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElectLeadersRequest.ProtoReflect.Descriptor instead.
 func (*ElectLeadersRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{22}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ElectLeadersRequest) GetPartitions() []string {
@@ -1991,7 +1707,7 @@ type ElectLeadersResponse struct {
 
 func (x *ElectLeadersResponse) Reset() {
 	*x = ElectLeadersResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[23]
+	mi := &file_streambus_v1_topics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2003,7 +1719,7 @@ func (x *ElectLeadersResponse) String() string {
 func (*ElectLeadersResponse) ProtoMessage() {}
 
 func (x *ElectLeadersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[23]
+	mi := &file_streambus_v1_topics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2016,7 +1732,7 @@ func (x *ElectLeadersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElectLeadersResponse.ProtoReflect.Descriptor instead.
 func (*ElectLeadersResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{23}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ElectLeadersResponse) GetElections() []*Election {
@@ -2049,7 +1765,7 @@ type Election struct {
 
 func (x *Election) Reset() {
 	*x = Election{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[24]
+	mi := &file_streambus_v1_topics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +1777,7 @@ func (x *Election) String() string {
 func (*Election) ProtoMessage() {}
 
 func (x *Election) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[24]
+	mi := &file_streambus_v1_topics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +1790,7 @@ func (x *Election) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Election.ProtoReflect.Descriptor instead.
 func (*Election) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{24}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Election) GetTopic() string {
@@ -2130,7 +1846,7 @@ type ListProducersRequest struct {
 
 func (x *ListProducersRequest) Reset() {
 	*x = ListProducersRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[25]
+	mi := &file_streambus_v1_topics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +1858,7 @@ func (x *ListProducersRequest) String() string {
 func (*ListProducersRequest) ProtoMessage() {}
 
 func (x *ListProducersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[25]
+	mi := &file_streambus_v1_topics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +1871,7 @@ func (x *ListProducersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProducersRequest.ProtoReflect.Descriptor instead.
 func (*ListProducersRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{25}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListProducersRequest) GetTopic() string {
@@ -2182,7 +1898,7 @@ type ListProducersResponse struct {
 
 func (x *ListProducersResponse) Reset() {
 	*x = ListProducersResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[26]
+	mi := &file_streambus_v1_topics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +1910,7 @@ func (x *ListProducersResponse) String() string {
 func (*ListProducersResponse) ProtoMessage() {}
 
 func (x *ListProducersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[26]
+	mi := &file_streambus_v1_topics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +1923,7 @@ func (x *ListProducersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProducersResponse.ProtoReflect.Descriptor instead.
 func (*ListProducersResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{26}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListProducersResponse) GetProducers() []*Producer {
@@ -2241,7 +1957,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[27]
+	mi := &file_streambus_v1_topics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +1969,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[27]
+	mi := &file_streambus_v1_topics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +1982,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{27}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Producer) GetTopic() string {
@@ -2400,47 +2116,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\bnext_due\x18\x02 \x01(\tH\x00R\anextDue\x88\x01\x01\x12\x1e\n" +
 	"\bat_limit\x18\x03 \x01(\bH\x01R\aatLimit\x88\x01\x01B\v\n" +
 	"\t_next_dueB\v\n" +
-	"\t_at_limit\"\x8d\x01\n" +
-	"\x19ListWaitingRecordsRequest\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
-	"\n" +
-	"partitions\x18\x02 \x03(\x05R\n" +
-	"partitions\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xd4\x01\n" +
-	"\vWaitingPage\x125\n" +
-	"\arecords\x18\x01 \x03(\v2\x1b.streambus.v1.WaitingRecordR\arecords\x12+\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01\x12\x17\n" +
-	"\x04note\x18\x03 \x01(\tH\x01R\x04note\x88\x01\x01\x12+\n" +
-	"\x06errors\x18\x04 \x03(\v2\x13.streambus.v1.ErrorR\x06errorsB\x12\n" +
-	"\x10_next_page_tokenB\a\n" +
-	"\x05_note\"\xe5\x03\n" +
-	"\rWaitingRecord\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
-	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x10\n" +
-	"\x03due\x18\x04 \x01(\tR\x03due\x12#\n" +
-	"\n" +
-	"deliveries\x18\x05 \x01(\x05H\x00R\n" +
-	"deliveries\x88\x01\x01\x12\x15\n" +
-	"\x03key\x18\x06 \x01(\tH\x01R\x03key\x88\x01\x01\x12&\n" +
-	"\fkey_encoding\x18\a \x01(\tH\x02R\vkeyEncoding\x88\x01\x01\x12\x1e\n" +
-	"\bkey_size\x18\b \x01(\x05H\x03R\akeySize\x88\x01\x01\x12\x19\n" +
-	"\x05value\x18\t \x01(\tH\x04R\x05value\x88\x01\x01\x12*\n" +
-	"\x0evalue_encoding\x18\n" +
-	" \x01(\tH\x05R\rvalueEncoding\x88\x01\x01\x12\"\n" +
-	"\n" +
-	"value_size\x18\v \x01(\x05H\x06R\tvalueSize\x88\x01\x01\x12\x1b\n" +
-	"\x06unread\x18\f \x01(\bH\aR\x06unread\x88\x01\x01B\r\n" +
-	"\v_deliveriesB\x06\n" +
-	"\x04_keyB\x0f\n" +
-	"\r_key_encodingB\v\n" +
-	"\t_key_sizeB\b\n" +
-	"\x06_valueB\x11\n" +
-	"\x0f_value_encodingB\r\n" +
-	"\v_value_sizeB\t\n" +
-	"\a_unread\"\xea\x02\n" +
+	"\t_at_limit\"\xea\x02\n" +
 	"\x12CreateTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -2596,7 +2272,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\x0elast_timestamp\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\rlastTimestamp\x12+\n" +
 	"\x11coordinator_epoch\x18\a \x01(\x05R\x10coordinatorEpoch\x120\n" +
 	"\x11transaction_start\x18\b \x01(\x03H\x00R\x10transactionStart\x88\x01\x01B\x14\n" +
-	"\x12_transaction_start2\xc5\x06\n" +
+	"\x12_transaction_start2\xe6\x05\n" +
 	"\fTopicService\x12T\n" +
 	"\n" +
 	"ListTopics\x12\x1f.streambus.v1.ListTopicsRequest\x1a .streambus.v1.ListTopicsResponse\"\x03\x90\x02\x01\x12`\n" +
@@ -2607,8 +2283,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\fDeleteTopics\x12!.streambus.v1.DeleteTopicsRequest\x1a\".streambus.v1.DeleteTopicsResponse\x12l\n" +
 	"\x12DescribePartitions\x12'.streambus.v1.DescribePartitionsRequest\x1a(.streambus.v1.DescribePartitionsResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\fElectLeaders\x12!.streambus.v1.ElectLeadersRequest\x1a\".streambus.v1.ElectLeadersResponse\x12]\n" +
-	"\rListProducers\x12\".streambus.v1.ListProducersRequest\x1a#.streambus.v1.ListProducersResponse\"\x03\x90\x02\x01\x12]\n" +
-	"\x12ListWaitingRecords\x12'.streambus.v1.ListWaitingRecordsRequest\x1a\x19.streambus.v1.WaitingPage\"\x03\x90\x02\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
+	"\rListProducers\x12\".streambus.v1.ListProducersRequest\x1a#.streambus.v1.ListProducersResponse\"\x03\x90\x02\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
 var (
 	file_streambus_v1_topics_proto_rawDescOnce sync.Once
@@ -2622,7 +2297,7 @@ func file_streambus_v1_topics_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_topics_proto_rawDescData
 }
 
-var file_streambus_v1_topics_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_streambus_v1_topics_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_streambus_v1_topics_proto_goTypes = []any{
 	(*ListTopicsRequest)(nil),          // 0: streambus.v1.ListTopicsRequest
 	(*ListTopicsResponse)(nil),         // 1: streambus.v1.ListTopicsResponse
@@ -2632,76 +2307,69 @@ var file_streambus_v1_topics_proto_goTypes = []any{
 	(*TopicDescription)(nil),           // 5: streambus.v1.TopicDescription
 	(*Partition)(nil),                  // 6: streambus.v1.Partition
 	(*WaitingRecords)(nil),             // 7: streambus.v1.WaitingRecords
-	(*ListWaitingRecordsRequest)(nil),  // 8: streambus.v1.ListWaitingRecordsRequest
-	(*WaitingPage)(nil),                // 9: streambus.v1.WaitingPage
-	(*WaitingRecord)(nil),              // 10: streambus.v1.WaitingRecord
-	(*CreateTopicRequest)(nil),         // 11: streambus.v1.CreateTopicRequest
-	(*CreateTopicResponse)(nil),        // 12: streambus.v1.CreateTopicResponse
-	(*AlterTopicRequest)(nil),          // 13: streambus.v1.AlterTopicRequest
-	(*AlterTopicResponse)(nil),         // 14: streambus.v1.AlterTopicResponse
-	(*ConfigChange)(nil),               // 15: streambus.v1.ConfigChange
-	(*DeleteTopicsRequest)(nil),        // 16: streambus.v1.DeleteTopicsRequest
-	(*DeleteTopicsResponse)(nil),       // 17: streambus.v1.DeleteTopicsResponse
-	(*DescribePartitionsRequest)(nil),  // 18: streambus.v1.DescribePartitionsRequest
-	(*DescribePartitionsResponse)(nil), // 19: streambus.v1.DescribePartitionsResponse
-	(*PartitionDescription)(nil),       // 20: streambus.v1.PartitionDescription
-	(*ReplicaState)(nil),               // 21: streambus.v1.ReplicaState
-	(*ElectLeadersRequest)(nil),        // 22: streambus.v1.ElectLeadersRequest
-	(*ElectLeadersResponse)(nil),       // 23: streambus.v1.ElectLeadersResponse
-	(*Election)(nil),                   // 24: streambus.v1.Election
-	(*ListProducersRequest)(nil),       // 25: streambus.v1.ListProducersRequest
-	(*ListProducersResponse)(nil),      // 26: streambus.v1.ListProducersResponse
-	(*Producer)(nil),                   // 27: streambus.v1.Producer
-	nil,                                // 28: streambus.v1.TopicDescription.ConfigsEntry
-	nil,                                // 29: streambus.v1.CreateTopicRequest.ConfigsEntry
-	nil,                                // 30: streambus.v1.AlterTopicRequest.ConfigsEntry
-	(*Error)(nil),                      // 31: streambus.v1.Error
-	(*timestamppb.Timestamp)(nil),      // 32: google.protobuf.Timestamp
+	(*CreateTopicRequest)(nil),         // 8: streambus.v1.CreateTopicRequest
+	(*CreateTopicResponse)(nil),        // 9: streambus.v1.CreateTopicResponse
+	(*AlterTopicRequest)(nil),          // 10: streambus.v1.AlterTopicRequest
+	(*AlterTopicResponse)(nil),         // 11: streambus.v1.AlterTopicResponse
+	(*ConfigChange)(nil),               // 12: streambus.v1.ConfigChange
+	(*DeleteTopicsRequest)(nil),        // 13: streambus.v1.DeleteTopicsRequest
+	(*DeleteTopicsResponse)(nil),       // 14: streambus.v1.DeleteTopicsResponse
+	(*DescribePartitionsRequest)(nil),  // 15: streambus.v1.DescribePartitionsRequest
+	(*DescribePartitionsResponse)(nil), // 16: streambus.v1.DescribePartitionsResponse
+	(*PartitionDescription)(nil),       // 17: streambus.v1.PartitionDescription
+	(*ReplicaState)(nil),               // 18: streambus.v1.ReplicaState
+	(*ElectLeadersRequest)(nil),        // 19: streambus.v1.ElectLeadersRequest
+	(*ElectLeadersResponse)(nil),       // 20: streambus.v1.ElectLeadersResponse
+	(*Election)(nil),                   // 21: streambus.v1.Election
+	(*ListProducersRequest)(nil),       // 22: streambus.v1.ListProducersRequest
+	(*ListProducersResponse)(nil),      // 23: streambus.v1.ListProducersResponse
+	(*Producer)(nil),                   // 24: streambus.v1.Producer
+	nil,                                // 25: streambus.v1.TopicDescription.ConfigsEntry
+	nil,                                // 26: streambus.v1.CreateTopicRequest.ConfigsEntry
+	nil,                                // 27: streambus.v1.AlterTopicRequest.ConfigsEntry
+	(*Error)(nil),                      // 28: streambus.v1.Error
+	(*timestamppb.Timestamp)(nil),      // 29: google.protobuf.Timestamp
 }
 var file_streambus_v1_topics_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListTopicsResponse.topics:type_name -> streambus.v1.Topic
 	5,  // 1: streambus.v1.DescribeTopicsResponse.topics:type_name -> streambus.v1.TopicDescription
-	31, // 2: streambus.v1.DescribeTopicsResponse.errors:type_name -> streambus.v1.Error
+	28, // 2: streambus.v1.DescribeTopicsResponse.errors:type_name -> streambus.v1.Error
 	6,  // 3: streambus.v1.TopicDescription.partitions:type_name -> streambus.v1.Partition
-	28, // 4: streambus.v1.TopicDescription.configs:type_name -> streambus.v1.TopicDescription.ConfigsEntry
+	25, // 4: streambus.v1.TopicDescription.configs:type_name -> streambus.v1.TopicDescription.ConfigsEntry
 	7,  // 5: streambus.v1.Partition.waiting:type_name -> streambus.v1.WaitingRecords
-	10, // 6: streambus.v1.WaitingPage.records:type_name -> streambus.v1.WaitingRecord
-	31, // 7: streambus.v1.WaitingPage.errors:type_name -> streambus.v1.Error
-	29, // 8: streambus.v1.CreateTopicRequest.configs:type_name -> streambus.v1.CreateTopicRequest.ConfigsEntry
-	30, // 9: streambus.v1.AlterTopicRequest.configs:type_name -> streambus.v1.AlterTopicRequest.ConfigsEntry
-	15, // 10: streambus.v1.AlterTopicResponse.configs:type_name -> streambus.v1.ConfigChange
-	31, // 11: streambus.v1.DeleteTopicsResponse.errors:type_name -> streambus.v1.Error
-	20, // 12: streambus.v1.DescribePartitionsResponse.partitions:type_name -> streambus.v1.PartitionDescription
-	31, // 13: streambus.v1.DescribePartitionsResponse.errors:type_name -> streambus.v1.Error
-	21, // 14: streambus.v1.PartitionDescription.replica_states:type_name -> streambus.v1.ReplicaState
-	24, // 15: streambus.v1.ElectLeadersResponse.elections:type_name -> streambus.v1.Election
-	31, // 16: streambus.v1.ElectLeadersResponse.errors:type_name -> streambus.v1.Error
-	27, // 17: streambus.v1.ListProducersResponse.producers:type_name -> streambus.v1.Producer
-	31, // 18: streambus.v1.ListProducersResponse.errors:type_name -> streambus.v1.Error
-	32, // 19: streambus.v1.Producer.last_timestamp:type_name -> google.protobuf.Timestamp
-	0,  // 20: streambus.v1.TopicService.ListTopics:input_type -> streambus.v1.ListTopicsRequest
-	3,  // 21: streambus.v1.TopicService.DescribeTopics:input_type -> streambus.v1.DescribeTopicsRequest
-	11, // 22: streambus.v1.TopicService.CreateTopic:input_type -> streambus.v1.CreateTopicRequest
-	13, // 23: streambus.v1.TopicService.AlterTopic:input_type -> streambus.v1.AlterTopicRequest
-	16, // 24: streambus.v1.TopicService.DeleteTopics:input_type -> streambus.v1.DeleteTopicsRequest
-	18, // 25: streambus.v1.TopicService.DescribePartitions:input_type -> streambus.v1.DescribePartitionsRequest
-	22, // 26: streambus.v1.TopicService.ElectLeaders:input_type -> streambus.v1.ElectLeadersRequest
-	25, // 27: streambus.v1.TopicService.ListProducers:input_type -> streambus.v1.ListProducersRequest
-	8,  // 28: streambus.v1.TopicService.ListWaitingRecords:input_type -> streambus.v1.ListWaitingRecordsRequest
-	1,  // 29: streambus.v1.TopicService.ListTopics:output_type -> streambus.v1.ListTopicsResponse
-	4,  // 30: streambus.v1.TopicService.DescribeTopics:output_type -> streambus.v1.DescribeTopicsResponse
-	12, // 31: streambus.v1.TopicService.CreateTopic:output_type -> streambus.v1.CreateTopicResponse
-	14, // 32: streambus.v1.TopicService.AlterTopic:output_type -> streambus.v1.AlterTopicResponse
-	17, // 33: streambus.v1.TopicService.DeleteTopics:output_type -> streambus.v1.DeleteTopicsResponse
-	19, // 34: streambus.v1.TopicService.DescribePartitions:output_type -> streambus.v1.DescribePartitionsResponse
-	23, // 35: streambus.v1.TopicService.ElectLeaders:output_type -> streambus.v1.ElectLeadersResponse
-	26, // 36: streambus.v1.TopicService.ListProducers:output_type -> streambus.v1.ListProducersResponse
-	9,  // 37: streambus.v1.TopicService.ListWaitingRecords:output_type -> streambus.v1.WaitingPage
-	29, // [29:38] is the sub-list for method output_type
-	20, // [20:29] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	26, // 6: streambus.v1.CreateTopicRequest.configs:type_name -> streambus.v1.CreateTopicRequest.ConfigsEntry
+	27, // 7: streambus.v1.AlterTopicRequest.configs:type_name -> streambus.v1.AlterTopicRequest.ConfigsEntry
+	12, // 8: streambus.v1.AlterTopicResponse.configs:type_name -> streambus.v1.ConfigChange
+	28, // 9: streambus.v1.DeleteTopicsResponse.errors:type_name -> streambus.v1.Error
+	17, // 10: streambus.v1.DescribePartitionsResponse.partitions:type_name -> streambus.v1.PartitionDescription
+	28, // 11: streambus.v1.DescribePartitionsResponse.errors:type_name -> streambus.v1.Error
+	18, // 12: streambus.v1.PartitionDescription.replica_states:type_name -> streambus.v1.ReplicaState
+	21, // 13: streambus.v1.ElectLeadersResponse.elections:type_name -> streambus.v1.Election
+	28, // 14: streambus.v1.ElectLeadersResponse.errors:type_name -> streambus.v1.Error
+	24, // 15: streambus.v1.ListProducersResponse.producers:type_name -> streambus.v1.Producer
+	28, // 16: streambus.v1.ListProducersResponse.errors:type_name -> streambus.v1.Error
+	29, // 17: streambus.v1.Producer.last_timestamp:type_name -> google.protobuf.Timestamp
+	0,  // 18: streambus.v1.TopicService.ListTopics:input_type -> streambus.v1.ListTopicsRequest
+	3,  // 19: streambus.v1.TopicService.DescribeTopics:input_type -> streambus.v1.DescribeTopicsRequest
+	8,  // 20: streambus.v1.TopicService.CreateTopic:input_type -> streambus.v1.CreateTopicRequest
+	10, // 21: streambus.v1.TopicService.AlterTopic:input_type -> streambus.v1.AlterTopicRequest
+	13, // 22: streambus.v1.TopicService.DeleteTopics:input_type -> streambus.v1.DeleteTopicsRequest
+	15, // 23: streambus.v1.TopicService.DescribePartitions:input_type -> streambus.v1.DescribePartitionsRequest
+	19, // 24: streambus.v1.TopicService.ElectLeaders:input_type -> streambus.v1.ElectLeadersRequest
+	22, // 25: streambus.v1.TopicService.ListProducers:input_type -> streambus.v1.ListProducersRequest
+	1,  // 26: streambus.v1.TopicService.ListTopics:output_type -> streambus.v1.ListTopicsResponse
+	4,  // 27: streambus.v1.TopicService.DescribeTopics:output_type -> streambus.v1.DescribeTopicsResponse
+	9,  // 28: streambus.v1.TopicService.CreateTopic:output_type -> streambus.v1.CreateTopicResponse
+	11, // 29: streambus.v1.TopicService.AlterTopic:output_type -> streambus.v1.AlterTopicResponse
+	14, // 30: streambus.v1.TopicService.DeleteTopics:output_type -> streambus.v1.DeleteTopicsResponse
+	16, // 31: streambus.v1.TopicService.DescribePartitions:output_type -> streambus.v1.DescribePartitionsResponse
+	20, // 32: streambus.v1.TopicService.ElectLeaders:output_type -> streambus.v1.ElectLeadersResponse
+	23, // 33: streambus.v1.TopicService.ListProducers:output_type -> streambus.v1.ListProducersResponse
+	26, // [26:34] is the sub-list for method output_type
+	18, // [18:26] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_topics_proto_init() }
@@ -2714,20 +2382,18 @@ func file_streambus_v1_topics_proto_init() {
 	file_streambus_v1_topics_proto_msgTypes[6].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[7].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[10].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[11].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[12].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[14].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[15].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[20].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[21].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[27].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[17].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[18].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_topics_proto_rawDesc), len(file_streambus_v1_topics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
