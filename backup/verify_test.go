@@ -160,7 +160,7 @@ func TestEncryptedBackupWithoutKeyIsOneProblem(t *testing.T) {
 	s.bucket.Poke("C"+metadataFolder+timeName(onDay(1)), data)
 	s.bucket.Poke(clustersFolder+"C", []byte("\n"))
 	for _, node := range []int32{1, 2} {
-		data, err := (&builder{pieces: []piece{roundSummary{metadata: onDay(1), oldest: onDay(1)}.piece()}}).encode(key)
+		data, err := (&builder{pieces: []piece{roundSummary{metadata: onDay(1), oldest: onDay(1)}.piece()}}).bytes(key)
 		s.check(err)
 		s.bucket.Poke(chunkName("C", onDay(1), node, 0, true), data)
 	}
