@@ -60,6 +60,9 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "README.md")
 	for _, page := range glob(t, "*.md") {
+		if target, err := os.Readlink(page); err == nil { // the former name of a page
+			page = target
+		}
 		if page != "README.md" && !strings.Contains(index, "]("+page+") | ") {
 			t.Errorf("docs/README.md has no table row for %s", page)
 		}
