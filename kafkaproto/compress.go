@@ -120,11 +120,7 @@ func newDecompressor(codec Codec, src []byte, max int, w *workspace) (io.ReadClo
 	case CodecSnappy:
 		return newSnappyReader(src, max, w)
 	case CodecLZ4:
-		if blocks, ok := plainLZ4Blocks(src); ok {
-			return &lz4BlockReader{src: blocks}, nil
-		}
-		w.reserve(lz4BufferBytes(src))
-		return newLZ4Reader(src), nil
+		return openLZ4(src, w)
 	case CodecZstd:
 		return newZstdReader(src, max, w)
 	}

@@ -3,6 +3,7 @@ package kafkaproto
 import (
 	"bytes"
 	"encoding/binary"
+	"io"
 	"math/bits"
 	"sync"
 
@@ -18,13 +19,34 @@ var (
 	}}
 )
 
+// openLZ4 is newDecompressor for lz4.
+func openLZ4(src []byte, w *workspace) (io.ReadCloser, error) {
+	if blocks, ok := plainLZ4Blocks(src); ok {
+		return &lz4BlockReader{src: blocks, strict: w.strict}, nil
+	}
+	w.reserve(lz4BufferBytes(src))
+	if !w.strict {
+		return newLZ4Reader(src), nil
+	}
+	literals, err := checkLZ4Frame(src)
+	if err != nil {
+		return nil, err
+	}
+	return &strictLZ4Reader{lz4Reader: newLZ4Reader(src), literals: literals}, nil
+}
+
 type lz4Reader struct {
 	*lz4.Reader
 	src bytes.Reader
+	// reusable is false if src may have linked blocks. The library keeps their output as its dictionary, even after Reset, so a
+	// later batch could refer to those records.
+	reusable bool
 }
 
 func newLZ4Reader(src []byte) *lz4Reader {
 	r := lz4Readers.Get().(*lz4Reader)
+	_, err := checkLZ4Frame(src)
+	r.reusable = err == nil
 	r.src.Reset(src)
 	r.Reset(&r.src)
 	return r
@@ -33,7 +55,9 @@ func newLZ4Reader(src []byte) *lz4Reader {
 func (r *lz4Reader) Close() error {
 	r.src.Reset(nil)
 	r.Reset(nil)
-	lz4Readers.Put(r)
+	if r.reusable {
+		lz4Readers.Put(r)
+	}
 	return nil
 }
 
@@ -62,7 +86,8 @@ func plainLZ4Blocks(src []byte) ([]byte, bool) {
 // lz4BlockReader decompresses the result of plainLZ4Blocks. Unlike lz4Reader, it does not copy its input and needs no setup.
 type lz4BlockReader struct {
 	src          []byte
-	memoryReader // holds a block that was too large for the caller's buffer
+	strict       bool // workspace.strict
+	memoryReader      // holds a block that was too large for the caller's buffer
 }
 
 func (r *lz4BlockReader) Read(p []byte) (int, error) {
@@ -91,6 +116,9 @@ func (r *lz4BlockReader) next(buf []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.strict && !bytes.HasSuffix(buf[:n], lastLiterals(r.src[4:end])) {
+		return nil, errLZ4BlockEnd
+	}
 	r.src = r.src[end:]
 	return buf[:n], nil
 }
@@ -116,7 +144,7 @@ func lz4HeaderLen(frame []byte) int {
 		return 0
 	}
 	n := 7
-	if frame[4]&0x08 != 0 { // content size
+	if frame[4]&lz4ContentSize != 0 {
 		n += 8
 	}
 	if frame[4]&0x01 != 0 { // dictionary id
