@@ -17,6 +17,8 @@ type batchList struct {
 
 type batchTraits struct{}
 
+var _ ranges.Traits[Batch, int64] = batchTraits{}
+
 func (batchTraits) Last(b Batch) kafkaproto.Offset { return b.Last }
 
 // Summarize returns the number of records in a terminal state.
