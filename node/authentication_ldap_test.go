@@ -19,8 +19,8 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user or a group is its name. The binds of users named slow* hang.
-// compat-tests uses the real slapd and Samba.
+// testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user or a group is its name. Binds hang if the user or the
+// password begins with "slow". compat-tests uses the real slapd and Samba.
 type testDirectory struct {
 	listener net.Listener
 	users    sync.Map // of directoryUser, by name
@@ -96,7 +96,8 @@ func (d *testDirectory) serve(c net.Conn) {
 		hang()
 	}
 	for request, err := ber.ReadPacket(c); err == nil && !d.down.Load(); request, err = ber.ReadPacket(c) {
-		if op := request.Children[1]; op.Tag == ldap.ApplicationBindRequest && strings.HasPrefix(op.Children[1].Data.String(), "slow") {
+		if op := request.Children[1]; op.Tag == ldap.ApplicationBindRequest &&
+			(strings.HasPrefix(op.Children[1].Data.String(), "slow") || strings.HasPrefix(op.Children[2].Data.String(), "slow")) {
 			hang()
 		}
 		for _, response := range d.respond(request.Children[1]) {

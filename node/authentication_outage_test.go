@@ -7,12 +7,15 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/testwait"
@@ -161,6 +164,36 @@ func TestSlowDirectoryUserDelaysNoOtherUser(t *testing.T) {
 				t.Errorf("the slow user: %s", outcome)
 			}
 		}
+	})
+}
+
+func TestQueuedLoginsDoNotPostponeARevocation(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		f, d := startLDAPFixture(t)
+		alice := d.set("alice", "secret", "staff")
+		_, ended := f.byKafka("CLIENT")(t, alice)
+		var logins sync.WaitGroup
+		logIn := func(password string) {
+			mechanisms := f.node.listenerSecurity.options["CLIENT"].Login
+			plain := mechanisms[slices.IndexFunc(mechanisms, func(m broker.LoginMechanism) bool { return m.Name == "PLAIN" })]
+			// The time is after that of any cached result.
+			logins.Go(func() { _, _, _ = plain.Begin().Step(time.Now().Add(time.Minute), []byte("\x00alice\x00"+password)) })
+		}
+		logIn("slow-1")
+		logIn("slow-2")
+		testwait.Until(t, "the user's queries hang", func() bool { return d.hanging.Load() == 2 })
+		logIn("secret")
+		time.Sleep(5 * time.Second)
+		if ended() {
+			t.Error("the connection has ended, although its password is valid")
+		}
+		d.set("alice", "changed", "staff")
+		if !becomesTrue(ended) {
+			t.Error("the connection has outlived its password")
+		}
+		f.node.listenerSecurity.saslBuilder.Close()
+		logins.Wait()
 	})
 }
 

@@ -6,19 +6,21 @@ import (
 	"github.com/streambus/streambus/node/internal/auth/slots"
 )
 
-// Limits on concurrent queries.
+// Limits on concurrent queries. Each pool is in addition to the others.
 const (
 	maxQueries        = 16
-	maxRechecks       = 4 // how many of maxQueries may recheck open connections
+	maxRechecks       = 4 // and as many for failing users
 	maxQueriesPerUser = 2
-	maxFailingQueries = 8 // in addition to maxQueries
+	maxFailingQueries = 8
 )
 
 // admission limits the load on the directory, so that slow users do not use up the capacity of others. A user has few queries at a time,
 // however many connections and passwords it tries. Once a query of a user has failed, the next ones use a separate pool until one succeeds.
+// Rechecks of open connections share no limit with logins, with which a revoked user could otherwise postpone them.
 type admission struct {
-	userQueries, userRechecks         *slots.PerKey[string]
-	queries, rechecks, failingQueries chan struct{} // semaphores
+	userQueries, userRechecks *slots.PerKey[string]
+	queries, failingQueries   chan struct{} // semaphores
+	rechecks, failingRechecks chan struct{} // semaphores
 
 	mu      sync.Mutex
 	failing map[string]bool // by FoldName
@@ -27,11 +29,12 @@ type admission struct {
 func newAdmission() *admission {
 	return &admission{
 		userQueries: slots.New[string](maxQueriesPerUser), userRechecks: slots.New[string](1), failing: map[string]bool{},
-		queries: make(chan struct{}, maxQueries), rechecks: make(chan struct{}, maxRechecks), failingQueries: make(chan struct{}, maxFailingQueries),
+		queries: make(chan struct{}, maxQueries), failingQueries: make(chan struct{}, maxFailingQueries),
+		rechecks: make(chan struct{}, maxRechecks), failingRechecks: make(chan struct{}, maxRechecks),
 	}
 }
 
-// admitQuery waits until a query for a user may begin, or cancel is closed.
+// admitQuery waits until the query for a login may begin, or cancel is closed.
 func (a *admission) admitQuery(user string, cancel <-chan struct{}) (release func(), ok bool) {
 	user = FoldName(user)
 	if !a.userQueries.Acquire(user, cancel) {
@@ -57,12 +60,13 @@ func (a *admission) admitQuery(user string, cancel <-chan struct{}) (release fun
 func (a *admission) admitRecheck(user string) (release func()) {
 	user = FoldName(user)
 	a.userRechecks.Acquire(user, nil)
+	pool := a.rechecks
 	if a.isFailing(user) {
-		return func() { a.userRechecks.Release(user) }
+		pool = a.failingRechecks
 	}
-	a.rechecks <- struct{}{}
+	pool <- struct{}{}
 	return func() {
-		<-a.rechecks
+		<-pool
 		a.userRechecks.Release(user)
 	}
 }

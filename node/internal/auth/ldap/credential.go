@@ -21,21 +21,26 @@ type credential struct {
 	mu            sync.Mutex
 	verifiedUntil time.Time // the end of the last successful result's cache time
 	due           time.Time // of the next recheck
-	checking      bool
-	failure       error // why the last recheck had no result, or nil
+	checkingSince time.Time // zero between rechecks
+	failure       error     // why the last recheck had no result, or nil
 	ended         error
 }
 
 // Check implements security.Credential. It never blocks: it reports the last result, and repeats the authentication in the background when
-// that is due. While rechecks have no result, the login stays valid for Options.OutageGrace.
+// that is due. While rechecks have no result, the login stays valid for Options.OutageGrace. One that is still waiting for
+// others has no result either, so the limit holds however many users are connected.
 func (c *credential) Check(now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	checking := !c.checkingSince.IsZero()
+	if checking && c.failure == nil && c.directory.o.Servers.isOverdue(now.Sub(c.checkingSince)) {
+		c.failure = unavailable(errors.New("the recheck is waiting for those of other users"))
+	}
 	if c.ended == nil && c.failure != nil && now.Sub(c.verifiedUntil) >= c.directory.o.OutageGrace {
 		c.ended = fmt.Errorf("sasl.provider.outage.grace.ms has passed: %w", c.failure)
 	}
-	if c.ended == nil && !c.checking && !now.Before(c.due) {
-		c.checking = true
+	if c.ended == nil && !checking && !now.Before(c.due) {
+		c.checkingSince = now
 		go c.recheck(now)
 	}
 	return c.ended
@@ -43,11 +48,11 @@ func (c *credential) Check(now time.Time) error {
 
 func (c *credential) recheck(now time.Time) {
 	release := c.directory.admission.admitRecheck(c.user)
-	login, err := c.Renew(now)
+	login, err := c.directory.authenticate(now, c.user, c.password, forRecheck)
 	release()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.checking = false
+	c.checkingSince = time.Time{}
 	c.failure = nil
 	switch {
 	case errors.Is(err, security.ErrProviderUnavailable):

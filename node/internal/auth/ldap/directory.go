@@ -92,7 +92,17 @@ type result struct {
 	identity
 	err   error
 	until time.Time
+	// admitted is set once the query has left the queue of logins. A recheck does not wait for that.
+	admitted bool
 }
+
+// purpose is the reason for a query.
+type purpose int
+
+const (
+	forLogin   purpose = iota
+	forRecheck         // the caller has passed admitRecheck
+)
 
 func (r *result) expired(now time.Time) bool { return !r.until.IsZero() && !now.Before(r.until) }
 
@@ -115,6 +125,10 @@ func (d *Directory) Handles(user string) bool { return d.o.CheckName(user) == ni
 // Authenticate verifies a password. The principal has the directory's spelling of the name, not the client's: LDAP ignores case and spaces,
 // and ACLs do not. Each error wraps security.ErrProviderUnavailable, or ErrRejected and a *security.LoginError.
 func (d *Directory) Authenticate(now time.Time, user string, password config.Secret) (*security.Login, error) {
+	return d.authenticate(now, user, password, forLogin)
+}
+
+func (d *Directory) authenticate(now time.Time, user string, password config.Secret, why purpose) (*security.Login, error) {
 	// A bind with an empty password succeeds as anonymous (RFC 4513, section 5.1.2).
 	if size := len(password.Reveal()); size == 0 || size > maxPasswordBytes ||
 		len(user) > maxUserBytes || !utf8.ValidString(user) || strings.ContainsFunc(user, unicode.IsControl) {
@@ -123,7 +137,7 @@ func (d *Directory) Authenticate(now time.Time, user string, password config.Sec
 	if err := d.o.CheckName(user); err != nil {
 		return nil, rejected(user, err.Error())
 	}
-	r := d.lookUp(now, user, password)
+	r := d.lookUp(now, user, password, why)
 	if r.err != nil {
 		return nil, r.err
 	}
@@ -146,15 +160,21 @@ func (d *Directory) admits(groups security.Groups) bool {
 	return len(d.o.RequiredGroups) == 0
 }
 
-func (d *Directory) lookUp(now time.Time, user string, password config.Secret) *result {
+func (d *Directory) lookUp(now time.Time, user string, password config.Secret, why purpose) *result {
 	mac := hmac.New(sha256.New, d.key)
 	mac.Write([]byte(user + "\x00" + password.Reveal()))
-	r, found := d.reserve(now, cacheKey(mac.Sum(nil)))
+	r, found := d.reserve(now, cacheKey(mac.Sum(nil)), why)
 	if found {
 		<-r.done
 		return r
 	}
-	id, err := d.query(user, password)
+	var id identity
+	var err error
+	if why == forRecheck {
+		id, err = d.query(user, password)
+	} else {
+		id, err = d.queryInTurn(r, user, password)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.identity = id
@@ -168,23 +188,23 @@ func (d *Directory) lookUp(now time.Time, user string, password config.Secret) *
 }
 
 // reserve returns a cached or pending result, or else a new one that the caller must complete.
-func (d *Directory) reserve(now time.Time, key cacheKey) (r *result, found bool) {
+func (d *Directory) reserve(now time.Time, key cacheKey, why purpose) (r *result, found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r = d.cache[key]; r != nil && !r.expired(now) {
+	if r = d.cache[key]; r != nil && !r.expired(now) && (r.admitted || why == forLogin) {
 		return r, true
 	}
 	if len(d.cache) >= maxEntries {
 		maps.DeleteFunc(d.cache, func(_ cacheKey, r *result) bool { return r.expired(now) })
 		maps.DeleteFunc(d.cache, func(cacheKey, *result) bool { return len(d.cache) > maxEntries*9/10 })
 	}
-	r = &result{done: make(chan struct{})}
+	r = &result{done: make(chan struct{}), admitted: why == forRecheck}
 	d.cache[key] = r
 	return r, false
 }
 
-// query authenticates a user at the directory, within the limits of admission.
-func (d *Directory) query(user string, password config.Secret) (identity, error) {
+// queryInTurn is query within the limits on logins.
+func (d *Directory) queryInTurn(r *result, user string, password config.Secret) (identity, error) {
 	overdue := make(chan struct{})
 	timer := d.o.Env.Clock.AfterFunc(d.o.Servers.Timeout, func() { close(overdue) })
 	defer timer.Stop()
@@ -193,6 +213,14 @@ func (d *Directory) query(user string, password config.Secret) (identity, error)
 		return identity{}, unavailable(fmt.Errorf("the query waited %v for others to end", d.o.Servers.Timeout))
 	}
 	defer release()
+	d.mu.Lock()
+	r.admitted = true
+	d.mu.Unlock()
+	return d.query(user, password)
+}
+
+// query authenticates a user at the directory.
+func (d *Directory) query(user string, password config.Secret) (identity, error) {
 	endAttempt, err := d.availability.beginAttempt()
 	if err != nil {
 		return identity{}, unavailable(err)

@@ -92,6 +92,11 @@ func read(c *goldap.Conn, dn, attribute string) (*goldap.Entry, error) {
 	return result.Entries[0], nil
 }
 
+// isOverdue reports whether a query has taken longer than a login can: Timeout in the queue, and again at each server.
+func (s *Servers) isOverdue(elapsed time.Duration) bool {
+	return elapsed/time.Duration(len(s.URLs)+1) > s.Timeout
+}
+
 // connect calls work with a new connection on which the service account has bound. All of that must end within Timeout.
 func (s *Servers) connect(ctx context.Context, e env.Env, server *url.URL, work func(*goldap.Conn) error) error {
 	if err := ctx.Err(); err != nil {
