@@ -22,6 +22,10 @@ import (
 const (
 	oauthMechanism  = "OAUTHBEARER"
 	providerTimeout = 15 * time.Second
+	// earlyDiscoveryTimeout applies while the access token is still valid. It is well below the 10 seconds that a broker waits for a token.
+	earlyDiscoveryTimeout = 3 * time.Second
+	// maxRefreshPause limits the time for which a valid access token is used without another attempt, after the provider was unavailable.
+	maxRefreshPause = time.Minute
 	// defaultTokenLifetime is assumed if a provider omits expires_in.
 	defaultTokenLifetime = time.Minute
 )
@@ -137,9 +141,13 @@ func (o OIDC) auth(ctx context.Context) (oauth.Auth, error) {
 			return loginEndedError("not logged in")
 		}
 		if !time.Now().Before(stored.RefreshAt) {
-			// A cancellation could lose the only valid refresh token.
-			if stored, err = stored.refresh(context.WithoutCancel(ctx)); err != nil && !time.Now().Before(stored.Expires) {
+			stored, err = stored.refresh(context.WithoutCancel(ctx)) // a cancellation could lose the only valid refresh token
+			left := time.Until(stored.Expires)
+			if err != nil && left <= 0 {
 				return err
+			}
+			if _, unavailable := errors.AsType[providerError](err); unavailable { // or each connection would wait for a provider that hangs
+				stored.RefreshAt = time.Now().Add(min(left/2, maxRefreshPause))
 			}
 		}
 		token = stored.AccessToken
@@ -173,7 +181,13 @@ func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	if o.RefreshToken == "" {
 		return o, loginEndedError("the login has expired: the provider issued no refresh token")
 	}
-	client, endpoints, err := o.discover(ctx)
+	timeout := providerTimeout
+	if time.Until(o.Expires) > providerTimeout {
+		timeout = earlyDiscoveryTimeout
+	}
+	discovery, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	client, endpoints, err := o.discover(discovery)
 	if err != nil {
 		return o, providerError{err}
 	}

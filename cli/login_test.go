@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -71,6 +72,34 @@ func TestOnlyARejectedRefreshEndsTheLogin(t *testing.T) {
 		if err == nil || ended != c.ends || ended != strings.Contains(err.Error(), "no session") || strings.Contains(err.Error(), login.RefreshToken) {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestValidTokenServesWhileTheProviderIsUnavailable(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		<-r.Context().Done()
+	}))
+	defer server.Close()
+	login := OIDC{
+		Issuer: server.URL, AccessToken: "valid", RefreshToken: "refresh", Expires: time.Now().Add(time.Hour),
+		file: filepath.Join(t.TempDir(), "profiles.yaml"), profile: "prod",
+	}
+	if err := UpdateProfiles(login.file, func(p *Profiles) error {
+		p.Profiles = map[string]Profile{login.profile: {SASL: SASL{OIDC: login}}}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		if auth, err := login.auth(t.Context()); err != nil || auth.Token != "valid" {
+			t.Fatalf("token %q: %v", auth.Token, err)
+		}
+	}
+	if requests.Load() > 1 {
+		t.Errorf("%d connections waited for the provider, want only the first", requests.Load())
 	}
 }
 
