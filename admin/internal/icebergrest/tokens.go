@@ -50,6 +50,7 @@ func NewTokenHandler(issue IssueToken) http.Handler {
 		case errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed):
 			writeOAuthError(w, http.StatusBadRequest, "unauthorized_client", err.Error())
 		case errors.Is(err, security.ErrProviderUnavailable):
+			w.Header().Set("Retry-After", "5")
 			writeOAuthError(w, http.StatusServiceUnavailable, "temporarily_unavailable", err.Error())
 		case err != nil:
 			writeOAuthError(w, http.StatusUnauthorized, "invalid_client", err.Error())

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/broker"
@@ -168,4 +169,31 @@ func TestSessionOutlastsAnOutageOnAllNodes(t *testing.T) {
 			}
 		}
 	}
+}
+
+// hanging is a renewable credential whose provider does not respond.
+type hanging struct {
+	revocable
+	ctx context.Context
+}
+
+func (h *hanging) Renew(time.Time) (*security.Login, error) {
+	<-h.ctx.Done()
+	return nil, security.ErrProviderUnavailable
+}
+
+func TestHangingProviderIsReportedBeforeAnotherNodeGivesUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		owner := NewSessions(SessionOptions{NodeID: 1, Now: time.Now})
+		owner.add("id", verifiedLogin{&security.Login{Credential: &hanging{ctx: ctx}}, ldapMechanism}, sessionLifetime, maxSessions)
+		began := time.Now()
+		response := httptest.NewRecorder()
+		owner.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/sessions/id", nil))
+		if waited := time.Since(began); response.Code != http.StatusServiceUnavailable || waited >= nodeTimeout { // virtual time
+			t.Errorf("status %d after %v", response.Code, waited)
+		}
+	})
 }

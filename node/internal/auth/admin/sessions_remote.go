@@ -23,6 +23,8 @@ import (
 
 const (
 	nodeTimeout = 5 * time.Second
+	// renewalTimeout is below nodeTimeout, after which the other node would take the session for ended.
+	renewalTimeout = nodeTimeout - 500*time.Millisecond
 	// maxNodeConnections bounds the load that made-up cookies can put on another node.
 	maxNodeConnections = 4
 	maxInfoBytes       = 1 << 20
@@ -44,7 +46,7 @@ func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	found, err := s.lookUpLocal(id)
+	found, err := s.lookUpInTime(id)
 	if errors.Is(err, security.ErrProviderUnavailable) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
@@ -54,6 +56,23 @@ func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(sessionInfo{found.login.Principal.String(), found.mechanism, found.login.Expires, found.login.Groups})
+}
+
+// lookUpInTime is lookUpLocal within renewalTimeout. A directory or issuer that hangs may take longer to fail.
+func (s *Sessions) lookUpInTime(id sessionID) (verifiedLogin, error) {
+	var found verifiedLogin
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		found, err = s.lookUpLocal(id)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return found, err
+	case <-time.After(renewalTimeout):
+		return verifiedLogin{}, security.ErrProviderUnavailable
+	}
 }
 
 // Close closes the connections to other nodes.
