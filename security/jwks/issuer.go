@@ -45,6 +45,8 @@ type Issuer struct {
 	url    *url.URL
 	client *http.Client
 	keys   atomic.Pointer[keySet]
+	// waiting counts the tokens that wait for a fetch.
+	waiting atomic.Int32
 
 	mu            sync.Mutex // never held during a fetch
 	timer         env.Timer

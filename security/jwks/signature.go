@@ -17,6 +17,8 @@ const (
 	// absentKeyPause is how long tokens of a key that the issuer lacked are rejected without another fetch.
 	absentKeyPause = 5 * time.Second
 	maxAbsentKeys  = 1024
+	// maxWaiting limits the tokens that wait for a fetch. Anyone can send them, and their wait outlasts a closed connection.
+	maxWaiting = 1024
 )
 
 // keyHash stands for the key that a token needs. It is a hash, because the client chooses the length of a key id.
@@ -40,9 +42,13 @@ func (i *Issuer) verifySignature(token string, signed *jose.JSONWebSignature) ([
 	if err != nil && i.recentlyAbsent(hash) {
 		return nil, nil, err
 	}
+	running, next := i.request()
+	defer i.waiting.Add(-1)
+	if i.waiting.Add(1) > maxWaiting {
+		return nil, nil, i.unavailable(fmt.Errorf("%d tokens are waiting for its keys", maxWaiting))
+	}
 	timeout := i.o.Env.Clock.NewTimer(fetchTime)
 	defer timeout.Stop()
-	running, next := i.request()
 	for _, f := range []*fetch{running, next} {
 		if f == nil {
 			continue

@@ -163,6 +163,28 @@ func TestForgedKeyIDsShareFetches(t *testing.T) {
 	})
 }
 
+func TestTokensThatWaitForKeysAreLimited(t *testing.T) {
+	inRotation(t, []string{"current"}, func(t *testing.T, r *rotating) {
+		r.latency.Store(int64(time.Minute))
+		forged := sign(t, jose.ES256, "unknown", r.signers["old"], good())
+		var undecided atomic.Int32
+		var clients sync.WaitGroup
+		for range maxWaiting + 10 {
+			clients.Go(func() {
+				if _, err := r.Authenticate(start, forged); outcomeOf(err) == "undecided" {
+					undecided.Add(1)
+				}
+			})
+		}
+		synctest.Wait()
+		if undecided.Load() != 10 {
+			t.Errorf("%d tokens did not wait, want the 10 above the limit", undecided.Load())
+		}
+		r.expect("current", "accepted")
+		clients.Wait()
+	})
+}
+
 func TestWithdrawnKeyStopsWorking(t *testing.T) {
 	for name, withdraw := range map[string]func(*rotating){
 		"by the periodic refresh": func(r *rotating) {
