@@ -39,7 +39,6 @@ func (l *offsetListing) addWaiting(part *partition.Partition, p *kmsg.ListOffset
 		} else {
 			key := shares.Key{Group: string(group), Topic: part.ID().Topic, Partition: p.Partition}
 			waiting, enabled = l.s.sharing.deliveries.Waiting(key)
-			waiting.AtLimit = l.s.sharing.deliveries.AtBackoffLimit(key)
 		}
 		if enabled {
 			waiting.SetIn(&out.UnknownTags)

@@ -200,7 +200,8 @@ func TestFullBacklogIsReportedAndEndsByItself(t *testing.T) {
 	anna.await()
 	anna.acknowledge(0, strings.Repeat("2", 100))
 	anna.wants(anna.poll(), "")
-	if records, paused := deliveries.Backlog(); records != 100 || paused != 1 || !deliveries.AtBackoffLimit(b.shareKey()) {
+	waiting, _ := deliveries.Waiting(b.shareKey())
+	if records, paused := deliveries.Backlog(); records != 100 || paused != 1 || !waiting.AtLimit {
 		t.Errorf("%d records wait, and %d partitions are paused", records, paused)
 	}
 	b.endBackoffs()
@@ -225,5 +226,47 @@ func TestDeletedRecordsStopWaiting(t *testing.T) {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 	if p := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](producer, req).Groups[0].Topics[0].Partitions[0]; p.StartOffset != 4 || p.Lag != 0 {
 		t.Errorf("start offset %d, lag %d", p.StartOffset, p.Lag)
+	}
+}
+
+func TestDeletingWaitingRecordsEndsThePause(t *testing.T) {
+	b := startBackoff(t, withConfig("group.share.partition.max.backoff.records=100"))
+	producer, anna := b.dial(), b.share("anna")
+	produceNumbered(producer, 0, 100, 0)
+	producer.mustProduce("t", 0, "new")
+	anna.await()
+	anna.acknowledge(0, strings.Repeat("2", 100))
+	anna.wants(anna.poll(), "")
+	_, err := b.partition("t", 0).DeleteRecords(40)
+	must(t, err)
+	anna.wants(anna.await(), "0: 100-100/1 [new]")
+	b.awaitBackoffs("40-99")
+}
+
+func TestNoRecordsWaitAfterTheOffsetsWereResetOrDeleted(t *testing.T) {
+	for name, change := range map[string]func(shares.Key) any{
+		"reset":   func(k shares.Key) any { return shares.Initialize{Key: k, StateEpoch: 1000} },
+		"deleted": func(k shares.Key) any { return shares.Delete{Key: k} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startBackoff(t)
+			b.dial().mustProduce("t", 0, "a", "b")
+			anna, deliveries := b.share("anna"), b.server.sharing.deliveries
+			anna.wants(anna.await(), "0: 0-1/1 [a b]")
+			anna.acknowledge(0, "22")
+			anna.nc.Close()
+			testwait.Until(t, "the share partition is unloaded", func() bool {
+				records, _ := deliveries.Backlog()
+				return records == 0
+			})
+			b.awaitBackoffs("0-1")
+			done := make(chan error, 1)
+			deliveries.State.Ask(b.shareKey(), change(b.shareKey()), func(_ any, err error) { done <- err })
+			must(t, <-done)
+			if waiting, _ := deliveries.Waiting(b.shareKey()); waiting.Records != 0 {
+				t.Errorf("%d records wait", waiting.Records)
+			}
+			b.awaitBackoffs("")
+		})
 	}
 }

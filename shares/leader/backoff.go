@@ -76,18 +76,34 @@ func (l *Leader) dropIdle(all bool) {
 	}
 }
 
-// inspect calls read with the state of a share partition, which may be idle. It returns false if this node has not loaded it.
+// inspect calls read with the state of a share partition, which may be idle. It returns false if this node does not know
+// it. It may wait for the share coordinator.
 func (l *Leader) inspect(k shares.Key, o *Options, read func(*delivery.Delivery)) bool {
-	if sp := l.find(k); sp != nil {
-		sp.mu.Lock()
-		if sp.d != nil && sp.closeErr == nil {
-			sp.d.SetOptions(o.Options)
-			read(sp.d)
-			sp.unlock(false)
-			return true
-		}
-		sp.mu.Unlock()
+	if l.inspectLoaded(k, o, read) {
+		return true
 	}
+	if !l.revalidateIdle(k, o) {
+		return false
+	}
+	return l.inspectIdle(k, o, read) || l.inspectLoaded(k, o, read) // a member may have fetched meanwhile
+}
+
+func (l *Leader) inspectLoaded(k shares.Key, o *Options, read func(*delivery.Delivery)) bool {
+	sp := l.find(k)
+	if sp == nil {
+		return false
+	}
+	sp.mu.Lock()
+	loaded := sp.d != nil && sp.closeErr == nil
+	if loaded {
+		sp.d.SetOptions(o.Options)
+		read(sp.d)
+	}
+	sp.unlock(false)
+	return loaded
+}
+
+func (l *Leader) inspectIdle(k shares.Key, o *Options, read func(*delivery.Delivery)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	idle := l.idle[k]
@@ -98,8 +114,42 @@ func (l *Leader) inspect(k shares.Key, o *Options, read func(*delivery.Delivery)
 	return idle != nil
 }
 
+// revalidateIdle empties the saved backoffs if the group's offsets were reset or deleted, of which only the share
+// coordinator is told. It returns false if it cannot tell whether they are current.
+func (l *Leader) revalidateIdle(k shares.Key, o *Options) bool {
+	var backlog int64
+	l.mu.Lock()
+	idle := l.idle[k]
+	if idle != nil {
+		backlog, _ = idle.d.Backlog()
+	}
+	l.mu.Unlock()
+	if backlog == 0 {
+		return true
+	}
+	var stored shares.Summary
+	done := make(chan error, 1)
+	l.State.Ask(k, shares.Summarize{Key: k}, func(value any, err error) {
+		stored, _ = value.(shares.Summary)
+		done <- err
+	})
+	if <-done != nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.idle[k] != idle: // the state was loaded again meanwhile
+		return true
+	case stored.StateEpoch != idle.stateEpoch || stored.Start == kafkaproto.NoOffset:
+		idle.d = delivery.New(o.Options, &shares.State{})
+		return true
+	}
+	return stored.Start == idle.d.Start() // a recreated group can have the same state epoch
+}
+
 // Waiting describes a share partition's records in redelivery backoff. It returns false if the group has no backoff. A
-// new leader reports none until a member fetches.
+// new leader reports none until a member fetches. Like WaitingRanges, it may wait for the share coordinator.
 func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
 	o := l.Options(k.Group)
 	if o.Backoff == 0 {
@@ -107,13 +157,14 @@ func (l *Leader) Waiting(k shares.Key) (w kafkaproto.Waiting, ok bool) {
 	}
 	l.inspect(k, &o, func(d *delivery.Delivery) {
 		records, next := d.Waiting(l.Clock.Now())
-		w = kafkaproto.Waiting{Records: records, NextDue: kafkaproto.Timestamp(next.UnixMilli())}
+		_, full := d.Backlog()
+		w = kafkaproto.Waiting{Records: records, NextDue: kafkaproto.Timestamp(next.UnixMilli()), AtLimit: full}
 	})
 	return w, true
 }
 
 // WaitingRanges returns up to limit ranges of a share partition's records in redelivery backoff, in offset order,
-// starting at an offset. loaded is false if they are unknown, because no member has fetched from this leader yet.
+// starting at an offset. loaded is false if they are unknown, as when no member has fetched from this leader yet.
 func (l *Leader) WaitingRanges(k shares.Key, from kafkaproto.Offset, limit int) (ranges []delivery.WaitingRange, loaded bool) {
 	o := l.Options(k.Group)
 	if o.Backoff == 0 {
@@ -123,11 +174,18 @@ func (l *Leader) WaitingRanges(k shares.Key, from kafkaproto.Offset, limit int) 
 	return ranges, loaded
 }
 
-// AtBackoffLimit reports whether a share partition withholds new records, because too many wait for a redelivery.
-func (l *Leader) AtBackoffLimit(k shares.Key) (full bool) {
-	o := l.Options(k.Group)
-	l.inspect(k, &o, func(d *delivery.Delivery) { _, full = d.Backlog() })
-	return full
+// dropDeleted removes deleted records from a full backlog. Otherwise a read does that, but there is none until a record
+// is due. It is called with mu held, and releases it meanwhile.
+func (sp *sharePartition) dropDeleted() {
+	if _, full := sp.d.Backlog(); !full {
+		return
+	}
+	sp.mu.Unlock()
+	start, err := sp.logStart()
+	sp.mu.Lock()
+	if err == nil {
+		sp.d.StartMoved(start)
+	}
 }
 
 // pausePeriod is how long a full backlog is reported, and how often it is logged. A backlog at its limit is full only

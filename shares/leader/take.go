@@ -93,6 +93,9 @@ func (l *Leader) getOrLoadLocked(k shares.Key, part *partition.Partition) (*shar
 //
 // A failure to read some due records does not hold up others. It is returned once nothing else can be acquired.
 func (sp *sharePartition) acquire(o *Options, w *Wanted) (got Got, err error) {
+	if sp.dropDeleted(); sp.closeErr != nil {
+		return got, sp.closeErr
+	}
 	if sp.newFirst {
 		sp.newFirst = false
 		if from, _, ok := sp.d.NextFrom(sp.d.End()); ok {
@@ -203,8 +206,8 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
-		start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})
-		return scanResult{start: start.Offset, err: err}
+		start, err := sp.logStart()
+		return scanResult{start: start, err: err}
 	}
 	if res.Err != nil {
 		return scanResult{err: res.Err}
@@ -214,4 +217,9 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		f.Release()
 	}
 	return f
+}
+
+func (sp *sharePartition) logStart() (kafkaproto.Offset, error) {
+	start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})
+	return start.Offset, err
 }
