@@ -30,6 +30,12 @@ const (
 	maxBackoff     = 30 * time.Second
 )
 
+// A record that is only in tiered storage is polled until its download completes, for up to downloadTimeout.
+const (
+	downloadTimeout  = 30 * time.Second
+	downloadInterval = 50 * time.Millisecond
+)
+
 // Sender writes dead-letter records. All fields except Written must be set before the first call.
 type Sender struct {
 	Clock  env.Clock
@@ -57,6 +63,9 @@ func (s *Sender) Send(k shares.Key, from *partition.Partition, l delivery.Letter
 	go func() {
 		for next := l.First; next <= l.Last; {
 			b := newLetterBatch(s, k, from, &l, next)
+			if s.Ending.Err() != nil { // the batch may lack copies
+				return
+			}
 			err := s.write(b)
 			if s.Ending.Err() != nil {
 				return
@@ -93,7 +102,7 @@ func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *deliv
 		maxBytes = topic.MaxMessageBytes
 	}
 	copies := config.GroupText(set, "errors.deadletterqueue.copy.record.enable") == "true"
-	source := sourceReader{from: from, last: l.Last}
+	source := sourceReader{s: s, from: from, last: l.Last}
 	now := kafkaproto.Timestamp(s.Clock.Now().UnixMilli())
 	head := headerBytes + len(k.Group) + len(from.TopicName())
 	for ; b.next <= l.Last; b.next++ {
@@ -113,6 +122,10 @@ func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *deliv
 			header("group", k.Group), header("delivery.count", strconv.Itoa(int(l.Count))), header("message", causes[l.Cause]),
 		}})
 	}
+	if source.err != nil {
+		s.Logger.Warn("cannot read the original records, writing dead-letter records without copies",
+			"group", k.Group, "topic", from.TopicName(), "partition", k.Partition, "first", int64(next), "error", source.err)
+	}
 	return b
 }
 
@@ -128,39 +141,35 @@ func header(name, value string) kafkaproto.Header {
 
 // sourceReader reads the original records that are copied into dead letters.
 type sourceReader struct {
-	from    *partition.Partition
+	s    *Sender
+	from interface {
+		Read(partition.ReadRequest) partition.ReadResult
+	}
 	last    kafkaproto.Offset // last offset that will be requested
 	next    kafkaproto.Offset // first offset that has not been read
 	records map[kafkaproto.Offset]kafkaproto.Record
+	err     error // why the remaining records are missing
 }
 
 // at returns the key and value at an offset, or an empty record if it cannot be read. Offsets must be requested in
 // ascending order.
 func (o *sourceReader) at(offset kafkaproto.Offset) kafkaproto.Record {
 	if offset >= o.next {
-		o.read(offset)
+		o.err = o.read(offset)
 	}
 	return o.records[offset]
 }
 
 // read loads the batch that contains offset. If that fails, all remaining records are treated as missing.
-func (o *sourceReader) read(offset kafkaproto.Offset) {
+func (o *sourceReader) read(offset kafkaproto.Offset) error {
 	o.next, o.records = o.last+1, map[kafkaproto.Offset]kafkaproto.Record{}
-	res := o.from.Read(partition.ReadRequest{
-		Offset: offset, MaxBytes: 1, MinOneBatch: true, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1,
-		Undelayed: true, // the delivery delay may have been raised since the record was delivered
-	})
-	if res.Read == nil {
-		return
-	}
-	defer res.Read.Release()
-	batches, err := res.Read.AppendVerified(nil)
+	batches, err := o.awaitBatch(offset)
 	if err != nil {
-		return
+		return err
 	}
 	batch, _, err := kafkaproto.NextBatch(batches)
 	if err != nil {
-		return
+		return err
 	}
 	err = kafkaproto.RecordsWithoutHeaders(batch, func(r kafkaproto.Record) error {
 		if r.Offset >= offset && r.Offset <= o.last {
@@ -170,5 +179,28 @@ func (o *sourceReader) read(offset kafkaproto.Offset) {
 	})
 	if err == nil {
 		o.next = batch.NextOffset()
+	}
+	return err
+}
+
+// awaitBatch returns the batch at an offset. A read is empty while tiered storage downloads it.
+func (o *sourceReader) awaitBatch(offset kafkaproto.Offset) ([]byte, error) {
+	for deadline := o.s.Clock.Now().Add(downloadTimeout); ; {
+		res := o.from.Read(partition.ReadRequest{
+			Offset: offset, MaxBytes: 1, MinOneBatch: true, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1,
+			Undelayed: true, // the delivery delay may have been raised since the record was delivered
+		})
+		if res.Read == nil {
+			return nil, res.Err
+		}
+		downloading := res.Read.Bytes == 0 && res.Read.Next == offset
+		batches, err := res.Read.AppendVerified(nil)
+		res.Read.Release()
+		if !downloading {
+			return batches, err
+		}
+		if !o.s.Clock.Now().Before(deadline) || !env.Sleep(o.s.Ending, o.s.Clock, downloadInterval) {
+			return nil, kafkaproto.ErrRequestTimedOut
+		}
 	}
 }
