@@ -95,12 +95,12 @@ func TestLookupByTimeUsesDueTimes(t *testing.T) {
 			offset    kafkaproto.Offset
 			timestamp kafkaproto.Timestamp
 		}{
-			{at: 1, offset: 0, timestamp: 2500},
-			{at: 2500, offset: 0, timestamp: 2500},
-			{at: 2501, offset: 1, timestamp: 3500},
-			{at: 4000, offset: 2, timestamp: 4500}, // now
-			{at: 5000, offset: 2, timestamp: 5500}, // not past the due offset
-			{at: 5501, offset: -1, timestamp: -1 - testTime},
+			{at: 1, offset: 0, timestamp: 2501},
+			{at: 2501, offset: 0, timestamp: 2501}, // the due time that Waiting has reported
+			{at: 2502, offset: 1, timestamp: 3501},
+			{at: 4000, offset: 2, timestamp: 4501}, // now
+			{at: 5000, offset: 2, timestamp: 5501}, // not past the due offset
+			{at: 5502, offset: -1, timestamp: -1 - testTime},
 			{at: 1, undelayed: true, offset: 1, timestamp: 1000},
 			{at: 3000, undelayed: true, offset: 3, timestamp: 3000},
 		} {

@@ -107,7 +107,7 @@ func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound
 // were waiting then. The search includes the records that are still waiting, because a Java consumer with auto.offset.reset=by_duration
 // retries until it gets an offset. The result never passes the due offset, so it skips none of them.
 func (p *Partition) findByDueTime(v snapshot, due kafkaproto.Timestamp, delay time.Duration, bound kafkaproto.Offset) (ListResult, error) {
-	millis := kafkaproto.Timestamp(delay.Milliseconds())
+	millis := kafkaproto.Timestamp(delay.Milliseconds()) + 1 // as in dueCache.stopAt, so that a reported due time finds its record
 	found, err := p.findByTime(v, max(due-millis, 0), bound)
 	if err != nil || found.Offset < 0 {
 		return found, err
