@@ -48,7 +48,7 @@ func (l *deadLetter) err() error {
 	return fmt.Errorf("%v for record %v: %w", l.at, l.source, l.unsendable)
 }
 
-// deadLetterID recognizes a dead letter that was written again after a leader change. The copy distinguishes records of a recreated topic.
+// deadLetterID recognizes a dead letter that was written again after a leader change. The content distinguishes records of a recreated topic.
 type deadLetterID struct {
 	source     recordPosition
 	key, value uint64 // hashes
@@ -78,6 +78,7 @@ func (r *deadLetterReader) read(ctx context.Context, ranges map[topicPartition]O
 				err = r.findOriginals(ctx, chunk)
 			}
 			for i := 0; err == nil && i < len(chunk); i++ {
+				r.markDuplicate(chunk[i])
 				err = visit(chunk[i])
 			}
 			if err != nil {
@@ -125,21 +126,31 @@ func (r *deadLetterReader) parse(p topicPartition, record kafkaproto.Record) *de
 	l := &deadLetter{at: recordPosition{p, int64(record.Offset)}, written: record.Timestamp, key: bytes.Clone(record.Key), value: bytes.Clone(record.Value)}
 	var valid bool
 	l.source, valid = parseRecordPosition(header("topic"), header("partition"), header("offset"))
-	id := deadLetterID{l.source, maphash.Bytes(r.seed, l.key), maphash.Bytes(r.seed, l.value)}
 	switch _, read := r.sources[l.source.topicPartition]; {
 	case !valid:
 		l.unsendable = errNoSource
 	case !read: // otherwise a producer to the dead-letter topic could have records sent to any topic
 		l.unsendable = errForeignSource
-	default:
-		l.duplicate = r.seen[id]
-		r.seen[id] = true
 	}
 	return l
 }
 
+// markDuplicate compares only sendable dead letters. One from before a topic was recreated must not hide a later one with the same offset.
+func (r *deadLetterReader) markDuplicate(l *deadLetter) {
+	if l.unsendable != nil {
+		return
+	}
+	key, value := l.key, l.value
+	if l.original != nil { // a leader that has just been replaced writes no copy
+		key, value = l.original.Key, l.original.Value
+	}
+	id := deadLetterID{l.source, maphash.Bytes(r.seed, key), maphash.Bytes(r.seed, value)}
+	l.duplicate = r.seen[id]
+	r.seen[id] = true
+}
+
 func (r *deadLetterReader) findOriginals(ctx context.Context, chunk []*deadLetter) error {
-	chunk = slices.DeleteFunc(slices.Clone(chunk), func(l *deadLetter) bool { return l.duplicate || l.unsendable != nil })
+	chunk = slices.DeleteFunc(slices.Clone(chunk), func(l *deadLetter) bool { return l.unsendable != nil })
 	originals := map[topicPartition]map[int64]*kafkaproto.Record{}
 	for _, l := range chunk {
 		if originals[l.source.topicPartition] == nil {

@@ -189,6 +189,20 @@ func TestRedriveWithoutTheOriginalRecord(t *testing.T) {
 	c.expect("group redrive workers --execute", exitClean, "no unsent dead letters")
 }
 
+func TestDeadLetterOfADeletedTopicDoesNotHideOneOfItsSuccessor(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	stale := deadLetter("workers", "jobs 1 0", nil)
+	stale.Timestamp = time.Now().Add(-time.Hour)
+	c.produce(stale)
+	c.fail("a")
+	copied := deadLetter("workers", "jobs 1 0", []byte("a")) // a duplicate, although the first has no copy
+	copied.Key = []byte("k")
+	c.produce(copied)
+	c.expect("group redrive workers --execute --skip-unsendable", exitClean, "jobs jobs 1 0 1 1 -", "records sent: 1")
+	c.expectResent("jobs", "%s", "a|h=x,")
+}
+
 // interceptedConn passes each request to intercept first, which may reject it.
 type interceptedConn struct {
 	net.Conn
