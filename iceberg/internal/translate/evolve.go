@@ -175,10 +175,24 @@ func canHold(t spec.Type, s *decode.Shape, promote bool) bool {
 	return true
 }
 
+// sameNotation reports whether a column that canHold a shape has JSON text in the same places. In one column, no query could tell the
+// string "1" from the number 1, and a filter on ok would miss "ok".
+func (m mapping) sameNotation(column spec.Field, s *decode.Shape) bool {
+	for i := 0; s.Kind != spec.Struct && i < len(s.Fields); i++ {
+		if !m.sameNotation(column.Type.Fields[i], s.Fields[i]) {
+			return false
+		}
+	}
+	return m[column.ID].JSONText == s.JSONText
+}
+
 // newColumn returns an optional column, because later schemas may lack it. merge adds its fields.
 func (e *evolution) newColumn(name string, s *decode.Shape) spec.Field {
 	e.changes++
 	e.layout.LastColumnID++
+	if s.JSONText {
+		e.mapping[e.layout.LastColumnID] = history{JSONText: true}
+	}
 	return spec.Field{ID: e.layout.LastColumnID, Name: name, Type: typeOf(s)}
 }
 

@@ -113,10 +113,7 @@ func (f inferredField) columnName(taken map[string]bool) string {
 	if f.Name != "" && !strings.Contains(f.Name, "\x00") && !isReserved(f.Name) && !taken[lowerCase(f.Name)] {
 		return f.Name
 	}
-	sibling := siblingName(f.Name, spec.Type{Kind: f.Type.Kind()})
-	if f.Type == decode.InferredJSON {
-		sibling = strings.TrimSuffix(sibling, string(decode.InferredString)) + string(f.Type)
-	}
+	sibling := siblingName(f.Name, string(f.Type))
 	name := sibling
 	for i := 2; taken[lowerCase(name)]; i++ {
 		name = fmt.Sprint(sibling, "_", i)

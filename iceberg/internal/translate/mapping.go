@@ -18,12 +18,13 @@ type mapping map[int]history
 
 // history says what a column holds. It is zero for a column that another engine has added.
 type history struct {
-	Field   *string  `json:"field,omitempty"`   // the field's name, if the column has another
-	Whole   bool     `json:"whole,omitempty"`   // the field is a whole key or value in a flat table
-	Foreign bool     `json:"foreign,omitempty"` // no schema of the topic's subject has used the column
-	Source  string   `json:"source,omitempty"`  // the change.Source that added the column
-	Shared  bool     `json:"shared,omitempty"`  // another source writes to it too
-	Names   []string `json:"names,omitempty"`   // the field's former names
+	Field    *string  `json:"field,omitempty"`   // the field's name, if the column has another
+	Whole    bool     `json:"whole,omitempty"`   // the field is a whole key or value in a flat table
+	JSONText bool     `json:"json,omitempty"`    // see decode.Shape; known only if the column, or its list or map, has a Source
+	Foreign  bool     `json:"foreign,omitempty"` // no schema of the topic's subject has used the column
+	Source   string   `json:"source,omitempty"`  // the change.Source that added the column
+	Shared   bool     `json:"shared,omitempty"`  // another source writes to it too
+	Names    []string `json:"names,omitempty"`   // the field's former names
 
 	// Only release 0.4.0 reads these, to match Protobuf fields.
 	Tags    []string `json:"tags,omitempty"`

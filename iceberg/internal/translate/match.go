@@ -45,7 +45,7 @@ func (m *matcher) place(f *decode.Shape) int {
 		i = len(m.t.Fields)
 		column := m.e.newColumn(name, f)
 		m.t.Fields = append(m.t.Fields, column)
-		m.e.mapping[column.ID] = history{Whole: m.whole, Foreign: m.e.Origin != originOwn, Source: m.e.Source}
+		m.e.mapping[column.ID] = history{Whole: m.whole, JSONText: f.JSONText, Foreign: m.e.Origin != originOwn, Source: m.e.Source}
 		m.e.unnamed[column.ID] = true
 	}
 	m.taken[i] = true
@@ -114,12 +114,17 @@ func (m *matcher) requestName(position int, field string) {
 func (m *matcher) pick(f *decode.Shape, family []int) int {
 	for _, foreign := range []bool{false, true} {
 		for _, i := range family {
-			if h := m.history(i); h.Foreign == foreign && !m.taken[i] && canHold(m.t.Fields[i].Type, f, m.mayChange(h)) {
+			if h := m.history(i); h.Foreign == foreign && !m.taken[i] && m.suits(m.t.Fields[i], h, f) {
 				return i
 			}
 		}
 	}
 	return -1
+}
+
+func (m *matcher) suits(column spec.Field, h history, f *decode.Shape) bool {
+	legacy := h.Source == "" || m.e.Source == "" // release 0.4.0 does not mark JSON text
+	return canHold(column.Type, f, m.mayChange(h)) && (legacy || m.e.mapping.sameNotation(column, f))
 }
 
 // use notes that the schema writes to a column. A column without a Source stays without one, because a committer of release 0.4.0

@@ -56,6 +56,13 @@ var columnCases = map[string]struct {
 		[]step{{"", record("R", "s", array(record("S", "a", avroInt))), `{"s":[{"a":1}]}`}, {"", record("R", "s", array(record("S", "a", avroString))), `{"s":[{"a":"x"}]}`}},
 		"s list<struct<a int, a__string string>>", `{"s":[{"a":1}]} {"s":[{"a__string":"x"}]}`,
 	},
+	"JSON text stays apart from strings": {
+		[]step{
+			{"", closed(`"s":{"type":"string"},"l":{"type":"array"}`), `{"s":"1","l":["1"]}`},
+			{"", closed(`"s":{"type":["string","integer"]},"l":` + array(`{"type":"string"}`)), `{"s":1,"l":["1"]}`},
+		},
+		"s string, l list<string>, s__json string, l__list_string list<string>", `{"l":["\"1\""],"s":"1"} {"l__list_string":["1"],"s__json":"1"}`,
+	},
 	"a field with a sibling's name": {
 		[]step{{"", record("R", "a", avroInt), `{"a":1}`}, {"", record("R", "a", avroString), `{"a":"x"}`}, {"", record("R", "a__string", avroString), `{"a__string":"y"}`}},
 		"a int, a__string string, a__string__string string", `{"a":1} {"a__string":"x"} {"a__string__string":"y"}`,
@@ -143,6 +150,14 @@ func TestStrayFirstRecordYieldsTheValueColumn(t *testing.T) {
 	f := newFixture(t, true)
 	f.play(step{"other", avroString, `"test"`}, step{"", record("R", "id", avroLong), `{"id":1}`}, step{"other", avroInt, "2"})
 	f.expectTable("value__string string, value struct<id long>, value__int int", `{"value__string":"test"} {"value":{"id":1}} {"value__int":2}`)
+}
+
+func TestJSONTextOfEarlierReleaseKeepsItsColumn(t *testing.T) {
+	f := newFixture(t, true)
+	records := f.play(step{"", closed(`"a":{},"l":{"type":"array"}`), `{"a":1,"l":[2]}`})
+	f.Layout.Mapping = "" // as release 0.4.0 left it
+	f.add(records...)
+	f.expectTable("value struct<a string, l list<string>>", `{"value":{"a":"1","l":["2"]}} {"value":{"a":"1","l":["2"]}}`)
 }
 
 func TestPermanentlyDeletedVersionPreventsARename(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/iceberg/internal/translate/decode"
 )
 
 const (
@@ -27,18 +28,22 @@ func isReserved(name string) bool {
 }
 
 // siblingName returns the name of a column that cannot have its field's name.
-func siblingName(field string, t spec.Type) string {
+func siblingName(field, suffix string) string {
 	stem := strings.ReplaceAll(strings.ToValidUTF8(field[:min(len(field), maxStemBytes)], ""), "\x00", "")
 	if strings.HasPrefix(lowerCase(stem+"_"), spec.MetadataColumn+"_") {
 		stem = "_" + stem
 	}
-	return stem + "__" + typeSuffix(t)
+	return stem + "__" + suffix
 }
 
-func typeSuffix(t spec.Type) string {
+func (m mapping) typeSuffix(column spec.Field) string {
+	if m[column.ID].JSONText {
+		return string(decode.InferredJSON)
+	}
+	t := column.Type
 	suffix := strings.NewReplacer("(", "_", "[", "_", ", ", "_", ")", "", "]", "").Replace(t.String())
 	for i := 0; t.Kind != spec.Struct && i < len(t.Fields); i++ {
-		suffix += "_" + typeSuffix(t.Fields[i].Type)
+		suffix += "_" + m.typeSuffix(t.Fields[i])
 	}
 	return suffix
 }
@@ -144,7 +149,7 @@ func (n namer) name(column *spec.Field, prefix columnPath) error {
 	invalid := reserved || column.Name == "" || strings.Contains(column.Name, "\x00") || slices.ContainsFunc(paths, tooLong)
 	for attempt := 1; invalid || slices.ContainsFunc(paths, n.isTaken); attempt++ {
 		invalid = false
-		column.Name = siblingName(field, column.Type)
+		column.Name = siblingName(field, n.e.mapping.typeSuffix(*column))
 		if attempt > 1 {
 			column.Name += fmt.Sprint("_", attempt)
 		}

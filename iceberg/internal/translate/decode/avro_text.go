@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/streambus/streambus/iceberg/internal/datafile"
-	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -26,7 +25,7 @@ type avroText struct {
 }
 
 func avroAsJSON(t *client.AvroType, s *Shape) avroFunc {
-	s.Kind = spec.String
+	s.makeJSONText()
 	return func(r *avroReader, row *datafile.Row, level datafile.Level) {
 		w := avroText{avroReader: r, limit: row.Available()}
 		w.value(t, 0)

@@ -44,7 +44,7 @@ func jsonScalar(o *client.JSONOutline, s *Shape) jsonFunc {
 }
 
 func jsonText(s *Shape) jsonFunc {
-	s.Kind = spec.String
+	s.makeJSONText()
 	return func(r *jsonReader, row *datafile.Row, level datafile.Level) error {
 		row.Bytes(s.Column, level, r.raw())
 		return nil

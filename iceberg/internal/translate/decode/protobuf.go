@@ -142,7 +142,7 @@ func (c *protoCompiler) timestamp(d protoreflect.MessageDescriptor, s *Shape) pr
 }
 
 func (c *protoCompiler) asJSON(d protoreflect.MessageDescriptor, s *Shape) protoFunc {
-	s.Kind = spec.String
+	s.makeJSONText()
 	return func(row *datafile.Row, level datafile.Level, v wireValue) error {
 		m, err := c.schema.UnmarshalMessage(d, v.bytes)
 		if err != nil {

@@ -28,7 +28,8 @@ type Shape struct {
 	Precision int       `json:"precision,omitempty"`
 	Scale     int       `json:"scale,omitempty"`
 	Length    int       `json:"length,omitempty"`
-	Fields    []*Shape  `json:"fields,omitempty"` // as in spec.Type; a struct may have none
+	JSONText  bool      `json:"json_text,omitempty"` // the strings are JSON documents
+	Fields    []*Shape  `json:"fields,omitempty"`    // as in spec.Type; a struct may have none
 
 	// LaterNames are the field's names in later versions of its subject. Package translate sets them, and replaces Aliases with the former ones.
 	LaterNames []string `json:"later_names,omitempty"`
@@ -50,6 +51,11 @@ func (s *Shape) makeStringMap() *Shape {
 	s.Kind = spec.Map
 	s.addField("key").Kind = spec.String
 	return s.addField("value")
+}
+
+func (s *Shape) makeJSONText() {
+	s.Kind = spec.String
+	s.JSONText = true
 }
 
 func (s *Shape) writeAbsent(row *datafile.Row, level datafile.Level) {
