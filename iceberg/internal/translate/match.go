@@ -136,13 +136,13 @@ func (m *matcher) use(position int, f *decode.Shape) {
 	switch {
 	case adopts:
 		h.Foreign = false
-		h.Shared = false
+		h.Shared = h.Shared || h.Source != m.e.Source
 		h.Source = m.e.Source
 	case m.e.Source == "":
 		if !h.addLegacy(column.Name, f) {
 			return
 		}
-	case h.Source != "" && h.Source != m.e.Source && !h.Shared && m.mayChange(h):
+	case h.Source != "" && h.Source != m.e.Source && !h.Shared:
 		h.Shared = true
 	default:
 		return

@@ -123,6 +123,13 @@ var columnCases = map[string]struct {
 		},
 		"x int, y2 int, x2 int", `{"x":1,"y2":2} {"x":3} {"x2":4,"y2":5}`,
 	},
+	"a column with a stray record's values is not renamed": {
+		[]step{
+			{"before", record("S", "a", avroInt), `{"a":1}`}, {"", record("R", "a", avroInt, "b", avroInt), `{"a":2,"b":3}`},
+			{"after", record("T", "b", avroInt), `{"b":4}`}, {"", record("R", "c", `"int","aliases":["a"]`, "d", `"int","aliases":["b"]`), `{"c":5,"d":6}`},
+		},
+		"a int, b int, c int, d int", `{"a":1} {"a":2,"b":3} {"b":4} {"c":5,"d":6}`,
+	},
 	"a stray record yields its names": {
 		[]step{{"other", record("S", "a", avroString, "B", avroInt, "c", avroInt), `{"a":"x","B":1,"c":2}`}, {"", record("R", "a", avroInt, "b", avroInt, "c", avroInt), `{"a":3,"b":4,"c":5}`}},
 		"a__string string, B__int int, c int, a int, b int", `{"B__int":1,"a__string":"x","c":2} {"a":3,"b":4,"c":5}`,
