@@ -11,6 +11,9 @@ import (
 // maxUnknownKeyIDs limits a Translator's registry requests for binary keys that only look as if they had a schema id.
 const maxUnknownKeyIDs = 64
 
+// longKeyBytes is the size of a key from Kafka's LongSerializer.
+const longKeyBytes = 8
+
 // errUntypedKey never causes a dead letter, because the metadata column has the bytes of every key.
 var errUntypedKey = errors.New("the key does not match a schema")
 
@@ -19,13 +22,19 @@ func (ps *plans) findKey(r *kafkaproto.Record) (*plan, []byte, error) {
 	if !ps.options.Layout.Flat || r.Key == nil {
 		return nil, nil, nil
 	}
-	id, payload, ok := client.SplitID(idHeader(r, keyIDHeader), r.Key)
+	header := idHeader(r, keyIDHeader)
+	id, payload, ok := client.SplitID(header, r.Key)
 	if !ok || ps.unknownKeyIDs >= maxUnknownKeyIDs && ps.sources[sourceKey{client.Key, id}] == nil {
 		return nil, nil, nil
 	}
 	p, payload, err := ps.planFor(client.Key, id, payload)
-	if err != nil || p.rejection != nil || p.change != nil && p.validate(payload) != nil {
+	if err != nil || p.rejection != nil {
 		return nil, nil, err
+	}
+	// Each long from 2^24 to 2^55 starts with a schema id, and its last three bytes are often a valid record of that schema.
+	mayBeLong := len(header) == 0 && len(r.Key) == longKeyBytes
+	if p.change != nil && (mayBeLong && p.origin != originOwn || p.validate(payload) != nil) {
+		return nil, nil, nil
 	}
 	return p, payload, nil
 }

@@ -52,6 +52,17 @@ func TestSchemaModeKeepsBinaryKeys(t *testing.T) {
 	f.expectTable("value int", `{"value":1}`)
 }
 
+func TestLongKeysAreNotRecordsOfAnotherSubject(t *testing.T) {
+	const long = 1<<24 | 0x808001 // schema 1, and the int 8192
+	for subject, want := range map[string]string{"customers-key": "{}", "orders-key": `{"_key":{"id":8192}}`} {
+		f := newFlatFixture(t)
+		f.registerAs(subject, client.Avro, record("Key", "id", avroInt))
+		f.add(&kafkaproto.Record{Key: binary.BigEndian.AppendUint64(nil, long)})
+		_, rows := f.topLevel()
+		expect(t, rows, want)
+	}
+}
+
 func TestNumericKeysCauseFewRequestsAndNoWait(t *testing.T) {
 	f := newFlatFixture(t)
 	f.AwaitSchemas = true

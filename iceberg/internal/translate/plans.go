@@ -37,6 +37,7 @@ type plan struct {
 	decoder   *decode.Decoder  // nil for tombstones
 	absent    []*datafile.Node // the top-level columns of the key or value that the decoder does not write
 	change    json.RawMessage
+	origin    origin           // of the change
 	evolved   *datafile.Schema // the table after the change, to which the decoder is then bound
 }
 
@@ -259,7 +260,7 @@ func sourceOf(schema *client.ParsedSchema, indexes []byte) string {
 
 // newPlan binds a decoder to the columns that an evolution has chosen.
 func (ps *plans) newPlan(decoder *decode.Decoder, e *evolution) *plan {
-	p := &plan{decoder: decoder}
+	p := &plan{decoder: decoder, origin: e.Origin}
 	fields := ps.fields
 	if e.changes > 0 {
 		evolved, err := findColumns(e.layout.Schema, e.layout.baseSchema())
