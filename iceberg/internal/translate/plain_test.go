@@ -300,6 +300,19 @@ func TestPlainJSONHasAvroLogicalTypesAsStrings(t *testing.T) {
 	)
 }
 
+func TestPlainJSONForAvroLosesNoValue(t *testing.T) {
+	f := newSubjectFixture(t)
+	price := `["null",` + decimal(9, 2) + `]`
+	f.register(client.Avro, record("R", "price", price+`,"aliases":["cost"]`, "tags", `["null",{"type":"map","values":"string"}]`,
+		"either", `["null",`+decimal(9, 2)+`,"string"]`, "in", `["null",`+record("shop.In", "price", price)+`]`))
+	f.addPlain(
+		`{"price":1,"price":2}`, `{"price":1,"cost":2}`, `{"tags":{"a":"x","\u0061":"y"}}`, `{"tags":{"a":"\ud83d"}}`, `{"either":"n/a"}`,
+		`{"cost":"1.5"}`, `{"price":{"bytes.decimal":"1.5"}}`, `{"in":{"In":{"price":"1.5"}}}`, `{"either":"1.5"}`, `{"either":{"string":"n/a"}}`,
+	)
+	f.expectReasons("duplicate", "duplicate", "duplicate", "surrogate", "not a decimal number")
+	f.expectFields(`{"price":150}`, `{"price":150}`, `{"in":{"price":150}}`, `{"either":{"bytes":150}}`, `{"either":{"string":"n/a"}}`)
+}
+
 // FuzzPlainJSON checks that any value ends in exactly one readable row, after at most one schema change.
 func FuzzPlainJSON(fuzz *testing.F) {
 	fuzz.Add(`{"a":1,"a":"x","A":null}`, "\xff\xfe{\x00}\x00")

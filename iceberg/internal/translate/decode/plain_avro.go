@@ -12,7 +12,8 @@ import (
 )
 
 // ForAvro replaces the strings that ordinary serializers write for decimals, dates and timestamps with numbers. Avro's own JSON encoding
-// would read the characters of "12.50" as the bytes of an unscaled value, which is another number.
+// would read the characters of "12.50" as the bytes of an unscaled value, which is another number. It rejects what the encoder
+// would lose without an error: duplicate properties and unpaired surrogates.
 func (j PlainJSON) ForAvro(t *client.AvroType) (PlainJSON, error) {
 	w := avroJSONRewriter{jsonReader: jsonReader{data: j}}
 	w.value(appendBranches(nil, t))
@@ -43,17 +44,55 @@ func (w *avroJSONRewriter) value(types []*client.AvroType) {
 		w.raw()
 	case first == '"':
 		w.string(types)
-	case first == '[' || first == '{':
+	case first == '{':
+		w.object(types)
+	case first == '[':
+		elements := childTypes(types, "")
 		for w.pos++; w.more(); {
-			var name []byte
-			if first == '{' {
-				name, _ = unquote(w.raw())
-			}
-			w.value(childTypes(types, string(name)))
+			w.value(elements)
 		}
 	default:
 		w.raw()
 	}
+}
+
+func (w *avroJSONRewriter) object(types []*client.AvroType) {
+	seen := map[string]bool{}
+	for w.pos++; w.more(); {
+		name := string(w.unquoted())
+		children := childTypes(types, name)
+		if children == nil {
+			name = resolveAlias(types, name)
+			children = childTypes(types, name)
+		}
+		if seen[name] && w.err == nil {
+			w.err = fmt.Errorf("duplicate property %.100q", name)
+		}
+		seen[name] = true
+		w.value(children)
+	}
+}
+
+func (w *avroJSONRewriter) unquoted() []byte {
+	text, err := unquote(w.raw())
+	w.err = cmp.Or(w.err, err)
+	return text
+}
+
+func resolveAlias(types []*client.AvroType, name string) string {
+	for _, t := range types {
+		for _, f := range t.Fields {
+			if slices.Contains(f.Aliases, name) {
+				return f.Name
+			}
+		}
+	}
+	return name
+}
+
+// isUnionTag reports whether a name is one of those that the encoder accepts for a branch.
+func isUnionTag(t *client.AvroType, name string) bool {
+	return name == cmp.Or(t.FullName, t.Kind) || name == cmp.Or(t.Name, t.Kind) || t.Logical != "" && name == t.Kind+"."+t.Logical
 }
 
 func childTypes(types []*client.AvroType, name string) (children []*client.AvroType) {
@@ -66,7 +105,7 @@ func childTypes(types []*client.AvroType, name string) (children []*client.AvroT
 				children = appendBranches(children, f.Type)
 			}
 		}
-		if name == cmp.Or(t.FullName, t.Kind) { // the tag of a union
+		if isUnionTag(t, name) {
 			children = appendBranches(children, t)
 		}
 	}
@@ -75,8 +114,10 @@ func childTypes(types []*client.AvroType, name string) (children []*client.AvroT
 
 func (w *avroJSONRewriter) string(types []*client.AvroType) {
 	start := w.pos
-	text, _ := unquote(w.raw())
-	if slices.ContainsFunc(types, func(t *client.AvroType) bool { return t.Kind == "string" || t.Kind == "enum" }) {
+	text := w.unquoted()
+	// The encoder takes the first branch that fits, and any string fits a decimal.
+	first := slices.IndexFunc(types, func(t *client.AvroType) bool { return t.Kind == "string" || t.Kind == "enum" || isDecimal(t) })
+	if first >= 0 && !isDecimal(types[first]) {
 		return
 	}
 	for _, t := range types {
@@ -86,10 +127,12 @@ func (w *avroJSONRewriter) string(types []*client.AvroType) {
 			return
 		}
 	}
-	if slices.ContainsFunc(types, func(t *client.AvroType) bool { return t.Logical == "decimal" }) {
+	if first >= 0 {
 		w.err = fmt.Errorf("%.50q is not a decimal number", text)
 	}
 }
+
+func isDecimal(t *client.AvroType) bool { return t.Logical == "decimal" }
 
 // avroNumber returns nil unless the text is a value of the logical type.
 func avroNumber(logical string, text []byte) []byte {
