@@ -141,6 +141,12 @@ func (c *cursor) advance(epoch kafkaproto.LeaderEpoch, first, next kafkaproto.Of
 	at.advance(epoch, next)
 }
 
+// fork returns a cursor that reads ahead without moving c.
+func (c *cursor) fork() *cursor {
+	result := &partitionResult{partitionPosition: c.partitionPosition, End: c.End}
+	return &cursor{partitionResult: result, clock: c.clock, p: c.p, leaderEpoch: c.leaderEpoch}
+}
+
 // copyTo passes records to the sink until the position has reached c.End, or its turn is over.
 func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, turn time.Duration) error {
 	timer := c.clock.AfterFunc(turn, func() { c.turnOver.Store(true) })

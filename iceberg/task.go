@@ -149,6 +149,10 @@ func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors [
 		err := c.copyTo(ctx, out, buffers, share)
 		if evolve, ok := errors.AsType[*translate.EvolveError](err); ok {
 			result.addSchemaChange(evolve.Change)
+			if survey := out.NewSurvey(); survey != nil {
+				_ = c.fork().copyTo(ctx, survey, buffers, share) // an error only ends the survey; the next round reads the same records
+				result.addSchemaChange(survey.Change())
+			}
 		} else if errors.Is(err, translate.ErrFull) {
 			break
 		} else if err != nil {

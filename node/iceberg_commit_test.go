@@ -1,6 +1,8 @@
 package node
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,28 @@ func (w *icebergTest) metadataDir(table string) string {
 	location, _, err := w.node.stores.iceberg.Catalog().Load(w.Context(), table)
 	w.check(err)
 	return filepath.Dir(strings.TrimPrefix(location, "file://"))
+}
+
+func TestIcebergAddsTheColumnsOfAJSONBacklogTogether(t *testing.T) {
+	const records = 60
+	w := newIcebergTest(t)
+	w.startOn(env.NewMem())
+	w.create(1, 1, "iceberg.mode=disabled")
+	for i := range records {
+		w.send(fmt.Sprintf(`{"field%d":1}`, i))
+	}
+	w.alter("iceberg.mode", "json")
+	status := w.awaitStatus("all rows", func(s icebergstatus.Topic) bool { return s.Records >= records })
+	_, text, err := w.node.stores.iceberg.Catalog().Load(t.Context(), "orders")
+	w.check(err)
+	var metadata struct {
+		SchemaID int `json:"current-schema-id"`
+	}
+	w.check(json.Unmarshal(text, &metadata))
+	// One change suffices, unless a slow machine ends a partition's turn early.
+	if status.Records != records || metadata.SchemaID > records/2 || !strings.Contains(string(text), `"field59"`) {
+		t.Fatalf("%d rows after %d schema changes: %s", status.Records, metadata.SchemaID, text)
+	}
 }
 
 func TestIcebergReportsAnOutdatedDeadLetterTable(t *testing.T) {

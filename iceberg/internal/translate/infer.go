@@ -159,12 +159,7 @@ func newInference(layout Layout, columns []*datafile.Node) (*inference, error) {
 		case column.Name == restColumn:
 			in.restColumn = column
 		case ok:
-			if in.byName[f.Name] == nil {
-				in.byName[f.Name] = &fieldSlots{}
-			}
-			s := &slot{column: column, typ: f.Type}
-			in.byName[f.Name].slots = append(in.byName[f.Name].slots, s)
-			in.slots = append(in.slots, s)
+			in.slots = append(in.slots, in.addSlot(f, column))
 		default:
 			in.absent = append(in.absent, column)
 		}
@@ -172,8 +167,8 @@ func newInference(layout Layout, columns []*datafile.Node) (*inference, error) {
 	return in, nil
 }
 
-// assign prepares write for a value, which is nil for a tombstone. It returns an *EvolveError if the value deserves new columns.
-func (in *inference) assign(value decode.PlainJSON) error {
+// assign prepares write for a value, which is nil for a tombstone. It returns the new columns that the value deserves first.
+func (in *inference) assign(value decode.PlainJSON) (wanted []inferredField) {
 	in.record++
 	for _, s := range in.slots {
 		s.value = decode.Member{Type: decode.InferredNull}
@@ -183,7 +178,6 @@ func (in *inference) assign(value decode.PlainJSON) error {
 		in.rest = append(in.rest, value...)
 		return nil
 	}
-	var wanted []inferredField
 	wantedNames := map[string]bool{}
 	left := in.capacity
 	for m := range value.Members() {
@@ -201,18 +195,26 @@ func (in *inference) assign(value decode.PlainJSON) error {
 			wantedNames[f.Name] = true
 		}
 	}
-	if wanted != nil {
-		encoded, err := json.Marshal(change{Inferred: wanted})
-		if err != nil {
-			return err
-		}
-		return &EvolveError{encoded}
-	}
 	if len(in.rest) > 0 {
 		in.rest[0] = '{'
 		in.rest = append(in.rest, '}')
 	}
-	return nil
+	return wanted
+}
+
+func inferredChange(wanted []inferredField) json.RawMessage {
+	encoded, _ := json.Marshal(change{Inferred: wanted}) // it has only strings
+	return encoded
+}
+
+// addSlot gives a field another column. A Survey passes nil.
+func (in *inference) addSlot(f inferredField, column *datafile.Node) *slot {
+	if in.byName[f.Name] == nil {
+		in.byName[f.Name] = &fieldSlots{}
+	}
+	s := &slot{column: column, typ: f.Type}
+	in.byName[f.Name].slots = append(in.byName[f.Name].slots, s)
+	return s
 }
 
 // store puts a member into the first of the field's columns that holds it exactly. f may be nil.

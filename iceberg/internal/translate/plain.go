@@ -54,8 +54,8 @@ func (t *Translator) addJSON(partition int32, r *kafkaproto.Record) error {
 			return t.Reject(partition, r, err.Error())
 		}
 	}
-	if err := t.inference.assign(value); err != nil {
-		return err
+	if wanted := t.inference.assign(value); wanted != nil {
+		return &EvolveError{inferredChange(wanted)}
 	}
 	return t.addRow(partition, r, t.inference.write)
 }

@@ -174,7 +174,15 @@ func TestInferenceLosesNoValue(t *testing.T) {
 			}
 			records = append(records, "{"+strings.Join(members, ", ")+"}")
 		}
+		survey := f.open().NewSurvey()
+		for _, text := range records {
+			if err := survey.Add(0, &kafkaproto.Record{Value: []byte(text)}); err != nil {
+				expect(t, err, ErrFull)
+			}
+		}
+		surveyed := must(Evolve(f.Layout, survey.Change()))
 		f.addPlain(records...)
+		expect(t, toJSON(surveyed.Schema), toJSON(f.Layout.Schema))
 		restored := f.restore()
 		expect(t, len(restored), len(records))
 		for i, object := range restored {
