@@ -56,6 +56,10 @@ var columnCases = map[string]struct {
 		[]step{{"", record("R", "s", array(record("S", "a", avroInt))), `{"s":[{"a":1}]}`}, {"", record("R", "s", array(record("S", "a", avroString))), `{"s":[{"a":"x"}]}`}},
 		"s list<struct<a int, a__string string>>", `{"s":[{"a":1}]} {"s":[{"a__string":"x"}]}`,
 	},
+	"decimals beyond 38 digits keep their scales": {
+		[]step{{"", record("R", "a", decimal(40, 2)), `{"a":1.25}`}, {"", record("R", "a", decimal(76, 4)), `{"a":-0.0125}`}},
+		"a string", `{"a":"1.25"} {"a":"-0.0125"}`,
+	},
 	"JSON text stays apart from strings": {
 		[]step{
 			{"", closed(`"s":{"type":"string"},"l":{"type":"array"}`), `{"s":"1","l":["1"]}`},

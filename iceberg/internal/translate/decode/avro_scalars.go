@@ -94,12 +94,19 @@ func avroLogical(t *client.AvroType, s *Shape) avroFunc {
 	case "string uuid":
 		return avroUUID(t, s)
 	case "bytes decimal", "fixed decimal":
-		fitsIceberg := t.Precision <= maxPrecision || t.Precision == connectPrecision && t.Scale <= maxConnectScale
-		if t.Precision > 0 && fitsIceberg && t.Scale >= 0 && t.Scale <= t.Precision {
+		if isValidDecimal(t) && fitsIcebergDecimal(t) {
 			return avroDecimal(t, s)
 		}
 	}
 	return nil
+}
+
+func isValidDecimal(t *client.AvroType) bool {
+	return isDecimal(t) && (t.Kind == "bytes" || t.Kind == "fixed") && t.Precision > 0 && t.Scale >= 0 && t.Scale <= t.Precision
+}
+
+func fitsIcebergDecimal(t *client.AvroType) bool {
+	return t.Precision <= maxPrecision || t.Precision == connectPrecision && t.Scale <= maxConnectScale
 }
 
 func avroInteger(t *client.AvroType, s *Shape, kind spec.Kind, lowest, highest, factor int64) avroFunc {

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/registry/client"
 )
 
-// avroConnect returns nil unless the type is a logical type of Connect or Debezium.
+// avroConnect returns nil unless the type is a logical type of Connect or Debezium, or a decimal with too many digits for Iceberg.
 func avroConnect(t *client.AvroType, s *Shape) avroFunc {
 	name := cmp.Or(t.Annotation("connect.name"), t.FullName)
 	if logical, ok := integerTimes[name]; ok && (t.Kind == "int" || t.Kind == "long") {
@@ -38,6 +38,11 @@ func avroConnect(t *client.AvroType, s *Shape) avroFunc {
 	switch {
 	case name == connectDecimal && (t.Kind == "bytes" || t.Kind == "fixed"):
 		return avroConnectDecimal(t, s)
+	case isValidDecimal(t) && !fitsIcebergDecimal(t): // as bytes, values of different scales would share a column
+		write := decimalAsText(s)
+		return func(r *avroReader, row *datafile.Row, level datafile.Level) {
+			r.fail(write.fromBytes(row, level, r.bytes(t), int64(t.Scale)))
+		}
 	case name == variableScaleDecimal && len(t.Fields) == 2 && t.Fields[0].Type.Kind == "int" && t.Fields[1].Type.Kind == "bytes":
 		write := decimalAsText(s)
 		return func(r *avroReader, row *datafile.Row, level datafile.Level) {
