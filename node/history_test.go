@@ -30,11 +30,11 @@ func TestEveryNodeReturnsClusterMetricHistory(t *testing.T) {
 		}
 		u := apiUser{t: t, address: nodes[1].AdminAddr()}
 		u.must("POST /v1/topics", `{"topic":"orders","replicationFactor":3}`)
-		commitAll(t, adminOf(t, nodes[1]), 0, "billing")
 		await(t, "the topic and three brokers", nodes[1:], func(img *controller.Image) bool {
 			_, ok := img.Topic("orders")
 			return ok && img.Active(1) && img.Active(2) && img.Active(3)
 		})
+		commitAll(t, adminOf(t, nodes[1]), 0, "billing")
 		window := fmt.Sprintf("&from=%d&to=%d", at.UnixMilli(), at.Add(history.Step).UnixMilli())
 		begin := fmt.Sprintf(`{"begin":"%s","stepSeconds":5,"series":[`, at.UTC().Format(time.RFC3339))
 		for _, n := range nodes[1:] {
