@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/bubble"
@@ -63,7 +65,12 @@ func commitAll(t *testing.T, admin *kadm.Client, offset int64, groups ...string)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	for _, group := range groups {
-		if err := commit(ctx, admin, group, offset); err != nil {
+		err := commit(ctx, admin, group, offset)
+		// The coordinator may not know a new topic yet.
+		for (errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition)) && env.Sleep(ctx, env.System().Clock, 10*time.Millisecond) {
+			err = commit(ctx, admin, group, offset)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
