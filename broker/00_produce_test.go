@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -400,7 +401,7 @@ func TestFramesAreReleasedOnEveryProduceOutcome(t *testing.T) {
 
 func TestFrameReferencesAreCounted(t *testing.T) {
 	m := fairshare.Pool{Limit: 1 << 20}
-	f := &frame{buf: getBuffer(100), lease: m.Lease(new(fairshare.Holder), false)}
+	f := &frame{buf: bufferpool.Get(100), lease: m.Lease(new(fairshare.Holder), false)}
 	f.lease.TryGrow(100)
 	f.refs.Store(1)
 	f.retain()

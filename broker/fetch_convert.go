@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -11,8 +12,8 @@ import (
 
 // downConvert reads the n bytes of spans and converts them to the message set that a Fetch request of this version expects.
 func downConvert(spans []env.Span, n int, version int16) ([]byte, error) {
-	buf := getBuffer(n)
-	defer putBuffer(buf)
+	buf := bufferpool.Get(n)
+	defer bufferpool.Put(buf)
 	at := 0
 	for _, span := range spans {
 		if m, err := span.File.ReadAt(buf[at:at+span.Len], span.Pos); m < span.Len {

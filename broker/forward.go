@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -102,7 +103,7 @@ func reserveForwardedFetch(r *request) (reserved int) {
 func newGatewayClient(c *conn) *gateway.Client {
 	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address, Groups: c.groups}
 	return gateway.NewClient(gateway.Options{
-		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: getBuffer, PutBuffer: putBuffer, HangUp: c.close,
+		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: bufferpool.Get, PutBuffer: bufferpool.Put, HangUp: c.close,
 		SendsPipes: c.raw != nil && c.tls == nil,
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)

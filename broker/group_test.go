@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/classic"
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -547,7 +548,7 @@ func TestJoinMetadataIsCopiedBeforeDrainReleasesFrame(t *testing.T) {
 			c.drain()
 		}
 		for range 10 {
-			copy(getBuffer(1<<minBufferBits), bytes.Repeat([]byte("X"), 1<<minBufferBits))
+			copy(bufferpool.Get(bufferpool.MinBytes), bytes.Repeat([]byte("X"), bufferpool.MinBytes))
 		}
 	}}
 	req := joinRequest(5, "g", "", "range")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/gather"
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/certs"
@@ -272,7 +273,7 @@ type responseWriter struct {
 // chargeBuffer charges the write buffer to r's response pool until free is called. The smallest buffer size is not
 // charged.
 func (w *responseWriter) chargeBuffer(r *request, bytes int) {
-	if bytes <= max(w.charged, 1<<minBufferBits) {
+	if bytes <= max(w.charged, bufferpool.MinBytes) {
 		return
 	}
 	if w.pool == nil {
@@ -312,7 +313,7 @@ func (w *responseWriter) free() {
 		w.pool.release(w.charged)
 	}
 	if w.buf != nil {
-		putBuffer(w.buf)
+		bufferpool.Put(w.buf)
 		w.buf = nil
 	}
 }
@@ -348,7 +349,7 @@ func (w *responseWriter) add(r *request) error {
 	case r.chunks != nil:
 		r.bytesOut = r.size
 		w.limit = r.responsePool().bufferAllowance(r.size, len(r.chunks))
-		w.chargeBuffer(r, 1<<(minBufferBits+bufferClass(min(r.size, w.limit))))
+		w.chargeBuffer(r, bufferpool.Capacity(min(r.size, w.limit)))
 		return w.addChunks(r)
 	case r.resp != nil:
 		return w.addResponse(r)
@@ -359,7 +360,7 @@ func (w *responseWriter) add(r *request) error {
 // addResponse encodes the size prefix, the header and the body into the buffer.
 func (w *responseWriter) addResponse(r *request) error {
 	if w.buf == nil {
-		w.buf = getBuffer(1 << minBufferBits)[:0]
+		w.buf = bufferpool.Get(bufferpool.MinBytes)[:0]
 	}
 	start := len(w.buf)
 	b := append(w.buf, 0, 0, 0, 0)
@@ -521,8 +522,8 @@ func (w *responseWriter) ensureSpace(n int) error {
 // grow gives the buffer a capacity of at least size.
 func (w *responseWriter) grow(size int) {
 	if old := w.buf; cap(old) < size {
-		w.buf = append(getBuffer(size)[:0], old...)
-		putBuffer(old)
+		w.buf = append(bufferpool.Get(size)[:0], old...)
+		bufferpool.Put(old)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/gather"
+	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -38,7 +39,7 @@ const (
 	// minBufferBytes is the write buffer that a response gets even from an exhausted pool.
 	minBufferBytes = 32 << 10
 	// gatherBufferBytes is the write buffer for many small spans: only spans in the same buffer can share a read.
-	gatherBufferBytes = 1 << maxBufferBits
+	gatherBufferBytes = bufferpool.MaxBytes
 	// gatherPoolBytes is the pool usage up to which such buffers are granted. They only save CPU, and stalled consumers keep them.
 	gatherPoolBytes = 96 << 20
 
