@@ -43,6 +43,7 @@ type Described struct {
 // DescribeTopic lists the named properties of a topic that has these set, or every one if none is named.
 func (c *Config) DescribeTopic(set map[string]string, names ...string) []Described {
 	var out []Described
+	implied := impliedValues(set)
 	for i := range topicRows {
 		k := &topicRows[i]
 		if !k.shown(set) || len(names) > 0 && !slices.Contains(names, k.Name) {
@@ -50,8 +51,8 @@ func (c *Config) DescribeTopic(set map[string]string, names ...string) []Describ
 		}
 		parsed, _, _ := c.topicDefault(k)
 		var synonyms []Synonym
-		if k.Name == timestampTypeKey && impliesAppendTime(set) {
-			parsed = LogAppendTime // reported as a default, so that tools that manage a topic's own configs see no drift
+		if value, ok := implied[k.Name]; ok {
+			parsed = value // reported as a default, so that tools that manage a topic's own configs see no drift
 		} else if len(k.Synonyms) > 0 {
 			synonyms = c.synonyms(k.Synonyms[0], namesOf(k.Synonyms[0]), false)
 		}

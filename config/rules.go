@@ -39,6 +39,9 @@ func checkRules(get valuesByName) error {
 	if threads := get.number("log.cleaner.threads"); threads < 1 || get.number("log.cleaner.dedupe.buffer.size")/threads <= 1<<20 {
 		return refuse("log.cleaner.dedupe.buffer.size", " must be at least 1MB per cleaner thread.")
 	}
+	if get("log.diskless.enable").parsed == true && (get("remote.log.storage.system.enable").parsed != true || get("remote.log.storage.url").text == "") {
+		return refuse("log.diskless.enable", " requires remote.log.storage.system.enable=true and remote.log.storage.url")
+	}
 	overrides := get("max.connections.per.ip.overrides").text
 	if _, ok := parseOverrides(overrides); !ok {
 		return &Error{Key: "max.connections.per.ip.overrides", Value: overrides, Reason: "expected comma-separated IP:count pairs; host names are not resolved"}

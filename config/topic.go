@@ -74,6 +74,7 @@ type TopicTiering struct {
 	Enable              bool
 	CopyDisable         bool
 	DeleteOnDisable     bool
+	Diskless            bool          // the disk has only references to the records
 	LocalRetention      time.Duration // Retention if local.retention.ms is -2
 	LocalRetentionBytes int64         // RetentionBytes if local.retention.bytes is -2
 	CopyLag             time.Duration // LocalRetention if remote.copy.lag.ms is -1

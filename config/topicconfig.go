@@ -57,13 +57,26 @@ func (c *Config) Topic(overrides map[string]string) (TopicConfig, error) {
 		}
 		values[name] = parsed
 	}
-	if impliesAppendTime(overrides) {
-		values[timestampTypeKey] = LogAppendTime
-	}
+	maps.Copy(values, impliedValues(overrides))
 	if err := checkIcebergJSON(overrides); err != nil {
 		return typedTopic(values), err
 	}
 	return typedTopic(values), c.checkTogether(values)
+}
+
+// impliedValues returns the parsed values that a topic's own configs put in place of the broker's defaults.
+func impliedValues(set map[string]string) map[string]any {
+	implied := map[string]any{}
+	if impliesAppendTime(set) {
+		implied[timestampTypeKey] = LogAppendTime
+	}
+	if IsDiskless(set) {
+		implied["remote.storage.enable"] = true
+		if _, explicit := set["cleanup.policy"]; !explicit {
+			implied["cleanup.policy"] = []string{"delete"}
+		}
+	}
+	return implied
 }
 
 // topicDefaults is what a topic gets on which nothing is set. Most topics are like that, and a broker may have 100,000 of them.
@@ -105,6 +118,7 @@ func (c *Config) TopicDefault(name string) (string, bool) {
 // allowed are shown as they are.
 func (c *Config) TopicEntries(overrides map[string]string) []TopicEntry {
 	entries := make([]TopicEntry, 0, len(topicRows))
+	implied := impliedValues(overrides)
 	for i := range topicRows {
 		k := &topicRows[i]
 		if !k.shown(overrides) {
@@ -113,8 +127,8 @@ func (c *Config) TopicEntries(overrides map[string]string) []TopicEntry {
 		e := TopicEntry{Key: k, Source: FromTopic}
 		if text, ok := overrides[k.Name]; ok {
 			e.Value = text
-		} else if k.Name == timestampTypeKey && impliesAppendTime(overrides) {
-			e.Value = LogAppendTime
+		} else if value, ok := implied[k.Name]; ok {
+			e.Value = format(value)
 			e.Source = FromDefault
 		} else {
 			parsed, origin, _ := c.topicDefault(k)
@@ -224,8 +238,8 @@ func typedTiering(integer func(name string) int64, flag func(name string) bool) 
 	localBytes := orElse("local.retention.bytes", -2, integer("retention.bytes"))
 	return TopicTiering{
 		Enable: flag("remote.storage.enable"), CopyDisable: flag("remote.log.copy.disable"),
-		DeleteOnDisable: flag("remote.log.delete.on.disable"),
-		LocalRetention:  duration(localTime, time.Millisecond), LocalRetentionBytes: localBytes,
+		DeleteOnDisable: flag("remote.log.delete.on.disable"), Diskless: flag(DisklessKey),
+		LocalRetention: duration(localTime, time.Millisecond), LocalRetentionBytes: localBytes,
 		CopyLag:      duration(orElse("remote.copy.lag.ms", -1, localTime), time.Millisecond),
 		CopyLagBytes: orElse("remote.copy.lag.bytes", -1, localBytes),
 	}

@@ -64,6 +64,9 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 		return err
 	}
 	if id.Kind == TopicConfig {
+		if err := checkDiskless(config.IsDiskless(current), next); err != nil {
+			return err
+		}
 		if err := d.claimIcebergName(id.Name, current, next); err != nil {
 			return err
 		}
@@ -117,6 +120,8 @@ func (c ChangeConfig) Resulting(current map[string]string) (map[string]string, e
 	next := map[string]string{}
 	if !c.Full {
 		maps.Copy(next, current)
+	} else if c.Kind == TopicConfig && config.IsDiskless(current) { // it cannot change, so AlterConfigs need not repeat it
+		next[config.DisklessKey] = current[config.DisklessKey]
 	}
 	for key, value := range c.Set {
 		if value == nil {

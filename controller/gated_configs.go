@@ -13,14 +13,20 @@ import (
 // their records immediately. Iceberg topics need the same level, because an earlier release would not hold retention for them.
 const DeliveryDelayLevel = 5
 
-// checkGatedConfigs checks that a topic or group may have the delay and Iceberg configs among keys.
+// checkGatedConfigs checks that a topic or group may have the delay, Iceberg and diskless configs among keys.
 func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
 	for _, key := range slices.Sorted(keys) {
+		var required int16
+		if key == config.DisklessKey {
+			required = DisklessLevel
+		} else if config.DelaysDelivery(key) || config.IsIcebergKey(key) {
+			required = DeliveryDelayLevel
+		}
 		switch {
-		case !config.DelaysDelivery(key) && !config.IsIcebergKey(key):
-		case level < DeliveryDelayLevel:
+		case required == 0:
+		case level < required:
 			return kafkaproto.ErrInvalidConfig.With("%[1]s requires %[2]s %[3]d, but the cluster is at %[4]d. When all nodes run a release "+
-				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, DeliveryDelayLevel, level)
+				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, required, level)
 		case id.Kind == TopicConfig && (kafkaproto.InternalTopic(id.Name) || id.Name == topicconfig.Topic):
 			return kafkaproto.ErrInvalidConfig.With("%s cannot be set on the internal topic %s.", key, id.Name)
 		}

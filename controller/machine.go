@@ -195,6 +195,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case SwapWarehouseToken:
 		SwapWriterToken(c).decide(d, warehouseToken)
 		return nil, nil
+	case AdvanceUploadEpoch:
+		c.decide(d)
+		return nil, nil
 	case BindWarehouse:
 		c.decide(d)
 		return nil, nil

@@ -30,6 +30,7 @@ const (
 	restoreConfig       ConfigKind = 119
 	timelineConfig      ConfigKind = 120
 	slowReplicasConfig  ConfigKind = 123
+	disklessConfig      ConfigKind = 124
 )
 
 // privateKind is an entry of privateKinds. All fields are required.
@@ -110,6 +111,12 @@ var privateKinds = []privateKind{
 		onRestore:       dropOnRestore, // a later mirror, which the image lacks, may have reused an ID
 		onTopicDeletion: recordDeletion,
 	},
+	{
+		kind:            disklessConfig,
+		fields:          []anyField{uploadEpochField, unreferencedField, unreferencedAtField, deletableField},
+		onRestore:       keepOnRestore, // nothing is deleted without new reports from the replicas
+		onTopicDeletion: keepOnDeletion,
+	},
 }
 
 // The private fields. The last argument of newField is the value to use if the stored text does not parse, which only a
@@ -177,6 +184,12 @@ var (
 	deletedTopicField = newField(deletedTopicsConfig, "id", topicIDCodec, kafkaproto.TopicID{})
 	// Restarting at slot 0 only forgets some deletions early, which also leads to quarantine.
 	nextSlotField = newField(deletedTopicsConfig, "next", uintCodec(10), 0)
+
+	// Lower epochs only delay the deletion of WAL objects. An early time shortens the delete delay of unreferenced ones.
+	uploadEpochField    = newField(disklessConfig, "epoch", uintCodec(10), 1)
+	unreferencedField   = newField(disklessConfig, "unreferenced", uintCodec(10), 0)
+	unreferencedAtField = newField(disklessConfig, "unreferenced.at", timestampCodec, 0)
+	deletableField      = newField(disklessConfig, "deletable", uintCodec(10), 0)
 )
 
 // brokerResource is the name of the resource that has the records of a broker's replicas.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -113,9 +114,13 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 	for key, value := range t.Configs {
 		configs[key] = *value
 	}
+	if err := checkDiskless(config.IsDiskless(configs), configs); err != nil {
+		return fail(err)
+	}
 	if err := b.claimIcebergName(t.Name, nil, configs); err != nil {
 		return fail(err)
 	}
+	b.startDiskless(configs)
 	return b.emitTopic(t, id, replicas, configs)
 }
 

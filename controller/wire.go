@@ -106,6 +106,7 @@ var commandCodecs = []commandCodec{
 	}),
 	codecOf[ReportSlowReplicas, none](func(c *coder, v *ReportSlowReplicas) { v.code(c) }, nil),
 	codecOf[SwapIcebergState, none](func(c *coder, v *SwapIcebergState) { v.code(c) }, nil),
+	codecOf[AdvanceUploadEpoch, none](func(c *coder, v *AdvanceUploadEpoch) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -185,6 +186,8 @@ func commandKind(c Command) uint64 {
 		return 36
 	case SwapIcebergState:
 		return 37
+	case AdvanceUploadEpoch:
+		return 38
 	}
 	return 0
 }
@@ -194,7 +197,8 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
-		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState,
+		AdvanceUploadEpoch:
 		return true
 	}
 	return false

@@ -74,6 +74,7 @@ var exchanges = []struct {
 		[]AlterQuotasResult{{security.QuotaEntity{IP: security.Named("::1")}, kafkaproto.ErrInvalidRequest.With("no")}}},
 	{AlterQuorum{Change: RemoveVoter, ID: 3, Directory: [16]byte{4}}, nil},
 	{BindStore{}, nil},
+	{AdvanceUploadEpoch{Epoch: 9, Unreferenced: 7, UnreferencedAt: 1234, Deletable: 5}, nil},
 	{SwapWriterToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
 	{SwapWarehouseToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
 	{BindIcebergTable{Topic: kafkaproto.TopicID{1}, Mode: "schema", Table: "a"}, nil},
