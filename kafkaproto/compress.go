@@ -26,6 +26,9 @@ func (c Codec) String() string {
 	if c.Valid() {
 		return codecNames[c]
 	}
+	if c == codecReference {
+		return "reference"
+	}
 	return "codec " + strconv.Itoa(int(c))
 }
 

@@ -164,6 +164,9 @@ func (s *timeSearch) inBatch(b kafkaproto.Batch) (found TimestampOffset, ok bool
 	if b.IsControl() && b.NumRecords() > 0 && b.BaseOffset() >= s.from && b.BaseOffset() < s.end {
 		return TimestampOffset{b.MaxTimestamp(), b.BaseOffset(), b.PartitionLeaderEpoch()}, true, nil
 	}
+	if b.IsReference() {
+		return TimestampOffset{b.MaxTimestamp(), max(b.BaseOffset(), s.from), b.PartitionLeaderEpoch()}, true, nil
+	}
 	err = kafkaproto.RecordTimestamps(b, func(r kafkaproto.Record) error {
 		ts := r.Timestamp
 		if b.TimestampType() == kafkaproto.LogAppendTime {

@@ -202,7 +202,7 @@ type retentionSkip struct {
 // decide follows UnifiedLog.deleteOldSegments: it deletes segments from the start on, up to the first that is neither too old nor above
 // the size limit.
 func (r *retention) decide() error {
-	if r.now <= r.retentionSkip.until && r.l.Size() < r.retentionSkip.bytes {
+	if r.cfg.References || r.now <= r.retentionSkip.until && r.l.Size() < r.retentionSkip.bytes {
 		return nil
 	}
 	if err := r.measure(); err != nil {
@@ -272,6 +272,13 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		}
 	}
 	c, ms := l.cfg, now.UnixMilli()
+	if c.References {
+		t := l.rare().tiered
+		if t == nil || t.End > l.high {
+			return nil, false
+		}
+		return &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, start: t.End}, false
+	}
 	if !c.Delete || c.SuspendRetention || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
 		return nil, false
 	}

@@ -31,6 +31,13 @@ func (c Carried) Epochs() []EpochStart {
 	return out
 }
 
+// HasReferences returns LogConfig.References.
+func (c Carried) HasReferences() bool {
+	c.l.mu.Lock()
+	defer c.l.mu.Unlock()
+	return c.l.cfg.References
+}
+
 // MayHaveExpired reports whether compaction may have removed a tombstone or transaction marker at or above an offset
 // that was the high watermark at the given time. A copy that ends there cannot be continued, because it would keep
 // deleted keys and aborted records.

@@ -168,6 +168,9 @@ type LogConfig struct {
 	// Tiered indicates that the log is uploaded to an object store. RetentionTime and RetentionBytes are then the local
 	// limits, and retention deletes only uploaded records.
 	Tiered bool
+	// References indicates that a Tiered log's batches may be references to records elsewhere. Retention then ignores the
+	// local limits, and deletes all that is uploaded. A search by time returns only the batch of such a record.
+	References bool
 	// SameLimits indicates that the object store retains records no longer than the local disk.
 	SameLimits bool
 	Store      StoreChecker // verifies uploads before retention deletes the local copy; may be nil

@@ -111,6 +111,16 @@ func (s *Store) Guarded(permit func(context.Context) error) *Store {
 	return &view
 }
 
+// Separate returns a view of the store with its own limit of requests in flight, and with other values of
+// Options.Attempts and Options.Observe. It keeps the guard.
+func (s *Store) Separate(attempts int, observe func(Request)) *Store {
+	view := *s
+	view.o.Attempts = attempts
+	view.o.Observe = observe
+	view.gate = newGate(s.o.MaxInFlight)
+	return &view
+}
+
 // String is the store's URL without options: scheme://bucket/prefix.
 func (s *Store) String() string { return s.name }
 

@@ -63,6 +63,9 @@ func (m Memory) TierCache() int64 { return min(int64(m)/32, 64<<20) }
 // Iceberg is the share of translating records and merging data files.
 func (m Memory) Iceberg() int64 { return max(int64(m)/8, 16<<20) }
 
+// Diskless is the share of the uploads, downloads and cached objects of diskless topics.
+func (m Memory) Diskless() int64 { return min(max(int64(m)/8, 16<<20), 1<<30) }
+
 // Connections is the maximum number of client connections. An idle one takes 12 to 30 KiB.
 func (m Memory) Connections() int { return int(m / (64 << 10)) }
 

@@ -1,0 +1,252 @@
+// Package cache keeps immutable objects in memory and on disk, and evicts the oldest first.
+//
+// It starts to use the disk when half of its memory is full. It never syncs, verifies or waits for a write: an object
+// that is evicted before it was written, or whose file is unreadable, is simply missing. Package diskless drives it, and
+// verifies what it reads.
+package cache
+
+import (
+	"container/list"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	entryBytes = 512 // estimated memory of an entry without its data
+	blockBytes = 4096
+	maxFiles   = 100_000
+	// The cache shrinks while less than 1/minFreeFraction of the disk is free, because the logs need the space.
+	minFreeFraction = 10
+)
+
+// Options configure a Cache. All are required.
+type Options struct {
+	FS                     env.FS
+	Dir                    string
+	MemoryBytes, DiskBytes int64
+	Go                     func(func())
+	Failed                 func(error)
+}
+
+// Cache is safe for concurrent use.
+type Cache[K comparable] struct {
+	o Options
+
+	mu                      sync.Mutex
+	entries                 map[K]*entry[K]
+	memory, unwritten, disk list.List // of entries, oldest first
+	memoryBytes, diskBytes  int64
+	files                   uint64   // ever created
+	obsolete                []string // files to remove
+	working                 bool
+}
+
+type entry[K comparable] struct {
+	key                     K
+	data                    []byte // nil if it is only on disk
+	file                    string
+	fileBytes               int64
+	memory, unwritten, disk *list.Element
+}
+
+// New returns an empty cache.
+func New[K comparable](o Options) *Cache[K] { return &Cache[K]{o: o, entries: map[K]*entry[K]{}} }
+
+// Put adds an object, which must not change afterwards. Without toDisk it is kept only in memory.
+func (c *Cache[K]) Put(key K, data []byte, toDisk bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries[key] != nil {
+		return
+	}
+	e := &entry[K]{key: key, data: data}
+	c.entries[key] = e
+	e.memory = c.memory.PushBack(e)
+	c.memoryBytes += int64(cap(data) + entryBytes)
+	if toDisk && int64(len(data)) < c.o.DiskBytes {
+		e.unwritten = c.unwritten.PushBack(e)
+	}
+	for c.memoryBytes > c.o.MemoryBytes && c.memory.Len() > 1 {
+		c.dropMemory(c.memory.Front().Value.(*entry[K]))
+	}
+	c.startWork()
+}
+
+// Has reports whether an object is cached.
+func (c *Cache[K]) Has(key K) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[key] != nil
+}
+
+// Read fills p from a position in an object, and returns false if the object is not cached. The range must exist.
+func (c *Cache[K]) Read(key K, position int, p []byte) bool {
+	c.mu.Lock()
+	e := c.entries[key]
+	if e == nil {
+		c.mu.Unlock()
+		return false
+	}
+	data, file := e.data, e.file
+	c.mu.Unlock()
+	if data != nil {
+		copy(p, data[position:])
+		return true
+	}
+	f, err := c.o.FS.Open(file)
+	if err == nil {
+		_, err = f.ReadAt(p, int64(position))
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		c.report(err)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.dropFile(e)
+		c.startWork()
+	}
+	return err == nil
+}
+
+// DeleteFunc removes the objects whose keys match.
+func (c *Cache[K]) DeleteFunc(match func(K) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.entries {
+		if match(key) {
+			c.dropMemory(e)
+			c.dropFile(e)
+		}
+	}
+	c.startWork()
+}
+
+// Size returns the bytes in memory and on disk.
+func (c *Cache[K]) Size() (memory, disk int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.memoryBytes, c.diskBytes
+}
+
+// report ignores missing files, because a read may race with an eviction.
+func (c *Cache[K]) report(err error) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.o.Failed(err)
+	}
+}
+
+// unlink removes an element from its list, and returns false if there is none.
+func unlink(l *list.List, e **list.Element) bool {
+	if *e == nil {
+		return false
+	}
+	l.Remove(*e)
+	*e = nil
+	return true
+}
+
+// dropMemory, and the following methods up to startWork, are called with mu held.
+func (c *Cache[K]) dropMemory(e *entry[K]) {
+	if !unlink(&c.memory, &e.memory) {
+		return
+	}
+	unlink(&c.unwritten, &e.unwritten)
+	c.memoryBytes -= int64(cap(e.data) + entryBytes)
+	e.data = nil
+	if e.disk == nil {
+		delete(c.entries, e.key)
+	}
+}
+
+func (c *Cache[K]) dropFile(e *entry[K]) {
+	if !unlink(&c.disk, &e.disk) {
+		return
+	}
+	c.diskBytes -= e.fileBytes
+	c.obsolete = append(c.obsolete, e.file)
+	if e.memory == nil {
+		delete(c.entries, e.key)
+	}
+}
+
+func (c *Cache[K]) shrinkDisk(to int64) {
+	for c.disk.Len() > 0 && (c.diskBytes > to || c.disk.Len() > maxFiles) {
+		c.dropFile(c.disk.Front().Value.(*entry[K]))
+	}
+}
+
+func (c *Cache[K]) hasWork() bool {
+	return len(c.obsolete) > 0 || c.unwritten.Len() > 0 && c.memoryBytes > c.o.MemoryBytes/2
+}
+
+func (c *Cache[K]) startWork() {
+	if !c.working && c.hasWork() {
+		c.working = true
+		c.o.Go(c.work)
+	}
+}
+
+// work is the only goroutine that writes and removes files.
+func (c *Cache[K]) work() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.hasWork() {
+		if len(c.obsolete) == 0 {
+			c.writeOldest()
+		}
+		obsolete := c.obsolete
+		c.obsolete = nil
+		c.mu.Unlock()
+		for _, file := range obsolete {
+			c.report(c.o.FS.Remove(file))
+		}
+		c.mu.Lock()
+	}
+	c.working = false
+}
+
+// writeOldest releases mu while it writes.
+func (c *Cache[K]) writeOldest() {
+	e := c.unwritten.Front().Value.(*entry[K])
+	unlink(&c.unwritten, &e.unwritten)
+	c.files++
+	file := filepath.Join(c.o.Dir, strconv.FormatUint(c.files, 10))
+	data := e.data
+	c.mu.Unlock()
+	lacking, err := c.write(file, data)
+	c.report(err)
+	c.mu.Lock()
+	if err != nil || lacking > 0 || e.memory == nil {
+		c.obsolete = append(c.obsolete, file)
+		c.shrinkDisk(c.diskBytes - 2*lacking)
+		return
+	}
+	e.file = file
+	e.fileBytes = int64(len(data) + blockBytes)
+	e.disk = c.disk.PushBack(e)
+	c.diskBytes += e.fileBytes
+	c.shrinkDisk(c.o.DiskBytes)
+}
+
+// write creates a file, unless the disk lacks free space.
+func (c *Cache[K]) write(file string, data []byte) (lacking int64, err error) {
+	if err := c.o.FS.MkdirAll(c.o.Dir); err != nil {
+		return 0, err
+	}
+	if free, total, err := c.o.FS.Usage(c.o.Dir); err == nil && free < total/minFreeFraction {
+		return int64(total/minFreeFraction - free), nil
+	}
+	f, err := c.o.FS.Create(file)
+	if err != nil {
+		return 0, err
+	}
+	if _, err = f.WriteVAt([][]byte{data}, 0); err == nil {
+		err = f.WriteBack() // a later burst of dirty pages would delay the syncs of the logs
+	}
+	return 0, errors.Join(err, f.Close())
+}

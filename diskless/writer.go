@@ -1,0 +1,287 @@
+package diskless
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	// The window limits concurrent uploads. It grows with each upload that is faster than slowUpload, and halves with each
+	// other one. A store with little bandwidth thus completes a few uploads, instead of letting many time out.
+	minWindow     = 2
+	initialWindow = 4
+	maxWindow     = 16
+	slowUpload    = 2 * time.Second
+	// maxQueued is the number of full objects that may wait for the window before Add blocks.
+	maxQueued = 2
+	// entryBytes estimates the memory of a pending append, apart from its batches.
+	entryBytes = 512
+
+	minProbeBackoff = 50 * time.Millisecond
+	maxProbeBackoff = time.Second
+)
+
+var errOverloaded = errors.New("the object store accepts records more slowly than producers send them")
+
+// writer collects batches in WAL objects. An object is open, then queued, then uploading, and finally delivered: its
+// callbacks run. Uploads finish in any order, but objects are delivered in the order of their creation, so batches reach
+// their logs in the order of their arrival.
+//
+// A failed upload starts an outage, in which Add fails at once, so that producers hold no memory. A probe ends it.
+type writer struct {
+	s        *Service
+	maxBytes int64
+	rejected recentError // of appends that were rejected outside an outage
+
+	mu         sync.Mutex
+	open       *object
+	queued     []*object
+	started    []*object     // uploading, or waiting for delivery
+	last       chan struct{} // object.delivered of the newest object
+	uploading  int
+	window     int
+	delivering bool
+	bytes      int64         // of the objects that are not delivered
+	heldBytes  int64         // by the callers that are blocked in Add
+	progress   chan struct{} // closed when those callers should check again; nil without any
+	closedAt   time.Time     // of the previous object
+	closedSize int
+	outage     error
+}
+
+// object is a WAL object that has not been delivered yet.
+type object struct {
+	data      []byte
+	entries   []entry
+	timer     env.Timer
+	due       bool // the upload interval has passed
+	finished  bool
+	id        objectID
+	err       error
+	delivered chan struct{}
+}
+
+// entry is one call of Add.
+type entry struct {
+	from, to int
+	done     func(references []byte, err error)
+}
+
+// Add copies valid batches into the open WAL object, and calls done once that is in the store. Successful calls of done
+// are made one at a time, in the order of the calls of Add. They own references, and may block briefly.
+//
+// An error is retriable, and done may receive it before Add returns. The references then have the batches' headers, but
+// Admit rejects them.
+//
+// Add blocks while the store is slower than the producers. heldBytes is the memory that the caller holds meanwhile.
+func (s *Service) Add(ctx context.Context, batches []byte, heldBytes int, done func(references []byte, err error)) {
+	w := &s.writer
+	w.mu.Lock()
+	err := w.awaitCapacity(ctx, int64(heldBytes))
+	if err == nil {
+		w.add(batches, done)
+	}
+	w.mu.Unlock()
+	if err != nil {
+		done(referencesTo(batches, extent{size: uint32(len(batches))}, 0), unavailable(err))
+	}
+}
+
+// Flush waits until the callbacks of all earlier calls of Add have returned, or ctx ends.
+func (s *Service) Flush(ctx context.Context) {
+	s.writer.mu.Lock()
+	last := s.writer.last
+	s.writer.mu.Unlock()
+	if last != nil {
+		select {
+		case <-last:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// awaitCapacity releases mu while it waits.
+func (w *writer) awaitCapacity(ctx context.Context, held int64) error {
+	for w.outage == nil && (w.bytes >= w.maxBytes || len(w.queued) >= maxQueued) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if w.heldBytes > 0 && w.heldBytes+held > w.s.o.MaxHeldBytes {
+			w.rejected.set(w.s, errOverloaded)
+			return errOverloaded
+		}
+		if w.progress == nil {
+			w.progress = make(chan struct{})
+		}
+		progress := w.progress
+		w.heldBytes += held
+		w.mu.Unlock()
+		select {
+		case <-progress:
+		case <-ctx.Done():
+		}
+		w.mu.Lock()
+		w.heldBytes -= held
+	}
+	return w.outage
+}
+
+// add, and the following methods up to fail, are called with mu held.
+func (w *writer) add(batches []byte, done func([]byte, error)) {
+	limit := w.s.o.UploadBytes
+	if o := w.open; o != nil && len(o.data) >= limit/2 && len(o.data)+len(batches) > limit {
+		w.closeObject()
+	}
+	if w.open == nil {
+		w.openObject()
+	}
+	o := w.open
+	o.entries = append(o.entries, entry{len(o.data), len(o.data) + len(batches), done})
+	o.data = append(o.data, batches...)
+	w.bytes += int64(len(batches) + entryBytes)
+	if len(o.data) >= limit || w.bytes >= w.maxBytes && len(w.started) == 0 {
+		w.closeObject()
+	}
+	w.startUploads()
+}
+
+// openObject starts an object that is due one interval after the previous one. After a pause, it waits only long enough
+// to collect a burst of requests.
+func (w *writer) openObject() {
+	options := &w.s.o
+	o := &object{delivered: make(chan struct{})}
+	o.data = append(make([]byte, 0, min(w.closedSize+w.closedSize/4, options.UploadBytes)), objectHeader...)
+	interval := options.UploadInterval
+	wait := min(max(w.closedAt.Add(interval).Sub(options.Env.Clock.Now()), interval/10), interval)
+	o.timer = options.Env.Clock.AfterFunc(wait, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		o.due = true
+		w.startUploads()
+	})
+	w.open = o
+	w.last = o.delivered
+}
+
+func (w *writer) closeObject() {
+	w.open.timer.Stop()
+	w.closedAt = w.s.o.Env.Clock.Now()
+	w.closedSize = len(w.open.data)
+	w.queued = append(w.queued, w.open)
+	w.open = nil
+}
+
+// startUploads fills the window. An object that is due keeps growing while the window is full.
+func (w *writer) startUploads() {
+	for w.uploading < w.window {
+		if len(w.queued) == 0 {
+			if w.open == nil || !w.open.due {
+				return
+			}
+			w.closeObject()
+		}
+		o := shift(&w.queued)
+		w.started = append(w.started, o)
+		w.uploading++
+		w.s.spawn(func() { w.upload(o) })
+		w.wake()
+	}
+}
+
+func shift(objects *[]*object) *object {
+	first := (*objects)[0]
+	(*objects)[0] = nil
+	*objects = (*objects)[1:]
+	return first
+}
+
+func (w *writer) wake() {
+	if w.progress != nil {
+		close(w.progress)
+		w.progress = nil
+	}
+}
+
+// deliver runs the callbacks of the finished objects that no unfinished one precedes. It releases mu meanwhile.
+func (w *writer) deliver() {
+	if w.delivering {
+		return
+	}
+	w.delivering = true
+	for len(w.started) > 0 && w.started[0].finished {
+		o := w.started[0]
+		w.mu.Unlock()
+		in := extent{wal: o.id, size: uint32(len(o.data))}
+		if o.err == nil {
+			w.s.cache.Put(in, o.data, true)
+		}
+		for _, e := range o.entries {
+			e.done(referencesTo(o.data[e.from:e.to], in, e.from), o.err)
+		}
+		close(o.delivered)
+		w.mu.Lock()
+		shift(&w.started)
+		w.bytes -= int64(len(o.data) - len(objectHeader) + len(o.entries)*entryBytes)
+		w.wake()
+	}
+	w.delivering = false
+}
+
+// fail starts an outage, and fails the objects whose upload has not started.
+func (w *writer) fail(err error) {
+	if w.outage == nil && w.s.uploader.ctx.Err() == nil {
+		w.s.spawn(w.probe)
+	}
+	w.outage = err
+	if w.open != nil {
+		w.closeObject()
+	}
+	for _, o := range w.queued {
+		o.finished = true
+		o.err = unavailable(err)
+	}
+	w.started = append(w.started, w.queued...)
+	w.queued = nil
+	w.wake()
+	w.deliver()
+}
+
+func (w *writer) upload(o *object) {
+	began := w.s.o.Env.Clock.Now()
+	id, err := w.s.uploader.upload(o.data)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.uploading--
+	if err == nil && w.s.o.Env.Clock.Now().Sub(began) < slowUpload {
+		w.window = min(w.window+1, maxWindow)
+	} else {
+		w.window = max(w.window/2, minWindow)
+	}
+	o.finished = true
+	if err != nil {
+		o.err = unavailable(err)
+		w.fail(err)
+		return
+	}
+	o.id = id
+	w.startUploads()
+	w.deliver()
+}
+
+// probe uploads an empty WAL object until that succeeds, and then ends the outage.
+func (w *writer) probe() {
+	for retries := 0; env.Sleep(w.s.uploader.ctx, w.s.o.Env.Clock, backoff.Delay(minProbeBackoff, maxProbeBackoff, retries)); retries++ {
+		_, err := w.s.uploader.upload([]byte(objectHeader))
+		w.mu.Lock()
+		w.outage = err
+		w.mu.Unlock()
+		if err == nil {
+			return
+		}
+	}
+}
