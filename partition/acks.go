@@ -30,6 +30,7 @@ type pendingAppend struct {
 	deferToSync   bool          // the write may wait for the next sync, because no reader can see the records earlier
 	publisher     log.Publisher // AppendRequest.Here
 	client        bool          // sent by a producer, so it counts as a Produce request
+	uploaded      bool          // the append continues after an upload, when Append has returned
 	duplicate     bool          // the log already has these records, so it keeps no bytes and does not call logDone
 	writeFailures uint32        // Partition.writeFailures when the log received the append
 

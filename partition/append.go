@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -27,6 +28,11 @@ type AppendRequest struct {
 	Version         int16
 	TransactionalID string
 	GatherQuestions bool // allows batching of transaction verifications; see VerifyRequest.Gather
+
+	// Reference is set if Records is the reference to a batch that a gateway has validated and uploaded.
+	Reference bool
+	// RequestBytes is the memory that the caller holds while Append blocks, if that is more than Records.
+	RequestBytes int
 
 	// Here is set if the caller's goroutine may write a small append to the log inline. It is notified just before the
 	// records become visible. If it is nil, the log's writer goroutine writes them.
@@ -85,7 +91,13 @@ var emptyResult = AppendResult{
 // With acks=1, the append waits only for the leader's own position, and with acks=0 for nothing. flush.go describes
 // which position counts. A duplicate gets the offset of the original, and waits until that offset satisfies its acks.
 // After r.Timeout the result is REQUEST_TIMED_OUT, and the records stay in the log.
+//
+// On a diskless topic, the batches are uploaded between steps 1 and 2 (appendDiskless). Replicating a reference takes
+// little time beside that, so acks=1 is treated as acks=all.
 func (p *Partition) Append(r AppendRequest) {
+	if r.Acks == replication.AcksLeader && p.Diskless() {
+		r.Acks = replication.AcksAll
+	}
 	pd := newPendingAppend(p, &r)
 	now := p.manager.now()
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
@@ -114,8 +126,17 @@ func (p *Partition) Append(r AppendRequest) {
 	if len(data) > 0 && &data[0] != &r.Records[0] {
 		pd.releaseRecords() // the batches were rebuilt in new memory
 	}
+	if t.diskless {
+		p.appendDiskless(pd, data, r)
+	} else {
+		p.appendValid(pd, data, &r, now)
+	}
+}
+
+// appendValid continues Append with the bytes for the log.
+func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest, now time.Time) {
 	a := log.Append{
-		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: t.logAppendTime,
+		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: p.topic.Load().logAppendTime,
 		Origin: log.OriginClient, Inline: r.Here != nil, Done: pd.logDone,
 	}
 	if !r.Client {
@@ -125,7 +146,7 @@ func (p *Partition) Append(r AppendRequest) {
 		if r.Version >= produceAddsPartitions {
 			a.TransactionVersion = 2
 		}
-		p.appendVerified(pd, a, &r)
+		p.appendVerified(pd, a, r)
 		return
 	}
 	p.submit(pd, a)
@@ -208,10 +229,21 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	}
 	l := p.log()
 	if p.topic.Load().mirror {
-		return rejectMirrorWrite(l, a.Data)
+		if err := rejectMirrorWrite(l, a.Data); !pd.uploaded {
+			return err
+		}
+		return errNotLeader // the caller handles ErrMirror only while it still has the records
 	}
 	if p.topic.Load().registryOwned && !kafkaproto.Batch(a.Data).IsControl() {
 		return errRegistryOwned
+	}
+	size := len(a.Data)
+	if p.Diskless() && diskless.HasReference(a.Data) {
+		if err := p.manager.diskless.Admit(a.Data); err != nil {
+			l.Refused(a.Data)
+			return err
+		}
+		size = diskless.RecordBytes(a.Data)
 	}
 	appended, err := l.Append(a)
 	if err != nil {
@@ -223,7 +255,7 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	pd.nextOffset = appended.Last + 1
 	pd.result.BaseOffset, pd.result.LogAppendTime, pd.result.LogStart = appended.First, appended.LogAppendTime, appended.LogStart
 	if pd.duplicate = appended.Duplicate; !appended.Duplicate {
-		p.topic.Load().traffic.appended(appended.First, pd.nextOffset, len(a.Data))
+		p.topic.Load().traffic.appended(appended.First, pd.nextOffset, size)
 		if pd.times != nil {
 			pd.times.noteAppended(p, pd.nextOffset)
 		}

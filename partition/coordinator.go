@@ -129,10 +129,13 @@ func (p *Partition) LogEnds(epoch kafkaproto.LeaderEpoch) (log.Ends, error) {
 
 // ReadLog reads whole batches from an offset up to the queued position, whether or not they are committed. A
 // coordinator uses it to load its state. At the end of the log the read is empty. The caller releases the read. cursor
-// may be nil.
+// may be nil. On a diskless topic it returns records, never references, and waits for the object store.
 func (p *Partition) ReadLog(epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset, maxBytes int, cursor *log.Cursor) (*log.Read, error) {
 	if v := p.snapshot(epoch); v.err != nil {
 		return nil, v.err
+	}
+	if p.Diskless() {
+		return p.awaitRecords(from, p.log().Ends().Written, maxBytes)
 	}
 	read, err := p.readLog(log.ReadRequest{
 		From: from, UpTo: p.log().Ends().Written, MaxBytes: maxBytes, MinOneBatch: true, Cursor: cursor,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/carrier"
@@ -41,6 +42,8 @@ type Options struct {
 	// Carrier is the remote log manager, which uploads the logs of tiered topics to an object store. It is nil without
 	// an object store.
 	Carrier *carrier.Carrier
+	// Diskless uploads and reads the records of diskless topics. It is nil without an object store.
+	Diskless *diskless.Service
 	// Lease returns the time until which the controller will not replace this broker for missing heartbeats
 	// (quorum.Lease). After that time, a partition accepts writes only while its followers confirm the leader
 	// (replication.Authority). If Lease is nil, the lease never expires. It is called for each append, and must be
@@ -95,6 +98,7 @@ type Manager struct {
 	lease        func() time.Time
 	authority    authorityChecker
 	carrier      *carrier.Carrier
+	diskless     *diskless.Service
 	replica      replicaSettings
 	proposals    proposalSender
 	fetchers     fetcherManager
@@ -142,6 +146,7 @@ func NewManager(o Options) *Manager {
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
 	m.carrier = o.Carrier
+	m.diskless = o.Diskless
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m

@@ -75,6 +75,9 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
 		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
+		if p.Diskless() {
+			return p.findDisklessMax(v, bound)
+		}
 		// As in Kafka, a read_committed consumer gets no result if the record with the largest timestamp is not stable
 		// yet.
 		at, ok, err := p.log().FindMaxTimestamp(v.high)
@@ -92,12 +95,20 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 
 // findByTime returns the first record below bound whose timestamp is at or after a time.
 func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset) (ListResult, error) {
-	if ends := p.log().Ends(); ends.Start < ends.Local {
+	ends := p.log().Ends()
+	if ends.Start < ends.Local {
 		if at, ok, err := p.findTiered(timestamp, ends.Local); ok || err != nil {
 			return p.searchResult(v, at, ok && at.Offset < bound, err)
 		}
 	}
-	at, ok, err := p.log().FindTimestamp(timestamp, bound)
+	find := p.log().FindTimestamp
+	if p.Diskless() {
+		find = p.findDiskless
+	}
+	at, ok, err := find(timestamp, bound)
+	if now := p.log().Ends(); now.Local != ends.Local && now.Start < now.Local { // records left the disk between the two searches
+		return p.findByTime(v, timestamp, bound)
+	}
 	return p.searchResult(v, at, ok, err)
 }
 

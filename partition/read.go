@@ -55,6 +55,8 @@ type ReadRequest struct {
 	// MaxSpans and Deferrable are as in log.ReadRequest.
 	MaxSpans   int
 	Deferrable bool
+	// References applies to consumers of diskless topics.
+	References ReferenceMode
 }
 
 // positions returns the positions of the follower that sent the request.
@@ -89,6 +91,8 @@ type ReadResult struct {
 	SyncRequired bool
 	// More indicates that further records are readable but did not fit.
 	More bool
+	// ReferencedBytes is how much larger Read becomes when a gateway resolves its references.
+	ReferencedBytes int
 }
 
 // SyncIsDue reports whether a follower must get the result immediately, because it has unsynced records and does not
@@ -179,10 +183,17 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		res.Read = &log.Read{Next: r.Offset}
 		return
 	}
-	read, err := p.readLog(log.ReadRequest{
+	request := log.ReadRequest{
 		From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor,
 		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable,
-	})
+	}
+	var read *log.Read
+	var err error
+	if r.ReplicaID < 0 && p.Diskless() {
+		read, res.ReferencedBytes, err = p.readDiskless(request, r.References)
+	} else {
+		read, err = p.readLog(request)
+	}
 	if r.ReplicaID < 0 && errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
 		p.readTiered(r, bound, res)
 		res.More = res.Read != nil && res.Read.Bytes > 0 && res.Read.Next < bound
@@ -244,6 +255,9 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	due, _ := p.Gate.due(v.high) // the read reports the error
 	if bound = min(bound, due.offset); offset >= bound {
 		return 0
+	}
+	if p.Diskless() {
+		return p.availableDiskless(offset, bound)
 	}
 	read, err := p.readLog(log.ReadRequest{From: offset, UpTo: bound, MaxBytes: math.MaxInt32, MinOneBatch: true})
 	if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {

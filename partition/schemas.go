@@ -45,6 +45,9 @@ func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err erro
 // another broker, so it waits once for the local registry to catch up. It waits on the caller's goroutine, which keeps
 // a connection's appends in order.
 func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+	if r.Reference {
+		return t.validateReference(r)
+	}
 	if !t.validation.Enabled() || !r.Client {
 		return t.validate(r, now)
 	}

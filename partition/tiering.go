@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"errors"
 	"math"
 	"time"
@@ -18,9 +17,10 @@ import (
 // tiering is the tiered storage state of a partition that this node leads. It implements carrier.Source, the remote log
 // manager's view of the log.
 type tiering struct {
-	p     *Partition
-	epoch kafkaproto.LeaderEpoch
-	lead  *carrier.Lead
+	p        *Partition
+	epoch    kafkaproto.LeaderEpoch
+	lead     *carrier.Lead
+	segments carrier.Segmenter // nil unless the topic is diskless
 	// deadline is the time until which appends are rejected while the object store has not responded, or 0 if they are
 	// not. See storeTimeout.
 	deadline time.Duration
@@ -46,6 +46,7 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 	old := p.tiering.Load()
 	switch {
 	case wanted && old != nil && old.epoch == epoch:
+		settings.Segmenter = old.segments
 		old.lead.Configure(*settings)
 		return
 	case old != nil:
@@ -65,6 +66,10 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 		t.deadline = math.MaxInt64
 	case empty, isrSize == 1 && replicas > 1:
 		t.deadline = p.manager.elapsed() + storeTimeout
+	}
+	if p.Diskless() {
+		t.segments = p.manager.diskless.NewSegments(p.log().Ends().Next, p.segmentLimits)
+		settings.Segmenter = t.segments
 	}
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
@@ -154,11 +159,8 @@ func (t *tiering) mutateLog(do func(*log.Log) error) error {
 	return do(t.p.log())
 }
 
-// Arrived wakes the fetches that wait for records from the store.
-func (t *tiering) Arrived() {
-	t.p.mu.Lock()
-	t.p.unlockAndNotify(true)
-}
+// Arrived implements carrier.Source.
+func (t *tiering) Arrived() { downloadWaiter{t.p}.Arrived() }
 
 // Traffic implements carrier.Source.
 func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.store }
@@ -195,12 +197,16 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Err = storageError(errNoStore)
 		return
 	}
+	var location *carrier.Location
+	if r.References != ResolveReferences && p.Diskless() {
+		location = new(carrier.Location)
+	}
 	read, aborted, err := t.lead.Read(carrier.ReadRequest{
-		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
+		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted, Location: location,
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
 		local := *r
-		local.Offset = p.log().Ends().Local
+		local.Offset = max(r.Offset, p.log().Ends().Local)
 		p.readUpTo(&local, bound, res)
 		return
 	}
@@ -211,6 +217,9 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Read = &log.Read{Next: r.Offset}
 	default:
 		res.Read, res.Aborted = read, aborted
+		if location != nil {
+			res.referTo(*location)
+		}
 	}
 }
 
@@ -222,7 +231,7 @@ func (p *Partition) findTiered(at kafkaproto.Timestamp, below kafkaproto.Offset)
 	if t == nil {
 		return log.TimestampOffset{}, false, errNoStore
 	}
-	ctx, cancel := context.WithTimeout(p.manager.ctx, p.manager.config.Duration("remote.list.offsets.request.timeout.ms"))
+	ctx, cancel := p.manager.storeContext()
 	defer cancel()
 	found, ok, err := t.lead.FindTime(ctx, at, below)
 	if ctx.Err() != nil && err != nil {

@@ -24,8 +24,9 @@ type topicSettings struct {
 	logAppendTime bool // message.timestamp.type
 	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
 
-	delay   time.Duration // delivery.delay.ms; see delay.go
-	iceberg bool          // the topic has a table; see hold.go
+	delay    time.Duration // delivery.delay.ms; see delay.go
+	iceberg  bool          // the topic has a table; see hold.go
+	diskless bool          // see diskless_append.go
 
 	registryOwned bool // only RegistryAppend writes to it; see schemas.go
 	validation    topicconfig.Validation
@@ -45,9 +46,13 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	delay := config.DeliveryDelay(overrides)
 	iceberg := config.IcebergOf(overrides)
 	c, err := broker.Topic(overrides)
-	if err != nil {
-		overrides = nil
-		c, _ = broker.Topic(nil)
+	if err != nil && !c.Tiering.Diskless { // the defaults would treat references as records
+		if config.IsDiskless(overrides) {
+			overrides = map[string]string{config.DisklessKey: "true"}
+		} else {
+			overrides = nil
+		}
+		c, _ = broker.Topic(overrides)
 	}
 	_, interval := overrides["flush.ms"]
 	t := &topicSettings{name: name, config: c, log: logConfig(c, interval), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
@@ -55,6 +60,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	if !t.log.Tiered { // local retention loses no record
 		t.log.MinAge = t.minAge()
 	}
+	t.diskless = c.Tiering.Diskless
 	t.iceberg = iceberg.Mode != ""
 	t.log.HoldBytes = iceberg.RetentionBytes
 	t.registryOwned = topicconfig.Owned(overrides)
@@ -93,6 +99,7 @@ func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 	}
 	if c.Tiering.Enable {
 		l.SegmentBytes = min(l.SegmentBytes, maxTieredSegmentBytes)
+		l.References = c.Tiering.Diskless
 		if l.Tiered = !c.Tiering.CopyDisable; l.Tiered {
 			l.RetentionTime, l.RetentionBytes = c.Tiering.LocalRetention, c.Tiering.LocalRetentionBytes
 			l.SameLimits = l.RetentionTime == c.Retention && l.RetentionBytes == c.RetentionBytes

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -22,7 +23,15 @@ type scanResult struct {
 
 type batchAt struct {
 	delivery.LogBatch
-	begin, end int // byte positions in the read
+	begin, end  int // byte positions in the read
+	recordBytes int // differs from end-begin for a reference
+}
+
+func recordBytes(batches []batchAt) (n int) {
+	for i := range batches {
+		n += batches[i].recordBytes
+	}
+	return n
 }
 
 // Release releases the read, if there is one.
@@ -72,7 +81,11 @@ func (f *scanResult) scan(limit scanLimit) error {
 			return kafkaproto.ErrCorruptMessage.With("invalid batch size of %d bytes", size)
 		}
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
-		f.batches = append(f.batches, batchAt{LogBatch: batch, begin: pos, end: pos + size})
+		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size}
+		if memory, ok := spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
+			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
+		}
+		f.batches = append(f.batches, at)
 		if limit.reachedWith(batch) {
 			f.short = false
 			return nil
@@ -117,7 +130,7 @@ func (f *scanResult) trim(taken []delivery.Taken, from kafkaproto.Offset) Got {
 		last++
 	}
 	begin, end := f.batches[first].begin, f.batches[last].end
-	return Got{Read: f.Read, Spans: f.spansOf(begin, end), Bytes: end - begin, Taken: taken}
+	return Got{Read: f.Read, Spans: f.spansOf(begin, end), Bytes: recordBytes(f.batches[first : last+1]), Taken: taken}
 }
 
 // spansOf returns the spans of the read's bytes from begin up to end.

@@ -24,6 +24,8 @@ type Wanted struct {
 	Size     int  // see delivery.Wanted
 	// Waiter is fired when records may have become available. It is nil if the request does not wait.
 	Waiter *partition.Waiter
+	// References applies to diskless topics. Records that are due after a backoff are always resolved.
+	References partition.ReferenceMode
 }
 
 // from returns the request for the batches of a read that starts at an offset.
@@ -36,7 +38,7 @@ func (w *Wanted) from(offset kafkaproto.Offset, read *scanResult) *delivery.Want
 type Got struct {
 	Read  *log.Read // must be released after Spans have been sent
 	Spans []env.Span
-	Bytes int
+	Bytes int // of the records, even if Spans hold references
 	Taken []delivery.Taken
 }
 
@@ -194,7 +196,7 @@ func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o 
 		f.Release()
 		f = sp.read(from, limit, o, w, &sp.cursor)
 	}
-	if n := f.scannedBytes(); n > 0 {
+	if n := recordBytes(f.batches); n > 0 {
 		sp.lastReadBytes = n
 	}
 	return f
@@ -203,7 +205,7 @@ func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o 
 func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted, cursor *log.Cursor) scanResult {
 	res := sp.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
-		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true,
+		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true, References: w.References,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
 		start, err := sp.logStart()

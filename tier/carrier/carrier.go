@@ -59,6 +59,8 @@ type Options struct {
 	// ReadBack makes a leader download and verify whole objects, not only their footers, before it deletes their local
 	// records.
 	ReadBack bool
+	// Resolver is required for logs that hold references.
+	Resolver Resolver
 	Events   Events
 }
 

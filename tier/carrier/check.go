@@ -42,7 +42,7 @@ func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to ka
 				f(lg.ID(), "verify objects before local deletion", err)
 			}
 			unusable := errors.Is(err, tier.ErrCorrupt) || errors.Is(err, tier.ErrNewer) || errors.Is(err, objstore.ErrNotFound)
-			if passed == from && !unusable {
+			if passed == from && !unusable && !log.Carry(lg).HasReferences() { // references do not fill the disk
 				passed = to
 			}
 		}

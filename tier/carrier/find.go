@@ -42,6 +42,25 @@ func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafka
 	}
 }
 
+// MaxTimestamp returns the largest timestamp in the log's objects, which may be that of a deleted record, or -1. It returns
+// false until the manifest has been read.
+func (l *Lead) MaxTimestamp() (kafkaproto.Timestamp, bool) {
+	latest := kafkaproto.NoTimestamp
+	view := l.view.Load()
+	if view == nil {
+		return latest, false
+	}
+	for _, objects := range [][]tier.Object{view.Old, view.Objects} {
+		for i := range objects {
+			latest = max(latest, objects[i].Latest)
+		}
+	}
+	for i := range view.Pages {
+		latest = max(latest, view.Pages[i].Latest)
+	}
+	return latest, true
+}
+
 // searchFailed passes an error to readFailed, unless it is nil or the caller has given up. It returns err.
 func (l *Lead) searchFailed(ctx context.Context, r offsetRange, err error) error {
 	if err != nil && ctx.Err() == nil {

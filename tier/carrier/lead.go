@@ -53,6 +53,8 @@ type Settings struct {
 	// Generation is controller.Image.Generation. It selects the ID under which the log is stored, and cannot be
 	// reconfigured.
 	Generation uint64
+	// Segmenter is set for a log that holds references. It replaces LocalRetention and the copy lag.
+	Segmenter Segmenter
 }
 
 // Lead is the remote log task of one log in one leader epoch. It uploads segments, applies retention to the tiered
@@ -347,7 +349,7 @@ func (l *Lead) reconcile() {
 		if held, ok := l.src.(HeldSource); ok {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
-		l.step(m, tier.Retain{Retention: retention, Untiered: log.Carry(l.src.Log()).SizeFrom(view.Next())})
+		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next())})
 	}
 	defer l.countWaiting()
 	for s.Copy && l.ctx.Err() == nil {
@@ -387,6 +389,13 @@ func (l *Lead) next() kafkaproto.Offset {
 //     rolls the segment at that point. Otherwise an idle partition would keep its last records on disk forever.
 func (l *Lead) dueRange(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp) {
 	lg := l.src.Log()
+	if s.Segmenter != nil {
+		end, err := s.Segmenter.Due(lg, next, stable)
+		if f := l.c.o.Events.Failed; err != nil && f != nil {
+			f(lg.ID(), "read references", err)
+		}
+		return end, l.c.now() + 1
+	}
 	end, newest, complete, err := log.Carry(lg).SegmentEnd(next, &l.dueFrom)
 	minAge := s.LocalRetention
 	switch {

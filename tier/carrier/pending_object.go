@@ -31,7 +31,7 @@ type pendingObject struct {
 // caller releases the result, even after an error.
 func (c *Carrier) prepareObject(ctx context.Context, lg *log.Log, id kafkaproto.TopicPartition, name tier.Name, next kafkaproto.Offset) (d *pendingObject, err error) {
 	d = &pendingObject{c: c, ctx: ctx, path: c.path(id, name.String())}
-	if d.reads, err = readRange(lg, max(name.First, lg.Ends().Local), next); err != nil {
+	if d.reads, err = c.readRecords(ctx, lg, max(name.First, lg.Ends().Local), next); err != nil {
 		return d, err
 	}
 	d.builder = tier.NewBuilder(tier.Header{Log: id, First: name.First, Next: next, Incarnation: c.incarnation, Epoch: name.Epoch})

@@ -22,6 +22,14 @@ type ReadRequest struct {
 	MaxBytes    int
 	MinOneBatch bool // return the first batch even if it exceeds MaxBytes
 	Committed   bool // also return the aborted transactions (read_committed)
+	// Location, unless nil, receives the location of the first batch.
+	Location *Location
+}
+
+// Location is a position in an object, whose name is relative to the root of a timeline.
+type Location struct {
+	Object   string
+	Position int64
 }
 
 // Read returns batches, starting with the one that contains the offset, or else the next one. It never blocks on the
@@ -49,6 +57,9 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 	}
 	l.prefetch(o, f, cached, int((p.to-1)/tier.ChunkSize), cached.recordRead(p.v.first, p.nextChunk()))
 	spans := p.v.spans(p.from, p.to)
+	if r.Location != nil {
+		*r.Location = Location{tier.LogPrefix(l.id) + o.Name.String(), p.from}
+	}
 	var aborted []log.AbortedTxn
 	if r.Committed {
 		for _, a := range f.Aborted {

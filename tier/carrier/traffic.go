@@ -74,7 +74,7 @@ func (l *Lead) countWaiting() {
 	}
 	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.counted.at) >= countInterval {
 		l.counted.at = now
-		if segments, bytes, err := log.Carry(l.src.Log()).Complete(from, &l.counted.from); err == nil {
+		if segments, bytes, err := l.closedSegments(from); err == nil {
 			l.waiting.Store(&Stock{WaitingSegments: uint64(segments), WaitingBytes: uint64(bytes)})
 		}
 	}

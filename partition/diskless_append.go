@@ -1,0 +1,149 @@
+package partition
+
+// The write path of diskless topics. Package diskless has the overview.
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/replication"
+)
+
+var (
+	errNoDisklessStore = kafkaproto.ErrKafkaStorageError.With("%w: this broker lacks remote.log.storage.url", diskless.ErrUnavailable)
+	// errNotDiskless is retriable: the topic was created again, and the gateway's metadata will catch up.
+	errNotDiskless = kafkaproto.ErrNotLeaderOrFollower.With("the topic is not diskless")
+)
+
+// Diskless reports whether the partition's topic is diskless.
+func (p *Partition) Diskless() bool { return p.topic.Load().diskless }
+
+// Diskless returns the node's service for diskless topics, or nil if it has no object store.
+func (m *Manager) Diskless() *diskless.Service { return m.diskless }
+
+// appendDiskless continues Append for a diskless topic. It uploads the validated batches, unless a gateway has done so,
+// and then appends their references. The partition's state may change during the upload, so it is checked again.
+func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendRequest) {
+	service := p.manager.diskless
+	switch {
+	case service == nil:
+		pd.reject(errNoDisklessStore)
+		return
+	case r.Reference:
+		p.appendValid(pd, data, &r, p.manager.now())
+		return
+	}
+	release := pd.release
+	pd.release = nil
+	pd.publisher = nil
+	pd.uploaded = true
+	later := AppendRequest{
+		Acks: r.Acks, CurrentLeaderEpoch: r.CurrentLeaderEpoch, Client: r.Client, Version: r.Version, TransactionalID: r.TransactionalID,
+	}
+	service.Add(p.manager.ctx, data, max(r.RequestBytes, len(data)), func(references []byte, err error) {
+		if rejection := p.admit(later.Acks, later.CurrentLeaderEpoch); rejection != nil {
+			err = rejection
+		}
+		if err != nil {
+			p.log().Refused(references)
+			pd.reject(err)
+			return
+		}
+		p.appendValid(pd, references, &later, p.manager.now())
+	})
+	if release != nil {
+		release()
+	}
+}
+
+// validateReference replaces validate for a reference from a gateway, which has validated the records.
+func (t *topicSettings) validateReference(r *AppendRequest) ([]byte, error) {
+	if !t.diskless {
+		return nil, errNotDiskless
+	}
+	b, err := kafkaproto.SingleBatch(r.Records)
+	if err != nil {
+		return nil, err
+	}
+	return b, b.CheckCRC()
+}
+
+// Validator checks batches as the leaders of a topic would, on a node that need not have a replica.
+type Validator struct {
+	settings *topicSettings
+	clock    env.Clock
+}
+
+// NewValidator returns a Validator for a topic's current configs.
+func (m *Manager) NewValidator(topic string, configs map[string]string) Validator {
+	settings, _ := newTopicSettings(topic, m.config, configs, FlushPolicy(m.config)) // replicas use the same fallback, and report the error
+	return Validator{settings, m.env.Clock}
+}
+
+// Validate returns the bytes that a leader would store for the request's Records, Client, Version and Schemas. Unlike a
+// leader, it does not wait for a schema that was just registered.
+func (v Validator) Validate(r AppendRequest) ([]byte, error) {
+	t := v.settings
+	if t.validation.Enabled() {
+		if r.Schemas == nil {
+			return nil, errNoRegistry
+		}
+		r.inspector = r.Schemas.Inspector(t.name, t.validation)
+	}
+	return t.validate(&r, kafkaproto.Timestamp(v.clock.Now().UnixMilli()))
+}
+
+// writePollInterval is how often OldestUploadEpoch checks whether earlier appends have been written.
+const writePollInterval = 5 * time.Millisecond
+
+// OldestUploadEpoch returns the oldest upload epoch that this node's replica references, or math.MaxUint32. That
+// includes all appends that were admitted before the call. It fails unless the replica is in the given leader epoch
+// throughout.
+func (m *Manager) OldestUploadEpoch(ctx context.Context, id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) (uint32, error) {
+	p, err := m.Partition(id)
+	if err != nil {
+		return 0, errors.New("the replica is offline")
+	}
+	checkEpoch := func() error {
+		current, _ := p.Epoch()
+		return replication.CheckEpoch(epoch, current)
+	}
+	p.roleMu.Lock() // waits for the appends between Admit and the log
+	l := p.log()
+	end := l.Ends().Next
+	err = checkEpoch()
+	p.roleMu.Unlock()
+	if err != nil {
+		return 0, err
+	}
+	for ends := l.Ends(); ends.Written < min(end, ends.Next); ends = l.Ends() {
+		if !env.Sleep(ctx, m.env.Clock, writePollInterval) {
+			return 0, ctx.Err()
+		}
+	}
+	oldest, err := diskless.OldestReferenced(l, end)
+	return oldest, errors.Join(err, checkEpoch())
+}
+
+// segmentLimits returns when a diskless topic's records move from WAL objects to tiered storage. WAL objects take the
+// place of the local disk, so local retention limits them too.
+func (p *Partition) segmentLimits() diskless.SegmentLimits {
+	const minBytes = 1 << 20 // Kafka's minimum of segment.bytes
+	t := p.topic.Load()
+	local := &t.config.Tiering
+	limits := diskless.SegmentLimits{
+		Bytes: t.log.SegmentBytes, Age: t.config.SegmentTime,
+		Retention: local.LocalRetention, RetentionInterval: p.manager.config.Duration("log.retention.check.interval.ms"),
+	}
+	if local.LocalRetention >= 0 {
+		limits.Age = min(limits.Age, local.LocalRetention)
+	}
+	if local.LocalRetentionBytes >= 0 {
+		limits.Bytes = min(limits.Bytes, max(local.LocalRetentionBytes, minBytes))
+	}
+	return limits
+}

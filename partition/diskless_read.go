@@ -1,0 +1,223 @@
+package partition
+
+// The read path of diskless topics. Only followers and gateways receive references.
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/bufferpool"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+// ReferenceMode selects what a consumer's read of a diskless partition returns.
+type ReferenceMode int8
+
+const (
+	// ResolveReferences returns the records.
+	ResolveReferences ReferenceMode = iota
+	// KeepReferences returns references, which a gateway resolves.
+	KeepReferences
+	// KeepReadableReferences returns only references that this node can resolve. A share group counts a delivery for each
+	// record that is read, so it must not get any while the object store is down.
+	KeepReadableReferences
+)
+
+// downloadWaiter implements diskless.Reader.
+type downloadWaiter struct{ p *Partition }
+
+// Arrived wakes the fetches that wait for records from the store.
+func (w downloadWaiter) Arrived() {
+	w.p.mu.Lock()
+	w.p.unlockAndNotify(true)
+}
+
+// readDiskless is readLog for a consumer. While the first batch is being downloaded, the read is empty, and the waiters
+// fire when it has arrived. referenced is ReadResult.ReferencedBytes.
+//
+// It returns OFFSET_MOVED_TO_TIERED_STORAGE rather than download records that are already tiered, because a tiered
+// object has only this partition's records.
+func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode) (read *log.Read, referenced int, err error) {
+	service := p.manager.diskless
+	stored, next, err := diskless.ReadReferences(p.readLog, r)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case !diskless.HasReference(stored):
+		return diskless.ReadOf(stored, next, nil), 0, nil
+	case service == nil:
+		return nil, 0, errNoDisklessStore
+	}
+	tiered := p.tiering.Load().has(kafkaproto.Batch(stored).LastOffset())
+	size := diskless.RecordBytes(stored)
+	if tiered && mode != ResolveReferences {
+		return nil, 0, kafkaproto.ErrOffsetMovedToTieredStorage
+	}
+	if mode == KeepReferences {
+		return diskless.ReadOf(stored, next, nil), size - len(stored), nil
+	}
+	records, unresolved := service.Resolve(bufferpool.Get(size)[:0], stored)
+	if len(unresolved) > 0 {
+		next = max(r.From, kafkaproto.Batch(unresolved).BaseOffset())
+		if err = kafkaproto.ErrOffsetMovedToTieredStorage; !tiered {
+			err = service.Download(unresolved, downloadWaiter{p})
+		}
+		buffer := records // a response is charged for its length, so it must not keep a much larger buffer
+		records = append([]byte(nil), buffer...)
+		bufferpool.Put(buffer)
+		if err != nil && len(records) == 0 {
+			return nil, 0, err
+		}
+	}
+	if mode == KeepReadableReferences {
+		defer bufferpool.Put(records)
+		stored = stored[:len(stored)-len(unresolved)]
+		return diskless.ReadOf(stored, next, nil), len(records) - len(stored), nil
+	}
+	return diskless.ReadOf(records, next, func() { bufferpool.Put(records) }), 0, nil
+}
+
+// availableDiskless implements Available without a download.
+func (p *Partition) availableDiskless(from, bound kafkaproto.Offset) int {
+	stored, next, err := diskless.ReadReferences(p.readLog, log.ReadRequest{From: from, UpTo: bound, MaxBytes: maxTieredAvailable, MinOneBatch: true})
+	if err != nil || next < bound {
+		return math.MaxInt32 // there is a backlog, or the read reports the error
+	}
+	return diskless.RecordBytes(stored)
+}
+
+// has reports whether the leader can read an offset from tiered storage. t may be nil.
+func (t *tiering) has(offset kafkaproto.Offset) bool {
+	if t == nil || t.lead.Err() != nil {
+		return false
+	}
+	m := t.lead.Manifest()
+	return m != nil && offset < m.Next()
+}
+
+// referTo replaces a read from tiered storage with references to the same batches.
+func (r *ReadResult) referTo(at carrier.Location) {
+	read := r.Read
+	defer read.Release()
+	batches, err := read.Append(bufferpool.Get(read.Bytes)[:0])
+	defer bufferpool.Put(batches)
+	if err != nil {
+		r.Read = nil
+		r.Err = storageError(err)
+		return
+	}
+	r.Read = diskless.ReadOf(diskless.TieredReferences(batches, at.Object, at.Position), read.Next, nil)
+	r.ReferencedBytes = len(batches) - r.Read.Bytes
+}
+
+// storeContext limits a wait for the object store.
+func (m *Manager) storeContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(m.ctx, m.config.Duration("remote.list.offsets.request.timeout.ms"))
+}
+
+// awaitRecords reads at least one batch below bound, if there is one, and waits for the object store if necessary.
+func (p *Partition) awaitRecords(from, bound kafkaproto.Offset, maxBytes int) (*log.Read, error) {
+	ctx, cancel := p.manager.storeContext()
+	defer cancel()
+	arrived := make(chan struct{}, 1)
+	w := NewWaiter(func() { signalOne(arrived) })
+	p.Wait(w)
+	defer p.Unwait(w)
+	for {
+		w.Arm()
+		var res ReadResult
+		p.readUpTo(&ReadRequest{Offset: from, MaxBytes: maxBytes, MinOneBatch: true, ReplicaID: -1}, bound, &res)
+		if res.Err != nil || res.Read.Bytes > 0 || res.Read.Next >= bound {
+			return res.Read, res.Err
+		}
+		res.Read.Release()
+		select {
+		case <-arrived:
+		case <-ctx.Done():
+			return nil, kafkaproto.ErrRequestTimedOut.With("the object store has not returned offset %d", from)
+		}
+	}
+}
+
+var errFound = errors.New("found")
+
+// findDiskless is log.Log.FindTimestamp for a diskless partition. The references' headers locate the batch, and its
+// records are then read from the store.
+func (p *Partition) findDiskless(at kafkaproto.Timestamp, bound kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+	search := log.BatchSearch{UpTo: bound, Since: at, Match: func(kafkaproto.Batch) bool { return true }}
+	for {
+		found, ok, err := search.First(p.log())
+		if !ok || err != nil {
+			return found, false, err
+		}
+		read, err := p.awaitRecords(found.Offset, p.log().Ends().Written, 1)
+		if err != nil {
+			return found, false, err
+		}
+		batch, err := read.Append(nil)
+		read.Release()
+		if err != nil || len(batch) == 0 {
+			return found, false, err
+		}
+		err = kafkaproto.RecordTimestamps(batch, func(r kafkaproto.Record) error {
+			if r.Timestamp < at || r.Offset < found.Offset || r.Offset >= bound {
+				return nil
+			}
+			found.Offset = r.Offset
+			found.Timestamp = r.Timestamp
+			return errFound
+		})
+		if errors.Is(err, errFound) {
+			return found, true, nil
+		} else if err != nil {
+			return found, false, err
+		}
+		search.From = read.Next // the matching records are below the log start offset
+	}
+}
+
+// findDisklessMax returns the first record with the largest timestamp. Unlike for other tiered topics, the search
+// includes tiered storage, because the local log is often empty.
+func (p *Partition) findDisklessMax(v snapshot, bound kafkaproto.Offset) (ListResult, error) {
+	local, ok, err := p.log().FindMaxTimestamp(v.high)
+	if err != nil {
+		return noListResult, p.readError(err)
+	}
+	high := kafkaproto.NoTimestamp
+	if ok {
+		high = local.Timestamp
+	}
+	if ends := p.log().Ends(); ends.Start < ends.Local {
+		t := p.tiering.Load()
+		if t == nil {
+			return noListResult, p.readError(errNoStore)
+		}
+		tiered, ok := t.lead.MaxTimestamp()
+		if !ok {
+			return noListResult, offsetNotAvailable
+		}
+		high = max(high, tiered)
+	}
+	// The record with that timestamp may be deleted, or not due yet. A binary search then finds the largest among the others.
+	best := noListResult
+	for low, at := kafkaproto.Timestamp(0), high; low <= high && low >= 0; at = low + (high-low)/2 {
+		found, err := p.findByTime(v, at, v.high)
+		switch {
+		case err != nil:
+			return found, err
+		case found.Offset < 0:
+			high = at - 1
+		default:
+			best = found
+			low = found.Timestamp + 1
+		}
+	}
+	if best.Offset < 0 || best.Offset >= bound {
+		return p.searchResult(v, local, false, nil)
+	}
+	return best, nil
+}

@@ -1,0 +1,53 @@
+package carrier
+
+import (
+	"context"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+// Resolver reads the records of a log that holds references (log.LogConfig.References). Package diskless implements it.
+type Resolver interface {
+	// ReadSegment returns the batches of the offsets [from, to). It may block on the store.
+	ReadSegment(ctx context.Context, l *log.Log, from, to kafkaproto.Offset) (*log.Read, error)
+}
+
+// Segmenter divides such a log into segments by the size of its records. One goroutine at a time calls it.
+// Implementations must be comparable.
+type Segmenter interface {
+	// Due returns the end of the range that should be uploaded now, or from. stable is the last stable offset.
+	Due(l *log.Log, from, stable kafkaproto.Offset) (kafkaproto.Offset, error)
+	// Backlog describes the records from an offset on.
+	Backlog(from kafkaproto.Offset) (closedSegments int, closedBytes, openBytes int64)
+}
+
+// readRecords is readRange for any log.
+func (c *Carrier) readRecords(ctx context.Context, lg *log.Log, from, to kafkaproto.Offset) ([]*log.Read, error) {
+	if !log.Carry(lg).HasReferences() {
+		return readRange(lg, from, to)
+	}
+	read, err := c.o.Resolver.ReadSegment(ctx, lg, from, to)
+	if err != nil {
+		return nil, err
+	}
+	return []*log.Read{read}, nil
+}
+
+// untieredBytes returns the size of the records from an offset on.
+func (l *Lead) untieredBytes(from kafkaproto.Offset) int64 {
+	if g := l.settings.Load().Segmenter; g != nil {
+		_, closed, open := g.Backlog(from)
+		return closed + open
+	}
+	return log.Carry(l.src.Log()).SizeFrom(from)
+}
+
+// closedSegments returns the number and size of the closed segments that end above an offset.
+func (l *Lead) closedSegments(from kafkaproto.Offset) (segments int, bytes int64, err error) {
+	if g := l.settings.Load().Segmenter; g != nil {
+		segments, bytes, _ = g.Backlog(from)
+		return segments, bytes, nil
+	}
+	return log.Carry(l.src.Log()).Complete(from, &l.counted.from)
+}
