@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -52,12 +53,13 @@ type produce struct {
 	release    func() // drops one reference to the frame
 	// pending counts the partitions without a result, plus one for the handler until it has called Append for all of
 	// them. With acks=0 nothing is counted, and it is set to appendFailed or handlerReturned instead.
-	pending        atomic.Int32
-	firstError     atomic.Pointer[error] // used only with acks=0
-	recordErrors   atomic.Int64
-	image          *controller.Image
-	imageIsCurrent bool  // image includes all metadata committed before the request arrived
-	denied         error // if set, every partition fails with this error
+	pending         atomic.Int32
+	firstError      atomic.Pointer[error] // used only with acks=0
+	recordErrors    atomic.Int64
+	image           *controller.Image
+	imageIsCurrent  bool  // image includes all metadata committed before the request arrived
+	denied          error // if set, every partition fails with this error
+	referencedBytes int   // by how much the records exceed the references that a gateway has sent for them
 
 	mirrorRejected []rejectedBatch // batches that hit a cluster switchover; see retryAfterSwitch
 	appending      []byte          // the records that the handler is currently passing to Append
@@ -142,7 +144,7 @@ func handleProduce(s *Server, r *request) {
 		retryAfterSwitch(p, frame)
 	}
 	if s.events.Produced != nil {
-		s.events.Produced(bytes)
+		s.events.Produced(bytes + p.referencedBytes)
 	}
 	if p.batchesVerification() {
 		s.courier.SendGathered(*req.TransactionID)
@@ -150,7 +152,7 @@ func handleProduce(s *Server, r *request) {
 	// From here on, only the partitions' references keep the frame alive.
 	r.releaseFrame()
 	if req.Acks == 0 {
-		r.throttle(r.recordUsage(security.ProducerByteRate, float64(r.bytesIn)))
+		r.throttle(r.recordUsage(security.ProducerByteRate, float64(r.bytesIn+p.referencedBytes)))
 		p.finishAcksZero()
 		return
 	}
@@ -270,7 +272,8 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
-		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
+		AdmitProducer: p.s.memory.producerAdmission(p.r, records), RequestBytes: p.r.bytesIn,
+		Reference: p.r.conn.forwarded && p.acceptReference(part, records),
 	}
 	if pp != &p.onePartition[0] {
 		req.Done = pp.done
@@ -327,12 +330,13 @@ func (pp *producePartition) fail(result *partition.AppendResult) {
 	} else if errors.Is(err, partition.ErrMirror) && p.req.Acks != 0 { // reported before Append returns, so this is the handler's goroutine
 		p.mirrorRejected = append(p.mirrorRejected, rejectedBatch{pp, p.appending})
 	}
-	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
+	storeFailed := errors.Is(err, diskless.ErrUnavailable)
+	if errors.Is(err, kafkaproto.ErrKafkaStorageError) && !storeFailed {
 		p.s.memory.responses.filesNeeded.Store(true)
 	}
 	out.ErrorCode = p.errorCode(err)
 	// Only these errors have a message, as in Kafka.
-	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) {
+	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) || storeFailed {
 		out.ErrorMessage = kafkaproto.Message(err)
 	}
 	if p.recordErrors.Add(int64(len(result.RecordErrors))) <= maxRecordErrors {
@@ -375,7 +379,7 @@ func (p *produce) decrementPending() {
 	if p.req.Version >= firstProduceWithLeaders {
 		p.addLeaders()
 	}
-	p.resp.ThrottleMillis = p.r.throttle(p.r.recordUsage(security.ProducerByteRate, float64(p.r.bytesIn)))
+	p.resp.ThrottleMillis = p.r.throttle(p.r.recordUsage(security.ProducerByteRate, float64(p.r.bytesIn+p.referencedBytes)))
 	p.r.onReleased = p.freeFunc
 	p.r.replyBody(&p.resp)
 }

@@ -16,6 +16,7 @@ package broker
 // Not implemented: create topic policies.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +33,7 @@ func handleCreateTopics(s *Server, r *request) {
 	image := s.quorum.Image()
 	rejected := map[string]error{}
 	for i := range req.Topics {
-		t := newTopic(&req.Topics[i])
+		t := newTopic(&req.Topics[i]).WithDisklessDefault(s.config)
 		if r.authorizeEither(createOnCluster, createTopic, t.Name) != nil {
 			rejected[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Authorization failed.")
 			continue
@@ -107,6 +108,9 @@ func (s *Server) checkConfigCombination(configs map[string]*string) error {
 		return kafkaproto.ErrInvalidConfig.With("Schema validation needs schema.registry.listener on every broker.")
 	}
 	effective, err := s.config.Topic(set)
+	if config.IsDiskless(set) { // these errors are more specific than those about tiered storage
+		err = cmp.Or(config.CheckDiskless(set), s.config.CheckDisklessStore(), err)
+	}
 	if err == nil {
 		err = config.CheckDeliveryDelay(config.DeliveryDelay(set), &effective)
 	}

@@ -91,7 +91,7 @@ func (s *Server) topicOnDemand(name string, image *controller.Image) controller.
 	t := controller.CreateTopic{Name: name, NumPartitions: -1, ReplicationFactor: -1}
 	keys, internal := internalTopicKeys[name]
 	if !internal {
-		return t
+		return t.WithDisklessDefault(s.config)
 	}
 	bytes := s.config.String(keys.segmentBytes)
 	t.NumPartitions = int32(s.config.Int(keys.partitions))

@@ -143,7 +143,7 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if err != nil {
 			return err
 		}
-		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" {
+		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" && !config.IsDiskless(before) {
 			return errKeepsTiered
 		}
 		checked := pointers(next)

@@ -54,6 +54,7 @@ type conn struct {
 
 	gateway  *gateway.Client // nil until a request is forwarded; reader only
 	caughtUp atomic.Bool     // the last forwarded fetch returned few records
+	diskless disklessConn
 
 	mu           sync.Mutex
 	changed      sync.Cond // on mu: a response became ready or was written, or the connection ended

@@ -39,11 +39,12 @@ func (r *fetchBudget) partitionSpans() int { return max(min(r.fairSpans, r.maxSp
 // add counts a successful read of at most maxBytes.
 func (r *fetchBudget) add(result *partition.ReadResult, maxBytes int) {
 	read := result.Read
-	r.bytes += read.Bytes
+	bytes := read.Bytes + result.ReferencedBytes
+	r.bytes += bytes
 	r.spans += len(read.Spans)
-	r.available += read.Bytes
+	r.available += bytes
 	if result.More && r.bytes > 0 {
-		r.available += max(maxBytes-read.Bytes, 0) // as in Kafka, which fills the limit with a partial batch
+		r.available += max(maxBytes-bytes, 0) // as in Kafka, which fills the limit with a partial batch
 	}
 	if read.Limited {
 		r.limited++

@@ -235,8 +235,14 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		p.cursor = log.Cursor{} // frees the index entries that it has read ahead
 	}
 	maxBytes := min(max(p.maxBytes, 0), budget.bytesLeft())
+	readBytes, references := maxBytes, partition.ResolveReferences
+	if f.r.usesReferences() {
+		references = partition.KeepReferences
+	} else if f.replica < 0 && p.part.Diskless() { // its records are copied into memory
+		readBytes = min(maxBytes, max(budget.pool.recordAllowance()-budget.bytes, 0))
+	}
 	p.result = p.part.Read(partition.ReadRequest{
-		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: budget.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
+		Offset: p.offset, MaxBytes: readBytes, References: references, MinOneBatch: budget.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch, SkipLost: true,
 		ReplicaID: f.replica, Session: f.session.followerSession, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: budget.partitionSpans(), Deferrable: f.replica < 0,

@@ -55,12 +55,15 @@ func forward(r *request) {
 	frame := r.frame.Load()
 	frame.retain()
 	defer frame.release()
-	if kmsg.Key(r.header.Key) != kmsg.Produce { // records stay charged to request memory until the response arrives
+	var uploaded <-chan struct{}
+	if req, ok := r.req.(*kmsg.ProduceRequest); ok { // records stay charged to request memory until the response arrives
+		uploaded = uploadForGateway(r, req)
+	} else {
 		r.releaseFrame()
 	}
 	tagHandBack(c, r.req)
 	reserved := reserveForwardedFetch(r)
-	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Response) {
+	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Uploaded: uploaded, Done: func(a gateway.Response) {
 		r.responsePool().release(reserved)
 		switch {
 		case a.Body != nil:
@@ -104,7 +107,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address, Groups: c.groups}
 	return gateway.NewClient(gateway.Options{
 		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: bufferpool.Get, PutBuffer: bufferpool.Put, HangUp: c.close,
-		SendsPipes: c.raw != nil && c.tls == nil,
+		SendsPipes: c.raw != nil && c.tls == nil, Diskless: s.partitions.Diskless(),
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
 			if err != nil && s.logLimiter.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {

@@ -179,9 +179,16 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		if parts[i] == nil || records <= 0 || bytes >= f.maxBytes {
 			continue
 		}
-		got, err := f.s.deliveries.Take(f.keyOf(tp), parts[i], &o, &leader.Wanted{
+		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
-		})
+		}
+		if parts[i].Diskless() { // its records are copied into memory
+			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-bytes, 0))
+			if f.r.usesReferences() {
+				wanted.References = partition.KeepReadableReferences
+			}
+		}
+		got, err := f.s.deliveries.Take(f.keyOf(tp), parts[i], &o, &wanted)
 		parts[i].CountFetch(got.Bytes, false, err != nil)
 		if err != nil || len(got.Taken) > 0 {
 			f.results = append(f.results, shareResult{tp: tp, Got: got, err: err})

@@ -100,6 +100,7 @@ func (s *Server) createInternalTopics(topics []controller.CreateTopic, backoff t
 	failures := map[string]error{}
 	command := controller.CreateTopics{}
 	for _, t := range topics {
+		t = t.WithDisklessDefault(s.config)
 		if topicconfig.Reserved(t.Name, s.config) {
 			failures[t.Name] = kafkaproto.ErrInvalidTopicException.With("The name is reserved for the schema registry.")
 		} else if err := s.checkConfigCombination(t.Configs); err != nil {

@@ -15,15 +15,17 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Options holds a Client's dependencies on its node and its connection. All fields must be set.
+// Options holds a Client's dependencies on its node and its connection. All fields but Diskless must be set.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32
@@ -45,6 +47,8 @@ type Options struct {
 	HangUp func(error)
 	// Go starts a goroutine in which a panic closes only the client's connection.
 	Go func(func())
+	// Diskless resolves references. Without it, the leaders do.
+	Diskless *diskless.Service
 }
 
 // Request is a client's request. The bytes of a Produce must stay valid until Done is called. Those of other requests
@@ -52,6 +56,9 @@ type Options struct {
 type Request struct {
 	Header kafkaproto.RequestHeader
 	Body   kmsg.Request
+	// Uploaded is set for a Produce request in which the caller replaces batches with references, and is closed when it
+	// has. Leaders trust all references in such a request.
+	Uploaded <-chan struct{}
 	// Done is called once, from any goroutine. It must not block.
 	Done func(Response)
 }
@@ -71,6 +78,10 @@ type Client struct {
 	draining     context.Context // canceled when requests may no longer wait
 	drain        context.CancelFunc
 	firstBatches firstBatches
+
+	uploads       uploadQueue
+	uploaded      bool         // uploads has been used; owned by the caller of Forward
+	fallbackUntil atomic.Int64 // in Unix nanoseconds; see resolve
 
 	// The current Serial request owns these fields, so they need no lock.
 	sources  map[int32]*source
@@ -102,6 +113,14 @@ func Forwards(req kmsg.Request) bool { return Serial(req.Key()) || routeOf(req) 
 // Forward sends a request to the responsible brokers, and does not wait for the response. One goroutine calls it, in
 // the order of the client's requests.
 func (c *Client) Forward(r Request) {
+	if r.Uploaded != nil || c.uploaded && c.uploads.busy() {
+		c.forwardInOrder(r)
+	} else {
+		c.forward(r)
+	}
+}
+
+func (c *Client) forward(r Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ProduceRequest:
 		c.produce(r, req)
@@ -129,6 +148,18 @@ func (c *Client) Close() {
 		c.fetching.Wait()
 		dropUpstreamFetches(c.sources)
 	})
+	if !c.uploaded {
+		c.closeLinks()
+		return
+	}
+	c.uploads.add(c.o.Go, func() {
+		defer c.o.Clock.AfterFunc(lingerTime, c.closeLinks).Stop()
+		c.uploads.unacknowledged.Wait()
+		c.closeLinks()
+	})
+}
+
+func (c *Client) closeLinks() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

@@ -16,6 +16,7 @@ package gateway
 
 import (
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -211,7 +212,11 @@ func (f *fetch) send(s *source, until time.Time) {
 	c, req, u := f.c, s.req, &upstreamFetch{until: until}
 	s.upstream = u
 	req.MaxWaitMillis = int32(max(until.Sub(c.o.Clock.Now())+time.Millisecond-1, 0) / time.Millisecond)
-	c.link(linkKey{node: s.node, fetches: true}).send(f.r.Header.ClientID, &req, func(o outcome) {
+	image := c.o.Image()
+	references := req.Version >= 4 && req.ReplicaID < 0 && req.ReplicaState.ID < 0 && slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
+		return c.resolves(image, item{topic: t.Topic, topicID: t.TopicID})
+	})
+	complete := func(o outcome) {
 		if o.err != nil {
 			o.resp = c.errorResponse(&req, kafkaproto.ErrNotLeaderOrFollower)
 		}
@@ -222,6 +227,16 @@ func (f *fetch) send(s *source, until time.Time) {
 		case c.arrived <- struct{}{}:
 		default:
 		}
+	}
+	c.link(linkKey{node: s.node, fetches: true}).send(f.r.Header.ClientID, &req, references, func(o outcome) {
+		if !references || o.err != nil || u.dropped.Load() { // a dropped response never reaches the client
+			complete(o)
+			return
+		}
+		c.o.Go(func() {
+			c.resolveFetch(o)
+			complete(o)
+		})
 	})
 }
 

@@ -86,9 +86,13 @@ func newLink(c *Client, key linkKey) *link {
 
 // send encodes a request and queues it. done is called once, possibly before send returns, and must not block. For a
 // request without a response, it is called once the request is written. Only one goroutine at a time may call send.
-func (l *link) send(clientID *string, req kmsg.Request, done func(outcome)) {
+// references marks the request; see UsesReferences.
+func (l *link) send(clientID *string, req kmsg.Request, references bool, done func(outcome)) {
 	l.correlation++
-	next := &call{correlation: l.correlation, resp: req.ResponseKind(), done: done}
+	next := &call{correlation: l.correlation &^ referencesBit, resp: req.ResponseKind(), done: done}
+	if references {
+		next.correlation |= referencesBit
+	}
 	size := 0
 	if p, ok := req.(*kmsg.ProduceRequest); ok {
 		if size = produceSize(p); p.Acks == 0 {
@@ -200,7 +204,7 @@ func (l *link) read(nc net.Conn) error {
 		if first == nil {
 			return errUnexpectedResponse
 		}
-		f, err := r.read(size, first.resp)
+		f, err := r.read(size, first.resp, first.correlation&referencesBit != 0)
 		if err != nil {
 			return err
 		}

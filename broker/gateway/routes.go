@@ -207,7 +207,7 @@ func sendAll(r Request, parts []*part, done func()) {
 	for _, p := range parts {
 		if p.link != nil {
 			pending.Add(1)
-			p.link.send(r.Header.ClientID, p.req, func(o outcome) {
+			p.link.send(r.Header.ClientID, p.req, r.Uploaded != nil, func(o outcome) {
 				p.outcome = o
 				count()
 			})

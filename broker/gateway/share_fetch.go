@@ -41,9 +41,14 @@ func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 	}
 	f.split()
 	f.splitLimits()
+	image := c.o.Image()
+	references := false
+	for it := range f.session.partitions {
+		references = references || c.resolves(image, it)
+	}
 	completed := make(chan *part, len(f.parts))
 	for _, p := range f.parts {
-		p.link.send(r.Header.ClientID, p.req, func(o outcome) {
+		p.link.send(r.Header.ClientID, p.req, references, func(o outcome) {
 			p.outcome = o
 			completed <- p
 		})
@@ -51,6 +56,9 @@ func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 	c.o.Go(func() {
 		f.wait(completed)
 		resp := f.buildResponse()
+		if references {
+			c.resolveShareFetch(resp)
+		}
 		if resp.ErrorCode != 0 || req.ShareSessionEpoch == lastEpoch {
 			c.endSession(f.member) // releases the records acquired from the other leaders
 		}
@@ -185,7 +193,7 @@ func (f *shareFetch) wait(completed <-chan *part) {
 		if hurry && draining != nil {
 			draining = nil
 			for _, p := range pending { // any request on a link completes the fetch that waits there
-				p.link.send(f.r.Header.ClientID, kmsg.NewPtrApiVersionsRequest(), func(outcome) {})
+				p.link.send(f.r.Header.ClientID, kmsg.NewPtrApiVersionsRequest(), false, func(outcome) {})
 			}
 		}
 	}

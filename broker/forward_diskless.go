@@ -1,0 +1,143 @@
+package broker
+
+// Diskless topics behind a gateway. The gateway's node uploads a producer's batches and forwards only references, and it
+// resolves the references in fetch responses (gateway/diskless.go).
+//
+// The gateway uploads only what the leader would accept. It forwards any other batch unchanged, so that the leader
+// decides, reports and audits as usual.
+
+import (
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// disklessConn is a connection's state for diskless topics. Only its reader uses it.
+type disklessConn struct {
+	// On a gateway listener: the validators of the topics that the client has written to since the metadata last changed.
+	validators map[string]partition.Validator
+	imageIndex uint64
+	// On a forwarded connection: this node may still be uploading a batch, which a later reference must not overtake.
+	uploading bool
+}
+
+// usesReferences reports whether the request comes from a gateway that sends or resolves references.
+func (r *request) usesReferences() bool {
+	return r.conn.forwarded && gateway.UsesReferences(r.header)
+}
+
+// uploadForGateway starts to upload the diskless batches of a Produce request, and replaces them with references. It
+// returns a channel that is closed when that is done, or nil if the request stays as it is.
+func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
+	c := r.conn
+	service, image := c.s.partitions.Diskless(), c.s.quorum.Image()
+	if service == nil || image.UploadEpoch() == 0 || req.Version < 3 || req.Acks < -1 || req.Acks > 1 || hasReference(req) ||
+		req.TransactionID != nil && !r.may(writeTransactionalID, *req.TransactionID) {
+		return nil
+	}
+	uploaded := make(chan struct{})
+	var pending atomic.Int32
+	pending.Store(1)
+	finish := func() {
+		if pending.Add(-1) == 0 {
+			close(uploaded)
+		}
+	}
+	batches, uploads := 0, 0
+	for i := range req.Topics {
+		t := &req.Topics[i]
+		batches += len(t.Partitions)
+		topic, err := findTopic(image, partitionKey{byID: req.Version >= 13, id: t.TopicID, name: t.Topic})
+		if err != nil || !acceptsReferences(image, topic) || !r.may(writeTopic, topic.Name) {
+			continue
+		}
+		validator := c.diskless.validator(c.s.partitions, image, topic.Name)
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			data, err := validator.Validate(partition.AppendRequest{Records: p.Records, Client: true, Version: req.Version, Schemas: c.s.node.schemas})
+			if err != nil || !hasPartition(topic, p.Partition) {
+				continue
+			}
+			uploads++
+			pending.Add(1)
+			// The leader rejects the reference of a failed upload, and then keeps the producer's later batches behind its retry.
+			service.Add(c.ctx, data, r.bytesIn, func(references []byte, _ error) {
+				p.Records = references
+				finish()
+			})
+		}
+	}
+	if uploads == 0 {
+		return nil
+	}
+	if uploads == batches { // a slow store must not use up the request memory of ordinary topics
+		dropUnknownTags(req)
+		r.releaseFrame()
+	}
+	finish()
+	return uploaded
+}
+
+func acceptsReferences(image *controller.Image, t *controller.Topic) bool {
+	return config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) && t.MirroredBy() == ""
+}
+
+// hasReference reports whether a client has forged a reference. Its request must not be marked as using references.
+func hasReference(req *kmsg.ProduceRequest) bool {
+	for _, t := range req.Topics {
+		for i := range t.Partitions {
+			if diskless.HasReference(t.Partitions[i].Records) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// dropUnknownTags removes the parts of a request, other than records, that point into its frame.
+func dropUnknownTags(req *kmsg.ProduceRequest) {
+	req.UnknownTags = kmsg.Tags{}
+	for i := range req.Topics {
+		t := &req.Topics[i]
+		t.UnknownTags = kmsg.Tags{}
+		for j := range t.Partitions {
+			t.Partitions[j].UnknownTags = kmsg.Tags{}
+		}
+	}
+}
+
+func (d *disklessConn) validator(m *partition.Manager, image *controller.Image, topic string) partition.Validator {
+	if d.validators == nil || d.imageIndex != image.LastIndex() {
+		d.validators = map[string]partition.Validator{}
+		d.imageIndex = image.LastIndex()
+	}
+	v, ok := d.validators[topic]
+	if !ok {
+		v = m.NewValidator(topic, image.Config(controller.TopicConfig, topic))
+		d.validators[topic] = v
+	}
+	return v
+}
+
+// acceptReference reports whether the records of a forwarded request are a gateway's reference. If so, it counts the
+// referenced bytes towards the client's quota.
+func (p *produce) acceptReference(part *partition.Partition, records []byte) bool {
+	state := &p.r.conn.diskless
+	if b, _, err := kafkaproto.NextBatch(records); err != nil || !b.IsReference() || !p.r.usesReferences() {
+		state.uploading = state.uploading || part.Diskless()
+		return false
+	}
+	if service := p.s.partitions.Diskless(); state.uploading && service != nil {
+		service.Flush(p.s.ctx)
+		state.uploading = false
+	}
+	p.referencedBytes += diskless.RecordBytes(records) - len(records)
+	return true
+}

@@ -1,0 +1,189 @@
+package gateway
+
+// For diskless topics, a gateway and a leader exchange references instead of records, so that no records cross zones.
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	// referencesBit marks the correlation ID of a request that uses references. Unlike a tagged field, that exists in all
+	// versions of a request, and a client has no influence on it.
+	referencesBit = math.MinInt32
+	// resolveTimeout limits how long a response waits for the object store.
+	resolveTimeout = 5 * time.Second
+	// fallbackTime is how long a connection gets records from the leaders after the gateway has failed to read them.
+	fallbackTime = time.Minute
+	// maxResolving limits the partitions of a response that wait for the store at the same time.
+	maxResolving = 16
+)
+
+// UsesReferences reports whether a gateway has marked a request that it forwards. If so, the references in a Produce
+// request are the gateway's own, and it resolves those in a fetch response.
+func UsesReferences(h kafkaproto.RequestHeader) bool { return h.CorrelationID&referencesBit != 0 }
+
+// uploadQueue keeps a client's requests in order while some of them wait for uploads.
+type uploadQueue struct {
+	mu    sync.Mutex
+	steps []func() // the first one is running
+	// unacknowledged counts the requests with acks=0 whose references the leaders have not confirmed yet.
+	unacknowledged sync.WaitGroup
+}
+
+// busy reports whether a request must be queued. Only the goroutine that adds steps may rely on the result.
+func (q *uploadQueue) busy() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.steps) > 0
+}
+
+func (q *uploadQueue) add(start func(func()), step func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.steps = append(q.steps, step); len(q.steps) > 1 {
+		return
+	}
+	start(func() {
+		for next := step; next != nil; next = q.finishStep() {
+			next()
+		}
+	})
+}
+
+func (q *uploadQueue) finishStep() (next func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.steps[0] = nil
+	if q.steps = q.steps[1:]; len(q.steps) == 0 {
+		return nil
+	}
+	return q.steps[0]
+}
+
+// forwardInOrder queues a request. Any request other than a Produce blocks the caller, whose bytes it uses.
+func (c *Client) forwardInOrder(r Request) {
+	forwarded := make(chan struct{})
+	req, produce := r.Body.(*kmsg.ProduceRequest)
+	c.uploaded = true
+	c.uploads.add(c.o.Go, func() {
+		defer close(forwarded)
+		if r.Uploaded != nil {
+			<-r.Uploaded
+			if req.Acks == 0 {
+				r = c.withAcknowledgement(r, *req)
+			}
+		}
+		c.forward(r)
+	})
+	if !produce {
+		<-forwarded
+	}
+}
+
+// withAcknowledgement makes a request with acks=0 wait for the leaders. References are too small to fill a socket, so
+// otherwise neither a quota nor a slow leader would slow the producer down.
+func (c *Client) withAcknowledgement(r Request, req kmsg.ProduceRequest) Request {
+	done := r.Done
+	req.Acks = 1
+	req.TimeoutMillis = int32(lingerTime.Milliseconds())
+	r.Body = &req
+	c.uploads.unacknowledged.Add(1)
+	r.Done = func(response Response) {
+		defer c.uploads.unacknowledged.Done()
+		done(Response{})
+		for _, t := range response.Body.(*kmsg.ProduceResponse).Topics {
+			for i := range t.Partitions {
+				if code := t.Partitions[i].ErrorCode; code != 0 { // as in Kafka, a disconnect is the only way to report it
+					c.o.Go(func() { c.o.HangUp(errors.Join(errAcksZero, kafkaproto.ErrorForCode(code))) })
+					return
+				}
+			}
+		}
+	}
+	return r
+}
+
+var errAcksZero = errors.New("produce request with acks=0 failed")
+
+// resolves reports whether the gateway requests references for a topic.
+func (c *Client) resolves(image *controller.Image, it item) bool {
+	if c.o.Diskless == nil {
+		return false
+	}
+	if t, ok := image.TopicByID(it.topicID); ok {
+		it.topic = t.Name
+	}
+	return config.IsDiskless(image.Config(controller.TopicConfig, it.topic)) && c.o.Clock.Now().UnixNano() >= c.fallbackUntil.Load()
+}
+
+// resolve replaces each partition's references with the records, in buffers from get. A partition keeps only the batches
+// before the first that could not be read; complete says for each whether there was none.
+//
+// After a failure, the connection leaves the reading to the leaders for a while. They either reach the store, or report
+// the error.
+func (c *Client) resolve(partitions []*[]byte, get func(int) []byte) (complete []bool) {
+	ctx, cancel := context.WithCancel(c.draining)
+	defer cancel()
+	defer c.o.Clock.AfterFunc(resolveTimeout, cancel).Stop()
+	complete = make([]bool, len(partitions))
+	var downloads errgroup.Group
+	downloads.SetLimit(maxResolving)
+	for i, records := range partitions {
+		var unresolved []byte
+		if diskless.HasReference(*records) {
+			*records, unresolved = c.o.Diskless.Resolve(get(diskless.RecordBytes(*records))[:0], *records)
+		}
+		if complete[i] = len(unresolved) == 0; !complete[i] {
+			downloads.Go(func() (err error) {
+				*records, err = c.o.Diskless.Await(ctx, *records, unresolved)
+				complete[i] = err == nil
+				return err
+			})
+		}
+	}
+	if downloads.Wait() != nil {
+		c.fallbackUntil.Store(c.o.Clock.Now().Add(fallbackTime).UnixNano())
+	}
+	return complete
+}
+
+func (c *Client) resolveFetch(o outcome) {
+	var partitions []*[]byte
+	for _, t := range o.resp.(*kmsg.FetchResponse).Topics {
+		for i := range t.Partitions {
+			partitions = append(partitions, &t.Partitions[i].RecordBatches)
+		}
+	}
+	c.resolve(partitions, o.frame.borrow)
+}
+
+// resolveShareFetch withholds a partition that is not complete, because a client takes acquired offsets without records
+// for gaps, and acknowledges them. The leader delivers them again when their locks expire.
+func (c *Client) resolveShareFetch(resp *kmsg.ShareFetchResponse) {
+	var partitions []*kmsg.ShareFetchResponseTopicPartition
+	var records []*[]byte
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			partitions = append(partitions, &t.Partitions[i])
+			records = append(records, &t.Partitions[i].Records)
+		}
+	}
+	for i, complete := range c.resolve(records, func(n int) []byte { return make([]byte, n) }) {
+		if !complete {
+			partitions[i].Records = []byte{}
+			partitions[i].AcquiredRecords = nil
+		}
+	}
+}
