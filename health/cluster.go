@@ -141,6 +141,7 @@ type NodeStatus struct {
 	Groups              []GroupLag         `json:"groups,omitempty"`
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
+	Diskless            Diskless           `json:"diskless,omitzero"`
 	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.
 	SchemaRegistry SchemaRegistry `json:"-"`
 	ObjectStores   ObjectStores   `json:"-"`

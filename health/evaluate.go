@@ -19,6 +19,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkSlowDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkIdentityProviders(n)
+		fs.checkDiskless(n)
 		fs.checkLag(n)
 		fs.addIssues(recordsCorrupt, n, n.ReplicaFaults.Corrupt)
 		fs.addIssues(recordsLost, n, n.ReplicaFaults.Lost)

@@ -45,6 +45,8 @@ func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 		return func(c net.Conn) { n.http.registry.service.ServeBroker(n.ctx, c) }
 	case service == extension.IcebergTasks && n.stores.iceberg != nil:
 		return n.stores.iceberg.ServeBroker
+	case service == extension.DisklessReport && n.stores.collector != nil:
+		return func(c net.Conn) { n.stores.collector.ServeReport(n.ctx, c) }
 	case service == extension.NodeKeys:
 		return func(c net.Conn) { n.listenerSecurity.keyRefresher(n).ServeNode(n.ctx, c) }
 	case service == extension.AdminAPI && n.http.server != nil:

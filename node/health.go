@@ -46,6 +46,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 	if n.settings.broker {
 		s.Lag = n.lagSampler()
 		s.Iceberg = n.stores.iceberg.LocalStatus
+		s.Diskless = n.disklessHealth
 	}
 	if registry := n.http.registry.service; registry != nil {
 		s.SkippedSchemaRecords = registry.SkippedRecords

@@ -299,7 +299,7 @@ func (n *Node) register(ctx context.Context) error {
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
-		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped, CPUBusy: new(env.CPULoad).Busy,
+		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped, CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager
@@ -359,6 +359,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.running.Go(replicaCheck.Run)
 	schemas := n.startRegistry()
 	n.stores.iceberg = n.startIceberg()
+	n.startDisklessCollector()
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.stores.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.markerSender, ShareState: n.groups.state, Deliveries: n.groups.deliveries,

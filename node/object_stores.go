@@ -12,11 +12,14 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/diskless/gc"
 	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 const (
@@ -25,7 +28,9 @@ const (
 	storeProbeTimeout = 5 * time.Second
 	// storeProbeInterval is the time between two probes of an unreachable store.
 	storeProbeInterval = 30 * time.Second
-	// maxRemoteCacheBytes limits the disk cache of remote data, unless remote.log.storage.cache.bytes is set.
+	// storeAttempts is the max number of attempts of a request to the store.
+	storeAttempts = 4
+	// maxRemoteCacheBytes limits a disk cache of remote data, unless its size is configured.
 	maxRemoteCacheBytes = 10 << 30
 	// uploadReadRate is the maximum number of bytes per second that uploads read for every two CPUs. That rate uses a
 	// third of one CPU.
@@ -39,6 +44,10 @@ type objectStores struct {
 	unguarded  *objstore.Store  // only for the cluster's marker, which belongs to no timeline
 	remoteLogs *carrier.Carrier // nil without tiered storage
 	backupKey  *backup.Key      // encrypts the secrets in backups; may be nil
+
+	diskless  *diskless.Service // nil without tiered storage
+	lineage   timeline.Lineage  // of diskless
+	collector *gc.Collector     // on every broker
 
 	guards    ownership.Guards // the guards of store and of the Iceberg warehouse
 	warehouse warehouse
@@ -66,7 +75,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	probe, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
-	store, err := n.openProbed(probe, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
+	store, err := n.openProbed(probe, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: storeAttempts, Observe: n.metrics.StoreRequest})
 	if err != nil {
 		return err
 	}
@@ -105,15 +114,10 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 		return nil
 	}
 	dir := filepath.Join(n.dirs[0].path, "cold")
-	cache := c.Int64("remote.log.storage.cache.bytes")
-	if cache < 0 {
-		_, total, err := n.o.Env.FS.Usage(n.dirs[0].path)
-		if cache = maxRemoteCacheBytes; err == nil {
-			cache = min(cache, int64(total/20))
-		}
-	}
+	cache := n.cacheBytes("remote.log.storage.cache.bytes")
 	binding := n.newStoreBinding()
 	n.bindEventually(ctx, binding)
+	n.openDiskless(dir, binding.Check)
 	own := n.quorum.Image().Timeline()
 	var err error
 	n.stores.remoteLogs, err = carrier.New(carrier.Options{
@@ -123,9 +127,20 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 		Limits: storeLimits(c), EvenRate: int64(uploadReadRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(c), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
-		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check,
+		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check, Resolver: n.stores.diskless,
 	})
 	return err
+}
+
+// cacheBytes returns the size of the disk cache that a property configures.
+func (n *Node) cacheBytes(property string) int64 {
+	if bytes := n.o.Config.Int64(property); bytes >= 0 {
+		return bytes
+	}
+	if _, total, err := n.o.Env.FS.Usage(n.dirs[0].path); err == nil {
+		return min(maxRemoteCacheBytes, int64(total/20))
+	}
+	return maxRemoteCacheBytes
 }
 
 // newStoreBinding returns the binding of the store for tiered storage.

@@ -28,6 +28,7 @@ type stopResult struct {
 // stay locked until it has finished.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stop.once.Do(func() {
+		n.stores.flushDiskless(ctx)
 		n.cancel(errStopped)
 		n.stop.err = n.close(ctx)
 	})
@@ -101,6 +102,9 @@ func (n *Node) closePartitions() error {
 	}
 	if n.stores.remoteLogs != nil {
 		n.stores.remoteLogs.Close()
+	}
+	if n.stores.diskless != nil {
+		n.stores.diskless.Close()
 	}
 	if n.peers != nil {
 		n.peers.Close()

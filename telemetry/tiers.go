@@ -12,6 +12,7 @@ import (
 )
 
 type storeMetrics struct {
+	diskless           disklessMetrics
 	requests, bytes    *prometheus.CounterVec
 	seconds            prometheus.Histogram
 	uploaded, troubles prometheus.Counter
@@ -20,6 +21,7 @@ type storeMetrics struct {
 
 func newStoreMetrics(r *prometheus.Registry) storeMetrics {
 	return storeMetrics{
+		diskless: newDisklessMetrics(r),
 		requests: counters(r, "streambus_store_requests_total", "Requests to the object store, by call and result.", "call", "result"),
 		bytes:    counters(r, "streambus_store_bytes_total", "Bytes of objects sent to the store (put) and received from it (get).", "call"),
 		seconds:  histogram(r, "streambus_store_request_seconds", "Object store request latency.", seconds),

@@ -59,6 +59,9 @@ var lines = map[string]int{
 
 	"registry/client": 2,
 
+	"diskless":    3,
+	"diskless/gc": 5,
+
 	"iceberg":          5,
 	"iceberg/internal": 3, // tables and file formats, which know neither partitions nor the controller
 }

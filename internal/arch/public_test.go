@@ -17,6 +17,7 @@ var publicPackages = strings.Fields(`
 	takeover/kafkatest telemetry telemetry/catalog telemetry/history telemetry/lag telemetry/recent telemetry/tracing tier
 	tier/carrier txns txns/courier
 	health iceberg link/wire registry registry/client registry/topicconfig security/kerberos tier/timeline
+	diskless diskless/gc
 `)
 
 func TestPublicPackagesAreFrozen(t *testing.T) {

@@ -129,7 +129,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -142,6 +142,8 @@ var (
 	IcebergTasks = &Service{Name: "iceberg"}
 	// NodeKeys refreshes the node's signing keys, and responds with one keyrefresh.Node as JSON. It reads no request.
 	NodeKeys = &Service{Name: "refresh keys"}
+	// DisklessReport responds with the oldest WAL objects that a broker needs (diskless/gc/report.go). It reads no request.
+	DisklessReport = &Service{Name: "diskless report"}
 )
 
 // ServiceNamed returns the service with a name, or nil.

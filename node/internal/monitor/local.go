@@ -43,6 +43,8 @@ type Sources struct {
 	TimelineConflict func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
+	// Diskless is nil on a dedicated controller.
+	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
@@ -199,6 +201,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.Diskless != nil {
+		status.Diskless = s.Diskless()
 	}
 	if s.IdentityProviders != nil {
 		status.IdentityProviders = s.IdentityProviders()

@@ -1,0 +1,157 @@
+package gc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	dialTimeout    = 2 * time.Second
+	reportTimeout  = 2 * time.Minute
+	maxReportBytes = 64 << 10
+)
+
+// report describes the diskless replicas of one broker. It is sent as JSON.
+type report struct {
+	Epoch  uint32  `json:"epoch"`           // the oldest that they reference or accept
+	Holder Replica `json:"holder,omitzero"` // references that epoch, or has caused Error
+	Digest uint64  `json:"digest"`          // the sum of their replicaDigest
+	Error  string  `json:"error,omitempty"`
+}
+
+// Replica identifies a replica of a diskless partition.
+type Replica struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Broker    int32  `json:"broker"`
+}
+
+// ReplicaError reports that a replica holds deletion back.
+type ReplicaError struct {
+	Replica
+	Reason string
+}
+
+// Error implements error.
+func (e *ReplicaError) Error() string {
+	return fmt.Sprintf("%s-%d on broker %d: %s", e.Topic, e.Partition, e.Broker, e.Reason)
+}
+
+func replicaDigest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) uint64 {
+	return xxh3.HashSeed(id.Topic[:], uint64(id.Partition)<<32|uint64(uint32(epoch)))
+}
+
+// eachPartition calls f with each diskless partition, until it returns an error.
+func eachPartition(image *controller.Image, f func(kafkaproto.TopicPartition, *controller.Topic, *controller.Partition) error) error {
+	for t := range image.Topics() {
+		if !config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+			continue
+		}
+		for _, p := range t.Partitions {
+			if err := f(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, t, p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// ServeReport sends this broker's report, and closes the connection.
+func (c *Collector) ServeReport(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	_ = json.NewEncoder(conn).Encode(c.localReport(ctx)) // the collector reports a missing response
+}
+
+func (c *Collector) localReport(ctx context.Context) report {
+	image := c.o.Image() // before the logs are read, so that it bounds every later append
+	r := report{Epoch: diskless.OldestAdmitted(image.UploadEpoch())}
+	err := eachPartition(image, func(id kafkaproto.TopicPartition, t *controller.Topic, p *controller.Partition) error {
+		if !slices.Contains(p.Replicas, c.o.NodeID) {
+			return nil
+		}
+		oldest, err := c.o.Partitions.OldestUploadEpoch(ctx, id, p.LeaderEpoch)
+		if err != nil || oldest < r.Epoch {
+			r.Epoch = oldest
+			r.Holder = Replica{t.Name, int32(p.ID), c.o.NodeID}
+		}
+		r.Digest += replicaDigest(id, p.LeaderEpoch)
+		return errors.Join(err, ctx.Err())
+	})
+	if err != nil {
+		r.Error = err.Error()
+	}
+	return r
+}
+
+// gather returns the report with the oldest epoch. It fails unless every diskless replica of the image is accounted for.
+func (c *Collector) gather(ctx context.Context, image *controller.Image) (report, error) {
+	digests := map[int32]uint64{}
+	_ = eachPartition(image, func(id kafkaproto.TopicPartition, _ *controller.Topic, p *controller.Partition) error {
+		for _, broker := range p.Replicas {
+			digests[broker] += replicaDigest(id, p.LeaderEpoch)
+		}
+		return nil
+	})
+	oldest := report{Epoch: diskless.OldestAdmitted(image.UploadEpoch())}
+	var mu sync.Mutex
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(concurrency)
+	for broker, digest := range digests {
+		requests.Go(func() error {
+			r, err := c.request(ctx, broker)
+			if err == nil && r.Error != "" {
+				return &ReplicaError{r.Holder, r.Error}
+			}
+			if err == nil && r.Digest != digest {
+				err = errors.New("its replicas or their leaders differ from the metadata")
+			}
+			if err != nil {
+				return fmt.Errorf("broker %d has not reported which WAL objects it needs: %w", broker, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if r.Epoch < oldest.Epoch {
+				oldest = r
+			}
+			return nil
+		})
+	}
+	err := requests.Wait()
+	return oldest, err
+}
+
+func (c *Collector) request(ctx context.Context, broker int32) (r report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	if err := ctx.Err(); err != nil {
+		return r, err
+	}
+	if broker == c.o.NodeID {
+		return c.localReport(ctx), nil
+	}
+	conn, err := c.o.Dial(broker, dialTimeout)
+	if err != nil {
+		return r, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	err = json.NewDecoder(io.LimitReader(conn, maxReportBytes)).Decode(&r)
+	return r, err
+}

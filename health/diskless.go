@@ -1,0 +1,33 @@
+package health
+
+var (
+	disklessUnavailable = &Check{"diskless_unavailable", Critical, "Writes or reads of diskless topics are failing",
+		"Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. " +
+			"If a WAL object is lost, put it back, or give up its records with `streambus topic delete-records`", "DisklessUnavailable"}
+	disklessGCBlocked = &Check{"diskless_gc_blocked", Warning, "Old WAL objects of diskless topics are not being deleted",
+		"Start or remove the broker that is named. For a partition, check for failing uploads and hanging transactions", "DisklessGCBlocked"}
+)
+
+// Diskless says what fails for diskless topics on one node. Each field is empty if nothing does.
+type Diskless struct {
+	WriteError string `json:"writeError,omitempty"`
+	ReadError  string `json:"readError,omitempty"`
+	GCError    string `json:"gcError,omitempty"`
+	// GCReplica is the replica that GCError is about, if any.
+	GCReplica *Object `json:"gcReplica,omitempty"`
+}
+
+func (fs *findings) checkDiskless(n *NodeStatus) {
+	d := &n.Diskless
+	if d.WriteError != "" {
+		fs.add(disklessUnavailable, n.object(), "writes: %s", d.WriteError)
+	}
+	if d.ReadError != "" {
+		fs.add(disklessUnavailable, n.object(), "reads: %s", d.ReadError)
+	}
+	if d.GCReplica != nil {
+		fs.add(disklessGCBlocked, *d.GCReplica, "%s", d.GCError)
+	} else if d.GCError != "" {
+		fs.add(disklessGCBlocked, n.object(), "%s", d.GCError)
+	}
+}
