@@ -52,6 +52,8 @@ type (
 	Retain struct {
 		Retention Retention
 		Untiered  int64
+		// View, unless nil, is the result of Machine.View after whose end Untiered was measured.
+		View *Manifest
 	}
 	// Deleted is the result of Delete.
 	Deleted struct{ Names []Name }

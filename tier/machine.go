@@ -426,7 +426,7 @@ func (m *Machine) drop(now kafkaproto.Timestamp) {
 	m.dirty = m.dirty || len(m.manifest.Dropped) > before
 	if page == nil && m.retain != nil && m.readingPage == nil {
 		var to kafkaproto.Offset
-		if to, page = m.manifest.expired(now, m.retain.Retention, m.retain.Untiered); to > m.manifest.Start {
+		if to, page = m.manifest.expired(now, m.retain.Retention, m.retain.untiered(m.manifest)); to > m.manifest.Start {
 			m.emit(MoveStart{to})
 		}
 		if page == nil || to > m.manifest.Start {

@@ -100,7 +100,7 @@ func (w *modelled) run(unclean *int) error {
 		case n < 20:
 			w.offer(l)
 		case n == 20:
-			w.step(l, Retain{Retention{Time: -1, Bytes: int64(w.r.IntN(2000))}, 0})
+			w.step(l, Retain{Retention: Retention{Time: -1, Bytes: int64(w.r.IntN(2000))}, Untiered: 0})
 		case n == 21:
 			if to := l.start + kafkaproto.Offset(w.r.IntN(10)); to <= kafkaproto.Offset(l.high) && l == w.leaders[len(w.leaders)-1] && l.m.Ready() {
 				w.moveStart(l, to)

@@ -19,6 +19,16 @@ type Retention struct {
 	HoldBytes int64
 }
 
+// untiered returns the size of the records after a manifest. That may have newer objects than r.View, for example while
+// it is being written. Counting their records twice would make retention.bytes delete too much.
+func (r *Retain) untiered(m *Manifest) int64 {
+	bytes := r.Untiered
+	for i := len(m.Objects) - 1; r.View != nil && i >= 0 && m.Objects[i].Next > r.View.Next(); i-- {
+		bytes -= int64(m.Objects[i].Size)
+	}
+	return max(bytes, 0)
+}
+
 // trim drops the objects below the log start offset. It returns the page that must be expanded before it can continue,
 // or nil.
 func (m *Manifest) trim(now kafkaproto.Timestamp) *PageRef {

@@ -28,3 +28,16 @@ func TestHoldOverridesRetentionWithinItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionCountsObjectsOfUnwrittenManifestOnce(t *testing.T) {
+	m, _ := New(0, Config{Uploads: 4, Objects: 100, ObjectBytes: 1})
+	m.Step(0, ManifestRead{})
+	for first := range kafkaproto.Offset(3) {
+		put := m.Step(0, Offer{First: first, Next: first + 1, Bytes: 100})[0].(PutObject)
+		m.Step(0, ObjectPut{Object: Object{Name: put.Name, Next: put.Next, Size: 100}})
+	}
+	actions := m.Step(0, Retain{Retention: Retention{Time: -1, Bytes: 200}, Untiered: 300, View: m.View()})
+	if len(actions) != 1 || actions[0] != (MoveStart{1}) {
+		t.Errorf("the actions are %+v, want only the first object to expire", actions)
+	}
+}

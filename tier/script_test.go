@@ -184,7 +184,7 @@ func (s *script) input(t *testing.T, d *datadriven.TestData, l *scripted) Input 
 		if d.HasArg("seconds") {
 			r.Time = time.Duration(number(t, d, "seconds", 0)) * time.Second
 		}
-		return Retain{r, number(t, d, "untiered", 0)}
+		return Retain{Retention: r, Untiered: number(t, d, "untiered", 0)}
 	case "deleted":
 		names := next[Delete](l).Names
 		s.bucket.delete(names)

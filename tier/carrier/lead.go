@@ -349,7 +349,7 @@ func (l *Lead) reconcile() {
 		if held, ok := l.src.(HeldSource); ok {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
-		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next())})
+		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view})
 	}
 	defer l.countWaiting()
 	for s.Copy && l.ctx.Err() == nil {
