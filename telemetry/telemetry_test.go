@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
@@ -101,6 +102,8 @@ func busy(t *testing.T) *Metrics {
 	groups.Failed(3, errors.New("no"))
 	groups.Appended(3, 12, 5)
 	m.DeadLetters(3, nil)
+	m.DisklessRequest(objstore.Request{Call: "list"})
+	m.WatchDiskless(func() diskless.Status { return diskless.Status{} })
 	m.StoreRequest(objstore.Request{Call: "put", Bytes: 5, Took: time.Second})
 	return m
 }

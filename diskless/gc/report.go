@@ -2,6 +2,8 @@ package gc
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/config"
@@ -53,7 +54,8 @@ func (e *ReplicaError) Error() string {
 }
 
 func replicaDigest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) uint64 {
-	return xxh3.HashSeed(id.Topic[:], uint64(id.Partition)<<32|uint64(uint32(epoch)))
+	sum := sha256.Sum256(kafkaproto.AppendInt64s(id.Topic[:], int64(id.Partition), int64(epoch)))
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // eachPartition calls f with each diskless partition, until it returns an error.

@@ -40,6 +40,7 @@ var modules = map[string]struct {
 	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "registry/internal/formats"}, "reads .proto files without protoc; 2 MB of the binary"},
 	"github.com/HdrHistogram/hdrhistogram-go": {[]string{"bench"}, "latency percentiles"},
 	"software.sslmate.com/src/go-pkcs12":      {[]string{"cli"}, "writing stores that Java reads"},
+	"golang.org/x/sync/semaphore":             {[]string{"diskless"}, "limits on the bytes of concurrent transfers"},
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
 	"golang.org/x/sys":                        {[]string{"internal/env", "internal/resources", "broker", "bench/compare", "bench/availability", "bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
 	"golang.org/x/net":                        {[]string{"node"}, "limits the connections of the admin port during the start"},

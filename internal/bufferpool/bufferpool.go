@@ -1,4 +1,5 @@
-// Package bufferpool pools the byte buffers of requests and responses.
+// Package bufferpool pools the byte buffers of requests and responses, for the broker and for reads of diskless
+// topics. It neither zeroes them nor limits their memory: its callers account for what they hold. Start with Get.
 package bufferpool
 
 import (

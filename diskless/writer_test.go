@@ -1,0 +1,135 @@
+package diskless
+
+import (
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+)
+
+func TestUploadsFollowIntervalAndSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		for n := range 100 {
+			c.add(s, n, n+1)
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.Flush(t.Context())
+		if n := c.puts.Swap(0); n != 41 {
+			t.Errorf("%d uploads in 10 s", n)
+		}
+		if c.write(s, 0, 60); c.puts.Load() != 10 {
+			t.Errorf("%d uploads for ten full objects", c.puts.Load())
+		}
+	})
+}
+
+func TestDeliveryKeepsOrderUnderSlowAndLostResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		random := rand.New(rand.NewPCG(1, 2))
+		faults := make([]objstore.Fault, 300)
+		for i := range faults {
+			faults[i] = objstore.Fault{Delay: time.Duration(random.IntN(900)) * time.Millisecond, Lost: i%20 == 3}
+		}
+		c.inject(faults...)
+		c.write(c.service(), 0, 500)
+		if len(c.errs) > 0 {
+			t.Fatal(c.errs[0])
+		}
+		c.inject(objstore.Fault{})
+		reader := c.service()
+		for n := range 500 {
+			c.expect(reader, n)
+		}
+	})
+}
+
+func TestHangingUploadIsHedged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.inject(objstore.Fault{Delay: time.Hour}, objstore.Fault{})
+		if c.write(c.service(), 0, 1); len(c.errs) > 0 {
+			t.Fatal(c.errs[0])
+		}
+		c.expect(c.service(), 0)
+	})
+}
+
+func TestOutageFailsWritesAndEndsWithoutThem(t *testing.T) {
+	for _, fault := range []objstore.Fault{{Delay: time.Hour}, {Status: http.StatusForbidden}, {Lost: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			s := c.service()
+			c.inject(fault)
+			c.write(s, 0, 100)
+			c.add(s, 0, 1)
+			if status := s.Status(); len(c.errs) != 101 || !errors.Is(c.errs[100], kafkaproto.ErrKafkaStorageError) || status.WriteErr == nil {
+				t.Fatalf("%+v: %d errors, status %+v", fault, len(c.errs), status)
+			}
+			c.inject(objstore.Fault{})
+			time.Sleep(uploadTimeout + maxProbeBackoff)
+			if status := s.Status(); status.WriteErr != nil || status.PendingBytes != 0 {
+				t.Fatalf("%+v: after the outage: %+v", fault, status)
+			}
+			c.write(s, 0, 1)
+			c.expect(c.service(), 0)
+		})
+	}
+}
+
+func TestSlowStoreBoundsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.inject(objstore.Fault{Delay: 3 * time.Second})
+		for n := range 200 {
+			c.add(s, n, n+1)
+			if pending := s.Status().PendingBytes; pending > s.o.MemoryBytes/4+11_000 {
+				t.Fatalf("%d bytes are pending", pending)
+			}
+		}
+		if s.Flush(t.Context()); len(c.errs) > 0 {
+			t.Fatalf("one producer must be slowed down, not rejected: %v", c.errs[0])
+		}
+		var producers sync.WaitGroup
+		for range 100 {
+			producers.Go(func() { c.write(s, 0, 1) })
+		}
+		producers.Wait()
+		// At most 25 batches fit into the writer, and 9 callers may wait.
+		if n := len(c.errs); n < 66 || n > 80 || s.Status().WriteErr != errOverloaded {
+			t.Errorf("%d of 100 producers were rejected, status %v", n, s.Status().WriteErr)
+		}
+	})
+}
+
+func TestAdmitRejectsExpiredEpochsAndFailedUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.write(s, 0, 1)
+		c.inject(objstore.Fault{Lost: true})
+		for range 2 { // the second fails without an upload
+			s.Add(t.Context(), batch(0), 0, func(references []byte, _ error) {
+				if !errors.Is(s.Admit(references), ErrUnavailable) {
+					t.Error("a failed upload was admitted")
+				}
+			})
+			s.Flush(t.Context())
+		}
+		for epoch := uint32(1); epoch <= 3; epoch++ {
+			c.epoch.Store(epoch)
+			if err := s.Admit(c.references[0]); (err == nil) != (epoch < 3) {
+				t.Errorf("epoch 1 in epoch %d: %v", epoch, err)
+			}
+		}
+	})
+}
