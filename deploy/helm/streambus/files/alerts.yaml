@@ -179,6 +179,13 @@ groups:
           severity: critical
         annotations:
           summary: "Logins fail, because an LDAP directory or a token issuer is unavailable. Repair the cause that is named: the server, the network, its certificate, or sasl.ldap.bind.password. Clients retry by themselves, and open connections continue for sasl.provider.outage.grace.ms"
+      - alert: StreambusDisklessUnavailable
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"diskless_unavailable\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Writes or reads of diskless topics are failing. Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. If a WAL object is lost, put it back, or give up its records with streambus topic delete-records"
       - alert: StreambusQuorumDegraded
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m
@@ -242,6 +249,13 @@ groups:
           severity: warning
         annotations:
           summary: "Requests to an LDAP directory or a token issuer fail, but some logins still work. Repair the cause that is named: the server, the network, its certificate, or sasl.ldap.bind.password. Clients retry by themselves, and open connections continue for sasl.provider.outage.grace.ms"
+      - alert: StreambusDisklessGCBlocked
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"diskless_gc_blocked\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Old WAL objects of diskless topics are not being deleted. Start or remove the broker that is named. For a partition, check for failing uploads and hanging transactions"
       - alert: StreambusIcebergCommitFailing
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"iceberg_commit_failing\"}) > 0"
         for: 10m
