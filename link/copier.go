@@ -32,7 +32,7 @@ type copier struct {
 
 	// Owned by the goroutine in run.
 	image    *controller.Image
-	fetchers map[int32]*fetcher
+	fetchers map[fetcherKey]*fetcher
 	all      sync.WaitGroup
 
 	mu         sync.Mutex
@@ -83,7 +83,7 @@ const (
 )
 
 func newCopier(s *source) *copier {
-	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), fetchers: map[int32]*fetcher{}}
+	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), fetchers: map[fetcherKey]*fetcher{}}
 }
 
 func (c *copier) run(ctx context.Context) {
@@ -252,10 +252,11 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 		return err
 	}
 	m.verified = false
-	f := c.fetchers[p.Leader]
+	key := fetcherKey{p.Leader, m.P.Diskless()}
+	f := c.fetchers[key]
 	if f == nil {
 		f = newFetcher(c, p.Leader)
-		c.fetchers[p.Leader] = f
+		c.fetchers[key] = f
 		c.all.Go(func() { f.run(ctx) })
 	}
 	c.mu.Lock()

@@ -33,6 +33,12 @@ type fetcher struct {
 	seenSeq                   int // the last copier.confirmSeq that recompare has seen
 }
 
+// fetcherKey gives diskless mirrors fetchers of their own, so that other mirrors never wait for the object store.
+type fetcherKey struct {
+	broker   int32
+	diskless bool
+}
+
 // The max bytes of a fetch, in total and per partition, and its max wait time.
 const (
 	fetchBytes     = 16 << 20
@@ -177,7 +183,11 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		f.sessionEpoch = 0 // the source's session cache is full
 	}
 	parts, bytes := f.partitionsIn(resp)
-	inParallel(parts, maxConcurrentPartitions, func(part *partitionResponse) { part.err = f.applyResponse(ctx, part, sentAt) })
+	concurrency := maxConcurrentPartitions
+	if len(parts) > 0 && parts[0].m.P.Diskless() {
+		concurrency = len(parts) // all wait for the same uploads
+	}
+	inParallel(parts, concurrency, func(part *partitionResponse) { part.err = f.applyResponse(ctx, part, sentAt) })
 	for _, part := range parts {
 		if part.err != nil {
 			f.releaseMirror(part.m, part.err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -39,7 +40,9 @@ func startCluster(t *testing.T, nodes int) *cluster {
 }
 
 func startWith(t *testing.T, o embedded.Options) *cluster {
-	o.Config = map[string]string{"log.cleaner.backoff.ms": "100", "log.retention.check.interval.ms": "100"}
+	properties := map[string]string{"log.cleaner.backoff.ms": "100", "log.retention.check.interval.ms": "100"}
+	maps.Copy(properties, o.Config)
+	o.Config = properties
 	c := &cluster{t: t, Cluster: streambustest.Start(t, o)}
 	c.local = c.client(kgo.ClientID(kafkaproto.CommandLineClient))
 	c.admin = kadm.NewClient(c.local)

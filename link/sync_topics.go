@@ -47,9 +47,15 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 			return nil, err
 		}
 		for _, t := range chunk {
-			if set, ok := configs[t.Name]; ok {
-				p.add(image, t, set)
+			set, ok := configs[t.Name]
+			if !ok {
+				continue
 			}
+			if err := s.adaptDiskless(image, t, set); err != nil {
+				p.rejected = append(p.rejected, err)
+				continue
+			}
+			p.add(image, t, set)
 		}
 	}
 	if s.opened.Paired {

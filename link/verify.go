@@ -172,7 +172,7 @@ var (
 //     describe the same history.
 //   - at < max(ends.Local, m.TieredEnd()): some abandoned records were uploaded to tiered storage or deleted locally,
 //     and a truncation of the local log cannot undo that.
-//   - at == ends.Local && ends.Start < at: the truncation would remove all local records, and leave only tiered ones.
+//   - mayReopen: the truncation would remove all local records, and leave only tiered ones.
 //     Mirror.Cut does not check in that case whether it reopens a transaction whose records are tiered.
 //   - An internal topic with sourceStart < ends.Start: this cluster's coordinator deleted records that were obsolete in
 //     the abandoned history, but the source still has them.
@@ -196,13 +196,14 @@ func (r remote) rollBack(ctx context.Context, resp *kmsg.FetchResponseTopicParti
 	ends, endsErr := m.Ends()
 	compacted, cleaned, err := m.Compaction()
 	recent, markersErr := m.recentMarkers(ends.Local, at)
+	mayReopen, reopenErr := m.mayReopenTiered(ends, at)
 	var obstacle error
-	switch err = errors.Join(err, endsErr, markersErr); {
+	switch err = errors.Join(err, endsErr, markersErr, reopenErr); {
 	case err != nil:
 		return err
 	case m.sourceEpoch <= int32(m.lastEpoch), at >= ends.Next:
 		obstacle = errEpochsRepeat
-	case at < max(ends.Local, m.TieredEnd()), at == ends.Local && ends.Start < at, kafkaproto.InternalTopic(m.Topic) && sourceStart < ends.Start:
+	case at < max(ends.Local, m.TieredEnd()), mayReopen, kafkaproto.InternalTopic(m.Topic) && sourceStart < ends.Start:
 		obstacle = errDeletedLocally
 	}
 	if obstacle != nil || compacted || recent < at {

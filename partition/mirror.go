@@ -124,16 +124,30 @@ func (m Mirror) mutateLog(do func(*log.Log) error) error {
 
 // Append appends the records that the source returned for a fetch at the offset fetched, and returns when they are
 // written. last is their last whole batch, or nil if there is none. An empty log first advances its start offset to the
-// first batch.
+// first batch. A diskless mirror uploads the records, and appends references to them.
 func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkaproto.Batch, err error) {
 	if records, err = appendableBatches(records, replication.Fetch{Offset: fetched, CurrentEpoch: m.Epoch - 1}); err != nil || len(records) == 0 {
 		return nil, err
 	}
 	for remaining := records; len(remaining) > 0; {
 		last, remaining, _ = kafkaproto.NextBatch(remaining) // appendableBatches has verified them
+		if last.IsReference() {
+			return nil, errSourceReference
+		}
+	}
+	size := len(records)
+	if m.P.Diskless() {
+		if records, err = m.upload(records); err != nil {
+			return nil, err
+		}
 	}
 	written := make(chan error, 1)
 	err = m.mutateLog(func(l *log.Log) error {
+		if m.P.Diskless() {
+			if err := m.P.manager.diskless.Admit(records); err != nil {
+				return err
+			}
+		}
 		if ends := l.Ends(); ends.Start == ends.Next {
 			if err := l.AdvanceStart(min(fetched, kafkaproto.Batch(records).BaseOffset())); err != nil {
 				return err
@@ -141,7 +155,7 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 		}
 		done, err := l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Done: func(err error) { written <- err }})
 		if err == nil {
-			m.P.topic.Load().traffic.appended(done.First, done.Last+1, len(records))
+			m.P.topic.Load().traffic.appended(done.First, done.Last+1, size)
 		}
 		return err
 	})
@@ -149,6 +163,24 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 		return last, err
 	}
 	return last, <-written
+}
+
+// errSourceReference rejects a fetched reference, which could point to another topic's records in this cluster's WAL objects.
+var errSourceReference = kafkaproto.ErrCorruptMessage.With("the source returned a batch with an invalid compression type")
+
+// upload returns references to the batches once the object store has them.
+func (m Mirror) upload(batches []byte) (references []byte, err error) {
+	manager := m.P.manager
+	if manager.diskless == nil {
+		return nil, errNoDisklessStore
+	}
+	uploaded := make(chan error, 1)
+	manager.diskless.Add(manager.ctx, batches, 0, func(result []byte, err error) {
+		references = result
+		uploaded <- err
+	})
+	err = <-uploaded
+	return references, err
 }
 
 // AdvanceStart advances the log start offset.
