@@ -10,6 +10,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -39,7 +40,7 @@ type copying struct {
 	firstNewer string
 }
 
-// Copy copies the new tiered objects and backups of a store to another one. An object is copied after those that it refers to, so the copy is
+// Copy copies the new tiered objects, WAL objects and backups of a store to another one. An object is copied after those that it refers to, so the copy is
 // consistent at any moment. Nothing in the destination is deleted, retired, or replaced with an older version, so a cluster may be using it.
 func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64)) (Copied, error) {
 	c := &copying{ctx: ctx, from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
@@ -60,7 +61,7 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 			err = c.mutable(o.Name)
 		case strings.HasSuffix(o.Name, lastSuffix), strings.HasPrefix(o.Name, clustersFolder):
 			last = append(last, o)
-		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder),
+		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+diskless.Folder),
 			strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
 			err = c.object(o)
 		default:

@@ -92,6 +92,16 @@ func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkapro
 	return ReadOf(data, to, release), nil
 }
 
+// ResolvedCRC returns the CRC of the batch that b references, or else its own.
+func (*Service) ResolvedCRC(b kafkaproto.Batch) uint32 {
+	if b.IsReference() {
+		if r, err := decode(b); err == nil {
+			return r.crc
+		}
+	}
+	return b.CRC()
+}
+
 // segmentStepBytes limits the memory that ReadSegment needs beside its result.
 const segmentStepBytes = 4 << 20
 

@@ -72,7 +72,12 @@ func (l *Lead) inheritManifest() ([]byte, objstore.Version, error) {
 func (l *Lead) deriveManifest() (*tier.Manifest, error) {
 	local := localOf(l.src.Log())
 	uploaded, _ := log.Carry(l.src.Log()).Tiered()
-	objects, err := l.ownObjects(local, uploaded.End)
+	end := uploaded.End
+	references := log.Carry(l.src.Log()).HasReferences()
+	if references { // see foreign_references.go
+		end = local.End
+	}
+	objects, err := l.ownObjects(local, end)
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +106,11 @@ func (l *Lead) deriveManifest() (*tier.Manifest, error) {
 		l.unavailable.Store(&err)
 		l.src.Arrived()
 		return nil, err
+	}
+	if references {
+		if m.Objects, err = l.sharedObjects(m.Objects, max(uploaded.End, local.OnDisk)); err != nil {
+			return nil, err
+		}
 	}
 	m.Epochs = epochsOf(l.src.Log(), m.Next())
 	return m, nil

@@ -49,6 +49,11 @@ func (l *Lead) readManifest() (tier.Input, error) {
 		if err := l.confirmAbsent(); err != nil {
 			return nil, err
 		}
+		if l.c.o.InheritsManifests && log.Carry(lg).HasReferences() && local.OnDisk < local.End { // the parent may have tiered them
+			if data, version, err = l.inheritManifest(); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if l.unavailable.Swap(nil) != nil {
 		return nil, ErrMoved // uploads that were in flight may have gone to the wrong store

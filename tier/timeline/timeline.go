@@ -132,6 +132,9 @@ type Descriptor struct {
 	InheritsManifests bool `json:"inheritsManifests,omitempty"`
 	// TakingOver is set from a take-over until the timeline's first heartbeat. The parent's last rounds are those of another cluster.
 	TakingOver bool `json:"takingOver,omitempty"`
+	// InheritsWALFrom is the oldest upload epoch of the ancestors' WAL objects that diskless logs may reference. It is nil if they
+	// reference none, as after a restore.
+	InheritsWALFrom *uint32 `json:"inheritsWalFrom,omitempty"`
 }
 
 // Root returns the prefix of the timeline's objects.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -82,7 +83,7 @@ type Collected struct {
 	Kept    int // still referenced by a descendant
 }
 
-// Collect deletes the objects of a retired timeline, except the tiered objects that its descendants reference. It deletes nothing if a
+// Collect deletes the objects of a retired timeline, except the tiered and WAL objects that its descendants reference. It deletes nothing if a
 // descendant's references cannot be read.
 func Collect(ctx context.Context, s *objstore.Store, retired timeline.Descriptor, progress func(bytes int64)) (c Collected, err error) {
 	var descendants []*references
@@ -108,16 +109,20 @@ func Collect(ctx context.Context, s *objstore.Store, retired timeline.Descriptor
 	return c, s.Delete(ctx, timeline.BackupsFolder+retired.Root())
 }
 
-// references are the tiered objects that one timeline needs. Names are relative to a root.
+// references are the tiered and WAL objects that one timeline needs. Names are relative to a root.
 type references struct {
 	topics  map[string]bool // timeline.Descriptor.Tiered
 	logs    map[string]bool // prefixes that have a manifest
 	objects map[string]bool
 
 	inheritsManifests bool
+	walFrom           *uint32 // timeline.Descriptor.InheritsWALFrom
 }
 
 func (r *references) needs(name string) bool {
+	if epoch, ok := diskless.EpochOf(name); ok {
+		return r.walFrom != nil && epoch >= *r.walFrom
+	}
 	prefix, base := path.Split(name)
 	_, isObject := tier.ParseName(base)
 	inheritable := isObject || r.inheritsManifests && base == tier.ManifestName
@@ -155,6 +160,7 @@ func descendantsOf(ctx context.Context, s *objstore.Store, ancestor timeline.Des
 			continue
 		}
 		r := &references{topics: map[string]bool{}, logs: map[string]bool{}, objects: map[string]bool{}, inheritsManifests: d.InheritsManifests}
+		r.walFrom = d.InheritsWALFrom
 		for _, topic := range d.Tiered {
 			r.topics[topic] = true
 		}
