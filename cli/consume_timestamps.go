@@ -69,7 +69,7 @@ func refetchTimestamps(ctx context.Context, client *kgo.Client, topic [16]byte, 
 			continue
 		}
 		data, err := fetchBatches(ctx, client, topic, first)
-		for kerr.IsRetriable(err) && ctx.Err() == nil { // the leader is changing
+		for kerr.IsRetriable(err) && ctx.Err() == nil { // the leader is changing, or is downloading the records
 			client.ForceMetadataRefresh()
 			time.Sleep(100 * time.Millisecond)
 			data, err = fetchBatches(ctx, client, topic, first)
@@ -119,5 +119,8 @@ func fetchBatches(ctx context.Context, client *kgo.Client, topic [16]byte, from 
 		return nil, fmt.Errorf("no partition in a response with error %d", resp.ErrorCode)
 	}
 	got := &resp.Topics[0].Partitions[0]
+	if got.ErrorCode == 0 && len(got.RecordBatches) == 0 && from.Offset < got.HighWatermark {
+		return nil, kerr.OffsetNotAvailable
+	}
 	return got.RecordBatches, kerr.ErrorForCode(got.ErrorCode)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/health"
 )
 
@@ -86,7 +87,7 @@ func (l TopicList) addConfigs(ctx context.Context, broker *kgo.Broker, timeout t
 	for i := range l {
 		names[i] = l[i].Name
 	}
-	configs, _ := selectedConfigs(ctx, broker, names, "retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable")
+	configs, _ := selectedConfigs(ctx, broker, names, "retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable", config.DisklessKey)
 	for i := range l {
 		c := configs[l[i].Name]
 		l[i].CleanupPolicy = c["cleanup.policy"]
@@ -98,6 +99,9 @@ func (l TopicList) addConfigs(ctx context.Context, broker *kgo.Broker, timeout t
 		}
 		if tiered, err := strconv.ParseBool(c["remote.storage.enable"]); err == nil {
 			l[i].Tiered = &tiered
+		}
+		if config.IsDiskless(c) {
+			l[i].Diskless = new(true)
 		}
 	}
 }

@@ -32,6 +32,7 @@ type TopicSummary struct {
 	RetentionBytes *int64 `json:"retentionBytes,omitempty"`
 	CleanupPolicy  string `json:"cleanupPolicy,omitempty"`
 	Tiered         *bool  `json:"tiered,omitempty"`
+	Diskless       *bool  `json:"diskless,omitempty"` // set only if true
 }
 
 // TopicList is sorted by name.

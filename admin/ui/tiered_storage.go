@@ -63,7 +63,11 @@ func addTieredTopics(v *visit) error {
 		if t.Tiered == nil {
 			unknown++
 		} else if *t.Tiered {
-			list.Table.addRow(cell{Text: t.Name, To: topicPage(t.Name, "/configs")}, number(t.Partitions), size(t.SizeBytes), retention(t))
+			name := cell{Text: t.Name, To: topicPage(t.Name, "/configs")}
+			if t.GetDiskless() {
+				name.Note = "diskless"
+			}
+			list.Table.addRow(name, number(t.Partitions), size(t.SizeBytes), retention(t))
 		}
 	}
 	if unknown > 0 {

@@ -74,7 +74,9 @@ func topics(v *visit) error {
 			list.Form = &form{To: "/topics:delete", Post: true, Button: "Delete selected topics…", Danger: true}
 		}
 		name := cell{Text: t.Name, To: topicPage(t.Name, "")}
-		if t.GetTiered() {
+		if t.GetDiskless() {
+			name.Note = "diskless"
+		} else if t.GetTiered() {
 			name.Note = "tiered"
 		} else if t.Internal || t.Name == topicconfig.Topic {
 			name.Note = "internal"

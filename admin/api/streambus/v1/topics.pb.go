@@ -34,7 +34,7 @@ type ListTopicsRequest struct {
 	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// nextPageToken of the previous page, with the same filter and order.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Also return sizeBytes, retentionMs, retentionBytes, cleanupPolicy and tiered. orderBy accepts the first four, and then implies this.
+	// Also return sizeBytes, retentionMs, retentionBytes, cleanupPolicy, tiered and diskless. orderBy accepts the first four, and then implies this.
 	Details bool `protobuf:"varint,6,opt,name=details,proto3" json:"details,omitempty"`
 	// Treat _schemas as internal, and sort the names of internal topics after all others.
 	UserTopicsFirst bool `protobuf:"varint,7,opt,name=user_topics_first,json=userTopicsFirst,proto3" json:"user_topics_first,omitempty"`
@@ -188,8 +188,10 @@ type Topic struct {
 	// Per partition; -1: unlimited.
 	RetentionBytes *int64  `protobuf:"varint,8,opt,name=retention_bytes,json=retentionBytes,proto3,oneof" json:"retention_bytes,omitempty"`
 	CleanupPolicy  *string `protobuf:"bytes,9,opt,name=cleanup_policy,json=cleanupPolicy,proto3,oneof" json:"cleanup_policy,omitempty"`
-	// remote.storage.enable.
-	Tiered        *bool `protobuf:"varint,10,opt,name=tiered,proto3,oneof" json:"tiered,omitempty"`
+	// remote.storage.enable, which diskless.enable implies.
+	Tiered *bool `protobuf:"varint,10,opt,name=tiered,proto3,oneof" json:"tiered,omitempty"`
+	// diskless.enable. Set only if true.
+	Diskless      *bool `protobuf:"varint,11,opt,name=diskless,proto3,oneof" json:"diskless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +292,13 @@ func (x *Topic) GetCleanupPolicy() string {
 func (x *Topic) GetTiered() bool {
 	if x != nil && x.Tiered != nil {
 		return *x.Tiered
+	}
+	return false
+}
+
+func (x *Topic) GetDiskless() bool {
+	if x != nil && x.Diskless != nil {
+		return *x.Diskless
 	}
 	return false
 }
@@ -2057,7 +2066,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\x11user_topics_first\x18\a \x01(\bR\x0fuserTopicsFirst\"i\n" +
 	"\x12ListTopicsResponse\x12+\n" +
 	"\x06topics\x18\x01 \x03(\v2\x13.streambus.v1.TopicR\x06topics\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xab\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xd9\x03\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
@@ -2072,12 +2081,14 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\x0fretention_bytes\x18\b \x01(\x03H\x02R\x0eretentionBytes\x88\x01\x01\x12*\n" +
 	"\x0ecleanup_policy\x18\t \x01(\tH\x03R\rcleanupPolicy\x88\x01\x01\x12\x1b\n" +
 	"\x06tiered\x18\n" +
-	" \x01(\bH\x04R\x06tiered\x88\x01\x01B\r\n" +
+	" \x01(\bH\x04R\x06tiered\x88\x01\x01\x12\x1f\n" +
+	"\bdiskless\x18\v \x01(\bH\x05R\bdiskless\x88\x01\x01B\r\n" +
 	"\v_size_bytesB\x0f\n" +
 	"\r_retention_msB\x12\n" +
 	"\x10_retention_bytesB\x11\n" +
 	"\x0f_cleanup_policyB\t\n" +
-	"\a_tiered\"X\n" +
+	"\a_tieredB\v\n" +
+	"\t_diskless\"X\n" +
 	"\x15DescribeTopicsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12'\n" +
 	"\x0fwithout_configs\x18\x02 \x01(\bR\x0ewithoutConfigs\"}\n" +
