@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// externalConfigs are set by reassignment tools and by the schema registry. They stay if the spec omits them.
-var externalConfigs = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "schema.registry.owner"}
+// externalConfigs are set by reassignment tools, the schema registry and log.diskless.enable. They stay if the spec omits them.
+var externalConfigs = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "schema.registry.owner", "diskless.enable"}
 
 // retentionConfigs are those whose removal can delete records.
 var retentionConfigs = []string{

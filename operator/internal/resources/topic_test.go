@@ -302,3 +302,9 @@ func topicKilled(f *fixture) {
 		}
 	}
 }
+
+func TestDisklessConfigStaysIfSpecOmitsIt(t *testing.T) {
+	if changes := configChanges(map[string]string{"diskless.enable": "true"}, nil); len(changes) > 0 {
+		t.Errorf("the changes are %+v, which the broker would reject", changes)
+	}
+}
