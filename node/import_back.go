@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -114,8 +115,15 @@ func (w *importRollback) plan() (*disk.Back, error) {
 	if err != nil {
 		return nil, err
 	}
+	image := w.n.quorum.Image()
+	for t := range image.Topics() {
+		if config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+			return nil, fmt.Errorf("topic %s is diskless, and Kafka cannot read its records in the object store: "+
+				"copy the records that you need, then delete the topic", t.Name)
+		}
+	}
 	if imported := w.n.kafka.imported; imported != nil {
-		return imported.PlanBack(origin, w.n.quorum.Image(), w.logOf)
+		return imported.PlanBack(origin, image, w.logOf)
 	}
 	if _, known := origin.Broker(w.n.settings.nodeID); known {
 		return nil, errors.New("the node does not have Kafka's original directories")

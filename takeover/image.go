@@ -122,6 +122,10 @@ func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, 
 			if err := checkConfig(r, key, value); err != nil {
 				return nil, nil, err
 			}
+			if r.Kind == controller.TopicConfig && key == config.DisklessKey {
+				leftOut = append(leftOut, fmt.Sprintf("%s=%s of topic %s is skipped: imported topics are never diskless", key, value, r.Name))
+				continue
+			}
 			events = append(events, &controller.ConfigChanged{Resource: r, Key: key, Value: &value})
 		}
 	}
@@ -134,6 +138,8 @@ func checkConfig(r controller.ConfigResource, key, value string) error {
 		return unsupported(fmt.Sprintf("the config %s of a resource of type %d", key, r.Kind), useNewerRelease)
 	case r.Kind != controller.TopicConfig:
 		return nil
+	case config.IsDiskless(map[string]string{key: value}): // a fork of Kafka, whose log directories lack the records
+		return unsupported("the diskless topic "+r.Name, "migrate with `streambus link create`, which also copies the records in the object store")
 	case key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true"):
 		return unsupported("the tiered topic "+r.Name, "migrate with `streambus link create`, which also copies the remote records. "+
 			"Disabling tiering in Kafka (remote.storage.enable=false with remote.log.delete.on.disable=true) allows the import, "+

@@ -78,6 +78,7 @@ func TestWhatHasNoCounterpartIsRefusedByName(t *testing.T) {
 		"mirror.version=1":          kafka.Feature("mirror.version", 1),
 		"metadata.version=99":       kafka.Feature("metadata.version", 99),
 		"metadata.version=3":        kafka.Feature("metadata.version", 3),
+		"diskless topic orders":     kafka.Record(4, 2, "orders", "diskless.enable", "true"),
 		"tiered topic orders":       kafka.Record(4, 2, "orders", "remote.storage.enable", "TRUE"),
 		"vendor.x of topic orders":  kafka.Record(4, 2, "orders", "vendor.x", "1"),
 		"resource of type 64":       kafka.Record(4, 64, "x", "y", "1"),

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -68,7 +69,8 @@ func OnlyCopy(image *controller.Image, self int32) func(kafkaproto.TopicPartitio
 			return false
 		}
 		t, _ := image.TopicByID(id.Topic)
-		return !strings.EqualFold(strings.TrimSpace(image.Config(controller.TopicConfig, t.Name)["remote.storage.enable"]), "true")
+		configs := image.Config(controller.TopicConfig, t.Name)
+		return !config.IsDiskless(configs) && !strings.EqualFold(strings.TrimSpace(configs["remote.storage.enable"]), "true")
 	}
 }
 

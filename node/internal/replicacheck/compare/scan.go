@@ -111,7 +111,7 @@ func (s *Scanner) Add(b kafkaproto.Batch, aborted bool) (more bool, err error) {
 func (s *Scanner) addRecords(b kafkaproto.Batch) error {
 	q := &s.query
 	producer := mix(uint64(b.ProducerID()), uint64(b.ProducerEpoch())<<2|bit(b.IsControl())<<1|bit(b.IsTransactional()))
-	return kafkaproto.Records(b, func(r kafkaproto.Record) error {
+	return recordsOf(b, func(r kafkaproto.Record) error {
 		if r.Offset < q.From || r.Offset >= q.To || q.Logical && r.Key == nil {
 			return nil
 		}
@@ -127,6 +127,22 @@ func (s *Scanner) addRecords(b kafkaproto.Batch) error {
 		s.page.Fingerprints = fingerprint{r.Offset, key, content<<2 | bit(b.IsControl())<<1 | bit(r.Value == nil)}.appendTo(s.page.Fingerprints)
 		return nil
 	})
+}
+
+// recordsOf is kafkaproto.Records, except that a diskless reference yields its checksum as the value at each of its offsets. Replicas
+// with equal references serve equal records, so the comparison does not read the object store.
+func recordsOf(b kafkaproto.Batch, visit func(kafkaproto.Record) error) error {
+	if !b.IsReference() {
+		return kafkaproto.Records(b, visit)
+	}
+	checksum := binary.BigEndian.AppendUint32(nil, b.CRC())
+	for offset := b.BaseOffset(); offset < b.NextOffset(); offset++ {
+		key := binary.BigEndian.AppendUint64(nil, uint64(offset)) // unique, so that a logical query omits none
+		if err := visit(kafkaproto.Record{Offset: offset, Key: key, Value: checksum}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hash distinguishes null from empty.
