@@ -35,7 +35,7 @@ var releases = []earlierRelease{
 }
 
 // newestLevel is this release's highest streambus.version.
-const newestLevel = 5
+const newestLevel = 6
 
 func lastRelease() earlierRelease { return releases[len(releases)-1] }
 
