@@ -310,6 +310,11 @@ bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the par
 	@go build -o bin/ ./bench/compare
 	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
+.PHONY: bench-diskless
+bench-diskless: build ## Compare diskless and ordinary topics on three nodes with MinIO (ROWS=regexp, ARGS='-batch=64 -minio=PATH')
+	@go build -o bin/ ./bench/compare
+	@exec bin/compare -diskless='$(or $(ROWS),ordinary|tiered|direct|gateway)' -warm-up=14s -duration=20s -streambus='$(BIN)' $(ARGS)
+
 .PHONY: bench-targets
 bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .

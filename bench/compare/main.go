@@ -7,7 +7,7 @@
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
 // suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the README);
-// for -growth (`make bench-growth`) growth.go.
+// for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go.
 package main
 
 import (
@@ -86,6 +86,8 @@ func main() {
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
+	var diskless disklessPlan
+	diskless.addFlags()
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "compare: unexpected argument %q\n", flag.Arg(0))
@@ -104,6 +106,8 @@ func main() {
 		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir)
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)
+	case diskless.rows != "":
+		err = s.diskless(ctx, diskless, plan.rowTimeout)
 	case *targets:
 		err = s.targets(ctx, plan)
 	default:
