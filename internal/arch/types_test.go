@@ -40,11 +40,11 @@ var (
 		"cmd/streambus.app":        183,
 		"controller.Machine":       101,
 		"controller/quorum.Quorum": 127,
-		"link.Service":             160,
-		"link.source":              120,
+		"link.Service":             161,
+		"link.source":              121,
 		"log.Log":                  144,
 		"node.Node":                135,
-		"partition.Partition":      140,
+		"partition.Partition":      141,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Options":    32,
