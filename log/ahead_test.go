@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -85,6 +86,27 @@ func TestNoZerosWhileSyncsAreLarge(t *testing.T) {
 		}
 		if written := writtenFor(100); written < 20*1000 {
 			t.Errorf("only %d bytes were written for small batches: no zeros", written)
+		}
+	})
+}
+
+func TestNoZerosAheadOfReferences(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(func(o *Options) {
+			o.FlushPolicy = FlushAlways
+			o.FileBytes = 16 << 20
+		})
+		l := mustLog(t, e, topic(1, 0))
+		for range 20 {
+			done := make(chan error, 1)
+			reference := kafkaproto.AppendReference(nil, spec{n: 1}.batch(t), []byte("body"))
+			_, err := l.Append(Append{Data: reference, Done: func(err error) { done <- err }})
+			must(t, err)
+			must(t, <-done)
+			flush(t, e)
+		}
+		if written := e.counts.writtenBytes.Load(); written >= 20*1000 {
+			t.Errorf("%d bytes were written for 20 references", written)
 		}
 	})
 }

@@ -124,6 +124,7 @@ type writer struct {
 	wantSync    bool          // request a sync
 	unsynced    int64         // bytes of logs with FlushAlways
 	syncWithin  time.Duration // request a sync after this time at the latest; 0: none
+	hasRecords  bool          // the unsynced bytes are not all references of diskless topics
 	otherPolicy bool          // the group has data of logs without FlushAlways
 }
 
@@ -468,6 +469,7 @@ var zeros [64 << 10]byte
 // If producers wait for the sync of each small write, zeros allocate the blocks of the next writes. A sync that has to allocate blocks or
 // extend the file also waits for the file system's journal: 0.5 instead of 0.23 ms for 78 KB on ext4. Large writes get no zeros, nor do
 // small control frames between them. In a recycled file (recycle.go) the blocks exist, and zeros only fill the last one.
+// References get none either: their producers have waited far longer for an upload.
 //
 // The next sync waits for the zeros, so they have the size of one piece of background work. Another goroutine could not write them
 // unnoticed either, because a sync covers the whole file.
@@ -587,6 +589,7 @@ func (w *writer) publishData(p *framePlan) {
 		}
 		w.wantSync = true
 		w.unsynced += int64(p.header.length)
+		w.hasRecords = w.hasRecords || !kafkaproto.Batch(w.payloads[0]).IsReference()
 	case FlushInterval:
 		w.wantSyncWithin(interval)
 	}
@@ -636,7 +639,7 @@ func (w *writer) publishControl(l *Log) {
 // afterGroup requests the sync that the write group needs, and checks the free disk space after every diskCheckBytes.
 func (w *writer) afterGroup() {
 	if w.unsynced > 0 {
-		w.smallSyncs = w.unsynced <= maxWriteWithZeros && w.e.sync.meanBytes.Load() <= maxSyncWithZeros
+		w.smallSyncs = w.hasRecords && w.unsynced <= maxWriteWithZeros && w.e.sync.meanBytes.Load() <= maxSyncWithZeros
 	} else if w.otherPolicy {
 		w.smallSyncs = false
 	}
@@ -644,6 +647,7 @@ func (w *writer) afterGroup() {
 		w.io.avoidDirect("a topic has another flush policy")
 	}
 	w.otherPolicy = false
+	w.hasRecords = false
 	switch {
 	case w.wantSync:
 		w.wantSync, w.sinceSync = false, 0
