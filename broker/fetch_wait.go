@@ -45,6 +45,8 @@ type fetch struct {
 
 	mu        sync.Mutex // held while partitions are read; guards the session's partitions and the fields below
 	hasRead   bool       // readAll has run once
+	copies    bool       // a partition is diskless, so reading it copies its records
+	measuring bool       // see mayComplete
 	completed bool
 	waiter    *partition.Waiter
 	waiting   []*partition.Partition
@@ -106,11 +108,24 @@ func (f *fetch) readAgain() {
 		return
 	}
 	f.waiter.Arm()
-	if f.readAll() {
+	if f.mayComplete() && f.readAll() {
 		f.finish(false)
 		return
 	}
 	f.releaseReads()
+}
+
+// mayComplete returns false if readAll would copy diskless records only to find that they are less than min.bytes. It
+// reads their references instead, and releases them.
+func (f *fetch) mayComplete() bool {
+	if !f.copies || f.minBytes <= 1 {
+		return true
+	}
+	f.measuring = true
+	enough := f.readAll()
+	f.releaseReads()
+	f.measuring = false
+	return enough
 }
 
 // forceComplete responds with whatever records are available. It is called when max.wait.ms has passed, when the
@@ -236,10 +251,14 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	}
 	maxBytes := min(max(p.maxBytes, 0), budget.bytesLeft())
 	readBytes, references := maxBytes, partition.ResolveReferences
+	copies := f.replica < 0 && p.part.Diskless()
 	if f.r.usesReferences() {
 		references = partition.KeepReferences
-	} else if f.replica < 0 && p.part.Diskless() { // its records are copied into memory
-		readBytes = min(maxBytes, max(budget.pool.recordAllowance()-budget.bytes, 0))
+	} else if copies {
+		readBytes = min(maxBytes, max(budget.pool.recordAllowance()-budget.copied, 0))
+		if f.copies = true; f.measuring {
+			references = partition.KeepReadableReferences
+		}
 	}
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: readBytes, References: references, MinOneBatch: budget.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
@@ -258,6 +277,9 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	}
 	if p.result.Read.Limited && p.result.Read.Bytes == 0 {
 		f.s.memory.responses.filesNeeded.Store(true)
+	}
+	if copies {
+		budget.copied += p.result.Read.Bytes + p.result.ReferencedBytes
 	}
 	budget.add(&p.result, maxBytes)
 }

@@ -19,8 +19,9 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// disklessConn is a connection's state for diskless topics. Only its reader uses it.
+// disklessConn is a connection's state for diskless topics. Only its reader changes it.
 type disklessConn struct {
+	hasUploaded atomic.Bool // see uploadingFrames
 	// On a gateway listener: the validators of the topics that the client has written to since the metadata last changed.
 	validators map[string]partition.Validator
 	imageIndex uint64
@@ -77,7 +78,8 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 	if uploads == 0 {
 		return nil
 	}
-	if uploads == batches { // a slow store must not use up the request memory of ordinary topics
+	c.diskless.hasUploaded.Store(true)
+	if uploads == batches { // the WAL object has a copy
 		dropUnknownTags(req)
 		r.releaseFrame()
 	}

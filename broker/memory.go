@@ -20,6 +20,7 @@ const (
 	requestFrames  poolID = iota // queued.max.request.bytes
 	priorityFrames               // small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers
 	gatewayFrames
+	uploadingFrames       // of gateway connections that write to diskless topics, whose requests may wait for the object store
 	unauthenticatedFrames // frames received before authentication
 
 	// Pools for decoded requests; see admission.go.
@@ -87,6 +88,7 @@ func (m *memoryPools) init(s *Server, budget resources.Memory) {
 	m.pools[requestFrames].Limit = s.limits.queuedRequestBytes
 	m.pools[priorityFrames].Limit = s.limits.queuedRequestBytes / 8
 	m.pools[gatewayFrames].Limit = s.limits.queuedRequestBytes
+	m.pools[uploadingFrames].Limit = s.limits.queuedRequestBytes / 2
 	m.pools[unauthenticatedFrames].Limit = min(unauthenticatedBytes, budget.Requests()/8)
 	for id := writeHandlers; id < numPools; id++ {
 		m.pools[id].Limit = budget.Handlers()

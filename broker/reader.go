@@ -121,6 +121,8 @@ func (fr *frameReader) pool() poolID {
 	switch {
 	case fr.c.authDeadline.Load() != 0:
 		return unauthenticatedFrames
+	case fr.c.diskless.hasUploaded.Load():
+		return uploadingFrames
 	case fr.c.options.Gateway != nil:
 		return gatewayFrames
 	}

@@ -2,10 +2,13 @@ package diskless
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -54,14 +57,28 @@ func (s *Service) Download(unresolved []byte, reader Reader) error {
 	return err
 }
 
+// Uncached returns what Resolve would leave over, without copying or verifying the batches.
+func (s *Service) Uncached(batches []byte) []byte {
+	s.downloads.mu.Lock()
+	defer s.downloads.mu.Unlock()
+	for b := range split(batches) {
+		if b.IsReference() {
+			if r, err := decode(b); err != nil || !s.cache.Has(s.downloads.extentOf(r)) {
+				break
+			}
+		}
+		batches = batches[len(b):]
+	}
+	return batches
+}
+
 // request returns true if the first batch has arrived in the meantime.
 func (d *downloads) request(batches []byte, reader Reader) (cached bool, err error) {
-	var first reference
-	err = errReference
-	for b := range split(batches) {
-		first, err = decode(b)
-		break
+	b, _, err := kafkaproto.NextBatch(batches)
+	if err != nil {
+		return false, err
 	}
+	first, err := decode(b)
 	if err != nil {
 		return false, err
 	}
@@ -72,7 +89,7 @@ func (d *downloads) request(batches []byte, reader Reader) (cached bool, err err
 		return true, nil
 	}
 	if err := d.start(e, first); err != nil {
-		return false, unavailable(err)
+		return false, &batchError{b.BaseOffset(), b.LastOffset(), err}
 	}
 	if !d.active[e][reader] {
 		d.active[e][reader] = true
@@ -134,12 +151,15 @@ func (d *downloads) load(e extent, r reference) error {
 	}
 	defer release()
 	buffer := bytes.NewBuffer(make([]byte, 0, int(e.size)+bytes.MinRead))
-	if _, _, err := s.o.Lineage.Get(s.ctx, d.store, e.name(), int64(e.from), int64(e.size), buffer); err != nil {
+	_, _, err = s.o.Lineage.Get(s.ctx, d.store, e.name(), int64(e.from), int64(e.size), buffer)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) {
+		return cmp.Or(s.o.CheckStore(s.ctx), fmt.Errorf("object %s is %w: %w", e.name(), errLost, err)) // an unmounted store has lost nothing
+	} else if err != nil {
 		return err
 	}
 	data := buffer.Bytes()[:e.size] // the batches that a truncated object lacks fail their checksums
 	if e.oneBatch && !r.matches(data) {
-		return fmt.Errorf("object %s is corrupt at position %d", e.name(), e.from)
+		return fmt.Errorf("object %s is %w: wrong checksum at position %d", e.name(), errLost, e.from)
 	}
 	s.cache.Put(e, data, e.wholeWAL())
 	return nil

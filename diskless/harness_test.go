@@ -97,7 +97,7 @@ func (c *cluster) write(s *Service, from, to int) {
 // expect checks that the nth delivered reference resolves to batch(n).
 func (c *cluster) expect(s *Service, n int) {
 	c.t.Helper()
-	if got, err := s.Await(c.t.Context(), nil, c.references[n]); err != nil || !bytes.Equal(got, batch(n)) {
+	if got, _, err := s.Await(c.t.Context(), nil, c.references[n]); err != nil || !bytes.Equal(got, batch(n)) {
 		c.t.Errorf("reference %d resolves to %d other bytes, error %v", n, len(got), err)
 	}
 }

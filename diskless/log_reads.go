@@ -82,9 +82,10 @@ func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkapro
 			err = errors.New("the log was truncated")
 		}
 		if err == nil {
-			data, err = s.Await(ctx, data, batches)
+			data, _, err = s.Await(ctx, data, batches)
 		}
 		if err != nil {
+			s.ReadFailed(l.ID(), err)
 			release()
 			return nil, err
 		}

@@ -2,7 +2,6 @@ package diskless
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -66,23 +65,20 @@ func (s signal) Arrived() {
 	}
 }
 
-// Await is like Resolve, but waits for the downloads. With an error, it returns the batches before the one that failed.
-func (s *Service) Await(ctx context.Context, dst, batches []byte) ([]byte, error) {
+// Await is like Resolve, but waits for the downloads. It leaves batches over only with an error.
+func (s *Service) Await(ctx context.Context, dst, batches []byte) (out, unresolved []byte, err error) {
 	arrived := make(signal, 1)
 	for {
 		if dst, batches = s.Resolve(dst, batches); len(batches) == 0 {
-			return dst, nil
+			return dst, nil, nil
 		}
 		if err := s.Download(batches, arrived); err != nil {
-			for b := range split(batches) {
-				return dst, fmt.Errorf("offsets %d to %d: %w", b.BaseOffset(), b.LastOffset(), err)
-			}
-			return dst, err
+			return dst, batches, err
 		}
 		select {
 		case <-arrived:
 		case <-ctx.Done():
-			return dst, unavailable(context.Cause(ctx))
+			return dst, batches, unavailable(context.Cause(ctx))
 		}
 	}
 }

@@ -50,7 +50,7 @@ func TestBacklogAboveMemoryIsNotDownloadedForEachPartition(t *testing.T) {
 			}
 			s.Evict(2)
 			synctest.Wait()
-			if files, _ := s.o.Env.FS.List("/cache"); len(files) > 0 || s.Status() != (Status{}) {
+			if files, _ := s.o.Env.FS.List("/cache"); len(files) > 0 || s.Status().CacheMemoryBytes > 0 {
 				t.Errorf("after the eviction: files %v, status %+v", files, s.Status())
 			}
 		})
@@ -87,7 +87,7 @@ func TestCorruptionAffectsOnlyItsBatchUntilRepaired(t *testing.T) {
 			intact := c.bucket.Peek(name)
 			c.bucket.Poke(name, corrupt(bytes.Clone(intact)))
 			s := c.service()
-			got, err := s.Await(t.Context(), nil, bytes.Join(c.references, nil))
+			got, _, err := s.Await(t.Context(), nil, bytes.Join(c.references, nil))
 			if !errors.Is(err, ErrUnavailable) || !bytes.Equal(got, batch(0)) || s.Status().ReadErr == nil {
 				t.Fatalf("%d bytes, error %v", len(got), err)
 			}

@@ -68,13 +68,13 @@ type Segments struct {
 	closed   []segment
 	open     segment // its end is where the scan continues
 	openedAt time.Time
-	newest   kafkaproto.Timestamp
 	round    uint64
 }
 
 type segment struct {
-	end   kafkaproto.Offset
-	bytes int64
+	end    kafkaproto.Offset
+	newest kafkaproto.Timestamp
+	bytes  int64
 }
 
 // NewSegments returns the segments of a log whose leader was just elected.
@@ -100,7 +100,7 @@ func (g *Segments) Due(l *log.Log, from, stable kafkaproto.Offset) (kafkaproto.O
 	now := g.s.o.Env.Clock.Now()
 	err := g.scan(l, stable, min(limits.Bytes, g.s.segments.bytes), now)
 	age := now.Sub(g.openedAt)
-	expired := limits.Retention >= 0 && g.newest >= 0 && now.Sub(time.UnixMilli(int64(g.newest))) > limits.Retention
+	expired := limits.Retention >= 0 && g.open.newest >= 0 && now.Sub(time.UnixMilli(int64(g.open.newest))) > limits.Retention
 	if age >= min(limits.Age, maxSegmentAge) || expired && age >= limits.RetentionInterval || g.round != g.s.rounds.current.Load() {
 		g.closeSegment()
 	}
@@ -125,11 +125,12 @@ func (g *Segments) scan(l *log.Log, stable kafkaproto.Offset, maxBytes int64, no
 		}
 		if g.open.bytes == 0 {
 			g.openedAt = now
-			g.newest = kafkaproto.NoTimestamp
+			g.open.newest = kafkaproto.NoTimestamp
 			g.round = g.s.rounds.current.Load()
 		}
-		g.open = segment{end: b.NextOffset(), bytes: g.open.bytes + size}
-		g.newest = max(g.newest, b.MaxTimestamp())
+		g.open.end = b.NextOffset()
+		g.open.bytes += size
+		g.open.newest = max(g.open.newest, b.MaxTimestamp())
 		if b.IsReference() {
 			r, err := decode(b)
 			if err != nil {
@@ -176,4 +177,15 @@ func (g *Segments) Backlog(from kafkaproto.Offset) (closed int, closedBytes, ope
 		openBytes = g.open.bytes
 	}
 	return closed, closedBytes, openBytes
+}
+
+// Expired returns the end of the leading closed segments whose timestamps are all before a time, or 0.
+func (g *Segments) Expired(before kafkaproto.Timestamp) (end kafkaproto.Offset) {
+	for _, s := range g.closed {
+		if s.newest < 0 || s.newest >= before {
+			break
+		}
+		end = s.end
+	}
+	return end
 }

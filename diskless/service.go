@@ -57,6 +57,7 @@ type Service struct {
 	downloads downloads
 	cache     *cache.Cache[extent]
 	rounds    rounds
+	lost      lostBatches
 	segments  memoryLimit // of ReadSegment
 }
 
@@ -77,6 +78,7 @@ func New(ctx context.Context, o Options) *Service {
 		FS: o.Env.FS, Dir: o.CacheDir, MemoryBytes: 3 * eighth, DiskBytes: o.CacheBytes, Go: s.spawn,
 		Failed: func(err error) { o.Failed("diskless_cache", err) },
 	})
+	s.lost.byLog = map[kafkaproto.TopicPartition]Lost{}
 	s.rounds.maxBytes = max(max(o.CacheBytes, 3*eighth)/4, minRoundBytes)
 	return s
 }
@@ -147,6 +149,7 @@ func (s *Service) Evict(below uint32) {
 type Status struct {
 	// WriteErr and ReadErr say why writes and reads are failing, or have failed within the last seconds.
 	WriteErr, ReadErr error
+	Lost              []Lost
 	// PendingBytes is the size of the batches that wait for an upload.
 	PendingBytes                     int64
 	CacheMemoryBytes, CacheDiskBytes int64
@@ -154,7 +157,7 @@ type Status struct {
 
 // Status returns the current status.
 func (s *Service) Status() Status {
-	status := Status{WriteErr: s.writer.rejected.get(s), ReadErr: s.downloads.lastError()}
+	status := Status{WriteErr: s.writer.rejected.get(s), ReadErr: s.downloads.lastError(), Lost: s.lost.recent(s.o.Env.Clock.Now())}
 	status.CacheMemoryBytes, status.CacheDiskBytes = s.cache.Size()
 	s.writer.mu.Lock()
 	defer s.writer.mu.Unlock()

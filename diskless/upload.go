@@ -17,6 +17,7 @@ const (
 	// An upload has uploadTimeout, plus the transfer time at minUploadRate bytes per second, for maxAttempts attempts.
 	uploadTimeout = 10 * time.Second
 	minUploadRate = 1 << 20
+	congestedRate = 128 << 10
 	maxAttempts   = 3
 	retryBackoff  = 50 * time.Millisecond
 	// An attempt is hedged when it has taken hedgeFactor times the average, and at least minHedgeDelay.
@@ -34,8 +35,10 @@ type uploader struct {
 	checked atomic.Bool  // Options.CheckStore has passed, and no attempt has failed since
 }
 
-func (u *uploader) upload(data []byte) (objectID, error) {
-	id, err := u.hedge(data)
+// upload writes an object. While the store is congested, more transfers would only slow it further, so the upload gets
+// more time instead of a hedge.
+func (u *uploader) upload(data []byte, congested bool) (objectID, error) {
+	id, err := u.hedge(data, congested)
 	if err != nil && u.ctx.Err() == nil {
 		u.s.o.Failed("diskless_upload", err)
 	}
@@ -43,14 +46,18 @@ func (u *uploader) upload(data []byte) (objectID, error) {
 }
 
 // hedge starts another attempt whenever the last one has failed or is slow.
-func (u *uploader) hedge(data []byte) (objectID, error) {
+func (u *uploader) hedge(data []byte, congested bool) (objectID, error) {
 	type result struct {
 		id  objectID
 		err error
 	}
 	ctx, cancel := context.WithCancel(u.ctx)
 	defer cancel()
-	timeout := uploadTimeout + time.Duration(len(data)/minUploadRate)*time.Second
+	rate := minUploadRate
+	if congested {
+		rate = congestedRate
+	}
+	timeout := uploadTimeout + time.Duration(len(data)/rate)*time.Second
 	deadline := u.s.o.Env.Clock.NewTimer(timeout)
 	defer deadline.Stop()
 	next := u.s.o.Env.Clock.NewTimer(0)
@@ -64,7 +71,9 @@ func (u *uploader) hedge(data []byte) (objectID, error) {
 				continue
 			}
 			started++
-			next.Reset(delay)
+			if !congested {
+				next.Reset(delay)
+			}
 			delay *= 2 * hedgeFactor
 			u.s.spawn(func() {
 				id, err := u.attempt(ctx, data)
@@ -110,7 +119,7 @@ func (u *uploader) attempt(ctx context.Context, data []byte) (objectID, error) {
 	if err == nil {
 		err = check()
 	}
-	if err == nil {
+	if err == nil && len(data) > len(objectHeader) { // a probe says nothing about bandwidth
 		u.average.Store((3*u.average.Load() + int64(o.Env.Clock.Now().Sub(began))) / 4)
 	}
 	return id, err

@@ -188,7 +188,8 @@ func (w *writer) startUploads() {
 		o := shift(&w.queued)
 		w.started = append(w.started, o)
 		w.uploading++
-		w.s.spawn(func() { w.upload(o) })
+		congested := w.window == minWindow
+		w.s.spawn(func() { w.upload(o, congested) })
 		w.wake()
 	}
 }
@@ -251,9 +252,9 @@ func (w *writer) fail(err error) {
 	w.deliver()
 }
 
-func (w *writer) upload(o *object) {
+func (w *writer) upload(o *object, congested bool) {
 	began := w.s.o.Env.Clock.Now()
-	id, err := w.s.uploader.upload(o.data)
+	id, err := w.s.uploader.upload(o.data, congested)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.uploading--
@@ -276,7 +277,7 @@ func (w *writer) upload(o *object) {
 // probe uploads an empty WAL object until that succeeds, and then ends the outage.
 func (w *writer) probe() {
 	for retries := 0; env.Sleep(w.s.uploader.ctx, w.s.o.Env.Clock, backoff.Delay(minProbeBackoff, maxProbeBackoff, retries)); retries++ {
-		_, err := w.s.uploader.upload([]byte(objectHeader))
+		_, err := w.s.uploader.upload([]byte(objectHeader), false)
 		w.mu.Lock()
 		w.outage = err
 		w.mu.Unlock()

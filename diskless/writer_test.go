@@ -133,3 +133,20 @@ func TestAdmitRejectsExpiredEpochsAndFailedUploads(t *testing.T) {
 		}
 	})
 }
+
+func TestCongestedStoreGetsNoHedges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.inject(objstore.Fault{Delay: time.Hour})
+		c.write(s, 0, 1)
+		c.inject(objstore.Fault{})
+		time.Sleep(time.Minute)
+		c.inject(objstore.Fault{Delay: 8 * time.Second})
+		c.puts.Store(0)
+		c.write(s, 0, 24)
+		if synctest.Wait(); len(c.references) != 24 || c.puts.Load() != 4 {
+			t.Errorf("%d batches were written with %d uploads", len(c.references), c.puts.Load())
+		}
+	})
+}

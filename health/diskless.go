@@ -13,6 +13,8 @@ type Diskless struct {
 	WriteError string `json:"writeError,omitempty"`
 	ReadError  string `json:"readError,omitempty"`
 	GCError    string `json:"gcError,omitempty"`
+	// Lost lists the partitions whose reads stop at a missing or corrupt object.
+	Lost []Object `json:"lost,omitempty"`
 	// GCReplica is the replica that GCError is about, if any.
 	GCReplica *Object `json:"gcReplica,omitempty"`
 }
@@ -24,6 +26,9 @@ func (fs *findings) checkDiskless(n *NodeStatus) {
 	}
 	if d.ReadError != "" {
 		fs.add(disklessUnavailable, n.object(), "reads: %s", d.ReadError)
+	}
+	for _, o := range d.Lost {
+		fs.add(disklessUnavailable, o, "%s", o.Detail)
 	}
 	if d.GCReplica != nil {
 		fs.add(disklessGCBlocked, *d.GCReplica, "%s", d.GCError)

@@ -22,7 +22,9 @@ func (l *Log) Append(a Append) (Appended, error) {
 	privileged := a.usesReserve(l)
 	writable := func() error { return e.disk.admits(privileged) }
 	err := writable()
-	if err == nil {
+	if err == nil && a.NoWait {
+		e.flow.inFlight.Add(int64(len(a.Data)))
+	} else if err == nil {
 		err = e.flow.admit(len(a.Data), writable)
 	}
 	if err != nil {

@@ -236,6 +236,8 @@ type Append struct {
 	// Unawaited indicates that the caller does not wait for the data to be synced. Under FlushAlways it then shares the
 	// next awaited sync, or is synced after a short delay (unawaitedFlush).
 	Unawaited bool
+	// NoWait exempts a small append from back-pressure, for a caller that must not block.
+	NoWait bool
 	// Done, unless nil, is called once when the engine no longer needs Data: with nil if the batches are readable, and
 	// otherwise with an error. That is the queued position (Log.Positions), so nil does not justify an acknowledgement.
 	// Done runs without the log's locks, on the goroutine that is writing: the writer, the syncer, or a caller of

@@ -85,6 +85,11 @@ func (n *Node) disklessHealth() (h health.Diskless) {
 		status := service.Status()
 		h.WriteError = text(status.WriteErr)
 		h.ReadError = text(status.ReadErr)
+		for _, lost := range status.Lost {
+			if t, ok := image.TopicByID(lost.Log.Topic); ok {
+				h.Lost = append(h.Lost, health.Object{Kind: health.KindPartition, Name: t.Name, Partition: new(int32(lost.Log.Partition)), Detail: text(lost.Err)})
+			}
+		}
 	} else if image.UploadEpoch() > 0 {
 		for t := range image.Topics() {
 			if config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {

@@ -2,8 +2,10 @@ package node
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,13 +27,18 @@ func (z *zones) awaitMetadata() {
 	await(z.t, "the metadata", z.nodes[1:], func(img *controller.Image) bool { return img.LastIndex() >= index })
 }
 
+func (z *zones) shareConsumer(gateway int) *kgo.Client {
+	_, err := z.nodes[1].quorum.Submit(z.t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{
+		{Kind: controller.GroupConfig, Name: "workers", Set: map[string]*string{"share.auto.offset.reset": new("earliest")}},
+	}})
+	z.check(err)
+	z.awaitMetadata()
+	return z.via(gateway, kgo.ConsumeTopics("orders"), kgo.ShareGroup("workers"))
+}
+
 func TestDisklessGatewaySendsNoRecordsBetweenNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		z := startZones(t, nil)
-		_, err := z.nodes[1].quorum.Submit(t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{
-			{Kind: controller.GroupConfig, Name: "workers", Set: map[string]*string{"share.auto.offset.reset": new("earliest")}},
-		}})
-		z.check(err)
 		producer := z.via(1, kgo.TransactionalID("writer"))
 		transaction := func(from, to int, outcome kgo.TransactionEndTry) {
 			z.check(producer.BeginTransaction())
@@ -41,7 +48,7 @@ func TestDisklessGatewaySendsNoRecordsBetweenNodes(t *testing.T) {
 		transaction(0, 3, kgo.TryCommit)
 		z.tierAll()
 		transaction(3, 6, kgo.TryCommit)
-		z.expect(z.via(3, kgo.ConsumeTopics("orders"), kgo.ShareGroup("workers")), 0, 6)
+		z.expect(z.shareConsumer(3), 0, 6)
 		transaction(100, 102, kgo.TryAbort)
 		transaction(6, 7, kgo.TryCommit)
 		for range 2 {
@@ -95,9 +102,8 @@ func TestDisklessClientsNeitherSendNorReceiveReferences(t *testing.T) {
 				t.Errorf("a forged reference has the error code %d", code)
 			}
 			for version := range int16(13) {
-				req := fetchAt([3]int64{})
+				req := fetchOrders()
 				req.Version = version
-				req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
 				_, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, -7))
 				z.check(err)
 				if got := c.receive(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; !strings.Contains(string(got), tracedValue(0)) {
@@ -140,11 +146,46 @@ func TestDisklessQuotasCountRecordBytesBehindGateway(t *testing.T) {
 		if z.dial(1).roundTrip(oneRecordEach(-1, tracedValue(0), 0)).(*kmsg.ProduceResponse).ThrottleMillis == 0 {
 			t.Error("the producer is not throttled")
 		}
-		req := fetchAt([3]int64{})
-		req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
+		req := fetchOrders()
 		c := z.dial(1)
 		if c.roundTrip(req).(*kmsg.FetchResponse).ThrottleMillis == 0 && c.roundTrip(req).(*kmsg.FetchResponse).ThrottleMillis == 0 {
 			t.Error("the consumer is not throttled")
+		}
+	})
+}
+
+func TestDisklessGatewayWithoutStoreReadsFromLeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.produce(z.direct(), 0, 10)
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.expect(z.via(3, kgo.ConsumeTopics("orders")), 0, 10)
+		for _, r := range z.expect(z.shareConsumer(3), 0, 10) {
+			if r.DeliveryCount() != 1 {
+				t.Errorf("offset %d has the delivery count %d", r.Offset, r.DeliveryCount())
+			}
+		}
+	})
+}
+
+// A long upload interval stands in for a slow store.
+func TestDisklessUploadsLeaveGatewayMemoryToOtherConnections(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil, "diskless.upload.interval.ms=10000", "queued.max.request.bytes=4000000", "socket.request.max.bytes=1000000")
+		_, err := z.admin.CreateTopic(t.Context(), 1, 1, nil, "ordinary")
+		z.check(err)
+		z.produce(z.direct(), 0, 1)
+		ordinary := oneRecordEach(1, string(make([]byte, 300_000)), 0)
+		ordinary.Topics[0].Topic = "ordinary"
+		frames := strings.Repeat(string(kmsg.NewRequestFormatter().AppendRequest(nil, ordinary, 1)), 4)
+		for range 12 {
+			c := z.dial(2)
+			c.send(oneRecordEach(1, "waits", 0))
+			go func() { _, _ = c.Write([]byte(frames)) }()
+		}
+		time.Sleep(time.Second)
+		if z.check(produceCode(z.dial(2), ordinary)); z.nodes[2].stores.diskless.Status().PendingBytes == 0 {
+			t.Error("the write has waited for the uploads of other connections")
 		}
 	})
 }

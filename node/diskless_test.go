@@ -269,29 +269,65 @@ func TestDisklessStoreOutageStopsOnlyDisklessWrites(t *testing.T) {
 	})
 }
 
+// startWithLostObject writes three records, of which the leader can read only the last two.
+func startWithLostObject(t *testing.T) *zones {
+	z := startZones(t, nil)
+	producer := z.via(3)
+	z.produce(producer, 0, 1)
+	for _, name := range z.walObjects() {
+		z.check(os.Remove(name))
+	}
+	z.produce(producer, 1, 3)
+	return z
+}
+
+// fetchOrders makes a request for the only partition.
+func fetchOrders() *kmsg.FetchRequest {
+	req := fetchAt([3]int64{})
+	req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
+	return req
+}
+
 func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		z := startZones(t, nil)
-		producer := z.via(3)
-		z.produce(producer, 0, 1)
-		for _, name := range z.walObjects() {
-			z.check(os.Remove(name))
-		}
-		z.produce(producer, 1, 3)
-		req := fetchAt([3]int64{})
-		req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
-		if p := z.dialLeader().roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kerr.KafkaStorageError.Code {
+		z := startWithLostObject(t)
+		if p := z.dialLeader().roundTrip(fetchOrders()).(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kerr.KafkaStorageError.Code {
 			t.Fatalf("the fetch has the error code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
 		}
+		testwait.Until(t, "health names the records", func() bool {
+			return strings.Contains(z.finding("diskless_unavailable"), "orders:0: offsets 0 to 0: object wal/")
+		})
 		z.check(z.alter("segment.ms", new("1")))
 		z.awaitEpochs(5)
-		if got := z.finding("diskless_unavailable"); !strings.Contains(got, "wal/") {
-			t.Fatalf("health does not name the object: %q", got)
-		}
 		_, err := z.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}})
 		z.check(err)
 		z.tierAll()
 		z.expect(z.direct(kgo.ConsumeTopics("orders")), 1, 3)
+	})
+}
+
+func TestDisklessRetentionPassesLostObject(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startWithLostObject(t)
+		z.check(z.alter("retention.ms", new("10000")))
+		z.tierAll()
+		z.check(z.alter("retention.ms", nil))
+		z.produce(z.direct(), 3, 4)
+		z.tierAll()
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 3, 4)
+	})
+}
+
+func TestDisklessFetchWaitsForMinBytes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		c, req := z.dialLeader(), fetchOrders()
+		req.MinBytes = 25_000
+		c.send(req)
+		z.produce(z.via(3), 0, 4)
+		if got := c.receive(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; bytes.Count(got, []byte(tracer)) != 3 {
+			t.Errorf("the response has %d bytes, want three batches", len(got))
+		}
 	})
 }
 
@@ -333,8 +369,7 @@ func TestDisklessLimitsCountRecordBytes(t *testing.T) {
 		z := startZones(t, map[string]string{"internal.segment.bytes": "35000", "retention.bytes": "45000"})
 		z.produce(z.direct(), 0, 3)
 		for _, c := range []gatewayConn{z.dialLeader(), z.dial(3)} {
-			req := fetchAt([3]int64{})
-			req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
+			req := fetchOrders()
 			req.MinBytes = 15_000
 			req.MaxBytes = 25_000
 			if n := len(c.roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches); n/10_000 != 2 {

@@ -138,6 +138,7 @@ func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest
 	a := log.Append{
 		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: p.topic.Load().logAppendTime,
 		Origin: log.OriginClient, Inline: r.Here != nil, Done: pd.logDone,
+		NoWait: pd.uploaded, // one goroutine appends the references of all partitions and directories
 	}
 	if !r.Client {
 		a.Origin = log.OriginCoordinator

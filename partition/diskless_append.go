@@ -42,7 +42,7 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 	pd.publisher = nil
 	pd.uploaded = true
 	later := AppendRequest{
-		Acks: r.Acks, CurrentLeaderEpoch: r.CurrentLeaderEpoch, Client: r.Client, Version: r.Version, TransactionalID: r.TransactionalID,
+		Acks: r.Acks, Timeout: r.Timeout, CurrentLeaderEpoch: r.CurrentLeaderEpoch, Client: r.Client, Version: r.Version, TransactionalID: r.TransactionalID,
 	}
 	service.Add(p.manager.ctx, data, max(r.RequestBytes, len(data)), func(references []byte, err error) {
 		if rejection := p.admit(later.Acks, later.CurrentLeaderEpoch); rejection != nil {
@@ -53,6 +53,7 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 			pd.reject(err)
 			return
 		}
+		pd.deadline = p.manager.elapsed() + max(later.Timeout, 0) // as in Kafka, the timeout is that of the replication
 		p.appendValid(pd, references, &later, p.manager.now())
 	})
 	if release != nil {

@@ -22,8 +22,8 @@ const (
 	ResolveReferences ReferenceMode = iota
 	// KeepReferences returns references, which a gateway resolves.
 	KeepReferences
-	// KeepReadableReferences returns only references that this node can resolve. A share group counts a delivery for each
-	// record that is read, so it must not get any while the object store is down.
+	// KeepReadableReferences returns only references whose records this node has cached, and downloads the others. A share
+	// group counts a delivery for each record that is read, so it must not get any while the object store is down.
 	KeepReadableReferences
 )
 
@@ -37,48 +37,56 @@ func (w downloadWaiter) Arrived() {
 }
 
 // readDiskless is readLog for a consumer. While the first batch is being downloaded, the read is empty, and the waiters
-// fire when it has arrived. referenced is ReadResult.ReferencedBytes.
+// fire when it has arrived. It sets res.ReferencedBytes and res.downloading.
 //
 // It returns OFFSET_MOVED_TO_TIERED_STORAGE rather than download records that are already tiered, because a tiered
 // object has only this partition's records.
-func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode) (read *log.Read, referenced int, err error) {
+func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *ReadResult) (*log.Read, error) {
 	service := p.manager.diskless
 	stored, next, err := diskless.ReadReferences(p.readLog, r)
 	switch {
 	case err != nil:
-		return nil, 0, err
+		return nil, err
 	case !diskless.HasReference(stored):
-		return diskless.ReadOf(stored, next, nil), 0, nil
+		return diskless.ReadOf(stored, next, nil), nil
 	case service == nil:
-		return nil, 0, errNoDisklessStore
+		return nil, errNoDisklessStore
 	}
 	tiered := p.tiering.Load().has(kafkaproto.Batch(stored).LastOffset())
 	size := diskless.RecordBytes(stored)
 	if tiered && mode != ResolveReferences {
-		return nil, 0, kafkaproto.ErrOffsetMovedToTieredStorage
+		return nil, kafkaproto.ErrOffsetMovedToTieredStorage
 	}
 	if mode == KeepReferences {
-		return diskless.ReadOf(stored, next, nil), size - len(stored), nil
+		res.ReferencedBytes = size - len(stored)
+		return diskless.ReadOf(stored, next, nil), nil
 	}
-	records, unresolved := service.Resolve(bufferpool.Get(size)[:0], stored)
+	var records, unresolved []byte
+	if mode == KeepReadableReferences {
+		unresolved = service.Uncached(stored)
+	} else {
+		records, unresolved = service.Resolve(bufferpool.Get(size)[:0], stored)
+	}
+	stored = stored[:len(stored)-len(unresolved)]
 	if len(unresolved) > 0 {
 		next = max(r.From, kafkaproto.Batch(unresolved).BaseOffset())
 		if err = kafkaproto.ErrOffsetMovedToTieredStorage; !tiered {
 			err = service.Download(unresolved, downloadWaiter{p})
+			service.ReadFailed(p.id, err)
+			res.downloading = err == nil
 		}
 		buffer := records // a response is charged for its length, so it must not keep a much larger buffer
 		records = append([]byte(nil), buffer...)
 		bufferpool.Put(buffer)
-		if err != nil && len(records) == 0 {
-			return nil, 0, err
+		if err != nil && len(stored) == 0 {
+			return nil, err
 		}
 	}
 	if mode == KeepReadableReferences {
-		defer bufferpool.Put(records)
-		stored = stored[:len(stored)-len(unresolved)]
-		return diskless.ReadOf(stored, next, nil), len(records) - len(stored), nil
+		res.ReferencedBytes = diskless.RecordBytes(stored) - len(stored)
+		return diskless.ReadOf(stored, next, nil), nil
 	}
-	return diskless.ReadOf(records, next, func() { bufferpool.Put(records) }), 0, nil
+	return diskless.ReadOf(records, next, func() { bufferpool.Put(records) }), nil
 }
 
 // availableDiskless implements Available without a download.

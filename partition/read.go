@@ -93,6 +93,8 @@ type ReadResult struct {
 	More bool
 	// ReferencedBytes is how much larger Read becomes when a gateway resolves its references.
 	ReferencedBytes int
+
+	downloading bool // the next records are not readable yet
 }
 
 // SyncIsDue reports whether a follower must get the result immediately, because it has unsynced records and does not
@@ -190,7 +192,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	var read *log.Read
 	var err error
 	if r.ReplicaID < 0 && p.Diskless() {
-		read, res.ReferencedBytes, err = p.readDiskless(request, r.References)
+		read, err = p.readDiskless(request, r.References, res)
 	} else {
 		read, err = p.readLog(request)
 	}
@@ -224,7 +226,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		res.Aborted = aborted
 	}
 	res.Read = read
-	res.More = read.Next < bound
+	res.More = read.Next < bound && !res.downloading
 }
 
 // readLog reads from the log. If the replica was moved to another directory during the read, it retries there.

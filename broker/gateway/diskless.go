@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,7 +28,7 @@ const (
 	// fallbackTime is how long a connection gets records from the leaders after the gateway has failed to read them.
 	fallbackTime = time.Minute
 	// maxResolving limits the partitions of a response that wait for the store at the same time.
-	maxResolving = 16
+	maxResolving = 32
 )
 
 // UsesReferences reports whether a gateway has marked a request that it forwards. If so, the references in a Produce
@@ -129,34 +130,35 @@ func (c *Client) resolves(image *controller.Image, it item) bool {
 }
 
 // resolve replaces each partition's references with the records, in buffers from get. A partition keeps only the batches
-// before the first that could not be read; complete says for each whether there was none.
+// before the first that could not be read in time. The result has the others.
 //
-// After a failure, the connection leaves the reading to the leaders for a while. They either reach the store, or report
-// the error.
-func (c *Client) resolve(partitions []*[]byte, get func(int) []byte) (complete []bool) {
+// If a download fails, or none arrives, the connection leaves the reading to the leaders for a while. They either reach
+// the store, or report the error.
+func (c *Client) resolve(partitions []*[]byte, get func(int) []byte) (unresolved [][]byte) {
 	ctx, cancel := context.WithCancel(c.draining)
 	defer cancel()
 	defer c.o.Clock.AfterFunc(resolveTimeout, cancel).Stop()
-	complete = make([]bool, len(partitions))
+	unresolved = make([][]byte, len(partitions))
+	var arrived, failed atomic.Bool
 	var downloads errgroup.Group
 	downloads.SetLimit(maxResolving)
 	for i, records := range partitions {
-		var unresolved []byte
 		if diskless.HasReference(*records) {
-			*records, unresolved = c.o.Diskless.Resolve(get(diskless.RecordBytes(*records))[:0], *records)
+			*records, unresolved[i] = c.o.Diskless.Resolve(get(diskless.RecordBytes(*records))[:0], *records)
 		}
-		if complete[i] = len(unresolved) == 0; !complete[i] {
+		if missing := len(unresolved[i]); missing > 0 {
 			downloads.Go(func() (err error) {
-				*records, err = c.o.Diskless.Await(ctx, *records, unresolved)
-				complete[i] = err == nil
+				*records, unresolved[i], err = c.o.Diskless.Await(ctx, *records, unresolved[i])
+				arrived.CompareAndSwap(false, len(unresolved[i]) < missing)
+				failed.CompareAndSwap(false, err != nil && ctx.Err() == nil)
 				return err
 			})
 		}
 	}
-	if downloads.Wait() != nil {
+	if downloads.Wait() != nil && (failed.Load() || !arrived.Load()) {
 		c.fallbackUntil.Store(c.o.Clock.Now().Add(fallbackTime).UnixNano())
 	}
-	return complete
+	return unresolved
 }
 
 func (c *Client) resolveFetch(o outcome) {
@@ -169,21 +171,72 @@ func (c *Client) resolveFetch(o outcome) {
 	c.resolve(partitions, o.frame.borrow)
 }
 
-// resolveShareFetch withholds a partition that is not complete, because a client takes acquired offsets without records
-// for gaps, and acknowledges them. The leader delivers them again when their locks expire.
-func (c *Client) resolveShareFetch(resp *kmsg.ShareFetchResponse) {
-	var partitions []*kmsg.ShareFetchResponseTopicPartition
+// resolve replaces the references in the leaders' responses. Their records are acquired, and each acquisition counts
+// towards the delivery limit, so the gateway fetches those that it cannot download from the leader's cache.
+//
+// If that fails too, it withholds the partition until its locks expire, because a client would take acquired offsets
+// without records for gaps, and acknowledge them.
+func (f *shareFetch) resolve() {
+	type acquired struct {
+		from  *link
+		topic [16]byte
+		*kmsg.ShareFetchResponseTopicPartition
+	}
+	var partitions []acquired
 	var records []*[]byte
-	for _, t := range resp.Topics {
-		for i := range t.Partitions {
-			partitions = append(partitions, &t.Partitions[i])
-			records = append(records, &t.Partitions[i].Records)
+	for _, p := range f.parts {
+		if resp, ok := p.resp.(*kmsg.ShareFetchResponse); ok {
+			for _, t := range resp.Topics {
+				for i := range t.Partitions {
+					partitions = append(partitions, acquired{p.link, t.TopicID, &t.Partitions[i]})
+					records = append(records, &t.Partitions[i].Records)
+				}
+			}
 		}
 	}
-	for i, complete := range c.resolve(records, func(n int) []byte { return make([]byte, n) }) {
-		if !complete {
-			partitions[i].Records = []byte{}
-			partitions[i].AcquiredRecords = nil
+	for i, references := range f.c.resolve(records, func(n int) []byte { return make([]byte, n) }) {
+		p := partitions[i]
+		for len(references) > 0 {
+			before := len(references)
+			p.Records, references = f.fetchFromLeader(p.from, item{topicID: p.topic, partition: p.Partition}, p.Records, references)
+			if len(references) == before {
+				p.Records = []byte{}
+				p.AcquiredRecords = nil
+				break
+			}
 		}
 	}
+}
+
+// fetchFromLeader appends the batches of the first references to dst, as far as one Fetch returns them.
+func (f *shareFetch) fetchFromLeader(leader *link, it item, dst, references []byte) (out, remaining []byte) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = it.partition
+	p.FetchOffset = int64(kafkaproto.Batch(references).BaseOffset())
+	p.PartitionMaxBytes = int32(diskless.RecordBytes(references))
+	req := kmsg.NewPtrFetchRequest()
+	req.Version = 13 // the first with topic IDs
+	req.MinBytes = 1
+	req.MaxWaitMillis = int32(resolveTimeout.Milliseconds())
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: it.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	done := make(chan outcome, 1)
+	leader.send(f.r.Header.ClientID, req, false, func(o outcome) { done <- o })
+	o := <-done
+	if o.err != nil {
+		return dst, references
+	}
+	defer o.frame.release()
+	for _, data := range newFetched(o, time.Time{}).partitions {
+		for fetched := data.RecordBatches; ; {
+			b, rest, err := kafkaproto.NextBatch(fetched)
+			reference, later, end := kafkaproto.NextBatch(references)
+			if err != nil || end != nil || b.BaseOffset() != reference.BaseOffset() {
+				break
+			}
+			dst = append(dst, b...)
+			fetched = rest
+			references = later
+		}
+	}
+	return dst, references
 }

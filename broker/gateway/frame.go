@@ -70,15 +70,15 @@ func newFrameReader(o *Options, nc net.Conn) *frameReader {
 	return r
 }
 
-// read reads a frame of size bytes that holds a response of the same kind and version as resp. With references,
-// it detaches no records.
-func (r *frameReader) read(size int, resp kmsg.Response, references bool) (f *frame, err error) {
+// read reads a frame of size bytes that holds a response of the same kind and version as resp. If the gateway
+// parses the records (diskless.go), it detaches none.
+func (r *frameReader) read(size int, resp kmsg.Response, parsed bool) (f *frame, err error) {
 	f = &frame{o: r.o}
 	switch {
 	case kmsg.Key(resp.Key()) != kmsg.Fetch:
 		f.bytes = make([]byte, size)
 		_, err = io.ReadFull(r.in, f.bytes)
-	case size < minPipedBytes || references:
+	case size < minPipedBytes || parsed:
 		f.bytes = f.borrow(size)
 		_, err = io.ReadFull(r.in, f.bytes)
 	default:

@@ -204,7 +204,7 @@ func (l *link) read(nc net.Conn) error {
 		if first == nil {
 			return errUnexpectedResponse
 		}
-		f, err := r.read(size, first.resp, first.correlation&referencesBit != 0)
+		f, err := r.read(size, first.resp, first.correlation&referencesBit != 0 || l.key.member != member{})
 		if err != nil {
 			return err
 		}

@@ -55,10 +55,10 @@ func (c *Client) shareFetch(r Request, req *kmsg.ShareFetchRequest) {
 	}
 	c.o.Go(func() {
 		f.wait(completed)
-		resp := f.buildResponse()
 		if references {
-			c.resolveShareFetch(resp)
+			f.resolve()
 		}
+		resp := f.buildResponse()
 		if resp.ErrorCode != 0 || req.ShareSessionEpoch == lastEpoch {
 			c.endSession(f.member) // releases the records acquired from the other leaders
 		}

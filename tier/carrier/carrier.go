@@ -84,6 +84,7 @@ type Carrier struct {
 	o                                 Options
 	incarnation                       tier.Incarnation
 	copiers, readers, metadataWorkers pool
+	resolvingCopiers                  pool // see copiersOf
 	copyThrottle, readThrottle        throttle
 	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore
@@ -151,7 +152,7 @@ func (c *Carrier) Close() {
 	}
 	c.reconciling.Lock() // waits for a running reconcile
 	defer c.reconciling.Unlock()
-	for _, p := range []*pool{&c.copiers, &c.readers, &c.metadataWorkers} {
+	for _, p := range []*pool{&c.copiers, &c.resolvingCopiers, &c.readers, &c.metadataWorkers} {
 		p.close()
 	}
 	c.cache.close()

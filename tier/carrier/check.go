@@ -31,7 +31,7 @@ func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, don
 
 // CheckAs is Check for a log that is tiered under another ID (see Settings.Generation).
 func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
-	c.copiers.run(func() {
+	c.copiersOf(lg).run(func() {
 		if stale, _ := c.stale(c.ctx); stale { // check reports an unreachable store
 			done(from) // the timeline's owner may delete the objects
 			return

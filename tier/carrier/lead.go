@@ -216,7 +216,7 @@ func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
 		case tier.TakeBack:
 			l.runAction(m, &l.c.metadataWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
 		case tier.PutObject:
-			l.runAction(m, &l.c.copiers, "upload", func() (tier.Input, error) {
+			l.runAction(m, l.c.copiersOf(l.src.Log()), "upload", func() (tier.Input, error) {
 				in, err := l.upload(a)
 				return in, countAttempt(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
 			})
@@ -350,6 +350,7 @@ func (l *Lead) reconcile() {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
 		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view})
+		l.expireUntiered(m, retention)
 	}
 	defer l.countWaiting()
 	for s.Copy && l.ctx.Err() == nil {

@@ -21,7 +21,7 @@ type Limits struct {
 
 // SetLimits changes the limits.
 func (c *Carrier) SetLimits(l Limits) {
-	for p, maxSize := range map[*pool]int{&c.copiers: l.Copiers, &c.readers: l.Readers, &c.metadataWorkers: l.Clerks} {
+	for p, maxSize := range map[*pool]int{&c.copiers: l.Copiers, &c.resolvingCopiers: l.Copiers, &c.readers: l.Readers, &c.metadataWorkers: l.Clerks} {
 		p.mu.Lock()
 		p.maxSize = max(maxSize, 1)
 		p.mu.Unlock()

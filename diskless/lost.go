@@ -1,0 +1,62 @@
+package diskless
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// maxLostReported limits the partitions in Status.Lost.
+const maxLostReported = 100
+
+// errLost marks a download that the store has answered without the batch.
+var errLost = errors.New("missing or corrupt")
+
+// batchError is the error of Download. It names the offsets, which an operator needs to give up lost records.
+type batchError struct {
+	first, last kafkaproto.Offset
+	cause       error
+}
+
+func (e *batchError) Error() string {
+	return fmt.Sprintf("offsets %d to %d: %v", e.first, e.last, e.cause)
+}
+
+func (e *batchError) Unwrap() error { return unavailable(e.cause) }
+
+// Lost is a partition in which a recent read has stopped at a missing or corrupt object.
+type Lost struct {
+	Log kafkaproto.TopicPartition
+	Err error
+	at  time.Time
+}
+
+type lostBatches struct {
+	mu    sync.Mutex
+	byLog map[kafkaproto.TopicPartition]Lost
+}
+
+// ReadFailed attributes an error of Download or Await to a partition, for Status.Lost.
+func (s *Service) ReadFailed(id kafkaproto.TopicPartition, err error) {
+	if e, ok := errors.AsType[*batchError](err); !ok || !errors.Is(e.cause, errLost) {
+		return
+	}
+	l := &s.lost
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, known := l.byLog[id]; known || len(l.byLog) < maxLostReported {
+		l.byLog[id] = Lost{id, err, s.o.Env.Clock.Now()}
+	}
+}
+
+func (l *lostBatches) recent(now time.Time) []Lost {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.byLog, func(_ kafkaproto.TopicPartition, lost Lost) bool { return now.Sub(lost.at) >= reportTime })
+	return slices.SortedFunc(maps.Values(l.byLog), func(a, b Lost) int { return a.Log.Compare(b.Log) })
+}
