@@ -1,6 +1,7 @@
 package diskless
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -93,14 +94,19 @@ func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkapro
 	return ReadOf(data, to, release), nil
 }
 
-// ResolvedCRC returns the CRC of the batch that b references, or else its own.
-func (*Service) ResolvedCRC(b kafkaproto.Batch) uint32 {
-	if b.IsReference() {
-		if r, err := decode(b); err == nil {
-			return r.crc
-		}
+// SameBatch reports whether a log's batch resolves to the batch with the given header. An append time changes the CRC
+// after the upload, so such a batch is identified by that time, its size and the other header fields.
+func (*Service) SameBatch(b, header kafkaproto.Batch) bool {
+	const afterAttributes = kafkaproto.PrefixLen + 2
+	if !b.IsReference() {
+		return b.CRC() == header.CRC()
 	}
-	return b.CRC()
+	r, err := decode(b)
+	if b.TimestampType() != kafkaproto.LogAppendTime {
+		return err == nil && r.crc == header.CRC()
+	}
+	return err == nil && int(r.length)-len(b) == int(header.Length()-b.Length()) &&
+		bytes.Equal(b[afterAttributes:kafkaproto.BatchHeaderLen], header[afterAttributes:kafkaproto.BatchHeaderLen])
 }
 
 // segmentStepBytes limits the memory that ReadSegment needs beside its result.

@@ -101,6 +101,23 @@ func TestCorruptionAffectsOnlyItsBatchUntilRepaired(t *testing.T) {
 	}
 }
 
+func TestResolvedBatchHasAppendTimeOfReference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.write(s, 0, 1)
+		stored, want := kafkaproto.Batch(c.references[0]), batch(0)
+		if !s.SameBatch(stored, want) || s.SameBatch(stored, batch(1)) {
+			t.Error("SameBatch is wrong without an append time")
+		}
+		stored.StampLogAppendTime(77)
+		want.StampLogAppendTime(77)
+		if got, _ := s.Resolve(nil, stored); !bytes.Equal(got, want) || !s.SameBatch(stored, want) || s.SameBatch(stored, batch(0)) {
+			t.Error("the batch with an append time differs")
+		}
+	})
+}
+
 func TestStoredFormat(t *testing.T) {
 	r := reference{in: extent{wal: objectID{7, [6]byte{0, 2, 3, 4, 5, 6}}, size: 512}, position: 8, length: 256, crc: 0xabcdef01}
 	const want = "01" + "00000008" + "00000100" + "abcdef01" + "00000200" + "00000007" + "000203040506"

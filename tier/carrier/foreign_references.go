@@ -64,7 +64,7 @@ func (s *sharedPrefix) extend(l *Lead, o tier.Object) error {
 			return nil
 		case err != nil:
 			return err
-		case header.BaseOffset() != b.BaseOffset() || header.CRC() != l.c.o.Resolver.ResolvedCRC(b):
+		case header.BaseOffset() != b.BaseOffset() || !l.c.o.Resolver.SameBatch(b, header):
 			return nil
 		}
 		if _, open := s.open[b.ProducerID()]; b.IsControl() {

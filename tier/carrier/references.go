@@ -12,8 +12,8 @@ import (
 type Resolver interface {
 	// ReadSegment returns the batches of the offsets [from, to). It may block on the store.
 	ReadSegment(ctx context.Context, l *log.Log, from, to kafkaproto.Offset) (*log.Read, error)
-	// ResolvedCRC returns the CRC that a batch of the log has once it is resolved.
-	ResolvedCRC(b kafkaproto.Batch) uint32
+	// SameBatch reports whether a batch of the log resolves to the batch with the given header.
+	SameBatch(b, header kafkaproto.Batch) bool
 }
 
 // Segmenter divides such a log into segments by the size of its records. One goroutine at a time calls it.
