@@ -272,8 +272,11 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
-		AdmitProducer: p.s.memory.producerAdmission(p.r, records), RequestBytes: p.r.bytesIn,
-		Reference: p.r.conn.forwarded && p.acceptReference(part, records),
+		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
+		Reference:     p.r.conn.forwarded && p.acceptReference(part, records),
+	}
+	if part.Diskless() {
+		req.HeldBytes = p.r.conn.beginUpload(frame)
 	}
 	if pp != &p.onePartition[0] {
 		req.Done = pp.done

@@ -29,6 +29,17 @@ type disklessConn struct {
 	uploading bool
 }
 
+// beginUpload moves the connection's later requests to uploadingFrames, so that a slow store slows down only the clients
+// that write to it. It returns how much the current frame holds of another pool. A forwarded connection stays where it is,
+// because requests in uploadingFrames wait for it.
+func (c *conn) beginUpload(f *frame) (heldBytes int) {
+	if f.pool == uploadingFrames {
+		return 0
+	}
+	c.diskless.hasUploaded.Store(!c.forwarded)
+	return len(f.buf)
+}
+
 // usesReferences reports whether the request comes from a gateway that sends or resolves references.
 func (r *request) usesReferences() bool {
 	return r.conn.forwarded && gateway.UsesReferences(r.header)
@@ -69,7 +80,7 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 			uploads++
 			pending.Add(1)
 			// The leader rejects the reference of a failed upload, and then keeps the producer's later batches behind its retry.
-			service.Add(c.ctx, data, r.bytesIn, func(references []byte, _ error) {
+			service.Add(c.ctx, data, c.beginUpload(r.frame.Load()), func(references []byte, _ error) {
 				p.Records = references
 				finish()
 			})
@@ -78,7 +89,6 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 	if uploads == 0 {
 		return nil
 	}
-	c.diskless.hasUploaded.Store(true)
 	if uploads == batches { // the WAL object has a copy
 		dropUnknownTags(req)
 		r.releaseFrame()

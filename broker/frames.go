@@ -12,6 +12,7 @@ import (
 type frame struct {
 	buf   []byte
 	refs  atomic.Int32
+	pool  poolID // of the connection when the frame arrived
 	lease fairshare.Lease
 }
 

@@ -13,14 +13,14 @@ import (
 // poolID identifies a pool of request memory. A request that finds its pool exhausted waits. Requests that may depend
 // on each other therefore use different pools: for example, Produce requests must not hold all the memory that the
 // replica fetches which acknowledge them would need.
-type poolID int
+type poolID int32
 
 const (
 	// Pools for frames; see reader.go.
 	requestFrames  poolID = iota // queued.max.request.bytes
 	priorityFrames               // small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers
 	gatewayFrames
-	uploadingFrames       // of gateway connections that write to diskless topics, whose requests may wait for the object store
+	uploadingFrames       // of connections that write to diskless topics, whose requests may wait for the object store
 	unauthenticatedFrames // frames received before authentication
 
 	// Pools for decoded requests; see admission.go.

@@ -161,6 +161,7 @@ func (fr *frameReader) body(size int) (*frame, error) {
 // full size at once if that is at most twice the size of an earlier frame on this connection.
 func (fr *frameReader) reserve(f *frame, size int) error {
 	c, m, pool := fr.c, &fr.c.s.memory, fr.pool()
+	f.pool = pool
 	arrived := fr.w - fr.r
 	if arrived < size {
 		if size <= 2*fr.largest {
@@ -181,7 +182,7 @@ func (fr *frameReader) reserve(f *frame, size int) error {
 		f.resize(size)
 		return nil
 	}
-	if pool == requestFrames && fr.hasPriority(size) {
+	if (pool == requestFrames || pool == uploadingFrames && c.options.Gateway == nil) && fr.hasPriority(size) {
 		if f.lease = m.lease(c, priorityFrames, arrived < size); f.lease.TryGrow(int64(size)) {
 			f.resize(size)
 			return nil

@@ -34,7 +34,7 @@ type Options struct {
 	UploadBytes    int
 	// MemoryBytes is divided among uploads, downloads, the cache and segments on their way to tiered storage.
 	MemoryBytes int64
-	// MaxHeldBytes limits the request memory of the callers that are blocked in Add. Ordinary topics need the rest.
+	// MaxHeldBytes limits the heldBytes of the callers that are blocked in Add while uploads are stalled.
 	MaxHeldBytes int64
 	// CacheDir is created on first use, and must not have files. CacheBytes limits its size.
 	CacheDir   string

@@ -19,6 +19,8 @@ const (
 	slowUpload    = 2 * time.Second
 	// maxQueued is the number of full objects that may wait for the window before Add blocks.
 	maxQueued = 2
+	// stallTime is how long Add blocks without any progress before Options.MaxHeldBytes applies.
+	stallTime = time.Second
 	// entryBytes estimates the memory of a pending append, apart from its batches.
 	entryBytes = 512
 
@@ -26,7 +28,7 @@ const (
 	maxProbeBackoff = time.Second
 )
 
-var errOverloaded = errors.New("the object store accepts records more slowly than producers send them")
+var errOverloaded = errors.New("uploads have stalled, and too many requests are waiting for them")
 
 // writer collects batches in WAL objects. An object is open, then queued, then uploading, and finally delivered: its
 // callbacks run. Uploads finish in any order, but objects are delivered in the order of their creation, so batches reach
@@ -49,7 +51,8 @@ type writer struct {
 	bytes      int64         // of the objects that are not delivered
 	heldBytes  int64         // by the callers that are blocked in Add
 	progress   chan struct{} // closed when those callers should check again; nil without any
-	closedAt   time.Time     // of the previous object
+	progressAt time.Time
+	closedAt   time.Time // of the previous object
 	closedSize int
 	outage     error
 }
@@ -78,7 +81,8 @@ type entry struct {
 // An error is retriable, and done may receive it before Add returns. The references then have the batches' headers, but
 // Admit rejects them.
 //
-// Add blocks while the store is slower than the producers. heldBytes is the memory that the caller holds meanwhile.
+// Add blocks while the store is slower than the producers. heldBytes is the memory that the caller withholds from
+// ordinary topics meanwhile.
 func (s *Service) Add(ctx context.Context, batches []byte, heldBytes int, done func(references []byte, err error)) {
 	w := &s.writer
 	w.mu.Lock()
@@ -111,7 +115,8 @@ func (w *writer) awaitCapacity(ctx context.Context, held int64) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if w.heldBytes > 0 && w.heldBytes+held > w.s.o.MaxHeldBytes {
+		clock := w.s.o.Env.Clock
+		if held > 0 && w.heldBytes > 0 && w.heldBytes+held > w.s.o.MaxHeldBytes && clock.Now().Sub(w.progressAt) >= stallTime {
 			w.rejected.set(w.s, errOverloaded)
 			return errOverloaded
 		}
@@ -121,10 +126,13 @@ func (w *writer) awaitCapacity(ctx context.Context, held int64) error {
 		progress := w.progress
 		w.heldBytes += held
 		w.mu.Unlock()
+		stalled := clock.NewTimer(stallTime)
 		select {
 		case <-progress:
+		case <-stalled.C():
 		case <-ctx.Done():
 		}
+		stalled.Stop()
 		w.mu.Lock()
 		w.heldBytes -= held
 	}
@@ -202,6 +210,7 @@ func shift(objects *[]*object) *object {
 }
 
 func (w *writer) wake() {
+	w.progressAt = w.s.o.Env.Clock.Now()
 	if w.progress != nil {
 		close(w.progress)
 		w.progress = nil

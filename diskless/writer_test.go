@@ -111,6 +111,21 @@ func TestSlowStoreBoundsMemory(t *testing.T) {
 	})
 }
 
+func TestBurstIsSlowedDownWithoutErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.inject(objstore.Fault{Delay: 200 * time.Millisecond})
+		var producers sync.WaitGroup
+		for range 100 {
+			producers.Go(func() { c.write(s, 0, 5) })
+		}
+		if producers.Wait(); len(c.references) != 500 {
+			t.Errorf("%d batches were rejected: %v", len(c.errs), c.errs[0])
+		}
+	})
+}
+
 func TestAdmitRejectsExpiredEpochsAndFailedUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -31,8 +31,8 @@ type AppendRequest struct {
 
 	// Reference is set if Records is the reference to a batch that a gateway has validated and uploaded.
 	Reference bool
-	// RequestBytes is the memory that the caller holds while Append blocks, if that is more than Records.
-	RequestBytes int
+	// HeldBytes is the request memory that ordinary topics lack while Append waits for the object store.
+	HeldBytes int
 
 	// Here is set if the caller's goroutine may write a small append to the log inline. It is notified just before the
 	// records become visible. If it is nil, the log's writer goroutine writes them.

@@ -44,7 +44,7 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 	later := AppendRequest{
 		Acks: r.Acks, Timeout: r.Timeout, CurrentLeaderEpoch: r.CurrentLeaderEpoch, Client: r.Client, Version: r.Version, TransactionalID: r.TransactionalID,
 	}
-	service.Add(p.manager.ctx, data, max(r.RequestBytes, len(data)), func(references []byte, err error) {
+	service.Add(p.manager.ctx, data, r.HeldBytes, func(references []byte, err error) {
 		if rejection := p.admit(later.Acks, later.CurrentLeaderEpoch); rejection != nil {
 			err = rejection
 		}
