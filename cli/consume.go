@@ -145,6 +145,9 @@ func (c *consumption) run(ctx context.Context, t Target) error {
 			if err := c.lookAgain(ctx, t.timeout()); err != nil {
 				return err
 			}
+			if err := c.checkReadable(ctx, client, t.timeout()); err != nil {
+				return err
+			}
 		}
 		if err := c.to.Flush(); err != nil {
 			return err
@@ -275,6 +278,26 @@ func (c *consumption) lookAgain(ctx context.Context, timeout time.Duration) erro
 		case time.Since(c.moved) > timeout:
 			return fmt.Errorf("consume %s, partition %d: %w", c.o.Topic, p, start.Err)
 		}
+	}
+	return nil
+}
+
+// checkReadable ends a read with --until-end that has been stuck at a storage error for the timeout. kgo retries that
+// error forever, without reporting it.
+func (c *consumption) checkReadable(ctx context.Context, client *kgo.Client, timeout time.Duration) error {
+	if !c.o.UntilEnd || time.Since(c.moved) <= timeout {
+		return nil
+	}
+	topics, err := c.admin.ListTopics(ctx, c.o.Topic)
+	for p, s := range c.spans {
+		if err != nil || s.start >= s.end {
+			continue
+		}
+		_, err = fetchBatches(ctx, client, topics[c.o.Topic].ID, &kgo.Record{Topic: c.o.Topic, Partition: p, Offset: s.start})
+		if errors.Is(err, kerr.KafkaStorageError) {
+			return fmt.Errorf("consume %s, partition %d, offset %d (see `streambus cluster health`): %w", c.o.Topic, p, s.start, err)
+		}
+		break // one partition per call, in random order
 	}
 	return nil
 }

@@ -110,6 +110,8 @@ func fetchBatches(ctx context.Context, client *kgo.Client, topic [16]byte, from 
 	p.PartitionMaxBytes = refetchBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = refetchBytes
+	req.MinBytes = 1
+	req.MaxWaitMillis = 500 // for a download from the object store
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: from.Topic, TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := req.RequestWith(ctx, client.Broker(int(leader)))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -293,6 +294,13 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 		z := startWithLostObject(t)
 		if p := z.dialLeader().roundTrip(fetchOrders()).(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kerr.KafkaStorageError.Code {
 			t.Fatalf("the fetch has the error code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
+		}
+		options := cli.NewConsumeOptions("orders")
+		options.UntilEnd = true
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		if _, err := cli.Consume(ctx, target(t, z.nodes[1]), options, io.Discard); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Errorf("consume --until-end: %v", err)
 		}
 		testwait.Until(t, "health names the records", func() bool {
 			return strings.Contains(z.finding("diskless_unavailable"), "orders:0: offsets 0 to 0: object wal/")
