@@ -93,6 +93,9 @@ class Member {
   constructor (consumer, topics, brokerAssigns = false) {
     this.consumer = consumer
     this.inbox = new Inbox()
+    this.lastCommit = null
+    this.offsetFetches = 0
+    this.orderOffsetFetches()
     if (brokerAssigns) {
       this.watchAssignments()
     } else {
@@ -119,6 +122,20 @@ class Member {
     })
   }
 
+  // After a rebalance the library seeks to the committed offsets, also in partitions that it keeps. If a commit overlapped that
+  // OffsetFetch, it would deliver committed records again. So an OffsetFetch waits for the commit in flight, and excludes new ones.
+  orderOffsetFetches () {
+    const fetchOffsets = this.consumer.listCommittedOffsets.bind(this.consumer)
+    this.consumer.listCommittedOffsets = async (options, callback) => {
+      this.offsetFetches++
+      await Promise.allSettled([this.lastCommit])
+      fetchOffsets(options, (error, offsets) => {
+        this.offsetFetches--
+        callback(error, offsets)
+      })
+    }
+  }
+
   async start (topics) {
     const stream = await this.consumer.consume({ topics, mode: 'committed', fallbackMode: 'earliest', autocommit: false })
     // After each rebalance the library begins at what is committed, if something is.
@@ -143,10 +160,11 @@ class Member {
   // The library joins anew for each commit that is refused in a rebalance, which begins another: several members that
   // commit all the time would never come to an end. So there is none between a member's JoinGroup and its assignment.
   async commit (offsets) {
-    if (!this.consumer.isActive()) throw new Error('a rebalance is under way')
-    await this.consumer.commit({
+    if (!this.consumer.isActive() || this.offsetFetches > 0) throw new Error('a rebalance is under way')
+    this.lastCommit = this.consumer.commit({
       offsets: offsets.map(([topic, partition, offset]) => ({ topic, partition, offset, leaderEpoch: -1 }))
     })
+    await this.lastCommit
   }
 
   async close () {
