@@ -81,8 +81,6 @@ var buildRelease sync.Mutex
 // build compiles the release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
 // already has every package that has not changed since.
 func (r earlierRelease) build() (binary string, err error) {
-	buildRelease.Lock()
-	defer buildRelease.Unlock()
 	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", r.commit+"^{commit}").Output()
 	if err != nil {
 		return "", fmt.Errorf("this clone lacks commit %s, release %s, which the test builds: fetch the whole history (git fetch --unshallow)", r.commit, r.name)
@@ -93,6 +91,12 @@ func (r earlierRelease) build() (binary string, err error) {
 	}
 	dir := filepath.Join(cache, "streambus-tests")
 	binary = filepath.Join(dir, "streambus-"+strings.TrimSpace(string(commit)))
+	// Checked before locking too, so that a running test does not wait for the build of another release.
+	if _, err := os.Stat(binary); err == nil {
+		return binary, nil
+	}
+	buildRelease.Lock()
+	defer buildRelease.Unlock()
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
