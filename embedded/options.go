@@ -133,7 +133,11 @@ func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 		properties["schema.registry.listener"] = n.registryPort.addr()
 	}
 	maps.Copy(properties, n.cluster.options.Config)
-	maps.Copy(properties, n.cluster.overrides(n.id).Config)
+	overrides := n.cluster.overrides(n.id)
+	maps.Copy(properties, overrides.Config)
+	for _, listener := range overrides.Listeners {
+		properties["listeners"] += "," + listener
+	}
 	if file := properties["audit.file"]; file != "" && len(n.cluster.nodes) > 1 {
 		properties["audit.file"] = fmt.Sprintf("%s.node-%d", file, n.id) // nodes would overwrite each other's lines
 	}

@@ -9,6 +9,8 @@ import "context"
 type Overrides struct {
 	// Config overrides the cluster's properties.
 	Config map[string]string
+	// Listeners are added to the client listener, each as NAME://host:port.
+	Listeners []string
 	// KeepUnsynced makes a kill in memory end only the process: what it has written survives, as with kill -9.
 	KeepUnsynced bool
 }

@@ -19,14 +19,30 @@ const requestTimeoutMillis = 5000
 type client struct {
 	id      string
 	addrs   []string
-	conns   map[int32]net.Conn
+	conns   map[endpoint]net.Conn
 	down    int32   // the stopped node, or 0
 	outside []int32 // during a liveness phase, the brokers outside the core
 	turn    int
+
+	gateways *gateways
+	gateway  int32 // the node whose gateway listener gets the requests with records, or 0
+}
+
+// endpoint is a node's client listener or its gateway listener.
+type endpoint struct {
+	node    int32
+	gateway bool
+}
+
+func (c *client) dial(to endpoint) (net.Conn, error) {
+	if to.gateway {
+		return c.gateways.dial(to.node)
+	}
+	return net.DialTimeout("tcp", c.addrs[to.node-1], *waitTimeout)
 }
 
 func newClient(addrs []string) *client {
-	return &client{id: "modeltest", addrs: addrs, conns: map[int32]net.Conn{}}
+	return &client{id: "modeltest", addrs: addrs, conns: map[endpoint]net.Conn{}}
 }
 
 func (c *client) close() {
@@ -118,17 +134,18 @@ func send[R kmsg.Response](c *client, to destination, req kmsg.Request) (R, erro
 	if err != nil {
 		return resp, err
 	}
-	conn := c.conns[node]
+	via := c.route(node, kmsg.Key(req.Key()))
+	conn := c.conns[via]
 	if conn == nil {
-		if conn, err = net.DialTimeout("tcp", c.addrs[node-1], *waitTimeout); err != nil {
+		if conn, err = c.dial(via); err != nil {
 			return resp, err
 		}
-		c.conns[node] = conn
+		c.conns[via] = conn
 	}
 	if err := c.roundTrip(conn, req, resp); err != nil {
 		conn.Close()
-		delete(c.conns, node)
-		return resp, fmt.Errorf("%s to node %d: %w", kmsg.NameForKey(req.Key()), node, err)
+		delete(c.conns, via)
+		return resp, fmt.Errorf("%s to node %d: %w", kmsg.NameForKey(req.Key()), via.node, err)
 	}
 	return resp, nil
 }
@@ -143,13 +160,22 @@ func call[R kmsg.Response](c *client, to destination, req kmsg.Request, code fun
 }
 
 func (c *client) roundTrip(conn net.Conn, req kmsg.Request, resp kmsg.Response) error {
+	if err := c.writeRequest(conn, req); err != nil {
+		return err
+	}
+	return readResponse(conn, resp)
+}
+
+func (c *client) writeRequest(conn net.Conn, req kmsg.Request) error {
 	if err := conn.SetDeadline(time.Now().Add(*waitTimeout)); err != nil {
 		return err
 	}
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id))
-	if _, err := conn.Write(formatter.AppendRequest(nil, req, 0)); err != nil {
-		return err
-	}
+	_, err := conn.Write(formatter.AppendRequest(nil, req, 0))
+	return err
+}
+
+func readResponse(conn net.Conn, resp kmsg.Response) error {
 	var size uint32
 	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
 		return err

@@ -40,6 +40,9 @@ func (r *run) finalChecks() {
 	}
 	r.awaitFullISR()
 	r.verifyConsistency()
+	if r.diskless != nil {
+		r.verifyWALObjectsExpire()
+	}
 }
 
 // withEachLeader makes each node in turn the leader of all its replicas, and so the coordinator of all groups and transactions.

@@ -99,7 +99,7 @@ func (r *run) verifyCluster() {
 		return err
 	})
 	for _, t := range r.topics {
-		r.awaitConfigs(kmsg.ConfigResourceTypeTopic, t.name, t.config.properties())
+		r.awaitConfigs(kmsg.ConfigResourceTypeTopic, t.name, t.properties())
 	}
 	for _, p := range r.partitions() {
 		r.verify(p, readOptions{})

@@ -61,6 +61,7 @@ type topic struct {
 	config     topicConfig
 	delayMs    int64 // delivery.delay.ms
 	evicted    bool  // some records may be only in the object store
+	diskless   bool
 	partitions []*partition
 }
 

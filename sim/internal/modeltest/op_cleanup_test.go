@@ -51,7 +51,7 @@ func (op *applyRetention) apply(r *run) {
 	if !original.deletes() {
 		return
 	}
-	if r.tiering[p.topic.id] != notTiered && p.firstOpen(0) != never {
+	if r.tieringOf(p.topic) != notTiered && p.firstOpen(0) != never {
 		return // as in Kafka, records expire only after their upload, which stops at the last stable offset
 	}
 	if r.tables[p.topic.id].isEnabled() && p.firstOpen(0) != never {

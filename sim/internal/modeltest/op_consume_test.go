@@ -125,7 +125,11 @@ func (r *run) fetch(leader destination, p *partition, level isolation, offset in
 	part.PartitionMaxBytes = cmp.Or(maxBytes, 32<<20)
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 16
-	if p.topic.evicted && offset < min(p.end, p.firstOpen(0)) { // the response is empty until the leader has loaded the object
+	stored := min(p.end, p.firstOpen(0))
+	if p.topic.diskless && level == readUncommitted {
+		stored = p.end
+	}
+	if p.topic.evicted && offset < stored { // the response is empty until the leader has loaded the object
 		req.MinBytes = 1
 		req.MaxWaitMillis = 500
 	}

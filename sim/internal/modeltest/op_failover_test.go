@@ -92,7 +92,7 @@ func (r *run) cleanedTopics() map[string]bool {
 		names[tp.name] = true
 	}
 	for _, p := range r.partitions() {
-		if p.deletedTo > 0 || r.tiering[p.topic.id] != notTiered || p.topic.hasRecord(func(rec *record) bool { return rec.compactable || rec.expiresAt != never }) {
+		if p.deletedTo > 0 || r.tieringOf(p.topic) != notTiered || p.topic.hasRecord(func(rec *record) bool { return rec.compactable || rec.expiresAt != never }) {
 			names[p.name] = true
 		}
 	}

@@ -68,7 +68,7 @@ func (op *mixFlushPolicies) generate(g *generator) {
 }
 
 func (op *mixFlushPolicies) apply(r *run) {
-	if r.dir != "" || r.store != nil || r.hosts != nil {
+	if r.dir != "" || r.recovery || r.hosts != nil {
 		return // the kills need disks in memory, and those plans have faults of their own
 	}
 	r.startAllNodes()

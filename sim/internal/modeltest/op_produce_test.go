@@ -80,6 +80,10 @@ func (c *client) sendProduce(leader destination, req *kmsg.ProduceRequest) (base
 	if err != nil {
 		return 0, err
 	}
+	return produceResult(resp)
+}
+
+func produceResult(resp *kmsg.ProduceResponse) (base int64, err error) {
 	result := resp.Topics[0].Partitions[0]
 	err = kerr.ErrorForCode(result.ErrorCode)
 	if err != nil && result.ErrorMessage != nil {

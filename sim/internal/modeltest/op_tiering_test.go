@@ -15,6 +15,14 @@ const (
 	evict     tiering = "evict" // uploaded records leave the disks at once
 )
 
+// tieringOf counts a diskless topic as tiered: it drops its references as soon as tiered objects have the records.
+func (s *site) tieringOf(t *topic) tiering {
+	if t.diskless {
+		return evict
+	}
+	return s.tiering[t.id]
+}
+
 // setTiering switches a topic's tiered storage on or off. Switching it off deletes the records that are only in the store.
 type setTiering struct {
 	Topic int `json:",omitempty"`
@@ -28,7 +36,7 @@ func (op *setTiering) generate(g *generator) {
 func (op *setTiering) apply(r *run) { r.setTiering(r.topic(op.Topic), op.Mode) }
 
 func (r *run) setTiering(t *topic, mode tiering) {
-	if mode == r.tiering[t.id] {
+	if t.diskless || mode == r.tiering[t.id] {
 		return
 	}
 	r.tiering[t.id] = mode
@@ -62,14 +70,14 @@ func (op *offload) generate(g *generator) { op.target = g.target() }
 
 func (op *offload) apply(r *run) {
 	p := r.partition(op.target)
-	if r.tiering[p.topic.id] == notTiered {
+	if r.tieringOf(p.topic) == notTiered {
 		r.setTiering(p.topic, evict)
 	}
 	r.offload(p)
 }
 
 func (r *run) offload(p *partition) {
-	mode := r.tiering[p.topic.id]
+	mode := r.tieringOf(p.topic)
 	if mode == notTiered || p.topic.config.LongSegments || p.firstOpen(0) != never {
 		return
 	}

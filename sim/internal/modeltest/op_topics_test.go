@@ -43,6 +43,15 @@ func (c topicConfig) properties() map[string]string {
 	}
 }
 
+// properties includes those that are fixed at creation.
+func (t *topic) properties() map[string]string {
+	all := t.config.properties()
+	if t.diskless {
+		all["diskless.enable"] = "true"
+	}
+	return all
+}
+
 // topic returns a topic, after creating it if necessary.
 func (r *run) topic(n int) *topic {
 	if r.topics[n] == nil {
@@ -84,12 +93,16 @@ func (op *createTopic) generate(g *generator) {
 
 func (op *createTopic) apply(r *run) {
 	(&deleteTopic{op.Topic}).apply(r)
-	t := &topic{name: fmt.Sprint("t", op.Topic), config: op.topicConfig}
+	t := &topic{name: fmt.Sprint("t", op.Topic), config: op.topicConfig, diskless: r.diskless.includes(op.Topic)}
+	if t.diskless {
+		t.config.Policy = "delete"
+		t.evicted = true
+	}
 	spec := kmsg.CreateTopicsRequestTopic{
 		Topic: t.name, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: op.Replicas}},
 	}
-	for name, value := range op.properties() {
+	for name, value := range t.properties() {
 		spec.Configs = append(spec.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: requestTimeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{spec}}
@@ -171,7 +184,7 @@ func (r *run) configure(t *topic, c topicConfig) {
 	if t.config.compacts() && !t.config.KeepTombstones && (!c.compacts() || c.KeepTombstones) {
 		r.volumes.snapshot = nil // unsupported: a replica judges by the current config whether it has missed tombstones
 	}
-	if r.tiering[t.id] != notTiered || r.link != nil && r.link.standby.tiering[t.id] != notTiered {
+	if r.tieringOf(t) != notTiered || r.link != nil && r.link.standby.tiering[t.id] != notTiered {
 		c.Policy = "delete" // tiered topics can't be compacted
 	}
 	if c != t.config {

@@ -49,12 +49,13 @@ func (op *loseMarkers) generate(g *generator) {
 }
 
 func (op *loseMarkers) apply(r *run) {
-	if r.store != nil || r.link != nil {
+	if r.recovery || r.link != nil {
 		return // backups and mirrors would keep the topic
 	}
 	old, next := op.Nodes[0], op.Nodes[1]
 	r.startAllNodes()
-	(&createTopic{uncleanTopic, []int32{old, next}, topicConfig{Policy: "delete"}}).apply(r)
+	// With short segments, the markers of a diskless topic would survive in tiered objects.
+	(&createTopic{uncleanTopic, []int32{old, next}, topicConfig{Policy: "delete", LongSegments: r.diskless.includes(uncleanTopic)}}).apply(r)
 	p := r.partition(target{Topic: uncleanTopic})
 	write := func(writes []txnWrite) {
 		for _, w := range writes {
@@ -154,18 +155,41 @@ func (r *run) compareTransactions(p *partition) {
 			if _, err := r.listOffset(broker(node), p.topicPartition, readUncommitted, latestTimestamp); err != nil {
 				return err
 			}
-			resp, err := r.fetch(broker(node), p, readCommitted, 0, 0)
-			if err != nil {
-				return retryOn(err, kerr.OffsetNotAvailable)
-			}
-			views[node] = fmt.Sprintf("high watermark %d, last stable offset %d, aborted", resp.HighWatermark, resp.LastStableOffset)
-			for _, txn := range resp.AbortedTransactions {
-				views[node] += fmt.Sprintf(" (producer %d from %d)", txn.ProducerID, txn.FirstOffset)
-			}
-			return nil
+			var err error
+			views[node], err = r.fetchTransactions(broker(node), p)
+			return retryOn(err, kerr.OffsetNotAvailable)
 		})
 		if first := nodeIDs[0]; views[node] != views[first] {
 			r.failf("replicas agree on transactions", "%v: node %d has %s; node %d has %s", p, first, views[first], node, views[node])
+		}
+	}
+}
+
+// fetchTransactions describes a partition's offsets and aborted transactions. A diskless partition may need several fetches.
+func (r *run) fetchTransactions(leader broker, p *partition) (string, error) {
+	var abortedTxns []string
+	for offset := int64(0); ; {
+		resp, err := r.fetch(leader, p, readCommitted, offset, 0)
+		if err != nil {
+			return "", err
+		}
+		for _, txn := range resp.AbortedTransactions {
+			abortedTxns = append(abortedTxns, fmt.Sprintf("producer %d from %d", txn.ProducerID, txn.FirstOffset))
+		}
+		batches, err := decodeBatches(resp.RecordBatches)
+		r.must("batches are valid", err)
+		if len(batches) > 0 {
+			offset = batches[len(batches)-1].next()
+		}
+		if offset >= resp.LastStableOffset {
+			if p.topic.diskless { // each fetch that overlaps a transaction lists it
+				slices.Sort(abortedTxns)
+				abortedTxns = slices.Compact(abortedTxns)
+			}
+			return fmt.Sprintf("high watermark %d, last stable offset %d, aborted %q", resp.HighWatermark, resp.LastStableOffset, abortedTxns), nil
+		}
+		if len(batches) == 0 {
+			return "", fmt.Errorf("fetch at offset %d returns nothing, but %v is stable up to %d", offset, p, resp.LastStableOffset)
 		}
 	}
 }

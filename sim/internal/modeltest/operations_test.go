@@ -91,6 +91,14 @@ var delayOperations = []operationKind{{prototype: &delayDelivery{}}, {prototype:
 // icebergOperations give all clusters of the plan a warehouse.
 var icebergOperations = []operationKind{{prototype: &setIceberg{}}}
 
+// disklessOperations are for plans that begin with useDiskless.
+var disklessOperations = []operationKind{
+	{prototype: &useGateway{}, enabled: 0.7, weight: 3},
+	{prototype: &interruptUpload{}, enabled: 0.9, weight: 5},
+	{prototype: &collectGarbage{}, enabled: 0.6, weight: 1},
+	{prototype: &storeOutage{}, enabled: 0.7, weight: 3},
+}
+
 // livenessOperations follow the other operations of a plan. Each is a liveness phase: see liveness_test.go.
 var livenessOperations = []operationKind{
 	{prototype: &cutLinks{}, enabled: 1, weight: 5},
@@ -102,7 +110,8 @@ var livenessOperations = []operationKind{
 }
 
 var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
-	flushOperations, uncleanOperations, livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
+	flushOperations, uncleanOperations, disklessOperations, livenessOperations,
+	[]operationKind{{prototype: &dedicateControllers{}}, {prototype: &useDiskless{}}})
 
 type operationKind struct {
 	prototype operation

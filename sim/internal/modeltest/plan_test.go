@@ -134,6 +134,9 @@ func hasLiveness(seed uint64) bool { return seed%10 == 6 && !slices.Contains(fix
 
 func generatePlan(seed uint64) plan {
 	g := newGenerator(seed)
+	if hasDiskless(seed) {
+		g.topics = 2 // so that transactions and groups span both kinds of topic
+	}
 	kinds := g.enable(operations)
 	var p plan
 	for i := range g.topics {
@@ -182,6 +185,9 @@ func generatePlan(seed uint64) plan {
 	}
 	if hasMixedFlushPolicies(seed) {
 		p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(flushOperations))
+	}
+	if hasDiskless(seed) {
+		p = g.addDiskless(p)
 	}
 	if hasLiveness(seed) {
 		if g.oneIn(2) {

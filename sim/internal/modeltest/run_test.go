@@ -66,26 +66,31 @@ type run struct {
 
 // environment is the part of a run that outlives its clusters.
 type environment struct {
-	t         *testing.T
-	log       *slog.Logger
-	batches   int          // the last batch ID
-	store     *objectStore // nil unless the plan has recovery operations
-	warehouse string       // its URL; empty unless the plan has Iceberg operations
-	backups   bool
-	hungDisks bool           // the plan has disk operations
-	slowWALs  bool           // the plan has flush operations
-	liveness  *livenessSetup // nil unless the plan has liveness operations
-	onDisk    bool           // new clusters are not in memory, because the plan writes to their directories
-	directIO  bool           // the WAL is written with O_DIRECT
-	points    []*restorePoint
-	timelines map[*site]backup.Selection
+	t           *testing.T
+	log         *slog.Logger
+	batches     int          // the last batch ID
+	store       *objectStore // nil unless the plan has recovery or diskless operations
+	diskless    *useDiskless // nil unless the plan has it
+	recovery    bool         // the plan has recovery operations other than store outages
+	keepObjects atomic.Bool  // nodes start with the default remote.log.delete.delay.ms, even with diskless topics
+	warehouse   string       // its URL; empty unless the plan has Iceberg operations
+	backups     bool
+	hungDisks   bool           // the plan has disk operations
+	slowWALs    bool           // the plan has flush operations
+	liveness    *livenessSetup // nil unless the plan has liveness operations
+	onDisk      bool           // new clusters are not in memory, because the plan writes to their directories
+	directIO    bool           // the WAL is written with O_DIRECT
+	points      []*restorePoint
+	timelines   map[*site]backup.Selection
 
 	difference atomic.Pointer[string] // the first one that a replica check has logged
 }
 
 func newRun(t *testing.T, p plan) *run {
 	r := &run{environment: &environment{t: t, log: slog.Default(), timelines: map[*site]backup.Selection{}}, model: newModel()}
-	if p.count(recoveryOperations) > 0 {
+	r.setUpDiskless(p)
+	r.recovery = p.count(recoveryOperations) > p.count([]operationKind{{prototype: &storeOutage{}}})
+	if p.count(recoveryOperations) > 0 || r.diskless != nil {
 		r.store = r.startStore()
 		r.backups = p.count(backupOperations) > 0
 	}

@@ -29,6 +29,7 @@ var (
 	checkMemory  = flag.Bool("memory", true, "run the memory check, which takes about half of a seed's CPU time")
 	onlyRecovery = flag.Bool("recovery", false, "run only the seeds with tiering, backups or links")
 	onlyIceberg  = flag.Bool("iceberg", false, "run only the seeds with Iceberg topics")
+	onlyDiskless = flag.Bool("diskless", false, "run only the seeds with diskless topics")
 	onlyLiveness = flag.Bool("liveness", false, "run only the seeds with a liveness phase")
 	plantedBug   = flag.Int("planted", 0, "number of the bug in internal/planted that TestPlan injects; needs -tags=plantedbugs")
 	planFile     = flag.String("plan", "", "file with the operations for TestPlan")
@@ -64,6 +65,16 @@ func TestFixedSeeds(t *testing.T) {
 	}
 }
 
+// shortPlan is the only plan in testdata that runs with -short, because each starts a cluster.
+const shortPlan = "diskless.plan"
+
+func TestDisklessPlan(t *testing.T) {
+	t.Parallel()
+	if f := execute(t, readPlan(t, filepath.Join("testdata", shortPlan)), *waitTimeout, false); f != nil {
+		t.Error(f.output)
+	}
+}
+
 // TestRegressions runs the minimised plans of fixed faults.
 func TestRegressions(t *testing.T) {
 	if testing.Short() {
@@ -75,6 +86,9 @@ func TestRegressions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range files {
+		if file.Name() == shortPlan {
+			continue
+		}
 		t.Run(file.Name(), func(t *testing.T) {
 			t.Parallel()
 			if f := execute(t, readPlan(t, filepath.Join("testdata", file.Name())), *waitTimeout, false); f != nil {
@@ -93,7 +107,7 @@ func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 		all = append(all, readPlan(t, file)...)
 	}
 	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations, uncleanOperations,
-		flushOperations) {
+		flushOperations, disklessOperations) {
 		if all.count([]operationKind{k}) == 0 {
 			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
 		}
@@ -115,7 +129,8 @@ func TestRandomSeeds(t *testing.T) {
 		wg.Go(func() {
 			for more := true; more; more = time.Now().Before(deadline) && (*keepGoing || !t.Failed()) {
 				seed := first + next.Add(1) - 1
-				if *onlyRecovery && !hasRecovery(seed) || *onlyIceberg && !hasIceberg(seed) || *onlyLiveness && !hasLiveness(seed) {
+				if *onlyRecovery && !hasRecovery(seed) || *onlyIceberg && !hasIceberg(seed) || *onlyLiveness && !hasLiveness(seed) ||
+					*onlyDiskless && !hasDiskless(seed) {
 					continue
 				}
 				started.Add(1)

@@ -58,14 +58,19 @@ func (r *run) startSite(name, dir string) *site {
 	if r.hungDisks {
 		config["log.dir.stall.timeout.ms"] = "1000"
 	}
-	if r.hungDisks || r.store != nil {
+	if r.hungDisks || r.recovery {
 		ctx = env.WithFSWrapper(ctx, disks.wrap)
 	}
-	if r.slowWALs && r.store == nil {
+	if r.slowWALs && !r.recovery {
 		ctx = env.WithFSWrapper(ctx, func(node int, inner env.FS) env.FS { return disks.wrap(node, volumes.wrap(node, inner)) })
 	}
 	overrides := new(overrides)
 	ctx = pernode.WithOverrides(ctx, overrides.of)
+	gateways := new(gateways)
+	if r.diskless != nil {
+		ctx = pernode.WithOverrides(ctx, func(node int) pernode.Overrides { return r.withDiskless(overrides.of(node)) })
+		ctx = env.WithNetWrapper(ctx, gateways.wrap)
+	}
 	if name == cloneSite {
 		ctx = env.WithIsolation(ctx)
 	}
@@ -86,6 +91,7 @@ func (r *run) startSite(name, dir string) *site {
 		s.hosts = hosts
 	}
 	s.overrides = overrides
+	s.gateways = gateways
 	s.tables = map[[16]byte]*table{}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {

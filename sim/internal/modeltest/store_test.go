@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/johannesboyne/gofakes3"
@@ -30,6 +31,9 @@ type objectStore struct {
 	url    string          // for the nodes
 	direct *objstore.Store // for the operator's tools, without faults
 	bucket *bucket
+
+	walEpochs sync.Map // by root: the upload epoch of the latest WAL upload
+	hold      atomic.Pointer[uploadHold]
 
 	mu         sync.RWMutex
 	mounted    *bucket
@@ -67,6 +71,17 @@ func (r *run) startStore() *objectStore {
 }
 
 func (s *objectStore) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if root, epoch, ok := parseWALName(req.URL.Path); ok && req.Method == http.MethodPut {
+		s.walEpochs.Store(root, epoch)
+		if h := s.hold.Load(); h != nil && h.takes(root) {
+			h.serve(w, req, s.serve)
+			return
+		}
+	}
+	s.serve(w, req)
+}
+
+func (s *objectStore) serve(w http.ResponseWriter, req *http.Request) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if time.Now().Before(s.faultUntil) {
