@@ -36,12 +36,17 @@ func TestEveryClientWorksOnThreeNodes(t *testing.T) {
 
 // everydayWork runs the scenario with each client and notes its steps.
 func everydayWork(t *testing.T, sys system, clients []client, run func(client) *clientRun) {
+	runScenarioParts(t, sys, clients, run, (*scenario).times, (*scenario).transactions, (*scenario).groups)
+}
+
+// runScenarioParts has each client create a topic, produce and consume, and then run the given parts.
+func runScenarioParts(t *testing.T, sys system, clients []client, run func(client) *clientRun, parts ...func(*scenario)) {
 	t.Run("client", func(t *testing.T) { // so that the brokers outlive the parallel tests
 		for _, c := range clients {
 			t.Run(c.Name, func(t *testing.T) {
 				t.Parallel()
 				s := &scenario{t: t, sys: sys, client: c, admin: kadm.NewClient(openClient(t, sys)), run: run(c)}
-				s.all()
+				s.all(parts)
 			})
 		}
 	})
@@ -60,7 +65,7 @@ type scenario struct {
 	run    *clientRun
 }
 
-func (s *scenario) all() {
+func (s *scenario) all(parts []func(*scenario)) {
 	s.d = startDriver(s.t, s.sys, s.client)
 	s.run.is(s.d)
 	topic := s.topic("work")
@@ -73,9 +78,9 @@ func (s *scenario) all() {
 	}
 	s.configs(topic)
 	s.records(topic)
-	s.times()
-	s.transactions()
-	s.groups()
+	for _, part := range parts {
+		part(s)
+	}
 	s.d.t = s.t
 	s.d.quit()
 }

@@ -80,6 +80,9 @@ var gateTests = []string{
 	"TestABackupBringsAClusterBack",
 	"TestRehearse/raft",
 
+	// Diskless topics
+	"TestDisklessRecordsAndTransactions",
+
 	// Schema registry and Iceberg topics
 	"TestSchemaRegistryClients/franz-go",
 	"TestIcebergReaders/transactions",

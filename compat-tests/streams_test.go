@@ -14,13 +14,13 @@ import (
 // application and the broker are killed by turns. In the end the counts are those of a plain count.
 func TestStreamsCountsEachWordOnce(t *testing.T) {
 	t.Parallel()
-	countWithStreams(t, "classic")
+	countWithStreams(t, "classic").verify()
 }
 
 // TestStreamsCountsEachWordOnceWithTasksOfTheBroker is the same with the protocol of KIP-1071.
 func TestStreamsCountsEachWordOnceWithTasksOfTheBroker(t *testing.T) {
 	t.Parallel()
-	countWithStreams(t, "streams", soonGivenUp...)
+	countWithStreams(t, "streams", soonGivenUp...).verify()
 }
 
 // soonGivenUp expires members of streams groups after 10 s. A starved JVM can miss the heartbeats of a shorter session, and Kafka Streams
@@ -30,7 +30,8 @@ var soonGivenUp = []string{
 	"--set", "group.streams.min.heartbeat.interval.ms=100", "--set", "group.streams.heartbeat.interval.ms=500",
 }
 
-func countWithStreams(t *testing.T, protocol string, flags ...string) {
+// countWithStreams returns the broker, which still runs.
+func countWithStreams(t *testing.T, protocol string, flags ...string) *broker {
 	const partitions = 2
 	needJava(t)
 	kills, lines := killsAndInput(t, 800)
@@ -57,7 +58,7 @@ func countWithStreams(t *testing.T, protocol string, flags ...string) {
 			}
 		}
 	}
-	b.verify()
+	return b
 }
 
 func countWords(lines [][]byte) (counts map[string]int64, total int64) {
