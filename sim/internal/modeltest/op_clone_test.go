@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/tier/timeline"
@@ -56,7 +58,11 @@ func (op *startClone) apply(r *run) {
 	clone.restartProducers()
 	clone.verifyCluster()
 	for _, p := range clone.partitions() {
-		clone.writePlain(p, "ab", nil)
+		if p.topic.diskless && !op.First {
+			clone.verifyUploadIsRejected(p)
+		} else {
+			clone.writePlain(p, "ab", nil)
+		}
 		clone.deleteRecords(p, op.Percent)
 		if op.First {
 			clone.offload(p)
@@ -74,6 +80,18 @@ func (op *startClone) apply(r *run) {
 	r.writeEverywhere()
 	r.verifyCluster()
 	clone.killAll()
+}
+
+// verifyUploadIsRejected writes to a diskless partition of a cluster that does not own its timeline.
+func (r *run) verifyUploadIsRejected(p *partition) {
+	const check = "only the timeline's owner uploads"
+	r.await(check, func() error {
+		base, err := r.sendProduce(p, produceRequest(p, r.newBatch(p, "ab", nil).encode(noProducer, -1)))
+		if err == nil {
+			r.failf(check, "%v has acknowledged offset %d", p, base)
+		}
+		return ignore(err, kerr.KafkaStorageError)
+	})
 }
 
 func (r *run) takeOverFrom(clone *site) {
