@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // These tests run the scenarios of other files on brokers that make every new topic diskless.
@@ -29,7 +30,7 @@ func disklessClients(t *testing.T) []client {
 	return slices.DeleteFunc(slices.Clone(allClients(t)), func(c client) bool { return !full && !slices.Contains(gateClients, c.Name) })
 }
 
-// mustBeDiskless checks that the nodes have uploaded WAL objects, and that every user topic is diskless except for the compacted
+// mustBeDiskless checks that every user topic has diskless.enable=true and writes to WAL objects, except for the compacted
 // changelogs of Kafka Streams.
 func mustBeDiskless(t *testing.T, sys system, nodes ...*broker) {
 	t.Helper()
@@ -47,14 +48,27 @@ func mustBeDiskless(t *testing.T, sys system, nodes ...*broker) {
 			t.Errorf("%s is not diskless (error: %v)", topic.Name, topic.Err)
 		}
 	}
-	var uploaded float64
+	// A crash resets the metric, so the scenario's own records may not show in it.
+	const size = 10_000
+	var probes []*kgo.Record
+	for _, name := range names {
+		probes = append(probes, &kgo.Record{Topic: name, Value: make([]byte, size)})
+	}
+	before := uploadedBytes(t, nodes)
+	noError(t, openClient(t, sys, kgo.ProducerBatchCompression(kgo.NoCompression())).ProduceSync(t.Context(), probes...).FirstErr())
+	if got := uploadedBytes(t, nodes) - before; got < size*len(names) {
+		t.Errorf("%d bytes were uploaded for %d records of %d bytes", got, len(names), size)
+	}
+}
+
+func uploadedBytes(t *testing.T, nodes []*broker) (sum int) {
+	const sample = `streambus_diskless_bytes_total{operation="put"}`
 	for _, b := range nodes {
-		uploaded += metric(t, b, `streambus_diskless_bytes_total{operation="put"}`)
+		if strings.Contains(b.metricsPage(), sample) { // absent until the node's first upload
+			sum += int(metric(t, b, sample))
+		}
 	}
-	if uploaded == 0 {
-		t.Error("no WAL object was uploaded")
-	}
-	t.Logf("%d diskless topics, %.0f bytes in WAL objects", len(names), uploaded)
+	return sum
 }
 
 // TestDisklessRecordsAndTransactions runs the quick part of the client scenario, with the default upload interval.
