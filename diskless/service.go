@@ -23,7 +23,9 @@ type Options struct {
 	// that the cluster has been using.
 	Store      *objstore.Store
 	CheckStore func(context.Context) error
-	Lineage    timeline.Lineage
+	// CheckShared returns an error unless the other nodes use the same store. It must pass once.
+	CheckShared func(context.Context) error
+	Lineage     timeline.Lineage
 	// Epoch returns the upload epoch in this node's latest metadata. It advances every EpochInterval.
 	Epoch         func() uint32
 	EpochInterval time.Duration

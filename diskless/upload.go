@@ -31,8 +31,9 @@ type uploader struct {
 	s       *Service
 	ctx     context.Context
 	store   *objstore.Store
-	average atomic.Int64 // duration of recent successful attempts
-	checked atomic.Bool  // Options.CheckStore has passed, and no attempt has failed since
+	average atomic.Int64             // duration of recent successful attempts
+	checked atomic.Bool              // Options.CheckStore has passed, and no attempt has failed since
+	last    atomic.Pointer[objectID] // nil until an attempt has succeeded
 }
 
 // upload writes an object. While the store is congested, more transfers would only slow it further, so the upload gets
@@ -43,6 +44,14 @@ func (u *uploader) upload(data []byte, congested bool) (objectID, error) {
 		u.s.o.Failed("diskless_upload", err)
 	}
 	return id, err
+}
+
+// LastUpload returns the name of the last WAL object that this node has written, or "".
+func (s *Service) LastUpload() string {
+	if id := s.uploader.last.Load(); id != nil {
+		return id.name()
+	}
+	return ""
 }
 
 // hedge starts another attempt whenever the last one has failed or is slow.
@@ -121,6 +130,12 @@ func (u *uploader) attempt(ctx context.Context, data []byte) (objectID, error) {
 	}
 	if err == nil && len(data) > len(objectHeader) { // a probe says nothing about bandwidth
 		u.average.Store((3*u.average.Load() + int64(o.Env.Clock.Now().Sub(began))) / 4)
+	}
+	if err == nil && u.last.Load() == nil {
+		err = o.CheckShared(ctx)
+	}
+	if err == nil {
+		u.last.Store(&id)
 	}
 	return id, err
 }

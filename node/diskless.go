@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/diskless/gc"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
@@ -29,6 +30,9 @@ func (n *Node) openDiskless(tieredCacheDir string, checkStore func(context.Conte
 	n.stores.lineage = timeline.LineageOf(image.ClusterID(), image.Timeline().ID, image.Timeline().Ancestors)
 	n.stores.diskless = diskless.New(n.ctx, diskless.Options{
 		Env: n.o.Env, Store: n.stores.store, CheckStore: checkStore, Lineage: n.stores.lineage,
+		CheckShared: func(ctx context.Context) error {
+			return ownership.CheckShared(ctx, n.o.Env.Clock, n.stores.store, n.stores.lineage[0])
+		},
 		Epoch:         func() uint32 { return n.quorum.LatestImage().UploadEpoch() },
 		EpochInterval: c.Duration("diskless.gc.interval.ms"), Forked: image.Timeline().InheritsManifests,
 		UploadInterval: c.Duration("diskless.upload.interval.ms"), UploadBytes: c.Int("diskless.upload.bytes"),

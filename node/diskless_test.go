@@ -84,6 +84,9 @@ func (z *zones) start(id int) {
 	if id > 1 {
 		settings = append(settings, "controller.quorum.bootstrap.servers="+clusterAddr(z.t, z.nodes[1]))
 	}
+	for i := range settings {
+		settings[i] = strings.ReplaceAll(settings[i], "{id}", fmt.Sprint(id))
+	}
 	e := bubble.Env(z.t)
 	e.FS = z.disks[id]
 	e.Net = tracingNet{e.Net, &z.crossed}
@@ -267,6 +270,26 @@ func TestDisklessStoreOutageStopsOnlyDisklessWrites(t *testing.T) {
 		z.produce(z.via(3), 2, 3)
 		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 3)
 		testwait.Until(t, "the finding clears", func() bool { return z.finding("diskless_unavailable") == "" })
+	})
+}
+
+func TestDisklessNodesMustShareTheirStore(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		if err := errors.Join(os.Mkdir(dir+"/1", 0o700), os.Mkdir(dir+"/2", 0o700), os.Mkdir(dir+"/3", 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		z := startZones(t, nil, "remote.log.storage.url=file://"+dir+"/{id}")
+		if err := produceCode(z.dialLeader(), oneRecordEach(-1, "only here", 0)); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Fatalf("a write to a private store: %v", err)
+		}
+		testwait.Until(t, "health names the cause", func() bool { return strings.Contains(z.finding("diskless_unavailable"), "share one store") })
+		z.check(os.CopyFS(dir+"/2/timelines", os.DirFS(dir+"/1/timelines"))) // as if node 2 had been the active controller
+		producer := z.direct()
+		testwait.Until(t, "the collector notices", func() bool {
+			z.produce(producer, 0, 1)
+			return strings.Contains(z.finding("diskless_gc_blocked"), "broker 2 may use another store")
+		})
 	})
 }
 

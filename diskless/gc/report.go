@@ -33,6 +33,8 @@ type report struct {
 	Holder Replica `json:"holder,omitzero"` // references that epoch, or has caused Error
 	Digest uint64  `json:"digest"`          // the sum of their replicaDigest
 	Error  string  `json:"error,omitempty"`
+	// LastUpload lets the collector check that both use the same store.
+	LastUpload string `json:"lastUpload,omitempty"`
 }
 
 // Replica identifies a replica of a diskless partition.
@@ -85,6 +87,9 @@ func (c *Collector) ServeReport(ctx context.Context, conn net.Conn) {
 func (c *Collector) localReport(ctx context.Context) report {
 	image := c.o.Image() // before the logs are read, so that it bounds every later append
 	r := report{Epoch: diskless.OldestAdmitted(image.UploadEpoch())}
+	if service := c.o.Partitions.Diskless(); service != nil {
+		r.LastUpload = service.LastUpload()
+	}
 	err := eachPartition(image, func(id kafkaproto.TopicPartition, t *controller.Topic, p *controller.Partition) error {
 		if !slices.Contains(p.Replicas, c.o.NodeID) {
 			return nil
@@ -128,6 +133,9 @@ func (c *Collector) gather(ctx context.Context, image *controller.Image) (report
 			if err != nil {
 				return fmt.Errorf("broker %d has not reported which WAL objects it needs: %w", broker, err)
 			}
+			if err := c.checkSameStore(ctx, image, r.LastUpload); err != nil {
+				return fmt.Errorf("broker %d may use another store than broker %d, which cannot read its last upload: %w", broker, c.o.NodeID, err)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if r.Epoch < oldest.Epoch {
@@ -138,6 +146,15 @@ func (c *Collector) gather(ctx context.Context, image *controller.Image) (report
 	}
 	err := requests.Wait()
 	return oldest, err
+}
+
+// checkSameStore looks for another broker's object, if that is too recent to have been deleted.
+func (c *Collector) checkSameStore(ctx context.Context, image *controller.Image, name string) error {
+	if epoch, ok := diskless.EpochOf(name); !ok || epoch < diskless.OldestAdmitted(image.UploadEpoch()) {
+		return nil
+	}
+	_, err := c.o.Store.Get(ctx, c.o.Root+"/"+name, 0, 1, io.Discard)
+	return err
 }
 
 func (c *Collector) request(ctx context.Context, broker int32) (r report, err error) {

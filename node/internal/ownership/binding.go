@@ -20,6 +20,8 @@ import (
 const (
 	minBindBackoff = 100 * time.Millisecond
 	maxBindBackoff = 30 * time.Second
+	// descriptorTimeout covers one retry of the active controller's first write.
+	descriptorTimeout = 7 * time.Second
 )
 
 // BindingOptions configure a Binding. All are required.
@@ -142,4 +144,19 @@ func (b *Binding) writeMarker(ctx context.Context) error {
 		b.trusted.Store(true)
 	}
 	return err
+}
+
+// CheckShared returns an error unless an active controller has written the timeline's descriptor to the store. A Binding
+// cannot tell whether the nodes share a store, because each may write the marker to its own before the first tiered topic.
+func CheckShared(ctx context.Context, clock env.Clock, store *objstore.Store, root string) error {
+	for deadline := clock.Now().Add(descriptorTimeout); ; {
+		_, err := store.Get(ctx, timeline.Folder+root, 0, -1, io.Discard)
+		if !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+		if clock.Now().After(deadline) || !env.Sleep(ctx, clock, retryInterval) {
+			return fmt.Errorf("%s lacks the object %s%s, which the active controller writes: all nodes, including controllers, must share one store",
+				store, timeline.Folder, root)
+		}
+	}
 }
