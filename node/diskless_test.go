@@ -26,6 +26,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 // zones are three nodes with gateways, and the diskless topic orders, whose only partition node 2 leads.
@@ -317,6 +318,10 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 		z := startWithLostObject(t)
 		if p := z.dialLeader().roundTrip(fetchOrders()).(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kerr.KafkaStorageError.Code {
 			t.Fatalf("the fetch has the error code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
+		}
+		store := z.nodes[1].stores.store
+		if found, err := carrier.Verify(t.Context(), store, true, func(int64) {}); err != nil || found.WALObjects != 2 {
+			t.Errorf("verify skipped %d WAL objects, error %v", found.WALObjects, err)
 		}
 		options := cli.NewConsumeOptions("orders")
 		options.UntilEnd = true

@@ -37,6 +37,10 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems),
 		Warnings: chunks.Warnings, Newest: chunks.Newest,
 	}
+	if found.WALObjects > 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("%d WAL objects of diskless topics were not verified, because only the brokers know which are needed; "+
+			"`streambus cluster health` reports lost ones", found.WALObjects))
+	}
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {
 			v.Problems = append(v.Problems, err.Error())

@@ -26,6 +26,7 @@ type Verified struct {
 	Logs, Objects int
 	Bytes         int64
 	Unnamed       int // unreferenced objects: orphans and dropped objects, which are deleted later
+	WALObjects    int // of diskless topics; they are not verified
 	Problems      []string
 }
 
@@ -45,6 +46,9 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		}
 		archived.add(o)
 		prefix, name := path.Split(o.Name)
+		if path.Base(prefix) == "wal" {
+			v.found.WALObjects++
+		}
 		if _, ok := tier.ParseName(name); !ok && name != tier.ManifestName || !strings.Contains(prefix, "/"+tier.LogFolder) {
 			continue
 		}
