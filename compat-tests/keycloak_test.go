@@ -191,7 +191,9 @@ func TestKeycloak(t *testing.T) {
 		var keys []struct{ ID string }
 		k.administer(t, http.MethodGet, "/components?type=org.keycloak.keys.KeyProvider&name=rsa-generated", &keys)
 		k.administer(t, http.MethodDelete, "/components/"+keys[0].ID, nil)
-		current := k.logInByDevice(t, sasl, "alice") // Keycloak generates the next key on demand
+		// Keycloak generates the next key when it signs a token, here the operator's. On a busy CPU that outlasts the timeout of a login.
+		k.administer(t, http.MethodGet, "/keys", nil)
+		current := k.logInByDevice(t, sasl, "alice")
 		mustAt(t, b, "cluster refresh-keys")
 		if out := runWithProfiles(old, "topic list"); !strings.Contains(out, "rejected the token") {
 			t.Errorf("with the withdrawn key: %s", out)
