@@ -148,7 +148,7 @@ func TestDisklessQuotasCountRecordBytesBehindGateway(t *testing.T) {
 		}
 		req := fetchOrders()
 		c := z.dial(1)
-		if c.roundTrip(req).(*kmsg.FetchResponse).ThrottleMillis == 0 && c.roundTrip(req).(*kmsg.FetchResponse).ThrottleMillis == 0 {
+		if c.roundTrip(req).(*kmsg.FetchResponse).ThrottleMillis == 0 {
 			t.Error("the consumer is not throttled")
 		}
 	})

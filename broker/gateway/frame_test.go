@@ -48,7 +48,7 @@ func TestTruncatedResponseReleasesItsBuffers(t *testing.T) {
 	resp, stream := responseWith(100, 300_000, 5000, 3<<20)
 	for cut := 1; cut < len(stream); cut += 1 + cut/3 {
 		buffers := 0
-		_, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream[:cut])).read(len(stream), resp)
+		_, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream[:cut])).read(len(stream), resp, false)
 		if err == nil || buffers != 0 || env.OpenPipes() != 0 {
 			t.Fatalf("after %d bytes: %v, with %d buffers and %d pipes", cut, err, buffers, env.OpenPipes())
 		}
@@ -62,7 +62,7 @@ func TestRecordsGoThroughMemoryWhenPipesRunOut(t *testing.T) {
 	}
 	resp, stream := responseWith(lengths...)
 	buffers := 0
-	f, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream)).read(len(stream), resp)
+	f, err := newFrameReader(countingPool(&buffers), leaderSending(t, stream)).read(len(stream), resp, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,7 +100,7 @@ func TestCallsCompleteOnAnyNodeFailure(t *testing.T) {
 			AwaitFencing: func() {}, GetBuffer: func(n int) []byte { return make([]byte, n) }, PutBuffer: func([]byte) {}, Go: func(f func()) { go f() },
 		})
 		ended := make(chan outcome, 1)
-		c.link(linkKey{node: test.node}).send(nil, kmsg.NewPtrListGroupsRequest(), func(o outcome) { ended <- o })
+		c.link(linkKey{node: test.node}).send(nil, kmsg.NewPtrListGroupsRequest(), false, func(o outcome) { ended <- o })
 		if o := <-ended; o.err == nil || test.want != nil && !errors.Is(o.err, test.want) {
 			t.Errorf("%s: %+v", name, o)
 		}

@@ -55,6 +55,7 @@ var (
 		"log.Log":           38,
 		"log.Options":       34,
 		"log.Stats":         31,
+		"log.writer":        31,
 		"partition.Manager": 35,
 		"sim.Sim":           35,
 		"sim.process":       43,
