@@ -11,14 +11,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func scaled(clients int) int {
@@ -55,22 +60,29 @@ func TestLargestBodies(t *testing.T) {
 	}
 }
 
-// produce creates a topic, and writes batches of equal records to it in turn.
-func (s *server) produce(t *testing.T, topic string, codec kgo.CompressionCodec, batches, records, valueBytes int) {
+// produce creates a topic, and writes batches of equal records to its two partitions in turn. It builds the batches itself, because a
+// producer may split them anywhere.
+func (s *server) produce(t *testing.T, topic string, codec kafkaproto.Codec, batches, records, valueBytes int) {
 	s.must(t, "ADMIN POST /v1/topics", `{"topic":"`+topic+`","partitions":2}`)
 	address, _ := s.addresses.Load("SASL_PLAINTEXT")
-	client, err := kgo.NewClient(kgo.SeedBrokers(address.(string)), kgo.SASL(plain.Auth{User: "bob", Pass: "secret"}.AsMechanism()), kgo.ManualFlushing(),
-		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(64<<20), kgo.MaxBufferedRecords(2*records), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(address.(string)), kgo.SASL(plain.Auth{User: "bob", Pass: "secret"}.AsMechanism()),
+		kgo.MaxVersions(kversion.V4_0_0()), kgo.ProduceRequestTimeout(time.Minute)) // later versions need the topic's ID
 	check(t, err)
 	defer client.Close()
-	value := []byte(repeat("v", valueBytes))
+	builder := kafkaproto.NewBuilder()
+	builder.Codec = codec
+	record := kafkaproto.Record{Timestamp: kafkaproto.Timestamp(time.Now().UnixMilli()), Value: []byte(repeat("v", valueBytes))}
+	for range records {
+		builder.Append(record)
+	}
+	batch, err := builder.Batch()
+	check(t, err)
 	for i := range batches {
-		var result kgo.FirstErrPromise
-		for range records {
-			client.Produce(t.Context(), &kgo.Record{Topic: topic, Partition: int32(i % 2), Value: value}, result.Promise())
-		}
-		check(t, client.Flush(t.Context()))
-		check(t, result.Err())
+		req := kmsg.NewPtrProduceRequest()
+		req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(i % 2), Records: batch}}}}
+		resp, err := req.RequestWith(t.Context(), client)
+		check(t, err)
+		check(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	}
 }
 
@@ -91,8 +103,8 @@ func (s *server) settle(t *testing.T) {
 
 func TestClientsThatDoNotRead(t *testing.T) {
 	s := start(t)
-	s.produce(t, "compressed", kgo.ZstdCompression(), 16, 4, 900_000)
-	s.produce(t, "tiny", kgo.NoCompression(), 4, 50_000, 0)
+	s.produce(t, "compressed", kafkaproto.CodecZstd, 16, 4, 900_000)
+	s.produce(t, "tiny", kafkaproto.CodecNone, 4, 50_000, 0)
 	for i := range 6 {
 		schema := encodeJSON(object{"type": "record", "name": "r", "fields": []any{}, "doc": repeat("d", 900_000+i)})
 		s.must(t, "REGISTRY POST /subjects/large/versions", string(encodeJSON(object{"schema": string(schema)})))
@@ -178,7 +190,7 @@ func TestInputBeyondALimitIsRejected(t *testing.T) {
 
 func TestUnreadablePartitionDropsNoOtherRecords(t *testing.T) {
 	s := start(t)
-	s.produce(t, "bomb", kgo.ZstdCompression(), 1, 40, 900_000)
+	s.produce(t, "bomb", kafkaproto.CodecZstd, 1, 40, 900_000)
 	if stream := s.must(t, "ADMIN GET /v1/topics/bomb/records", ""); !strings.HasPrefix(stream, `{"error":{"name":"MESSAGE_TOO_LARGE"`) {
 		t.Errorf("a batch beyond the limit: %.300s", stream)
 	}
@@ -215,7 +227,7 @@ func TestLoginsAreAuditedWithTheirListener(t *testing.T) {
 
 func TestSlowProxyConsumersTakeTurns(t *testing.T) {
 	s := start(t)
-	s.produce(t, "backlog", kgo.ZstdCompression(), 1, 20_000, 400) // two copies fit a principal's share
+	s.produce(t, "backlog", kafkaproto.CodecZstd, 1, 20_000, 400) // two copies fit a principal's share
 	var next [4]int64
 	for i := range next {
 		group := fmt.Sprint("REST POST /consumers/slow", i)
