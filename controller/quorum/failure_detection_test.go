@@ -9,22 +9,27 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 )
 
-// awaitImage waits until a node's image satisfies a condition.
-func awaitImage(t *testing.T, q *Quorum, what string, fits func(*controller.Image) bool) {
+// awaitImage waits until a node's image satisfies a condition, and returns that image. Quorum.Image is then at least as new.
+func awaitImage(t *testing.T, q *Quorum, what string, fits func(*controller.Image) bool) *controller.Image {
 	t.Helper()
-	seen := make(chan struct{}, 1)
+	seen := make(chan *controller.Image, 1)
 	q.Watch(func(img *controller.Image, _ controller.Changes) {
 		if fits(img) {
 			select {
-			case seen <- struct{}{}:
+			case seen <- img:
 			default:
 			}
 		}
 	})
 	select {
-	case <-seen:
+	case img := <-seen:
+		if err := q.feed.wait(testContext(t), img.LastIndex()); err != nil { // Image advances only after the watchers have returned
+			t.Fatal(err)
+		}
+		return img
 	case <-testContext(t).Done():
 		t.Fatalf("node %d never saw %s", q.options.NodeID, what)
+		return nil
 	}
 }
 

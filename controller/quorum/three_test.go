@@ -132,22 +132,11 @@ func leaderOf(t *testing.T, quorums []*Quorum) *Quorum {
 // awaitTopic waits until a node has a topic.
 func awaitTopic(t *testing.T, q *Quorum, name string) *controller.Topic {
 	t.Helper()
-	seen := make(chan *controller.Topic, 100)
-	q.Watch(func(img *controller.Image, _ controller.Changes) {
-		if topic, ok := img.Topic(name); ok {
-			select {
-			case seen <- topic:
-			default:
-			}
-		}
-	})
-	select {
-	case topic := <-seen:
-		return topic
-	case <-testContext(t).Done():
-		t.Fatalf("node %d never saw %s", q.options.NodeID, name)
-		return nil
-	}
+	topic, _ := awaitImage(t, q, name, func(img *controller.Image) bool {
+		_, ok := img.Topic(name)
+		return ok
+	}).Topic(name)
+	return topic
 }
 
 func TestThreeNodesShareOneImageAndSurviveTheirLeader(t *testing.T) {
