@@ -61,7 +61,7 @@ func (s *Service) Download(unresolved []byte, reader Reader) error {
 func (s *Service) Uncached(batches []byte) []byte {
 	s.downloads.mu.Lock()
 	defer s.downloads.mu.Unlock()
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		if b.IsReference() {
 			if r, err := decode(b); err != nil || !s.cache.Has(s.downloads.extentOf(r)) {
 				break
@@ -103,7 +103,7 @@ func (d *downloads) prefetch(batches []byte) {
 	var previous extent
 	var count, extents int
 	var size int64
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		if count++; count > prefetchBatches || extents == prefetchExtents || size >= d.memory.bytes || len(d.active) >= maxPrefetching {
 			return
 		}

@@ -37,7 +37,7 @@ func ReadReferences(read func(log.ReadRequest) (*log.Read, error), r log.ReadReq
 		case len(batches) == end:
 			return batches, part.Next, nil
 		}
-		for b := range split(batches[end:]) {
+		for b := range kafkaproto.Batches(batches[end:]) {
 			if remaining -= RecordBytes(b); remaining < 0 && !mustAdd {
 				return batches[:end], next, nil
 			}

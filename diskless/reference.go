@@ -3,7 +3,6 @@ package diskless
 import (
 	"encoding/binary"
 	"fmt"
-	"iter"
 	"strconv"
 	"strings"
 
@@ -115,25 +114,12 @@ func decode(b kafkaproto.Batch) (reference, error) {
 	return r, nil
 }
 
-// split iterates over the whole batches at the start of data.
-func split(data []byte) iter.Seq[kafkaproto.Batch] {
-	return func(yield func(kafkaproto.Batch) bool) {
-		for rest := data; len(rest) > 0; {
-			b, tail, err := kafkaproto.NextBatch(rest)
-			if err != nil || !yield(b) {
-				return
-			}
-			rest = tail
-		}
-	}
-}
-
 // referencesTo returns references to batches that lie at a position of an extent. Control batches stay inline, because
 // the log reads their records.
 func referencesTo(batches []byte, in extent, position int) []byte {
 	out := make([]byte, 0, kafkaproto.BatchHeaderLen+walBodyBytes)
 	var body [walBodyBytes]byte
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		if b.IsControl() {
 			out = append(out, b...)
 		} else {
@@ -153,7 +139,7 @@ func TieredReferences(batches []byte, name string, position int64) []byte {
 
 // HasReference reports whether one of the batches is a reference.
 func HasReference(batches []byte) bool {
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		if b.IsReference() {
 			return true
 		}
@@ -163,7 +149,7 @@ func HasReference(batches []byte) bool {
 
 // RecordBytes returns the size of the batches once their references are resolved.
 func RecordBytes(batches []byte) (n int) {
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		n += len(b)
 		if !b.IsReference() {
 			continue

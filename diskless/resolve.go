@@ -12,7 +12,7 @@ import (
 //
 // The batches are copied, so that a slow consumer does not keep whole objects in memory.
 func (s *Service) Resolve(dst, batches []byte) (out, unresolved []byte) {
-	for b := range split(batches) {
+	for b := range kafkaproto.Batches(batches) {
 		ok := true
 		if b.IsReference() {
 			dst, ok = s.resolveOne(dst, b)

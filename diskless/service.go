@@ -116,7 +116,7 @@ func OldestAdmitted(current uint32) uint32 { return max(current, 2) - 1 }
 // about to be deleted. The call and the append must be atomic with respect to the replica's report to package gc.
 func (s *Service) Admit(references []byte) error {
 	oldest := OldestAdmitted(s.o.Epoch())
-	for b := range split(references) {
+	for b := range kafkaproto.Batches(references) {
 		if !b.IsReference() {
 			continue
 		}

@@ -3,7 +3,22 @@ package kafkaproto
 import (
 	"encoding/binary"
 	"io"
+	"iter"
 )
+
+// Batches iterates over the batches at the start of buf. It ends silently where NextBatch would return an error, so it is
+// for bytes that are already validated.
+func Batches(buf []byte) iter.Seq[Batch] {
+	return func(yield func(Batch) bool) {
+		for rest := buf; len(rest) > 0; {
+			b, tail, err := NextBatch(rest)
+			if err != nil || !yield(b) {
+				return
+			}
+			rest = tail
+		}
+	}
+}
 
 // batchSize is the size of the first batch in buf, header and all.
 func batchSize(buf []byte) (int, error) {

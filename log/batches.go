@@ -40,7 +40,7 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 			data, err = read.verifiedPrefix(data[:0], next)
 			next = read.Next
 			read.Release()
-			for b := range splitBatches(data) {
+			for b := range kafkaproto.Batches(data) {
 				if !yield(b, nil) {
 					return
 				}
@@ -87,17 +87,4 @@ func verifyBatches(data []byte, from, upTo offset) (size int, cause error) {
 		from = b.NextOffset()
 	}
 	return size, nil
-}
-
-// splitBatches iterates over batches that verifyBatches has accepted.
-func splitBatches(data []byte) iter.Seq[kafkaproto.Batch] {
-	return func(yield func(kafkaproto.Batch) bool) {
-		for len(data) > 0 {
-			size := batchSize(data)
-			if !yield(data[:size]) {
-				return
-			}
-			data = data[size:]
-		}
-	}
 }

@@ -3,6 +3,8 @@ package log
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep
@@ -185,7 +187,7 @@ func (m *markerFinder) load(e *Engine, ent *entry) error {
 		m.anyCorrupt = true
 		f.readFailed(int64(ent.pos), int64(ent.length), cause)
 	}
-	for b := range splitBatches(m.buf[:size]) {
+	for b := range kafkaproto.Batches(m.buf[:size]) {
 		if b.IsControl() && b.NumRecords() > 0 {
 			m.markers = append(m.markers, b.BaseOffset())
 		}
