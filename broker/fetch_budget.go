@@ -40,7 +40,7 @@ func (r *fetchBudget) partitionSpans() int { return max(min(r.fairSpans, r.maxSp
 // add counts a successful read of at most maxBytes.
 func (r *fetchBudget) add(result *partition.ReadResult, maxBytes int) {
 	read := result.Read
-	bytes := read.Bytes + result.ReferencedBytes
+	bytes := result.RecordBytes()
 	r.bytes += bytes
 	r.spans += len(read.Spans)
 	r.available += bytes

@@ -101,7 +101,7 @@ const bulkBytes = 512 << 10
 func (f *fetch) bytesRead() (bytes int) {
 	for p := f.session.first; p != nil; p = p.next {
 		if p.result.Read != nil {
-			bytes += p.result.Read.Bytes + p.result.ReferencedBytes
+			bytes += p.result.RecordBytes()
 		}
 	}
 	return bytes
@@ -275,7 +275,7 @@ func (b *fetchBuilder) append(key partitionKey, out kafkaproto.FetchResponsePart
 func (b *fetchBuilder) addRecords(out *kafkaproto.FetchResponsePartition, result *partition.ReadResult) (int, error) {
 	if b.f.version >= 4 || result.Read.Bytes == 0 {
 		out.Records = result.Read.Spans
-		return result.Read.Bytes + result.ReferencedBytes, nil
+		return result.RecordBytes(), nil
 	}
 	var err error
 	out.RecordBytes, err = downConvert(result.Read.Spans, result.Read.Bytes, b.f.version)

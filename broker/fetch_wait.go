@@ -279,7 +279,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		f.s.memory.responses.filesNeeded.Store(true)
 	}
 	if copies {
-		budget.copied += p.result.Read.Bytes + p.result.ReferencedBytes
+		budget.copied += p.result.RecordBytes()
 	}
 	budget.add(&p.result, maxBytes)
 }

@@ -175,6 +175,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 	if !ignoreMinBytes && f.minBytes > 1 && !f.enough(parts, &o) {
 		return urgent || !anyKnown
 	}
+	copied := 0 // the part of bytes that is from diskless topics, and so in memory
 	for i, tp := range f.partitions {
 		if parts[i] == nil || records <= 0 || bytes >= f.maxBytes {
 			continue
@@ -182,8 +183,8 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
 		}
-		if parts[i].Diskless() { // its records are copied into memory
-			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-bytes, 0))
+		if parts[i].Diskless() {
+			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-copied, 0))
 			if f.r.usesReferences() {
 				wanted.References = partition.KeepReadableReferences
 			}
@@ -195,6 +196,9 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 			urgent = true
 		}
 		bytes += got.Bytes
+		if parts[i].Diskless() {
+			copied += got.Bytes
+		}
 		for _, t := range got.Taken {
 			records -= int(t.Last-t.First) + 1
 		}

@@ -37,7 +37,7 @@ func (w downloadWaiter) Arrived() {
 }
 
 // readDiskless is readLog for a consumer. While the first batch is being downloaded, the read is empty, and the waiters
-// fire when it has arrived. It sets res.ReferencedBytes and res.downloading.
+// fire when it has arrived. It sets res.referencedBytes and res.downloading.
 //
 // It returns OFFSET_MOVED_TO_TIERED_STORAGE rather than download records that are already tiered, because a tiered
 // object has only this partition's records.
@@ -58,7 +58,7 @@ func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *Rea
 		return nil, kafkaproto.ErrOffsetMovedToTieredStorage
 	}
 	if mode == KeepReferences {
-		res.ReferencedBytes = size - len(stored)
+		res.referencedBytes = size - len(stored)
 		return diskless.ReadOf(stored, next, nil), nil
 	}
 	var records, unresolved []byte
@@ -75,15 +75,17 @@ func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *Rea
 			service.ReadFailed(p.id, err)
 			res.downloading = err == nil
 		}
-		buffer := records // a response is charged for its length, so it must not keep a much larger buffer
+	}
+	if 2*len(records) < cap(records) { // a response is charged for its length, so it must not keep a much larger buffer
+		buffer := records
 		records = append([]byte(nil), buffer...)
 		bufferpool.Put(buffer)
-		if err != nil && len(stored) == 0 {
-			return nil, err
-		}
+	}
+	if err != nil && len(stored) == 0 {
+		return nil, err
 	}
 	if mode == KeepReadableReferences {
-		res.ReferencedBytes = diskless.RecordBytes(stored) - len(stored)
+		res.referencedBytes = diskless.RecordBytes(stored) - len(stored)
 		return diskless.ReadOf(stored, next, nil), nil
 	}
 	return diskless.ReadOf(records, next, func() { bufferpool.Put(records) }), nil
@@ -119,7 +121,7 @@ func (r *ReadResult) referTo(at carrier.Location) {
 		return
 	}
 	r.Read = diskless.ReadOf(diskless.TieredReferences(batches, at.Object, at.Position), read.Next, nil)
-	r.ReferencedBytes = len(batches) - r.Read.Bytes
+	r.referencedBytes = len(batches) - r.Read.Bytes
 }
 
 // storeContext limits a wait for the object store.

@@ -91,11 +91,13 @@ type ReadResult struct {
 	SyncRequired bool
 	// More indicates that further records are readable but did not fit.
 	More bool
-	// ReferencedBytes is how much larger Read becomes when a gateway resolves its references.
-	ReferencedBytes int
 
-	downloading bool // the next records are not readable yet
+	referencedBytes int  // how much larger Read becomes when a gateway resolves its references
+	downloading     bool // the next records are not readable yet
 }
+
+// RecordBytes returns the size of the records that the client receives. It exceeds Read.Bytes if a gateway resolves references.
+func (r *ReadResult) RecordBytes() int { return r.Read.Bytes + r.referencedBytes }
 
 // SyncIsDue reports whether a follower must get the result immediately, because it has unsynced records and does not
 // know that syncs are required. A follower that knows it never reports an in-file position above its durable one.
