@@ -7,10 +7,8 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier"
 )
-
-// Folder holds the WAL objects below the root of a timeline. Their names sort by upload epoch.
-const Folder = "wal/"
 
 // objectHeader starts each WAL object. The last byte is the format version.
 const objectHeader = "SBUSDWL1"
@@ -21,12 +19,14 @@ type objectID struct {
 	random [6]byte
 }
 
-func (id objectID) name() string { return fmt.Sprintf("%s%010d-%x", Folder, id.epoch, id.random) }
+func (id objectID) name() string {
+	return fmt.Sprintf("%s%010d-%x", tier.WALFolder, id.epoch, id.random)
+}
 
 // EpochOf returns the upload epoch in the name of a WAL object, relative to its timeline's root. It returns false for
 // any other name.
 func EpochOf(name string) (uint32, bool) {
-	digits, random, _ := strings.Cut(strings.TrimPrefix(name, Folder), "-")
+	digits, random, _ := strings.Cut(strings.TrimPrefix(name, tier.WALFolder), "-")
 	epoch, _ := strconv.ParseUint(digits, 10, 32)
 	number, _ := strconv.ParseUint(random, 16, 48)
 	id := objectID{epoch: uint32(epoch), random: [6]byte(binary.BigEndian.AppendUint64(nil, number)[2:])}

@@ -320,8 +320,8 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 			t.Fatalf("the fetch has the error code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
 		}
 		store := z.nodes[1].stores.store
-		if found, err := carrier.Verify(t.Context(), store, true, func(int64) {}); err != nil || found.WALObjects != 2 {
-			t.Errorf("verify skipped %d WAL objects, error %v", found.WALObjects, err)
+		if found, err := carrier.Verify(t.Context(), store, true, func(int64) {}); err != nil || len(found.WALObjects) != 2 {
+			t.Errorf("verify found the WAL objects %q, error %v", found.WALObjects, err)
 		}
 		options := cli.NewConsumeOptions("orders")
 		options.UntilEnd = true

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -42,4 +43,15 @@ func TestCommandsOnDisklessTopic(t *testing.T) {
 	}
 	expect("reference", "debug", "wal", files[0])
 	must(t, "", "verify", filepath.Dir(filepath.Dir(files[0])), "--gaps")
+
+	objects, err := filepath.Glob(strings.TrimPrefix(store, "file://") + "/*/wal/0*")
+	if len(objects) == 0 {
+		t.Fatalf("no WAL objects (%v)", err)
+	}
+	if err := os.Truncate(objects[0], 20); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, _ := call(t, "", "verify", store, "--deep"); code == exitClean || !strings.Contains(out, filepath.Base(objects[0])) {
+		t.Errorf("verify of a truncated WAL object: exit code %d: %s", code, out)
+	}
 }

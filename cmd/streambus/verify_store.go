@@ -10,13 +10,14 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// verifyStore checks what an object store has of tiered topics, and backups.
+// verifyStore checks what an object store has of tiered and diskless topics, and backups.
 func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep bool, f cli.Format) error {
 	s, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
 	if err != nil {
@@ -28,18 +29,22 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	if err == nil {
 		chunks, err = backup.VerifyAll(ctx, s, key, deep, bar.Add)
 	}
+	var walProblems []string
+	if err == nil && deep {
+		walProblems, err = diskless.Verify(ctx, s, found.WALObjects, bar.Add)
+	}
 	bar.Done()
 	if err != nil {
 		return fmt.Errorf("verify %s: %w", s, err)
 	}
 	v := verifiedStore{
 		Store: s.String(), Logs: found.Logs, Objects: found.Objects, Bytes: found.Bytes, Unnamed: found.Unnamed,
-		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems),
+		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems, walProblems),
 		Warnings: chunks.Warnings, Newest: chunks.Newest,
 	}
-	if found.WALObjects > 0 {
-		v.Warnings = append(v.Warnings, fmt.Sprintf("%d WAL objects of diskless topics were not verified, because only the brokers know which are needed; "+
-			"`streambus cluster health` reports lost ones", found.WALObjects))
+	if n := len(found.WALObjects); n > 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("diskless topics have %d WAL objects, but only the brokers know whether any are missing: "+
+			"see `streambus cluster health`", n))
 	}
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {

@@ -25,8 +25,8 @@ import (
 type Verified struct {
 	Logs, Objects int
 	Bytes         int64
-	Unnamed       int // unreferenced objects: orphans and dropped objects, which are deleted later
-	WALObjects    int // of diskless topics; they are not verified
+	Unnamed       int      // unreferenced objects: orphans and dropped objects, which are deleted later
+	WALObjects    []string // the names of those of diskless topics, for diskless.Verify
 	Problems      []string
 }
 
@@ -46,8 +46,8 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		}
 		archived.add(o)
 		prefix, name := path.Split(o.Name)
-		if path.Base(prefix) == "wal" {
-			v.found.WALObjects++
+		if strings.HasSuffix(prefix, "/"+tier.WALFolder) {
+			v.found.WALObjects = append(v.found.WALObjects, o.Name)
 		}
 		if _, ok := tier.ParseName(name); !ok && name != tier.ManifestName || !strings.Contains(prefix, "/"+tier.LogFolder) {
 			continue
