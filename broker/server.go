@@ -222,10 +222,10 @@ type limits struct {
 }
 
 func readLimits(c *config.Config, budget resources.Memory) limits {
-	l := limits{
+	return limits{
 		connections:        budget.Connections(),
 		frameBytes:         int32(c.Int64("socket.request.max.bytes")),
-		queuedRequestBytes: c.Int64("queued.max.request.bytes"),
+		queuedRequestBytes: budget.QueuedRequests(c.Int64("queued.max.request.bytes")),
 		idle:               c.Duration("connections.max.idle.ms"),
 		fetchBytes:         int(c.Int64("fetch.max.bytes")),
 		maxParkTime:        min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
@@ -234,10 +234,6 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 		telemetryBytes:     c.Int("telemetry.max.bytes"),
 		traceThreshold:     traceThreshold(c.Float("trace.sample.ratio")),
 	}
-	if l.queuedRequestBytes <= 0 {
-		l.queuedRequestBytes = budget.Requests()
-	}
-	return l
 }
 
 // NewServer returns a server without listeners. Call Serve to add one.

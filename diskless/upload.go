@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -119,7 +118,7 @@ func (u *uploader) attempt(ctx context.Context, data []byte) (objectID, error) {
 	o.Env.Rand.Read(id.random[:])
 	began := o.Env.Clock.Now()
 	check := func() error { return o.CheckStore(ctx) }
-	if !strings.HasPrefix(u.store.String(), "file:") {
+	if !u.store.IsDirectory() {
 		var concurrent errgroup.Group
 		concurrent.Go(check)
 		check = concurrent.Wait

@@ -23,10 +23,7 @@ const disklessFlushTimeout = 2 * time.Second
 // openDiskless creates the service for diskless topics. Its cache lies in that of tiered storage, which is emptied at startup.
 func (n *Node) openDiskless(tieredCacheDir string, checkStore func(context.Context) error) {
 	c, image, memory := n.o.Config, n.quorum.Image(), n.settings.budget.memory
-	requestBytes := c.Int64("queued.max.request.bytes")
-	if requestBytes <= 0 {
-		requestBytes = memory.Requests()
-	}
+	requestBytes := memory.QueuedRequests(c.Int64("queued.max.request.bytes"))
 	n.stores.lineage = timeline.LineageOf(image.ClusterID(), image.Timeline().ID, image.Timeline().Ancestors)
 	n.stores.diskless = diskless.New(n.ctx, diskless.Options{
 		Env: n.o.Env, Store: n.stores.store, CheckStore: checkStore, Lineage: n.stores.lineage,

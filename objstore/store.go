@@ -124,6 +124,12 @@ func (s *Store) Separate(attempts int, observe func(Request)) *Store {
 // String is the store's URL without options: scheme://bucket/prefix.
 func (s *Store) String() string { return s.name }
 
+// IsDirectory reports whether the store is a directory of a file system.
+func (s *Store) IsDirectory() bool {
+	_, ok := s.b.(*dirStore)
+	return ok
+}
+
 // Put writes a whole object in one request. With Absent it creates one, and fails with ErrConflict if there is one already; else it replaces the
 // version that is named. It is retried after a failure, which the condition makes safe.
 func (s *Store) Put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {

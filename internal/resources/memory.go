@@ -30,6 +30,14 @@ const (
 // Requests is the share of requests that are being read or handled.
 func (m Memory) Requests() int64 { return min(int64(m)/8, 256<<20) }
 
+// QueuedRequests is the effective value of queued.max.request.bytes: the configured one if it is positive, or else Requests.
+func (m Memory) QueuedRequests(configured int64) int64 {
+	if configured > 0 {
+		return configured
+	}
+	return m.Requests()
+}
+
 // RequestCost is the most memory that decoding and handling one request may take.
 func (m Memory) RequestCost() int64 { return max(int64(m)/8, 32<<20) }
 
