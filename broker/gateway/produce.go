@@ -25,9 +25,13 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 		}
 		return links[node]
 	}
+	var queued time.Duration
+	if c.uploads.busy() {
+		queued = maxUploadWait
+	}
 	d := split(req, partitionLists, c.o.NodeID, func(it item) int32 {
 		node := find(it)
-		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now()) {
+		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now().Add(-queued)) {
 			return noNode
 		}
 		return node
@@ -129,6 +133,9 @@ const (
 	// retryTime is how long the retry of a failed first batch is awaited. The wait is limited, because the client may
 	// retry on another connection.
 	retryTime = 5 * time.Second
+	// maxUploadWait extends retryTime for a request that has waited for uploads: the client may have sent it long ago,
+	// and the retry is queued behind it.
+	maxUploadWait = time.Minute
 	// maxFirstBatches limits the failed first batches that a connection tracks.
 	maxFirstBatches = 10_000
 )
