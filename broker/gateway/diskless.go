@@ -212,7 +212,7 @@ func (f *shareFetch) resolve() {
 func (f *shareFetch) fetchFromLeader(leader *link, it item, dst, references []byte) (out, remaining []byte) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition = it.partition
-	p.FetchOffset = int64(kafkaproto.Batch(references).BaseOffset())
+	p.FetchOffset = int64(kafkaproto.Batch(references).LastOffset()) // the base offset may be below the log start offset
 	p.PartitionMaxBytes = int32(diskless.RecordBytes(references))
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 13 // the first with topic IDs
