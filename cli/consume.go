@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // ConsumeOptions say what to read and how to print it.
@@ -293,13 +295,33 @@ func (c *consumption) checkReadable(ctx context.Context, client *kgo.Client, tim
 		if err != nil || s.start >= s.end {
 			continue
 		}
-		_, err = fetchBatches(ctx, client, topics[c.o.Topic].ID, &kgo.Record{Topic: c.o.Topic, Partition: p, Offset: s.start})
+		for more := true; more && err == nil && s.start < s.end; {
+			var batches []byte
+			batches, err = fetchBatches(ctx, client, topics[c.o.Topic].ID, &kgo.Record{Topic: c.o.Topic, Partition: p, Offset: s.start})
+			s.start, more = skipTransactional(batches, s.start)
+		}
 		if errors.Is(err, kerr.KafkaStorageError) {
 			return fmt.Errorf("consume %s, partition %d, offset %d (see `streambus cluster health`): %w", c.o.Topic, p, s.start, err)
 		}
 		break // one partition per call, in random order
 	}
 	return nil
+}
+
+// skipTransactional returns the offset after the batches, if there are any and all hold records of transactions. kgo
+// drops aborted records silently, so its position may be after them.
+func skipTransactional(batches []byte, from int64) (next int64, skipped bool) {
+	for next = from; ; {
+		b, rest, err := kafkaproto.NextBatch(batches)
+		if err != nil {
+			return next, next > from
+		}
+		if b.Magic() != 2 || !b.IsTransactional() || b.IsControl() {
+			return from, false
+		}
+		next = int64(b.NextOffset())
+		batches = rest
+	}
 }
 
 // recordPrinter writes records in one of the formats.
