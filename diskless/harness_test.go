@@ -42,7 +42,7 @@ func (c *cluster) service(change ...func(*Options)) *Service {
 		Env: e, Store: c.bucket.Store("", objstore.Options{Env: e}), CheckStore: func(context.Context) error { return nil },
 		Lineage: timeline.Lineage{"root"}, Epoch: c.epoch.Load, EpochInterval: time.Minute, UploadInterval: interval, UploadBytes: 64 << 10,
 		MemoryBytes: 1 << 20, MaxHeldBytes: 100_000, CacheDir: "/cache", Failed: func(string, error) {},
-		CheckShared: func(context.Context) error { return nil },
+		CheckShared: func(context.Context) error { return nil }, Peers: func() []int32 { return nil },
 		Observe: func(r objstore.Request) {
 			if r.Call == "put" {
 				c.puts.Add(1)

@@ -3,6 +3,7 @@ package diskless
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,9 +24,12 @@ type Options struct {
 	// that the cluster has been using.
 	Store      *objstore.Store
 	CheckStore func(context.Context) error
-	// CheckShared returns an error unless the other nodes use the same store. It must pass once.
+	// CheckShared returns an error unless an active controller has used the same store. It must pass once.
 	CheckShared func(context.Context) error
 	Lineage     timeline.Lineage
+	// Peers returns the other active brokers, and Dial connects to the ServeLookup of one.
+	Peers func() []int32
+	Dial  func(broker int32, timeout time.Duration) (net.Conn, error)
 	// Epoch returns the upload epoch in this node's latest metadata. It advances every EpochInterval.
 	Epoch         func() uint32
 	EpochInterval time.Duration

@@ -131,7 +131,9 @@ func (u *uploader) attempt(ctx context.Context, data []byte) (objectID, error) {
 		u.average.Store((3*u.average.Load() + int64(o.Env.Clock.Now().Sub(began))) / 4)
 	}
 	if err == nil && u.last.Load() == nil {
-		err = o.CheckShared(ctx)
+		if err = o.CheckShared(ctx); err == nil {
+			err = u.s.checkPeers(ctx, id.name())
+		}
 	}
 	if err == nil {
 		u.last.Store(&id)

@@ -47,6 +47,8 @@ func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 		return n.stores.iceberg.ServeBroker
 	case service == extension.DisklessReport && n.stores.collector != nil:
 		return func(c net.Conn) { n.stores.collector.ServeReport(n.ctx, c) }
+	case service == extension.DisklessLookup && n.stores.diskless != nil:
+		return n.stores.diskless.ServeLookup
 	case service == extension.NodeKeys:
 		return func(c net.Conn) { n.listenerSecurity.keyRefresher(n).ServeNode(n.ctx, c) }
 	case service == extension.AdminAPI && n.http.server != nil:

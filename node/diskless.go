@@ -30,6 +30,17 @@ func (n *Node) openDiskless(tieredCacheDir string, checkStore func(context.Conte
 		CheckShared: func(ctx context.Context) error {
 			return ownership.CheckShared(ctx, n.o.Env.Clock, n.stores.store, n.stores.lineage[0])
 		},
+		Peers: func() (peers []int32) {
+			for b := range n.quorum.Image().Brokers() {
+				if b.Active() && b.ID != n.settings.nodeID {
+					peers = append(peers, b.ID)
+				}
+			}
+			return peers
+		},
+		Dial: func(broker int32, timeout time.Duration) (net.Conn, error) {
+			return n.quorum.CallBroker(broker, extension.DisklessLookup.Name, timeout)
+		},
 		Epoch:         func() uint32 { return n.quorum.LatestImage().UploadEpoch() },
 		EpochInterval: c.Duration("diskless.gc.interval.ms"), Forked: image.Timeline().InheritsManifests,
 		UploadInterval: c.Duration("diskless.upload.interval.ms"), UploadBytes: c.Int("diskless.upload.bytes"),

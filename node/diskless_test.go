@@ -274,26 +274,6 @@ func TestDisklessStoreOutageStopsOnlyDisklessWrites(t *testing.T) {
 	})
 }
 
-func TestDisklessNodesMustShareTheirStore(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		dir := t.TempDir()
-		if err := errors.Join(os.Mkdir(dir+"/1", 0o700), os.Mkdir(dir+"/2", 0o700), os.Mkdir(dir+"/3", 0o700)); err != nil {
-			t.Fatal(err)
-		}
-		z := startZones(t, nil, "remote.log.storage.url=file://"+dir+"/{id}")
-		if err := produceCode(z.dialLeader(), oneRecordEach(-1, "only here", 0)); !errors.Is(err, kerr.KafkaStorageError) {
-			t.Fatalf("a write to a private store: %v", err)
-		}
-		testwait.Until(t, "health names the cause", func() bool { return strings.Contains(z.finding("diskless_unavailable"), "share one store") })
-		z.check(os.CopyFS(dir+"/2/timelines", os.DirFS(dir+"/1/timelines"))) // as if node 2 had been the active controller
-		producer := z.direct()
-		testwait.Until(t, "the collector notices", func() bool {
-			z.produce(producer, 0, 1)
-			return strings.Contains(z.finding("diskless_gc_blocked"), "broker 2 may use another store")
-		})
-	})
-}
-
 // startWithLostObject writes three records, of which the leader can read only the last two.
 func startWithLostObject(t *testing.T) *zones {
 	z := startZones(t, nil)

@@ -129,7 +129,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -144,6 +144,8 @@ var (
 	NodeKeys = &Service{Name: "refresh keys"}
 	// DisklessReport responds with the oldest WAL objects that a broker needs (diskless/gc/report.go). It reads no request.
 	DisklessReport = &Service{Name: "diskless report"}
+	// DisklessLookup reports whether a broker's store has a WAL object (diskless/shared_store.go).
+	DisklessLookup = &Service{Name: "diskless lookup"}
 )
 
 // ServiceNamed returns the service with a name, or nil.
