@@ -167,12 +167,13 @@ func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Tim
 
 func (b firstBatch) expired(now time.Time) bool { return b.link == nil && now.After(b.until) }
 
-// recordResult records the error code of a first batch. After a retriable routing error or a timeout, later batches are
-// rejected until the retry arrives.
+// recordResult records the error code of a first batch. After a retriable routing error, a timeout or a storage error
+// such as a failed upload, later batches are rejected until the retry arrives.
 func (f *firstBatches) recordResult(it item, b kafkaproto.Batch, code int16, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num || isUnknownPartition(code)
+	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num ||
+		code == kafkaproto.ErrKafkaStorageError.Num || isUnknownPartition(code)
 	if key := firstKeyOf(it, b); missed && len(f.open) < maxFirstBatches {
 		f.open[key] = firstBatch{until: now.Add(retryTime)}
 	} else {
