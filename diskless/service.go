@@ -40,7 +40,7 @@ type Options struct {
 	UploadBytes    int
 	// MemoryBytes is divided among uploads, downloads, the cache and segments on their way to tiered storage.
 	MemoryBytes int64
-	// MaxHeldBytes limits the heldBytes of the callers that are blocked in Add while uploads are stalled.
+	// MaxHeldBytes limits the heldBytes of the callers that are blocked in Add, except during a short burst.
 	MaxHeldBytes int64
 	// CacheDir is created on first use, and must not have files. CacheBytes limits its size.
 	CacheDir   string

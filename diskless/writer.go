@@ -19,8 +19,9 @@ const (
 	slowUpload    = 2 * time.Second
 	// maxQueued is the number of full objects that may wait for the window before Add blocks.
 	maxQueued = 2
-	// stallTime is how long Add blocks without any progress before Options.MaxHeldBytes applies.
+	// Options.MaxHeldBytes applies once no upload has made progress for stallTime, or a burst has lasted burstTime.
 	stallTime = time.Second
+	burstTime = 5 * time.Second
 	// entryBytes estimates the memory of a pending append, apart from its batches.
 	entryBytes = 512
 
@@ -28,7 +29,7 @@ const (
 	maxProbeBackoff = time.Second
 )
 
-var errOverloaded = errors.New("uploads have stalled, and too many requests are waiting for them")
+var errOverloaded = errors.New("uploads are slow, and too many requests are waiting for them")
 
 // writer collects batches in WAL objects. An object is open, then queued, then uploading, and finally delivered: its
 // callbacks run. Uploads finish in any order, but objects are delivered in the order of their creation, so batches reach
@@ -50,6 +51,7 @@ type writer struct {
 	delivering bool
 	bytes      int64         // of the objects that are not delivered
 	heldBytes  int64         // by the callers that are blocked in Add
+	heldSince  time.Time     // when heldBytes was last 0
 	progress   chan struct{} // closed when those callers should check again; nil without any
 	progressAt time.Time
 	closedAt   time.Time // of the previous object
@@ -116,7 +118,11 @@ func (w *writer) awaitCapacity(ctx context.Context, held int64) error {
 			return err
 		}
 		clock := w.s.o.Env.Clock
-		if held > 0 && w.heldBytes > 0 && w.heldBytes+held > w.s.o.MaxHeldBytes && clock.Now().Sub(w.progressAt) >= stallTime {
+		now := clock.Now()
+		limited := now.Sub(w.progressAt) >= stallTime || now.Sub(w.heldSince) >= burstTime
+		if w.heldBytes == 0 {
+			w.heldSince = now
+		} else if limited && held > 0 && w.heldBytes+held > w.s.o.MaxHeldBytes {
 			w.rejected.set(w.s, errOverloaded)
 			return errOverloaded
 		}

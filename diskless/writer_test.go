@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -122,6 +123,37 @@ func TestBurstIsSlowedDownWithoutErrors(t *testing.T) {
 		}
 		if producers.Wait(); len(c.references) != 500 {
 			t.Errorf("%d batches were rejected: %v", len(c.errs), c.errs[0])
+		}
+	})
+}
+
+func TestSlowStoreDoesNotKeepTheMemoryOfOrdinaryTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.inject(objstore.Fault{Delay: stallTime * 9 / 10})
+		var producers sync.WaitGroup
+		var blocked atomic.Int32
+		for range 1000 {
+			producers.Go(func() {
+				blocked.Add(1)
+				c.add(s, 0, 1)
+				blocked.Add(-1)
+			})
+		}
+		time.Sleep(8 * time.Second)
+		if n := blocked.Load(); n > 9 {
+			t.Errorf("%d callers hold 10 KB each", n)
+		}
+		producers.Wait()
+		s.Flush(t.Context())
+
+		rejected := len(c.errs)
+		for range 50 {
+			producers.Go(func() { c.write(s, 0, 1) })
+		}
+		if producers.Wait(); len(c.errs) != rejected {
+			t.Errorf("%d batches of a later burst were rejected", len(c.errs)-rejected)
 		}
 	})
 }
