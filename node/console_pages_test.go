@@ -75,6 +75,7 @@ func TestConsoleOverviewShowsRecentChanges(t *testing.T) {
 		}
 		admin.must("DELETE /v1/topics/t09", "")
 		admin.call("POST /v1/topics", `{"topic":"t02"}`)
+		admin.awaitText("GET /v1/audit", "TOPIC_ALREADY_EXISTS") // the audit log is written in the background
 		page := html.UnescapeString(admin.must("GET /", ""))
 		for _, text := range []string{
 			`<a href="/topics/t10">t10,retention.ms</a>`, `<a href="/audit?event=changed&filter=DeleteTopics+t09">t09</a>`, `<a href="/audit?event=changed&filter=CreateTopics+t09%2Cretention.ms">t09,retention.ms</a>`, "TOPIC_ALREADY_EXISTS",
