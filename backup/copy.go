@@ -60,7 +60,7 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 			err = c.mutable(o.Name)
 		case strings.HasSuffix(o.Name, lastSuffix), strings.HasPrefix(o.Name, clustersFolder):
 			last = append(last, o)
-		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+tier.WALFolder),
+		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+timeline.WALFolder),
 			strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
 			err = c.object(o)
 		default:

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // objectHeader starts each WAL object. The last byte is the format version.
@@ -20,13 +20,13 @@ type objectID struct {
 }
 
 func (id objectID) name() string {
-	return fmt.Sprintf("%s%010d-%x", tier.WALFolder, id.epoch, id.random)
+	return fmt.Sprintf("%s%010d-%x", timeline.WALFolder, id.epoch, id.random)
 }
 
 // EpochOf returns the upload epoch in the name of a WAL object, relative to its timeline's root. It returns false for
 // any other name.
 func EpochOf(name string) (uint32, bool) {
-	digits, random, _ := strings.Cut(strings.TrimPrefix(name, tier.WALFolder), "-")
+	digits, random, _ := strings.Cut(strings.TrimPrefix(name, timeline.WALFolder), "-")
 	epoch, _ := strconv.ParseUint(digits, 10, 32)
 	number, _ := strconv.ParseUint(random, 16, 48)
 	id := objectID{epoch: uint32(epoch), random: [6]byte(binary.BigEndian.AppendUint64(nil, number)[2:])}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // verifiers limits the downloads of Verify.
@@ -25,7 +25,7 @@ func Verify(ctx context.Context, s *objstore.Store, names []string, read func(by
 	var downloads errgroup.Group
 	downloads.SetLimit(verifiers)
 	for i, name := range names {
-		if _, ok := EpochOf(tier.WALFolder + path.Base(name)); !ok {
+		if _, ok := EpochOf(timeline.WALFolder + path.Base(name)); !ok {
 			continue
 		}
 		downloads.Go(func() error {

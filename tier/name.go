@@ -14,9 +14,6 @@ const ManifestName = "manifest"
 // LogFolder is the folder that holds all logs, relative to the cluster's prefix.
 const LogFolder = "log/"
 
-// WALFolder holds the WAL objects of diskless topics, beside LogFolder. Their names sort by upload epoch.
-const WALFolder = "wal/"
-
 // LogPrefix returns the prefix of a log's objects, relative to the cluster's prefix.
 func LogPrefix(log kafkaproto.TopicPartition) string {
 	return fmt.Sprintf(LogFolder+"%s/%d/", hex.EncodeToString(log.Topic[:]), log.Partition)

@@ -35,7 +35,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 const (
@@ -165,7 +165,7 @@ func (c *Collector) deleteBelow(ctx context.Context, below uint32) error {
 	deletions, ctx := errgroup.WithContext(ctx)
 	deletions.SetLimit(concurrency)
 	root := c.o.Root + "/"
-	for o, err := range c.o.Store.List(ctx, root+tier.WALFolder) {
+	for o, err := range c.o.Store.List(ctx, root+timeline.WALFolder) {
 		if err != nil {
 			return errors.Join(deletions.Wait(), err)
 		}

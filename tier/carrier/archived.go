@@ -17,7 +17,7 @@ type archivedObjects struct {
 }
 
 func (a *archivedObjects) add(o objstore.Object) {
-	used := strings.Contains(o.Name, "/"+tier.LogFolder) || strings.Contains(o.Name, "/backup/") || strings.Contains(o.Name, "/"+tier.WALFolder) ||
+	used := strings.Contains(o.Name, "/"+tier.LogFolder) || strings.Contains(o.Name, "/backup/") || strings.Contains(o.Name, "/"+timeline.WALFolder) ||
 		strings.HasPrefix(o.Name, timeline.MarkersFolder)
 	if !o.Archived || !used {
 		return

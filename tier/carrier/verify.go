@@ -46,7 +46,7 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		}
 		archived.add(o)
 		prefix, name := path.Split(o.Name)
-		if strings.HasSuffix(prefix, "/"+tier.WALFolder) {
+		if strings.HasSuffix(prefix, "/"+timeline.WALFolder) {
 			v.found.WALObjects = append(v.found.WALObjects, o.Name)
 		}
 		if _, ok := tier.ParseName(name); !ok && name != tier.ManifestName || !strings.Contains(prefix, "/"+tier.LogFolder) {

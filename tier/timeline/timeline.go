@@ -110,6 +110,9 @@ const Folder = "timelines/"
 // BackupsFolder holds a marker for each timeline with a backup, written before its first round.
 const BackupsFolder = "backups/"
 
+// WALFolder holds the WAL objects of diskless topics, below the root of a timeline. Their names sort by upload epoch.
+const WALFolder = "wal/"
+
 // HeartbeatInterval is how often a running cluster rewrites its descriptor.
 const HeartbeatInterval = time.Minute
 
