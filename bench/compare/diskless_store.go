@@ -96,6 +96,9 @@ func (p *storeProxy) count(r *http.Request) {
 		p.counts.walUploads++
 		p.counts.walBytes += r.ContentLength
 	case http.MethodGet:
+		if r.Header.Get("Range") == "bytes=0-0" { // checks that the nodes share the store
+			return
+		}
 		p.downloads[r.URL.Path]++
 		p.counts.maxDownloads = max(p.counts.maxDownloads, p.downloads[r.URL.Path])
 	}
