@@ -159,7 +159,7 @@ func (c *memberChange) storeAddress(id raft.ServerID, address raft.ServerAddress
 	if err := c.releaseAddress(id, address); err != nil {
 		return err
 	}
-	return c.configure(raft.AddNonvoter, raft.Server{ID: id, Address: address})
+	return c.setAddress(id, address)
 }
 
 // releaseAddress frees an address for member id if it is still stored for another member that is known to have moved.
@@ -174,5 +174,5 @@ func (c *memberChange) releaseAddress(id raft.ServerID, address raft.ServerAddre
 	if discovered := c.q.stream.addresses.lookup(string(holder)); discovered == "" || discovered == string(address) {
 		return nil
 	}
-	return c.configure(raft.AddNonvoter, raft.Server{ID: holder, Address: raft.ServerAddress("moved-" + holder)})
+	return c.setAddress(holder, raft.ServerAddress("moved-"+holder))
 }

@@ -40,7 +40,7 @@
 //   - Failure detection and controller elections: failure_detection.go, elections.go, vote_guard.go, standby.go,
 //     timeouts.go.
 //   - Bootstrap and node identity: initial_voters.go, claims.go, identity.go, restored.go.
-//   - Membership: join.go, roles.go, voters.go, addresses.go.
+//   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.
 //   - Recovery after the loss of a majority: recover.go, voter_fence.go.
 //   - The cluster protocol: handshake.go, listener.go, frame.go, link.go, serve.go, transport.go. docs/format specifies

@@ -17,6 +17,7 @@ import (
 //   - It passes the expected server ID to the stream with each address (addressFor).
 //   - It records how much of the log the other members have (progress.go).
 //   - It retries failed requests (redeliver.go).
+//   - It suspends replication to a member while its address changes (address_change.go).
 //   - It injects messages into the local Raft instance, to start an election or raise the term (campaign, adoptTerm).
 type transport struct {
 	*raft.NetworkTransport
@@ -26,6 +27,7 @@ type transport struct {
 	votes           *voteGuard
 	electionTimeout electionTimeout
 	elections       elections
+	gate            addressGate
 	messages        chan raft.RPC
 	closing         chan struct{}
 	once            sync.Once
@@ -52,6 +54,7 @@ func newTransport(s *stream, q *Quorum, votes *voteGuard, log hclog.Logger) *tra
 		q:                q,
 		stream:           s,
 		elections:        elections{q: q},
+		gate:             addressGate{inFlight: map[delivery]bool{}},
 		progress:         &q.progress,
 		pendingVotes:     map[raft.ServerID]int{},
 		votes:            votes,
@@ -151,29 +154,39 @@ func addressFor(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress 
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	if t.gate.isSuspended(id, target) {
+		return nil, raft.ErrPipelineReplicationNotSupported
+	}
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, addressFor(id, target))
 	if err != nil {
 		return nil, err
 	}
-	return t.progress.pipeline(id, p), nil
+	return gatedPipeline{t.progress.pipeline(id, p), &t.gate, id, target}, nil
 }
 
-// AppendEntries implements raft.Transport. It retries for as long as this node leads and the member is unchanged
-// (redeliver.go).
+// AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	d := delivery{id, target, args.Term}
+	if isHeartbeat(args) {
+		return t.appendWithRetries(d, args, resp)
+	}
+	return t.gate.send(d, func() error { return t.appendWithRetries(d, args, resp) })
+}
+
+// appendWithRetries retries for as long as this node leads and the member is unchanged (redeliver.go).
+func (t *transport) appendWithRetries(d delivery, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for retries := 0; ; retries++ {
 		sent := t.progress.now()
-		err := t.NetworkTransport.AppendEntries(id, addressFor(id, target), args, resp)
+		err := t.NetworkTransport.AppendEntries(d.id, addressFor(d.id, d.address), args, resp)
 		if err == nil {
-			t.progress.record(id, sent, args, resp)
+			t.progress.record(d.id, sent, args, resp)
 			if isHeartbeat(args) {
-				t.q.stream.roundTrips.record(id, t.progress.now().Sub(sent))
+				t.q.stream.roundTrips.record(d.id, t.progress.now().Sub(sent))
 			}
 			return nil
 		}
-		t.progress.recordFailure(id)
-		t.stream.reportRetry("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", id)
+		t.progress.recordFailure(d.id)
+		t.stream.reportRetry("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", d.id)
 		if !t.awaitRetry(d, retries) {
 			return err
 		}
@@ -217,12 +230,15 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	err := t.NetworkTransport.InstallSnapshot(id, addressFor(id, target), args, resp, data)
-	if err != nil {
-		t.progress.recordFailure(id)
-		t.awaitHeartbeat(delivery{id, target, args.Term})
-	}
-	return err
+	d := delivery{id, target, args.Term}
+	return t.gate.send(d, func() error {
+		err := t.NetworkTransport.InstallSnapshot(id, addressFor(id, target), args, resp, data)
+		if err != nil {
+			t.progress.recordFailure(id)
+			t.awaitHeartbeat(d)
+		}
+		return err
+	})
 }
 
 // TimeoutNow implements raft.Transport.
