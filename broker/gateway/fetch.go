@@ -336,3 +336,8 @@ func (res *fetched) partitions(yield func(item, partitionData) bool) {
 		}
 	}
 }
+
+// isUnknownPartition reports whether an error code means that a partition is not in the metadata.
+func isUnknownPartition(code int16) bool {
+	return code == kafkaproto.ErrUnknownTopicOrPartition.Num || code == kafkaproto.ErrUnknownTopicID.Num
+}

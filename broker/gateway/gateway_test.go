@@ -73,9 +73,19 @@ func TestNoBatchOvertakesAProducersFirst(t *testing.T) {
 	want(3, next, false)
 	now = now.Add(2 * retryTime)
 	want(3, next, true)
-	want(0, old, true)
-	f.recordResult(it, batch(0), kafkaproto.ErrKafkaStorageError.Num, now)
-	want(1, next, false)
+	for err, admitted := range map[*kafkaproto.Error]bool{
+		kafkaproto.ErrKafkaStorageError:      false,
+		kafkaproto.ErrNotEnoughReplicas:      false,
+		kafkaproto.ErrConcurrentTransactions: false,
+		kafkaproto.ErrUnknownTopicID:         false,
+		kafkaproto.ErrMessageTooLarge:        true,
+	} {
+		want(0, old, true)
+		f.recordResult(it, batch(0), err.Num, now)
+		if f.admit(it, batch(1), next, now) != admitted {
+			t.Errorf("after %v, admitted is not %v", err, admitted)
+		}
+	}
 	want(0, next, true)
 	f.recordResult(it, batch(0), 0, now)
 	want(1, old, true)

@@ -167,21 +167,15 @@ func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Tim
 
 func (b firstBatch) expired(now time.Time) bool { return b.link == nil && now.After(b.until) }
 
-// recordResult records the error code of a first batch. After a retriable routing error, a timeout or a storage error
-// such as a failed upload, later batches are rejected until the retry arrives.
+// recordResult records the error code of a first batch. After a retriable error, later batches are rejected until the
+// retry arrives.
 func (f *firstBatches) recordResult(it item, b kafkaproto.Batch, code int16, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num ||
-		code == kafkaproto.ErrKafkaStorageError.Num || isUnknownPartition(code)
-	if key := firstKeyOf(it, b); missed && len(f.open) < maxFirstBatches {
+	err := kafkaproto.ErrorForCode(code)
+	if key := firstKeyOf(it, b); err != nil && err.Retriable && len(f.open) < maxFirstBatches {
 		f.open[key] = firstBatch{until: now.Add(retryTime)}
 	} else {
 		delete(f.open, key)
 	}
-}
-
-// isUnknownPartition reports whether an error code means that a partition is not in the metadata.
-func isUnknownPartition(code int16) bool {
-	return code == kafkaproto.ErrUnknownTopicOrPartition.Num || code == kafkaproto.ErrUnknownTopicID.Num
 }
