@@ -3,9 +3,9 @@ package node
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/bubble"
 )
@@ -13,11 +13,7 @@ import (
 func TestDisklessGatewayWithoutStoreDeliversPartlyDeletedBatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		z := startZones(t, nil)
-		producer := z.direct(kgo.ManualFlushing())
-		for n := range 3 {
-			producer.Produce(t.Context(), kgo.StringRecord(tracedValue(n)), nil)
-		}
-		z.check(producer.Flush(t.Context()))
+		z.produceBatch(time.Now().UnixMilli(), 0, 0, 0)
 		_, err := z.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}})
 		z.check(err)
 		z.check(os.Rename(z.store, z.store+".unmounted"))

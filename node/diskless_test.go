@@ -213,6 +213,24 @@ func produceCode(c gatewayConn, req *kmsg.ProduceRequest) error {
 	return kerr.ErrorForCode(c.roundTrip(req).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
+// produceBatch writes exactly one batch, which kgo cannot guarantee, with a record for each timestamp delta.
+func (z *zones) produceBatch(baseTimestamp int64, deltas ...int64) {
+	b := kafkaproto.NewBuilder()
+	for n, delta := range deltas {
+		b.Append(kafkaproto.Record{Value: []byte(tracedValue(n)), Timestamp: kafkaproto.Timestamp(baseTimestamp + delta)})
+	}
+	batch, err := b.Batch()
+	z.check(err)
+	req := oneRecordEach(-1, "", 0)
+	req.Topics[0].Partitions[0].Records = batch
+	c := z.dialLeader()
+	testwait.Until(z.t, "the leader has opened the partition", func() bool {
+		err = produceCode(c, req)
+		return !errors.Is(err, kerr.NotLeaderForPartition)
+	})
+	z.check(err)
+}
+
 func (z *zones) dialLeader() gatewayConn {
 	nc, err := bubble.Dial(z.t, z.nodes[2].Addr())
 	z.check(err)
@@ -351,13 +369,8 @@ func TestDisklessOffsetsByTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		z := startZones(t, nil)
 		base := time.Now().UnixMilli()
-		producer := z.direct(kgo.ManualFlushing())
-		for _, batch := range [][]int64{{10, 90, 20}, {30, 50, 40}} {
-			for _, at := range batch {
-				producer.Produce(t.Context(), &kgo.Record{Timestamp: time.UnixMilli(base + at)}, nil)
-			}
-			z.check(producer.Flush(t.Context()))
-		}
+		z.produceBatch(base, 10, 90, 20)
+		z.produceBatch(base, 30, 50, 40)
 		expect := func(at, offset, timestamp int64) {
 			t.Helper()
 			listed, err := z.admin.ListOffsetsAfterMilli(t.Context(), at, "orders")
