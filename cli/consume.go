@@ -316,7 +316,7 @@ func skipTransactional(batches []byte, from int64) (next int64, skipped bool) {
 		if err != nil {
 			return next, next > from
 		}
-		if b.Magic() != 2 || !b.IsTransactional() || b.IsControl() {
+		if !b.IsTransactional() || b.IsControl() {
 			return from, false
 		}
 		next = int64(b.NextOffset())
