@@ -8,9 +8,9 @@ package quorum
 // waits for such a request, and then fails all requests until Raft passes the new address. Heartbeats are not affected.
 
 import (
-	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -19,25 +19,25 @@ var errAddressChanging = errors.New("the member's address is changing")
 
 // addressGate suspends replication to a member's old address. Only one address changes at a time (memberChange).
 type addressGate struct {
-	mu        sync.Mutex
-	inFlight  map[delivery]bool // Raft sends a member one request at a time, apart from heartbeats
-	old       delivery          // zero unless an address is changing
-	suspended func()            // reports that a request to old is bound to fail
+	mu       sync.Mutex
+	inFlight map[delivery]bool // Raft sends a member one request at a time, apart from heartbeats
+	old      delivery          // zero unless an address is changing
+	stopped  bool              // a request to old has failed, or is bound to
 }
 
-// suspend fails the requests to an address until resume is called. It returns when Raft can safely replace the address,
-// or when ctx ends.
-func (g *addressGate) suspend(ctx context.Context, old delivery) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+// suspend fails the requests to an address until resume is called.
+func (g *addressGate) suspend(old delivery) {
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	g.old = old
-	g.suspended = cancel
-	inFlight := g.inFlight[old]
-	g.mu.Unlock()
-	if !inFlight {
-		<-ctx.Done()
-	}
+	g.stopped = g.inFlight[old]
+}
+
+// hasStopped reports whether Raft can safely replace the suspended address.
+func (g *addressGate) hasStopped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.stopped
 }
 
 func (g *addressGate) resume() {
@@ -56,7 +56,7 @@ func (g *addressGate) isSuspended(id raft.ServerID, address raft.ServerAddress) 
 func (g *addressGate) send(d delivery, request func() error) error {
 	g.mu.Lock()
 	if d == g.old {
-		g.suspended()
+		g.stopped = true
 		g.mu.Unlock()
 		return errAddressChanging
 	}
@@ -94,12 +94,14 @@ func (p gatedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft
 // request timeout, because the race can only garble a log line.
 func (c *memberChange) setAddress(id raft.ServerID, address raft.ServerAddress) error {
 	if old, member := c.q.findMember(id); member && id != c.q.id && old.Address != address {
-		ctx, cancel := context.WithTimeout(c.q.stream.lifetime(), c.q.options.Timeouts.withDefaults().Request)
-		defer cancel()
-		c.q.transport.gate.suspend(ctx, delivery{id, old.Address, c.term})
-		defer c.q.transport.gate.resume()
-		if c.q.stream.lifetime().Err() != nil {
-			return errClosed
+		gate := &c.q.transport.gate
+		gate.suspend(delivery{id, old.Address, c.term})
+		defer gate.resume()
+		deadline := time.Now().Add(c.q.options.Timeouts.withDefaults().Request)
+		for !gate.hasStopped() && c.checkTerm() == nil && time.Now().Before(deadline) {
+			if !c.q.stream.pause(firstRedelivery) {
+				return errClosed
+			}
 		}
 	}
 	return c.configure(raft.AddNonvoter, raft.Server{ID: id, Address: address})

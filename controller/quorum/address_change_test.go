@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -43,6 +44,29 @@ func TestAddressChangesDuringReplication(t *testing.T) {
 				t.Fatalf("change %d took %v of virtual time: %v", i, waited, err)
 			}
 			awaitTopic(t, moved, name)
+		}
+	})
+}
+
+func TestAddressChangeEndsWithTheLeadership(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		quorums := openThree(t)
+		leader := leaderOf(t, quorums)
+		moved := ready(t, followerOf(t, quorums))
+		time.Sleep(time.Second) // replication becomes idle
+		change, err := leader.beginChange(testContext(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer change.end()
+		var changing sync.WaitGroup
+		changing.Go(func() { _ = change.storeAddress(moved.id, "alias") }) // may succeed before the transfer
+		synctest.Wait()
+		leader.StepDown()
+		start := time.Now()
+		changing.Wait()
+		if waited := time.Since(start); waited > time.Second {
+			t.Errorf("the change outlived the leadership by %v of virtual time", waited)
 		}
 	})
 }
