@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"os"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -57,5 +59,26 @@ func TestDisklessGatewayKeepsSlowUploadBehindRetryOfFirstBatch(t *testing.T) {
 		z.check(receive())
 		z.check(produceCode(c, second))
 		z.expect(z.direct(kgo.ConsumeTopics("single")), 0, 2)
+	})
+}
+
+func TestDisklessGatewayResumesAfterRetryOnAnotherConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.produce(z.via(1), 0, 1)
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		c := z.dial(1)
+		if err := produceCode(c, idempotentRecord("orders", 0)); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Fatalf("the first batch, without a store: %v", err)
+		}
+		testwait.NoError(t, func() error { return errors.Join(os.RemoveAll(z.store), os.Rename(z.store+".unmounted", z.store)) })
+		other := z.dial(1)
+		testwait.NoError(t, func() error { return produceCode(other, idempotentRecord("orders", 0)) })
+		for retries := 0; produceCode(c, idempotentRecord("orders", 1)) != nil; retries++ {
+			if retries == 10 {
+				t.Fatal("the first connection still rejects the second batch")
+			}
+			time.Sleep(time.Second)
+		}
 	})
 }

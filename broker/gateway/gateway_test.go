@@ -62,7 +62,7 @@ func TestNoBatchOvertakesAProducersFirst(t *testing.T) {
 	it, old, next, now := item{topic: "t"}, &link{}, &link{}, time.Now()
 	want := func(sequence int32, by *link, admitted bool) {
 		t.Helper()
-		if f.admit(it, batch(sequence), by, now) != admitted {
+		if f.admit(it, batch(sequence), by, now, false) != admitted {
 			t.Errorf("admitted is not %v", admitted)
 		}
 	}
@@ -82,7 +82,7 @@ func TestNoBatchOvertakesAProducersFirst(t *testing.T) {
 	} {
 		want(0, old, true)
 		f.recordResult(it, batch(0), err.Num, now)
-		if f.admit(it, batch(1), next, now) != admitted {
+		if f.admit(it, batch(1), next, now, false) != admitted {
 			t.Errorf("after %v, admitted is not %v", err, admitted)
 		}
 	}

@@ -25,13 +25,10 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 		}
 		return links[node]
 	}
-	var queued time.Duration
-	if c.uploads.busy() {
-		queued = maxUploadWait
-	}
+	queued := c.uploads.busy()
 	d := split(req, partitionLists, c.o.NodeID, func(it item) int32 {
 		node := find(it)
-		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now().Add(-queued)) {
+		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now(), queued) {
 			return noNode
 		}
 		return node
@@ -125,8 +122,9 @@ type firstKey struct {
 
 // firstBatch is either in flight on link, or has failed (link is nil) and is expected to be retried before until.
 type firstBatch struct {
-	link  *link
-	until time.Time
+	link     *link
+	until    time.Time
+	rejected int // later batches since the failure
 }
 
 const (
@@ -134,8 +132,9 @@ const (
 	// retry on another connection.
 	retryTime = 5 * time.Second
 	// maxUploadWait extends retryTime for a request that has waited for uploads: the client may have sent it long ago,
-	// and the retry is queued behind it.
-	maxUploadWait = time.Minute
+	// and the retry is queued behind it. That applies only to the batches that a producer can have had in flight.
+	maxUploadWait      = time.Minute
+	maxInFlightBatches = 5
 	// maxFirstBatches limits the failed first batches that a connection tracks.
 	maxFirstBatches = 10_000
 )
@@ -146,14 +145,23 @@ func firstKeyOf(it item, b kafkaproto.Batch) firstKey {
 }
 
 // admit reports whether a batch may be sent on a link. A first batch always may, and is tracked from then on. A later
-// batch may if it follows the first one on the same link, or if no first batch is in flight or awaited.
-func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Time) bool {
+// batch may if it follows the first one on the same link, or if no first batch is in flight or awaited. queued means
+// that the request has waited for uploads.
+func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Time, queued bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	key := firstKeyOf(it, b)
 	if b.BaseSequence() != 0 {
 		first := f.open[key]
-		return first.link == by || first.expired(now)
+		if queued && first.rejected < maxInFlightBatches {
+			now = now.Add(-maxUploadWait)
+		}
+		if first.link == by || first.expired(now) {
+			return true
+		}
+		first.rejected++
+		f.open[key] = first
+		return false
 	}
 	if f.open == nil {
 		f.open = map[firstKey]firstBatch{}
