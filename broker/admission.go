@@ -84,6 +84,7 @@ var admissions = sync.Pool{New: func() any { return new(admission) }}
 // decode admits and decodes a request, and may block the reader until memory is available. The caller must release the
 // handling lease when the handler has returned.
 func (m *memoryPools) decode(r *request, body []byte, handling *fairshare.Lease) (err error) {
+	r.conn.memory.leased = 0
 	r.req, err = kafkaproto.DecodeAdmittedRequest(r.header.Key, r.header.Version, body, func(shape kafkaproto.RequestShape) error {
 		return m.admit(r, shape, handling)
 	})
@@ -204,9 +205,13 @@ func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease)
 	if c.authDeadline.Load() != 0 {
 		return nil // unauthenticatedFrames already bounds these requests
 	}
-	if c.options.Gateway != nil {
+	switch {
+	case kmsg.Key(r.header.Key) == kmsg.Produce && c.diskless.hasUploaded.Load():
+		id = uploadingHandlers
+	case c.options.Gateway != nil:
 		id = gatewayHandlers
 	}
+	c.memory.leased = cost
 	*lease = m.lease(c, id, false)
 	if !lease.TryGrow(cost) && !c.in.await(lease, cost) {
 		return errServerClosed

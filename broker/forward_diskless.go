@@ -29,15 +29,15 @@ type disklessConn struct {
 	uploading bool
 }
 
-// beginUpload moves the connection's later requests to uploadingFrames, so that a slow store slows down only the clients
-// that write to it. It returns how much the current frame holds of another pool. A forwarded connection stays where it is,
-// because requests in uploadingFrames wait for it.
+// beginUpload moves the connection's later requests to uploadingFrames and uploadingHandlers, so that a slow store slows
+// down only the clients that write to it. It returns how much the current request holds of other pools. A forwarded
+// connection stays where it is, because requests in those two pools wait for it.
 func (c *conn) beginUpload(f *frame) (heldBytes int) {
 	if f.pool == uploadingFrames {
 		return 0
 	}
 	c.diskless.hasUploaded.Store(!c.forwarded)
-	return len(f.buf)
+	return len(f.buf) + int(c.memory.leased)
 }
 
 // usesReferences reports whether the request comes from a gateway that sends or resolves references.

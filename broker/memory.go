@@ -28,6 +28,7 @@ const (
 	pollHandlers
 	adminHandlers
 	gatewayHandlers
+	uploadingHandlers // of the Produce requests in uploadingFrames
 
 	numPools
 )
@@ -93,6 +94,7 @@ func (m *memoryPools) init(s *Server, budget resources.Memory) {
 	for id := writeHandlers; id < numPools; id++ {
 		m.pools[id].Limit = budget.Handlers()
 	}
+	m.pools[uploadingHandlers].Limit /= 2
 	for id := range m.quotas {
 		m.quotas[id].Limit = budget.ClientState()
 	}
@@ -108,6 +110,7 @@ type connMemory struct {
 	account   atomic.Pointer[account]
 	principal *security.Principal // owner of account; reader only
 	backlog   int                 // queued requests at the reader's last check; reader only
+	leased    int64               // what the latest request took from a handler pool; reader only
 	leases    atomic.Int32        // requests that hold memory of a handler pool until their response is sent
 	received  atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
 }
