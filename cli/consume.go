@@ -8,11 +8,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 // ConsumeOptions say what to read and how to print it.
@@ -83,7 +79,6 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 		return ConsumeSummary{}, err
 	}
 	defer done()
-	admin := kadm.NewClient(client)
 	listCtx, cancel := context.WithTimeout(ctx, t.timeout())
 	spans, err := resolve(listCtx, client, o)
 	cancel()
@@ -100,7 +95,7 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 			spans[p] = span{ranges[p].Start, s.end}
 		}
 	}
-	c := &consumption{o: o, admin: admin, spans: spans, to: to}
+	c := &consumption{o: o, spans: spans, to: to}
 	if c.finished() {
 		return c.summary, nil
 	}
@@ -113,7 +108,6 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 
 type consumption struct {
 	o       ConsumeOptions
-	admin   *kadm.Client
 	spans   map[int32]span // what remains to be read; only if there is an end
 	to      RecordSink
 	summary ConsumeSummary
@@ -144,10 +138,11 @@ func (c *consumption) run(ctx context.Context, t Target) error {
 		if fetches.NumRecords() > 0 {
 			c.moved = time.Now()
 		} else if time.Since(c.moved) >= idleCheck {
-			if err := c.lookAgain(ctx, t.timeout()); err != nil {
-				return err
+			var unread map[int32]span
+			if c.o.UntilEnd {
+				unread = c.spans
 			}
-			if err := c.checkReadable(ctx, client, t.timeout()); err != nil {
+			if err := checkStalled(ctx, client, c.o.Topic, unread, time.Since(c.moved) > t.timeout(), c.advance); err != nil {
 				return err
 			}
 		}
@@ -260,68 +255,6 @@ func (c *consumption) finished() bool {
 		}
 	}
 	return true
-}
-
-// lookAgain finds out why no records come. It returns an error if the topic was deleted. With --until-end, records that retention has deleted
-// since the command started are not waited for, nor a partition without a leader for longer than the timeout.
-func (c *consumption) lookAgain(ctx context.Context, timeout time.Duration) error {
-	starts, err := c.admin.ListStartOffsets(ctx, c.o.Topic)
-	if err != nil {
-		return nil // the next look may succeed
-	}
-	for p, start := range starts[c.o.Topic] {
-		_, wanted := c.spans[p]
-		switch {
-		case p < 0 && errors.Is(start.Err, kerr.UnknownTopicOrPartition): // kadm's way to say that there is no such topic
-			return fmt.Errorf("consume %s: the topic was deleted: %w", c.o.Topic, start.Err)
-		case !c.o.UntilEnd || !wanted:
-		case start.Err == nil:
-			c.advance(p, start.Offset)
-		case time.Since(c.moved) > timeout:
-			return fmt.Errorf("consume %s, partition %d: %w", c.o.Topic, p, start.Err)
-		}
-	}
-	return nil
-}
-
-// checkReadable ends a read with --until-end that has been stuck at a storage error for the timeout. kgo retries that
-// error forever, without reporting it.
-func (c *consumption) checkReadable(ctx context.Context, client *kgo.Client, timeout time.Duration) error {
-	if !c.o.UntilEnd || time.Since(c.moved) <= timeout {
-		return nil
-	}
-	topics, err := c.admin.ListTopics(ctx, c.o.Topic)
-	for p, s := range c.spans {
-		if err != nil || s.start >= s.end {
-			continue
-		}
-		for more := true; more && err == nil && s.start < s.end; {
-			var batches []byte
-			batches, err = fetchBatches(ctx, client, topics[c.o.Topic].ID, &kgo.Record{Topic: c.o.Topic, Partition: p, Offset: s.start})
-			s.start, more = skipTransactional(batches, s.start)
-		}
-		if errors.Is(err, kerr.KafkaStorageError) {
-			return fmt.Errorf("consume %s, partition %d, offset %d (see `streambus cluster health`): %w", c.o.Topic, p, s.start, err)
-		}
-		break // one partition per call, in random order
-	}
-	return nil
-}
-
-// skipTransactional returns the offset after the batches, if there are any and all hold records of transactions. kgo
-// drops aborted records silently, so its position may be after them.
-func skipTransactional(batches []byte, from int64) (next int64, skipped bool) {
-	for next = from; ; {
-		b, rest, err := kafkaproto.NextBatch(batches)
-		if err != nil {
-			return next, next > from
-		}
-		if !b.IsTransactional() || b.IsControl() {
-			return from, false
-		}
-		next = int64(b.NextOffset())
-		batches = rest
-	}
 }
 
 // recordPrinter writes records in one of the formats.

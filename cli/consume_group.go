@@ -54,7 +54,10 @@ func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
-	m := &membership{o: o, to: to, ends: map[topicPartition]int64{}, owned: map[topicPartition]bool{}, next: map[topicPartition]int64{}}
+	m := &membership{
+		o: o, to: to, owned: map[topicPartition]bool{},
+		ends: map[topicPartition]int64{}, next: map[topicPartition]int64{}, logStarts: map[topicPartition]int64{},
+	}
 	opts, err := m.clientOptions()
 	if err != nil {
 		return m.summary, err
@@ -69,7 +72,7 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 	if o.Joining != nil {
 		o.Joining(m.client)
 	}
-	err = m.run(ctx)
+	err = m.run(ctx, t.timeout())
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = nil
 	}
@@ -78,13 +81,14 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 
 // membership is this process's part in a group.
 type membership struct {
-	o       ConsumeGroupOptions
-	client  *kgo.Client
-	to      RecordSink
-	summary ConsumeSummary
-	starts  map[topicPartition]int64
-	ends    map[topicPartition]int64 // when the command started; only with UntilEnd
-	next    map[topicPartition]int64 // the offset after the last record that was read
+	o         ConsumeGroupOptions
+	client    *kgo.Client
+	to        RecordSink
+	summary   ConsumeSummary
+	starts    map[topicPartition]int64
+	ends      map[topicPartition]int64 // when the command started; only with UntilEnd
+	next      map[topicPartition]int64 // the offset after the last record that was read
+	logStarts map[topicPartition]int64 // known only after an idle time
 
 	mu     sync.Mutex // guards the fields below: kgo calls back from its own goroutine
 	joined bool
@@ -240,7 +244,9 @@ func (m *membership) assigned(partitions map[string][]int32, owned bool) {
 // groupIdle is the time without records after which a member checks whether it has read everything.
 const groupIdle = 500 * time.Millisecond
 
-func (m *membership) run(ctx context.Context) error {
+func (m *membership) run(ctx context.Context, timeout time.Duration) error {
+	received := time.Now()
+	checked := received
 	for !m.finished() {
 		wait, cancel := context.WithTimeout(ctx, groupIdle)
 		fetches := m.client.PollFetches(wait)
@@ -260,6 +266,18 @@ func (m *membership) run(ctx context.Context) error {
 			return err
 		}
 		m.client.AllowRebalance()
+		if fetches.NumRecords() > 0 || !m.hasJoined() {
+			received = time.Now()
+			checked = received
+		} else if m.o.UntilEnd && time.Since(checked) >= idleCheck {
+			for topic, unread := range m.unread() {
+				setLogStart := func(p int32, offset int64) { m.logStarts[topicPartition{topic, p}] = offset }
+				if err := checkStalled(ctx, m.client, topic, unread, time.Since(received) > timeout, setLogStart); err != nil {
+					return err
+				}
+			}
+			checked = time.Now()
+		}
 	}
 	return nil
 }
@@ -334,28 +352,38 @@ func (m *membership) finished() bool {
 	if m.o.Count > 0 && m.summary.Records >= m.o.Count {
 		return true
 	}
-	if !m.o.UntilEnd || m.client == nil {
-		return false
-	}
+	return m.o.UntilEnd && m.hasJoined() && len(m.unread()) == 0
+}
+
+func (m *membership) hasJoined() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.joined {
-		return false
-	}
+	return m.joined
+}
+
+// unread returns what remains of the assigned partitions before their ends, by topic.
+func (m *membership) unread() map[string]map[int32]span {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	unread := map[string]map[int32]span{}
 	committed := m.client.CommittedOffsets()
 	for p := range m.owned {
 		next, known := m.next[p]
 		if !known {
 			next = m.starts[p]
-			if c, ok := committed[p.topic][p.partition]; ok && c.Offset >= 0 {
+			if c, ok := committed[p.topic][p.partition]; ok && c.Offset >= m.logStarts[p] { // otherwise kgo resets the offset
 				next = c.Offset
 			}
 		}
-		if next < m.ends[p] {
-			return false
+		if next = max(next, m.logStarts[p]); next >= m.ends[p] {
+			continue
 		}
+		if unread[p.topic] == nil {
+			unread[p.topic] = map[int32]span{}
+		}
+		unread[p.topic][p.partition] = span{next, m.ends[p]}
 	}
-	return true
+	return unread
 }
 
 // leave commits what was printed and leaves the group, also after an interrupt; a static member stays in it until its

@@ -7,7 +7,9 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
@@ -190,5 +192,28 @@ func TestAnotherAssignorThanTheGroupsIsAnError(t *testing.T) {
 	stop()
 	if err := m.end(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestMemberDoesNotWaitForDeletedRecords(t *testing.T) {
+	t.Parallel()
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	numbered(t, target, "a", 0, 10)
+	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ConsumeOptions: memberOptions(ConsumeOptions{Count: 4})}
+	consumeGroup(t, target, o)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	admin, done, err := target.admin(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer done()
+	if _, err := admin.DeleteRecords(ctx, kadm.Offsets{"a": {0: {Topic: "a", At: 10}}}); err != nil {
+		t.Fatal(err)
+	}
+	o.Count = 0
+	o.UntilEnd = true
+	if summary, err := ConsumeGroup(ctx, target, o, io.Discard); err != nil || ctx.Err() != nil || summary.Records != 0 {
+		t.Errorf("%+v, error %v, context %v", summary, err, ctx.Err())
 	}
 }

@@ -328,6 +328,10 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 		if _, err := cli.Consume(ctx, target(t, z.nodes[1]), options, io.Discard); !errors.Is(err, kerr.KafkaStorageError) {
 			t.Errorf("consume --until-end: %v", err)
 		}
+		member := cli.ConsumeGroupOptions{ConsumeOptions: options, Topics: []string{"orders"}, Group: "g"}
+		if _, err := cli.ConsumeGroup(ctx, target(t, z.nodes[1]), member, io.Discard); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Errorf("consume --until-end --group: %v", err)
+		}
 		testwait.Until(t, "health names the records", func() bool {
 			return strings.Contains(z.finding("diskless_unavailable"), "orders:0: offsets 0 to 0: object wal/")
 		})
