@@ -46,6 +46,9 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		v.Warnings = append(v.Warnings, fmt.Sprintf("diskless topics have %d WAL objects, but only the brokers know whether any are missing: "+
 			"see `streambus cluster health`", n))
 	}
+	if deep {
+		v.WALObjects = len(found.WALObjects)
+	}
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {
 			v.Problems = append(v.Problems, err.Error())
@@ -85,6 +88,7 @@ type verifiedStore struct {
 	Unnamed      int      `json:"unnamed"` // objects that belong to no log any more, and will be deleted
 	BackupChunks int      `json:"backupChunks"`
 	BackupBytes  int64    `json:"backupBytes"`
+	WALObjects   int      `json:"walObjects,omitempty"` // of diskless topics, verified only with --deep
 	Problems     []string `json:"problems"`
 	Warnings     []string `json:"warnings,omitempty"`
 
@@ -105,6 +109,9 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	found := "no problems"
 	if n := len(v.Problems); n > 0 {
 		found = fmt.Sprintf("%d problems", n)
+	}
+	if v.WALObjects > 0 {
+		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)
 	}
 	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions, and in %d (%s) of backups; %d more are unreferenced and will be deleted\n",
 		v.Store, found, v.Objects, cli.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, cli.FormatBytes(v.BackupBytes), v.Unnamed)
