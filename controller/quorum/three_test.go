@@ -306,12 +306,16 @@ func TestCommitIsAnnouncedToFollowersAtOnce(t *testing.T) {
 		})
 		leader := leaderOf(t, quorums)
 		beat := controller.BrokerHeartbeat{ID: leader.options.NodeID, Epoch: register(t, leader, 1)}
-		follower := quorums[int(leader.options.NodeID)%3]
+		follower := ready(t, quorums[int(leader.options.NodeID)%3])
 		over, cancel := context.WithCancel(testContext(t))
 		var beating sync.WaitGroup
 		for range 8 {
 			beating.Go(func() {
-				for over.Err() == nil {
+				for sent := 0; over.Err() == nil; sent++ {
+					if sent == 20_000 { // virtual time stands still during this loop, so no timeout would end it
+						t.Error("the follower does not learn of a commit")
+						return
+					}
 					_, _ = leader.Submit(over, beat)
 				}
 			})
