@@ -84,7 +84,7 @@ var admissions = sync.Pool{New: func() any { return new(admission) }}
 // decode admits and decodes a request, and may block the reader until memory is available. The caller must release the
 // handling lease when the handler has returned.
 func (m *memoryPools) decode(r *request, body []byte, handling *fairshare.Lease) (err error) {
-	r.conn.memory.leased = 0
+	r.conn.memory.handlerBytes = 0
 	r.req, err = kafkaproto.DecodeAdmittedRequest(r.header.Key, r.header.Version, body, func(shape kafkaproto.RequestShape) error {
 		return m.admit(r, shape, handling)
 	})
@@ -211,7 +211,7 @@ func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease)
 	case c.options.Gateway != nil:
 		id = gatewayHandlers
 	}
-	c.memory.leased = cost
+	c.memory.handlerBytes = cost
 	*lease = m.lease(c, id, false)
 	if !lease.TryGrow(cost) && !c.in.await(lease, cost) {
 		return errServerClosed

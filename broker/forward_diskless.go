@@ -37,7 +37,7 @@ func (c *conn) beginUpload(f *frame) (heldBytes int) {
 		return 0
 	}
 	c.diskless.hasUploaded.Store(!c.forwarded)
-	return len(f.buf) + int(c.memory.leased)
+	return len(f.buf) + int(c.memory.handlerBytes)
 }
 
 // usesReferences reports whether the request comes from a gateway that sends or resolves references.

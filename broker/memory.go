@@ -107,12 +107,12 @@ func (m *memoryPools) init(s *Server, budget resources.Memory) {
 
 // connMemory is the memory accounting state of one connection.
 type connMemory struct {
-	account   atomic.Pointer[account]
-	principal *security.Principal // owner of account; reader only
-	backlog   int                 // queued requests at the reader's last check; reader only
-	leased    int64               // what the latest request took from a handler pool; reader only
-	leases    atomic.Int32        // requests that hold memory of a handler pool until their response is sent
-	received  atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
+	account      atomic.Pointer[account]
+	principal    *security.Principal // owner of account; reader only
+	backlog      int                 // queued requests at the reader's last check; reader only
+	handlerBytes int64               // what the latest request took from a handler pool; reader only
+	leases       atomic.Int32        // requests that hold memory of a handler pool until their response is sent
+	received     atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
 }
 
 // accountOf returns the account of the connection's current principal. Only the reader may call it.
