@@ -38,7 +38,7 @@
 // store.go (storage). The other files are grouped by subject:
 //
 //   - Failure detection and controller elections: failure_detection.go, elections.go, vote_guard.go, standby.go,
-//     timeouts.go.
+//     append_guard.go, timeouts.go.
 //   - Bootstrap and node identity: initial_voters.go, claims.go, identity.go, restored.go.
 //   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.

@@ -14,6 +14,7 @@ import (
 // transport wraps Raft's network transport. It is where this package influences Raft without changing the library:
 //
 //   - It applies the voteGuard to vote requests and responses.
+//   - It keeps AppendEntries requests from making the logs or the metadata diverge (append_guard.go).
 //   - It passes the expected server ID to the stream with each address (addressFor).
 //   - It records how much of the log the other members have (progress.go).
 //   - It retries failed requests (redeliver.go).
@@ -72,21 +73,26 @@ func networkTransport(s raft.StreamLayer, log hclog.Logger, timeout time.Duratio
 	})
 }
 
-// forward passes incoming requests through the voteGuard to Raft.
+// forward passes incoming requests through the guards to Raft.
 func (t *transport) forward() {
 	defer close(t.done)
 	for {
 		select {
 		case m := <-t.NetworkTransport.Consumer():
 			t.votes.filter(m)
-			select {
-			case t.messages <- m:
-			case <-t.closing:
-				return
-			}
+			limitCommitIndex(m)
+			t.deliver(m)
 		case <-t.closing:
 			return
 		}
+	}
+}
+
+// deliver passes a request to Raft's main loop, unless the transport closes first.
+func (t *transport) deliver(rpc raft.RPC) {
+	select {
+	case t.messages <- rpc:
+	case <-t.closing:
 	}
 }
 
@@ -97,6 +103,10 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
 // does not wait for, so drainHeartbeats must be able to stop it.
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if needsMainLoop(t.q.raft.Load(), rpc.Command.(*raft.AppendEntriesRequest)) {
+			t.deliver(rpc)
+			return
+		}
 		t.heartbeats.RLock()
 		defer t.heartbeats.RUnlock()
 		if !t.drained {
@@ -117,20 +127,14 @@ func (t *transport) drainHeartbeats() {
 // consider the candidate even if they still know a leader. The caller must therefore have established that there is no
 // working leader. A sole voter calls it at startup, and leads without waiting for a timeout.
 func (t *transport) campaign(id raft.ServerID) {
-	select {
-	case t.messages <- raft.RPC{Command: t.timeoutNow(id), RespChan: make(chan raft.RPCResponse, 1)}:
-	case <-t.closing:
-	}
+	t.deliver(raft.RPC{Command: t.timeoutNow(id), RespChan: make(chan raft.RPCResponse, 1)})
 }
 
 // adoptTerm makes this node a follower in a higher term. It injects a vote request with an empty log, which Raft
 // rejects after it has adopted the term. Raft ignores the request if the term is not higher, or if it knows a leader.
 func (t *transport) adoptTerm(id raft.ServerID, term uint64) {
 	request := &raft.RequestVoteRequest{RPCHeader: t.timeoutNow(id).RPCHeader, Term: term}
-	select {
-	case t.messages <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
-	case <-t.closing:
-	}
+	t.deliver(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 }
 
 // timeoutNow returns a TimeoutNow request from this node, which makes its receiver start an election.

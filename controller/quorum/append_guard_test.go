@@ -1,0 +1,84 @@
+package quorum
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/bubble"
+)
+
+// idlePair returns the leader and a follower of a quorum that has committed its whole log.
+func idlePair(t *testing.T) (leader, follower *Quorum) {
+	quorums := openThree(t)
+	for _, q := range quorums {
+		ready(t, q)
+	}
+	time.Sleep(time.Second)
+	synctest.Wait()
+	return leaderOf(t, quorums), followerOf(t, quorums)
+}
+
+func mustAppend(t *testing.T, from, to *Quorum, req raft.AppendEntriesRequest) {
+	t.Helper()
+	req.RPCHeader = from.transport.timeoutNow(from.id).RPCHeader
+	var resp raft.AppendEntriesResponse
+	address := addressFor(to.id, raft.ServerAddress(to.options.Advertise))
+	if err := from.transport.NetworkTransport.AppendEntries(to.id, address, &req, &resp); err != nil || !resp.Success {
+		t.Errorf("%+v, error %v", resp, err)
+	}
+}
+
+func TestFollowerDoesNotCommitEntryOfDeposedLeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		r := follower.raft.Load()
+		term, last := r.CurrentTerm(), r.LastIndex()
+		mustAppend(t, leader, follower, raft.AppendEntriesRequest{
+			Term: term, PrevLogEntry: last, PrevLogTerm: term, Entries: []*raft.Log{{Index: last + 1, Term: term, Type: raft.LogNoop}},
+		})
+		// The next leader has committed another entry at that index.
+		mustAppend(t, leader, follower, raft.AppendEntriesRequest{Term: term + 1, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: last + 1})
+		if got := r.CommitIndex(); got != last {
+			t.Errorf("the commit index is %d, want %d", got, last)
+		}
+	})
+}
+
+// blockMainLoop makes Raft's main loop wait with the response to an outdated request.
+func blockMainLoop(q *Quorum) (resume func()) {
+	response := make(chan raft.RPCResponse)
+	q.transport.messages <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: q.transport.timeoutNow(q.id).RPCHeader}, RespChan: response}
+	return func() { <-response }
+}
+
+func TestHeartbeatDoesNotChangeTheTermOfABusyLeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		r := leader.raft.Load()
+		term := r.CurrentTerm()
+		resume := blockMainLoop(leader)
+		var sending sync.WaitGroup
+		sending.Go(func() { mustAppend(t, follower, leader, raft.AppendEntriesRequest{Term: term + 1}) })
+		synctest.Wait()
+		if r.CurrentTerm() != term {
+			t.Error("the leader could append an entry in its successor's term")
+		}
+		resume()
+		sending.Wait()
+		if r.CurrentTerm() == term {
+			t.Error("the heartbeat has not deposed the leader")
+		}
+	})
+}
+
+func TestBusyFollowerRespondsToHeartbeats(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		defer blockMainLoop(follower)()
+		mustAppend(t, leader, follower, raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm()})
+	})
+}
