@@ -18,11 +18,19 @@ func limitCommitIndex(rpc raft.RPC) {
 // needsMainLoop reports whether a heartbeat would change the node's term or role. r is nil while Raft starts.
 //
 // Raft handles heartbeats beside its main loop, so that they do not wait for the disk. A leader could then append entries
-// in its successor's term (github.com/hashicorp/raft/issues/695).
+// in its successor's term (github.com/hashicorp/raft/issues/695). The check is not atomic with the handler, so a
+// heartbeat of the current term can still race with the start of a follower's election.
 func needsMainLoop(r *raft.Raft, heartbeat *raft.AppendEntriesRequest) bool {
 	if r == nil {
 		return true
 	}
 	term := r.CurrentTerm()
 	return heartbeat.Term > term || heartbeat.Term == term && r.State() != raft.Follower
+}
+
+// leadsIn reports whether this node is the leader in a term. A successor's heartbeat ends that at once, even while the
+// main loop waits for the disk.
+func (t *transport) leadsIn(term uint64) bool {
+	r := t.q.raft.Load()
+	return r != nil && t.pendingTerm.Load() <= term && r.State() == raft.Leader && r.CurrentTerm() == term
 }

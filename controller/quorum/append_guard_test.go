@@ -67,6 +67,9 @@ func TestHeartbeatDoesNotChangeTheTermOfABusyLeader(t *testing.T) {
 		if r.CurrentTerm() != term {
 			t.Error("the leader could append an entry in its successor's term")
 		}
+		if leader.confirmLeadership() {
+			t.Error("the leader has confirmed its leadership after its successor's heartbeat")
+		}
 		resume()
 		sending.Wait()
 		if r.CurrentTerm() == term {

@@ -46,14 +46,13 @@ type acceptedHeartbeat struct {
 // sessions is better than none.
 func (b *DiskBypass) Resign(ctx context.Context) error {
 	q := b.Quorum
-	r := q.raft.Load()
+	term := q.raft.Load().CurrentTerm()
 	now := q.options.Env.Clock.Now()
 	window := q.responseWindow()
 	// After two windows, voters that follow a successor no longer count as responding to this node.
-	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window {
+	if !q.transport.leadsIn(term) || now.Sub(b.resignedAt) < 2*window {
 		return nil
 	}
-	term := r.CurrentTerm()
 	voters := votersOf(q.servers())
 	successors := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		p, ok := q.progress.get(s.ID, term)

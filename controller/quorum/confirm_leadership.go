@@ -3,8 +3,6 @@ package quorum
 import (
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // A leader with more than manyConnections inbound connections collects callers for confirmDelay before it confirms its
@@ -93,7 +91,7 @@ func (q *Quorum) confirmLeadership() bool {
 			if q.confirmedSince(term, began) {
 				return true
 			}
-			if r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {
+			if !q.transport.leadsIn(term) || q.fatal.failed() {
 				return false
 			}
 		case <-q.closing:
@@ -104,9 +102,8 @@ func (q *Quorum) confirmLeadership() bool {
 
 // confirmedSince reports whether this node leads in term, and a majority of the voters has accepted a request sent at or after began.
 func (q *Quorum) confirmedSince(term uint64, began time.Time) bool {
-	r := q.raft.Load()
-	members := r.GetConfiguration()
-	if members.Error() != nil || r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {
+	members := q.raft.Load().GetConfiguration()
+	if members.Error() != nil || !q.transport.leadsIn(term) || q.fatal.failed() {
 		return false
 	}
 	voters := votersOf(members.Configuration().Servers)

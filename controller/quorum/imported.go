@@ -32,7 +32,7 @@ func (f *bootstrapper) mayLead(term uint64) bool {
 	if q.options.Imported == nil || q.fsm.image.Load().ClusterID() != "" {
 		return true
 	}
-	for r.State() == raft.Leader && r.CurrentTerm() == term {
+	for q.transport.leadsIn(term) {
 		newest, err := f.newestVoter()
 		if err == nil && newest.ID == q.id {
 			return true

@@ -42,9 +42,8 @@ func (t *transport) awaitRetry(d delivery, retries int) bool {
 	if !t.stream.pause(backoff.Delay(firstRedelivery, maxRedelivery, retries)) {
 		return false
 	}
-	r := t.q.raft.Load()
 	member, ok := t.q.findMember(d.id)
-	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == d.term && ok && member.Address == d.address
+	return t.leadsIn(d.term) && ok && member.Address == d.address
 }
 
 // awaitHeartbeat waits after a failed snapshot transfer until the member has responded to another request.

@@ -85,7 +85,7 @@ func (q *Quorum) beginChange(ctx context.Context) (*memberChange, error) {
 func (c *memberChange) end() { <-c.q.changes.slot }
 
 func (c *memberChange) checkTerm() error {
-	if r := c.q.raft.Load(); r.State() != raft.Leader || r.CurrentTerm() != c.term {
+	if !c.q.transport.leadsIn(c.term) {
 		return notController(raft.ErrLeadershipLost)
 	}
 	return nil

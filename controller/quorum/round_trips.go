@@ -12,7 +12,7 @@ const (
 	roundTripLifetime = 3 * followerPingInterval
 )
 
-// roundTrips estimates the network's latency from pings and from Raft's heartbeats, neither of which waits for a disk.
+// roundTrips estimates the network's latency from pings and from Raft's heartbeats, which rarely wait for a disk.
 type roundTrips struct {
 	mu    sync.Mutex
 	peers map[raft.ServerID]roundTripSamples

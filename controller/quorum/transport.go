@@ -3,6 +3,7 @@ package quorum
 import (
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,8 +35,9 @@ type transport struct {
 	once            sync.Once
 	done            chan struct{}
 
-	heartbeats sync.RWMutex // read-locked while Raft handles a heartbeat
-	drained    bool
+	heartbeats  sync.RWMutex // read-locked while Raft handles a heartbeat
+	drained     bool
+	pendingTerm atomic.Uint64 // of a heartbeat that waits for the main loop; 0 without one
 
 	votesMu      sync.Mutex
 	pendingVotes map[raft.ServerID]int // vote requests in flight, by voter
@@ -103,8 +105,10 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
 // does not wait for, so drainHeartbeats must be able to stop it.
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if needsMainLoop(t.q.raft.Load(), rpc.Command.(*raft.AppendEntriesRequest)) {
+		if heartbeat := rpc.Command.(*raft.AppendEntriesRequest); needsMainLoop(t.q.raft.Load(), heartbeat) {
+			t.pendingTerm.Store(heartbeat.Term)
 			t.deliver(rpc)
+			t.pendingTerm.CompareAndSwap(heartbeat.Term, 0)
 			return
 		}
 		t.heartbeats.RLock()
