@@ -132,7 +132,14 @@ func TestClientsThatDoNotRead(t *testing.T) {
 		for i := range scaled(128) {
 			instance := fmt.Sprint("/consumers/idle/instances/", i)
 			s.must(t, "REST POST /consumers/idle", fmt.Sprintf(`{"name":"%d","auto.offset.reset":"earliest"}`, i))
-			defer s.must(t, "REST DELETE "+instance, "")
+			created := time.Now()
+			defer func() {
+				status, response := s.call(t, "bob", "REST DELETE "+instance, "")
+				// The proxy closes a consumer whose records have blocked other readers for 30 s.
+				if expired := status == http.StatusNotFound && time.Since(created) > 30*time.Second; status != http.StatusNoContent && !expired {
+					t.Errorf("deleting %s: %d %s", instance, status, response)
+				}
+			}()
 			s.must(t, "REST POST "+instance+"/assignments", `{"partitions":[{"topic":"compressed","partition":0}]}`)
 		}
 		s.settle(t)
