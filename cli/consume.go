@@ -78,10 +78,10 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
-	defer done()
 	listCtx, cancel := context.WithTimeout(ctx, t.timeout())
 	spans, err := resolve(listCtx, client, o)
 	cancel()
+	done()
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
