@@ -50,10 +50,7 @@ func TestAddressChangesDuringReplication(t *testing.T) {
 
 func TestAddressChangeEndsWithTheLeadership(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		quorums := openThree(t)
-		leader := leaderOf(t, quorums)
-		moved := ready(t, followerOf(t, quorums))
-		time.Sleep(time.Second) // replication becomes idle
+		leader, moved := idlePair(t)
 		change, err := leader.beginChange(testContext(t))
 		if err != nil {
 			t.Fatal(err)
