@@ -134,9 +134,12 @@ func TestStaleBatchIsIgnored(t *testing.T) {
 		"on an older image":    apply(4, 0, 11, 4),
 		"of the index between": apply(4, 9, 11, 4),
 	} {
-		if !errors.Is(err, ErrStale) {
+		if !errors.Is(err, ErrStale) || errors.Is(err, ErrDiverged) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+	if err := apply(4, 11, 12, 4); !errors.Is(err, ErrStale) || !errors.Is(err, ErrDiverged) {
+		t.Errorf("based on a batch that was not applied: %v", err)
 	}
 	if err := apply(4, 10, 15, 4); err != nil || img.LastIndex() != 15 {
 		t.Errorf("next leader's: %v at %d", err, img.LastIndex())

@@ -13,4 +13,7 @@ var (
 	// ErrStale marks a batch that every node ignores, because it comes from a deposed controller or is not based on the
 	// latest image. None of its events were applied.
 	ErrStale = errors.New("controller: stale batch")
+	// ErrDiverged accompanies ErrStale if the batch is based on one that this node has not applied. So this node's metadata
+	// differs from that of the batch's controller, and either may be the wrong one.
+	ErrDiverged = errors.New("controller: metadata has diverged")
 )

@@ -19,6 +19,9 @@ func (img *Image) ApplyBatch(index, term uint64, data []byte) (*Image, Changes, 
 	if err != nil {
 		return nil, Changes{}, err
 	}
+	if b.Base > img.lastIndex {
+		return nil, Changes{}, fmt.Errorf("%w: %w: batch has base %d, the last applied is %d", ErrDiverged, ErrStale, b.Base, img.lastIndex)
+	}
 	if !planted.Is(planted.StaleBatch) && (b.Epoch != term || b.Base != img.lastIndex) {
 		return nil, Changes{}, fmt.Errorf("%w: batch has epoch %d and base %d, expected epoch %d and base %d", ErrStale, b.Epoch, b.Base, term, img.lastIndex)
 	}

@@ -44,6 +44,8 @@ var (
 		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters " +
 			"with their own data directories: empty replacements cannot vote. " +
 			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks", "NoController"}
+	metadataDiverged = &Check{"metadata_diverged", Critical, "The metadata of nodes differs from the active controller's",
+		"Restart the node that is named. If most voters are named, restart the active controller instead", "MetadataDiverged"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
 		"Repair or replace the disk, then restart the node. Replacing it loses the partitions that have no other replica", "DiskFailed"}
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
@@ -159,7 +161,7 @@ const (
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
-	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable,
+	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew, identityProviderDegraded, disklessGCBlocked,

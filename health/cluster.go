@@ -172,6 +172,8 @@ type ReplicaFaults struct {
 	SlowDisks []SlowDisk `json:"slowDisks,omitempty"`
 	// Probation is how long a broker whose stalled disk has recovered must still wait before it returns.
 	Probation time.Duration `json:"probation,omitempty"`
+	// MetadataDiverged is set if the node ignores the active controller's changes, because their metadata differs.
+	MetadataDiverged bool `json:"metadataDiverged,omitempty"`
 }
 
 // Stall is a log or metadata directory whose oldest unfinished write has exceeded the limit.

@@ -129,6 +129,9 @@ func (fs *findings) checkAvailability(n *NodeStatus) {
 	case !n.serving():
 		fs.add(nodeNotReady, n.object(), "%s", n.condition())
 	}
+	if n.ReplicaFaults.MetadataDiverged {
+		fs.add(metadataDiverged, n.object(), "applies no changes after metadata index %d", n.MetadataIndex)
+	}
 	if n.Voter && !n.voting() {
 		fs.add(quorumDegraded, n.object(), "%s", n.condition())
 		fs.outage.attribute(quorumDegraded, n.ID)

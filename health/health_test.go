@@ -46,6 +46,7 @@ func TestFindings(t *testing.T) {
 			n.IdentityProviders[0].Rule = "email"
 		}, "healthy", "identity_rules_differ", ""},
 		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
+		"diverged":       {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ReplicaFaults.MetadataDiverged = true }, "critical", "metadata_diverged", ""},
 		"fenced":         {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Fenced = true }, "warning", "node_not_ready", "would_lose_min_isr"},
 		"lagging voter":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.VoterLagging = true }, "warning", "quorum_degraded", "would_lose_quorum"},
 		"two voters":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Voter = false }, "warning", "too_few_voters", "no_redundancy"},

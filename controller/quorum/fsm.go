@@ -21,6 +21,9 @@ type fsm struct {
 	fatal   *fatal
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
 	trigger snapshotTrigger
+	// diverged is set from a controller.ErrDiverged until the image changes again. It is not fatal, because a diverged
+	// controller would then stop all intact nodes.
+	diverged atomic.Bool
 
 	snapshotSenders chan struct{} // semaphore for the snapshots that are being sent to metadata followers
 }
@@ -54,9 +57,13 @@ func (m *fsm) applyBatch(index, term uint64, data []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next, changes, err := m.image.Load().ApplyBatch(index, term, data)
+	if errors.Is(err, controller.ErrDiverged) && !m.diverged.Swap(true) {
+		m.fatal.log.Error("metadata differs from the active controller's, see `streambus cluster health`", "index", index, "error", err)
+	}
 	if err != nil {
 		return err
 	}
+	m.diverged.Store(false)
 	m.image.Store(next)
 	m.publish(next, changes)
 	m.recent.add(index, term, data)
@@ -65,6 +72,9 @@ func (m *fsm) applyBatch(index, term uint64, data []byte) error {
 
 // Snapshot implements raft.FSM. The image is immutable, so it needs neither a copy nor a lock.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	if m.diverged.Load() {
+		return nil, controller.ErrDiverged // keep the log, from which a restart rebuilds the image
+	}
 	return &fsmSnapshot{image: m.image.Load(), fsm: m}, nil
 }
 
@@ -80,6 +90,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 		return nil // a metadata follower that becomes a member is ahead of Raft's snapshot
 	}
 	m.trigger.pending.Store(0)
+	m.diverged.Store(false)
 	m.image.Store(img)
 	m.recent.reset(img.LastIndex())
 	m.publish(img, controller.Changes{All: true})

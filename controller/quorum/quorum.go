@@ -270,6 +270,9 @@ func (q *Quorum) Image() *controller.Image { return q.feed.image() }
 // LatestImage returns the newest committed image on this node. It is ahead of Image while watchers are still applying a change.
 func (q *Quorum) LatestImage() *controller.Image { return q.fsm.image.Load() }
 
+// Diverged reports whether this node ignores the active controller's batches, because their metadata differs.
+func (q *Quorum) Diverged() bool { return q.fsm.diverged.Load() }
+
 // Watch calls f with the current image and Changes.All as soon as the quorum is ready, and then with every later image,
 // in order, from one goroutine. Submit returns only after f has returned, so f must not call Submit.
 func (q *Quorum) Watch(f func(next *controller.Image, c controller.Changes)) { q.feed.watch(f) }

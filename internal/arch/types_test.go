@@ -39,7 +39,7 @@ var (
 		"cli/kafkatools.given":     139,
 		"cmd/streambus.app":        183,
 		"controller.Machine":       101,
-		"controller/quorum.Quorum": 127,
+		"controller/quorum.Quorum": 128,
 		"link.Service":             161,
 		"link.source":              121,
 		"log.Log":                  144,

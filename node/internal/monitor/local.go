@@ -43,6 +43,8 @@ type Sources struct {
 	TimelineConflict func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
+	// MetadataDiverged reports whether the metadata differs from the active controller's. It may be nil.
+	MetadataDiverged func() bool
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
@@ -227,6 +229,7 @@ func (l *Local) collect() {
 		}
 	}
 	status.MetadataIndex = s.Image().LastIndex()
+	status.ReplicaFaults.MetadataDiverged = s.MetadataDiverged != nil && s.MetadataDiverged()
 	l.last.Store(&status)
 }
 

@@ -186,6 +186,13 @@ groups:
           severity: critical
         annotations:
           summary: "Writes or reads of diskless topics are failing. Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. If a WAL object is lost, put it back, or give up its records with streambus topic delete-records"
+      - alert: StreambusMetadataDiverged
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"metadata_diverged\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The metadata of nodes differs from the active controller's. Restart the node that is named. If most voters are named, restart the active controller instead"
       - alert: StreambusQuorumDegraded
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m

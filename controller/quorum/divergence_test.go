@@ -1,0 +1,77 @@
+package quorum
+
+import (
+	"testing"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testwait"
+)
+
+// applyUncommitted makes a node apply a batch that no other node has.
+func applyUncommitted(t *testing.T, q *Quorum) {
+	t.Helper()
+	base := q.LatestImage().LastIndex()
+	batch := controller.Batch{Epoch: 1, Base: base, Events: []controller.Event{&controller.ProducerIDsAllocated{Next: 1000}}}
+	if err := q.fsm.applyBatch(base+1, 1, batch.Encode(nil)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDivergedMetadataIsReportedAndRepairedByARestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := openThreeNodes(t)
+		leader := leaderOf(t, quorums)
+		follower := ready(t, followerOf(t, quorums))
+		register(t, leader, 1)
+		mustCreate(t, leader, "before")
+		awaitTopic(t, follower, "before")
+		if err := leader.raft.Load().Barrier(0).Error(); err != nil { // so the next index is not that of a batch
+			t.Fatal(err)
+		}
+		applyUncommitted(t, follower)
+		mustCreate(t, leader, "first")
+		mustCreate(t, leader, "second")
+		testwait.Until(t, "the follower detects the divergence", follower.Diverged)
+		for _, q := range quorums {
+			if q != follower && q.Diverged() {
+				t.Errorf("node %d reports a divergence too", q.options.NodeID)
+			}
+		}
+		if follower.raft.Load().Snapshot().Error() == nil {
+			t.Error("the diverged metadata was written to a snapshot")
+		}
+
+		if err := follower.Close(); err != nil {
+			t.Fatal(err)
+		}
+		restarted, err := Open(t.Context(), nodes[follower.options.NodeID-1].options(listenAt(t, follower.options.Advertise)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer restarted.Close()
+		awaitTopic(t, restarted, "second")
+		if restarted.Diverged() {
+			t.Error("the restarted node still reports a divergence")
+		}
+	})
+}
+
+// The batches of a diverged controller make the intact nodes report it. That must end with its leadership.
+func TestDivergenceEndsWithTheNextMatchingBatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		r := leader.raft.Load()
+		batch := controller.Batch{Epoch: r.CurrentTerm(), Base: leader.LatestImage().LastIndex() + 1}
+		if err := r.Apply(batch.Encode(nil), 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		testwait.Until(t, "the follower detects the divergence", follower.Diverged)
+		register(t, leader, 1)
+		mustCreate(t, leader, "next")
+		awaitTopic(t, follower, "next")
+		if err := follower.raft.Load().Snapshot().Error(); err != nil || follower.Diverged() {
+			t.Errorf("diverged: %v, snapshot: %v", follower.Diverged(), err)
+		}
+	})
+}
