@@ -138,7 +138,6 @@ func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest
 	a := log.Append{
 		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: p.topic.Load().logAppendTime,
 		Origin: log.OriginClient, Inline: r.Here != nil, Done: pd.logDone,
-		NoWait: pd.uploaded, // one goroutine appends the references of all partitions and directories
 	}
 	if !r.Client {
 		a.Origin = log.OriginCoordinator
@@ -246,6 +245,9 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 		}
 		size = diskless.RecordBytes(a.Data)
 	}
+	// One goroutine appends the uploaded references of all partitions and directories. It must not wait for a disk, nor
+	// for a lock of a marker or a gateway's reference that does.
+	a.NoWait = p.Diskless()
 	appended, err := l.Append(a)
 	if err != nil {
 		return appendError(err)

@@ -23,6 +23,7 @@ type testNode struct {
 	faults       *env.FaultFS
 	clock        *env.FakeClock
 	policy       string
+	settings     []string    // further broker configs
 	allowOffline atomic.Bool // logs may be offline
 	paths        []string    // of the data directories; the first is data
 
@@ -41,9 +42,9 @@ var testStart = time.UnixMilli(1_700_000_000_000)
 const testTime = kafkaproto.Timestamp(1_700_000_000_000)
 
 // startNode starts a node with that log.flush.policy. It is stopped when the test ends.
-func startNode(t testing.TB, policy string) *testNode {
+func startNode(t testing.TB, policy string, settings ...string) *testNode {
 	t.Helper()
-	n := &testNode{t: t, mem: env.NewMem(), clock: env.NewFakeClock(testStart), policy: policy, img: controller.NewImage()}
+	n := &testNode{t: t, mem: env.NewMem(), clock: env.NewFakeClock(testStart), policy: policy, settings: settings, img: controller.NewImage()}
 	n.open()
 	t.Cleanup(func() { n.close() })
 	return n
@@ -59,7 +60,7 @@ func (n *testNode) openDirs() *config.Config {
 	n.t.Helper()
 	n.faults = env.NewFaultFS(n.mem)
 	e := n.env()
-	cfg, _, err := config.Load(config.Sources{Set: []string{"log.flush.policy=" + n.policy}})
+	cfg, _, err := config.Load(config.Sources{Set: append([]string{"log.flush.policy=" + n.policy}, n.settings...)})
 	n.must(err)
 	n.dirs = nil
 	for _, path := range append([]string{"data"}, n.paths...) {
