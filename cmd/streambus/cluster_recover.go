@@ -74,6 +74,7 @@ type recoveryReport struct {
 	DryRun        bool              `json:"dryRun"`
 	MetadataIndex uint64            `json:"metadataIndex"`
 	WasFenced     bool              `json:"wasFenced"`
+	Diverged      bool              `json:"diverged,omitempty"`
 	Fenced        []int32           `json:"fencedVoters"`
 	Observers     []int32           `json:"observers"`
 	Topics        int               `json:"topics"`
@@ -90,7 +91,7 @@ type partitionAtRisk struct {
 
 func newRecoveryReport(nodeID int32, plan quorum.Recovery) *recoveryReport {
 	r := &recoveryReport{
-		Cluster: plan.ClusterID, Node: nodeID, MetadataIndex: plan.Index, WasFenced: plan.WasFenced,
+		Cluster: plan.ClusterID, Node: nodeID, MetadataIndex: plan.Index, WasFenced: plan.WasFenced, Diverged: plan.Diverged,
 		Fenced: append([]int32{}, plan.Fenced...), Observers: append([]int32{}, plan.Observers...),
 		Topics: plan.Image.NumTopics(), Partitions: plan.Image.NumPartitions(), AtRisk: []partitionAtRisk{},
 	}
@@ -105,6 +106,9 @@ func (r *recoveryReport) writePlan(w io.Writer) error {
 	fmt.Fprintf(w, "Node %d becomes the only voter. Fenced voters: %v. Observers: %v.\n", r.Node, r.Fenced, r.Observers)
 	if r.WasFenced {
 		fmt.Fprintln(w, "WARNING: an earlier recovery has fenced this node. Continue only if that recovered cluster is lost too, or stays stopped.")
+	}
+	if r.Diverged {
+		fmt.Fprintln(w, "WARNING: this node's metadata differs from the last controller's, and lacks all changes after that index. Compare the plans of other survivors.")
 	}
 	fmt.Fprintln(w, "Changes that this node has not received are lost: topics, configs, ACLs and users, and the records and committed offsets")
 	fmt.Fprintln(w, "that only the fenced voters have. If it was down or cut off before they failed, that can affect any partition.")

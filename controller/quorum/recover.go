@@ -38,6 +38,7 @@ type Recovery struct {
 	ClusterID string
 	Index     uint64 // of the survivor's last metadata entry
 	WasFenced bool   // an earlier recovery has fenced the survivor
+	Diverged  bool   // the survivor cannot apply the end of its log, and Index is that of the last applied entry
 	Fenced    []int32
 	Observers []int32 // other nodes that stay members, as non-voters
 	Image     *controller.Image
@@ -90,7 +91,10 @@ func (r *recovery) run(keep []int32, approve func(Recovery) error) error {
 		ID: fmt.Sprintf("%d.%s", recoveryNumber(image.RecoveryID())+1, id), Index: r.index + recoveredIndexes,
 		Survivor: q.options.NodeID, LostVoters: map[int32]string{},
 	}
-	plan := Recovery{ClusterID: image.ClusterID(), Index: r.index}
+	plan := Recovery{ClusterID: image.ClusterID(), Index: r.index, Diverged: q.Diverged()}
+	if plan.Diverged {
+		plan.Index = image.LastIndex()
+	}
 	var next raft.Configuration
 	for _, s := range r.members {
 		switch node, _ := nodeOf(s.ID); {
