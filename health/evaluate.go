@@ -130,7 +130,7 @@ func (fs *findings) checkAvailability(n *NodeStatus) {
 		fs.add(nodeNotReady, n.object(), "%s", n.condition())
 	}
 	if n.ReplicaFaults.MetadataDiverged {
-		fs.add(metadataDiverged, n.object(), "applies no changes after metadata index %d", n.MetadataIndex)
+		fs.add(metadataDiverged, n.object(), "applies no metadata changes")
 	}
 	if n.Voter && !n.voting() {
 		fs.add(quorumDegraded, n.object(), "%s", n.condition())

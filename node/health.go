@@ -40,7 +40,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
-		IdentityProviders: sasl.MonitorProviders(builders...), MetadataDiverged: n.quorum.Diverged,
+		IdentityProviders: sasl.MonitorProviders(builders...),
 	}
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
 	if n.settings.broker {

@@ -206,6 +206,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		_ = l.Close()
 		return withExpiredLimit(ctx, err)
 	}
+	n.monitor.Local.WatchDivergence(n.quorum.Diverged)
 	n.metrics.ResolveTopicNames(n.quorum.Image)
 	if n.settings.controller {
 		n.quorum.Watch(n.metrics.CountElections)

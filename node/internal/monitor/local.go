@@ -43,8 +43,6 @@ type Sources struct {
 	TimelineConflict func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
-	// MetadataDiverged reports whether the metadata differs from the active controller's. It may be nil.
-	MetadataDiverged func() bool
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
@@ -68,6 +66,7 @@ type Local struct {
 	sources     atomic.Pointer[Sources] // nil while starting
 	collections coalesce.Group          // coalesces requests, so a hung disk blocks only one goroutine
 	last        atomic.Pointer[health.NodeStatus]
+	diverged    atomic.Pointer[func() bool] // nil until the quorum is open
 
 	progress progress
 
@@ -83,6 +82,9 @@ func newLocal(ctx context.Context, version string, now time.Time) *Local {
 	l.collections = coalesce.Group{Work: l.collect, Go: func(f func()) { go f() }}
 	return l
 }
+
+// WatchDivergence adds to the status whether the metadata has diverged. It precedes Attach, because such a node cannot finish starting.
+func (l *Local) WatchDivergence(diverged func() bool) { l.diverged.Store(&diverged) }
 
 // Attach ends the state "starting".
 func (l *Local) Attach(s Sources) { l.sources.Store(&s) }
@@ -171,7 +173,11 @@ func (l *Local) stalledStatus(stalls []health.Stall) health.NodeStatus {
 }
 
 func (l *Local) newStatus(state health.NodeState) health.NodeStatus {
-	return health.NodeStatus{Node: health.Node{State: state, Version: l.version, StartedAt: l.started.UTC()}}
+	status := health.NodeStatus{Node: health.Node{State: state, Version: l.version, StartedAt: l.started.UTC()}}
+	if diverged := l.diverged.Load(); diverged != nil {
+		status.ReplicaFaults.MetadataDiverged = (*diverged)()
+	}
+	return status
 }
 
 func (l *Local) collect() {
@@ -229,7 +235,6 @@ func (l *Local) collect() {
 		}
 	}
 	status.MetadataIndex = s.Image().LastIndex()
-	status.ReplicaFaults.MetadataDiverged = s.MetadataDiverged != nil && s.MetadataDiverged()
 	l.last.Store(&status)
 }
 

@@ -39,3 +39,15 @@ func TestStatusCarriesClockOffset(t *testing.T) {
 		t.Errorf("a node without a time is %s, with offset %+v", status.State, got.clock)
 	}
 }
+
+func TestStartingNodeReportsDivergedMetadata(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	local := newLocal(t.Context(), "v", now)
+	local.WatchDivergence(func() bool { return true })
+	client, server := net.Pipe()
+	defer client.Close()
+	go local.ServeStatus(server, env.NewFakeClock(now))
+	if status, _ := readStatus(client); status.State != health.NodeStarting || !status.ReplicaFaults.MetadataDiverged {
+		t.Errorf("got %+v", status)
+	}
+}
