@@ -57,11 +57,7 @@ func TestDivergedMetadataIsReportedAndRepairedByARestart(t *testing.T) {
 		if err := follower.Close(); err != nil {
 			t.Fatal(err)
 		}
-		restarted, err := Open(t.Context(), nodes[follower.options.NodeID-1].options(listenAt(t, follower.options.Advertise)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer restarted.Close()
+		restarted := reopen(t, nodes[follower.options.NodeID-1], listenAt(t, follower.options.Advertise))
 		awaitTopic(t, restarted, "second")
 		if restarted.Diverged() {
 			t.Error("the restarted node still reports a divergence")
