@@ -31,7 +31,9 @@ type Error struct {
 	// Whether the same call may succeed later.
 	Retriable bool `protobuf:"varint,3,opt,name=retriable,proto3" json:"retriable,omitempty"`
 	// What was attempted, and why it failed.
-	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// Set for a record that was not acknowledged. If true, it may have been stored all the same, so sending it again can duplicate it.
+	MayBeStored   *bool `protobuf:"varint,5,opt,name=may_be_stored,json=mayBeStored,proto3,oneof" json:"may_be_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -94,16 +96,25 @@ func (x *Error) GetMessage() string {
 	return ""
 }
 
+func (x *Error) GetMayBeStored() bool {
+	if x != nil && x.MayBeStored != nil {
+		return *x.MayBeStored
+	}
+	return false
+}
+
 var File_streambus_v1_error_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_error_proto_rawDesc = "" +
 	"\n" +
-	"\x18streambus/v1/error.proto\x12\fstreambus.v1\"k\n" +
+	"\x18streambus/v1/error.proto\x12\fstreambus.v1\"\xa6\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1c\n" +
 	"\tretriable\x18\x03 \x01(\bR\tretriable\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessageBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
+	"\amessage\x18\x04 \x01(\tR\amessage\x12'\n" +
+	"\rmay_be_stored\x18\x05 \x01(\bH\x00R\vmayBeStored\x88\x01\x01B\x10\n" +
+	"\x0e_may_be_storedBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
 var (
 	file_streambus_v1_error_proto_rawDescOnce sync.Once
@@ -134,6 +145,7 @@ func file_streambus_v1_error_proto_init() {
 	if File_streambus_v1_error_proto != nil {
 		return
 	}
+	file_streambus_v1_error_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -108,7 +108,7 @@ type RecordServiceClient interface {
 	ReadBatches(context.Context, *ReadRequest) (RecordServiceReadBatchesClientStream, error)
 	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
 	ProduceBatches(context.Context) (RecordServiceProduceBatchesClientStream, error)
-	// Consume reads as a member of a group. The first request subscribes; with manual commits, later requests commit offsets.
+	// Consume reads as a member of a group. The first request subscribes, and later requests acknowledge records. See ConsumeRequest.delivery.
 	Consume(context.Context) (RecordServiceConsumeClientStream, error)
 	// DeleteRecords deletes the oldest records of partitions.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
@@ -283,7 +283,7 @@ type RecordServiceHandler interface {
 	ReadBatches(context.Context, *ReadRequest, RecordServiceReadBatchesServerStream) error
 	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
 	ProduceBatches(context.Context, RecordServiceProduceBatchesServerStream) error
-	// Consume reads as a member of a group. The first request subscribes; with manual commits, later requests commit offsets.
+	// Consume reads as a member of a group. The first request subscribes, and later requests acknowledge records. See ConsumeRequest.delivery.
 	Consume(context.Context, RecordServiceConsumeServerStream) error
 	// DeleteRecords deletes the oldest records of partitions.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)

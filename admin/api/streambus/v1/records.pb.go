@@ -387,7 +387,9 @@ type ReadProgress struct {
 	// Records that the filter needed to decode but could not. Only their stored bytes were compared, so the result may be incomplete.
 	Undecoded *int64 `protobuf:"varint,6,opt,name=undecoded,proto3,oneof" json:"undecoded,omitempty"`
 	// The position of the first such record, and the reason.
-	DecodeError   *string `protobuf:"bytes,7,opt,name=decode_error,json=decodeError,proto3,oneof" json:"decode_error,omitempty"`
+	DecodeError *string `protobuf:"bytes,7,opt,name=decode_error,json=decodeError,proto3,oneof" json:"decode_error,omitempty"`
+	// Offsets that were deleted before the stream could read them, since the previous message of this kind.
+	Skipped       []*SkippedOffsets `protobuf:"bytes,8,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +473,93 @@ func (x *ReadProgress) GetDecodeError() string {
 	return ""
 }
 
+func (x *ReadProgress) GetSkipped() []*SkippedOffsets {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+// SkippedOffsets reports that a partition continues at another offset than the expected one.
+type SkippedOffsets struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The offset that was to be read.
+	From int64 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
+	// The offset at which reading continues.
+	To int64 `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"`
+	// deleted (by retention or DeleteRecords), truncated (the log ends before from) or recreated (the topic is a new one).
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkippedOffsets) Reset() {
+	*x = SkippedOffsets{}
+	mi := &file_streambus_v1_records_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkippedOffsets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkippedOffsets) ProtoMessage() {}
+
+func (x *SkippedOffsets) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkippedOffsets.ProtoReflect.Descriptor instead.
+func (*SkippedOffsets) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SkippedOffsets) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SkippedOffsets) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *SkippedOffsets) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *SkippedOffsets) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *SkippedOffsets) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type ProduceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For records that don't name a topic.
@@ -483,7 +572,7 @@ type ProduceRequest struct {
 
 func (x *ProduceRequest) Reset() {
 	*x = ProduceRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[5]
+	mi := &file_streambus_v1_records_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +584,7 @@ func (x *ProduceRequest) String() string {
 func (*ProduceRequest) ProtoMessage() {}
 
 func (x *ProduceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[5]
+	mi := &file_streambus_v1_records_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +597,7 @@ func (x *ProduceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceRequest.ProtoReflect.Descriptor instead.
 func (*ProduceRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProduceRequest) GetTopic() string {
@@ -535,7 +624,7 @@ type ProduceResponse struct {
 
 func (x *ProduceResponse) Reset() {
 	*x = ProduceResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	mi := &file_streambus_v1_records_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +636,7 @@ func (x *ProduceResponse) String() string {
 func (*ProduceResponse) ProtoMessage() {}
 
 func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	mi := &file_streambus_v1_records_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +649,7 @@ func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResponse.ProtoReflect.Descriptor instead.
 func (*ProduceResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProduceResponse) GetRecords() []*Acknowledgement {
@@ -577,7 +666,7 @@ type Acknowledgement struct {
 	Number    int64  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Topic     string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// -1: it was not written.
+	// -1: it was not acknowledged. The error says whether it may have been stored.
 	Offset        int64  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	Timestamp     int64  `protobuf:"varint,5,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
 	Error         *Error `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
@@ -587,7 +676,7 @@ type Acknowledgement struct {
 
 func (x *Acknowledgement) Reset() {
 	*x = Acknowledgement{}
-	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +688,7 @@ func (x *Acknowledgement) String() string {
 func (*Acknowledgement) ProtoMessage() {}
 
 func (x *Acknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +701,7 @@ func (x *Acknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledgement.ProtoReflect.Descriptor instead.
 func (*Acknowledgement) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Acknowledgement) GetNumber() int64 {
@@ -671,7 +760,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +772,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +785,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Batch) GetTopic() string {
@@ -737,7 +826,7 @@ type BatchRecord struct {
 
 func (x *BatchRecord) Reset() {
 	*x = BatchRecord{}
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -749,7 +838,7 @@ func (x *BatchRecord) String() string {
 func (*BatchRecord) ProtoMessage() {}
 
 func (x *BatchRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -762,7 +851,7 @@ func (x *BatchRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRecord.ProtoReflect.Descriptor instead.
 func (*BatchRecord) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BatchRecord) GetOffset() int64 {
@@ -812,7 +901,7 @@ type ReadBatchesResponse struct {
 
 func (x *ReadBatchesResponse) Reset() {
 	*x = ReadBatchesResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +913,7 @@ func (x *ReadBatchesResponse) String() string {
 func (*ReadBatchesResponse) ProtoMessage() {}
 
 func (x *ReadBatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +926,7 @@ func (x *ReadBatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadBatchesResponse.ProtoReflect.Descriptor instead.
 func (*ReadBatchesResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadBatchesResponse) GetBatch() *Batch {
@@ -861,7 +950,7 @@ type BatchAcknowledgement struct {
 	Number int64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Partition of each record, in batch order.
 	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Offset of each record; -1: not written.
+	// Offset of each record; -1: not acknowledged.
 	Offsets []int64 `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	// Errors of failed records, numbered within the batch.
 	Failed        []*Acknowledgement `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`
@@ -871,7 +960,7 @@ type BatchAcknowledgement struct {
 
 func (x *BatchAcknowledgement) Reset() {
 	*x = BatchAcknowledgement{}
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +972,7 @@ func (x *BatchAcknowledgement) String() string {
 func (*BatchAcknowledgement) ProtoMessage() {}
 
 func (x *BatchAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +985,7 @@ func (x *BatchAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAcknowledgement.ProtoReflect.Descriptor instead.
 func (*BatchAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BatchAcknowledgement) GetNumber() int64 {
@@ -942,17 +1031,30 @@ type ConsumeRequest struct {
 	// Stop at the current end offsets.
 	UntilEnd      bool `protobuf:"varint,7,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	ReadCommitted bool `protobuf:"varint,8,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
-	// Commit only the offsets given in later requests. Otherwise each record is committed after it is sent.
+	// Commit only the offsets given in later requests, and receive nothing but records. Prefer the delivery "acknowledged".
 	ManualCommit bool `protobuf:"varint,9,opt,name=manual_commit,json=manualCommit,proto3" json:"manual_commit,omitempty"`
-	// Offsets to commit, in later requests.
-	Commit        []*CommitOffset `protobuf:"bytes,10,rep,name=commit,proto3" json:"commit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Acknowledges all records before these offsets, in later requests.
+	Commit []*CommitOffset `protobuf:"bytes,10,rep,name=commit,proto3" json:"commit,omitempty"`
+	// How the server learns that records were processed, and may be committed:
+	//   - acknowledged: the client sends each cursor back when it has processed the records before it, or sends offsets in commit.
+	//   - cursor: for clients that cannot send during a response. The response ends early, and the next call presents its last cursor.
+	//   - at-most-once: records are committed before they are sent.
+	//
+	// If empty and without manual_commit, the server estimates the client's progress, so a client that fails can lose records.
+	Delivery string `protobuf:"bytes,11,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	// Maximum number of unacknowledged records: 500 by default, and at most 100,000.
+	Window int32 `protobuf:"varint,12,opt,name=window,proto3" json:"window,omitempty"`
+	// A cursor from a response, which acknowledges all records before it. In a first request, it implies the delivery "cursor".
+	Cursor string `protobuf:"bytes,13,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// A member that acknowledges nothing for this long loses its partitions: 60 by default, and from 6 to 300.
+	AckTimeoutSeconds int32 `protobuf:"varint,14,opt,name=ack_timeout_seconds,json=ackTimeoutSeconds,proto3" json:"ack_timeout_seconds,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1066,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1079,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConsumeRequest) GetGroup() string {
@@ -1050,6 +1152,34 @@ func (x *ConsumeRequest) GetCommit() []*CommitOffset {
 	return nil
 }
 
+func (x *ConsumeRequest) GetDelivery() string {
+	if x != nil {
+		return x.Delivery
+	}
+	return ""
+}
+
+func (x *ConsumeRequest) GetWindow() int32 {
+	if x != nil {
+		return x.Window
+	}
+	return 0
+}
+
+func (x *ConsumeRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ConsumeRequest) GetAckTimeoutSeconds() int32 {
+	if x != nil {
+		return x.AckTimeoutSeconds
+	}
+	return 0
+}
+
 type CommitOffset struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1062,7 +1192,7 @@ type CommitOffset struct {
 
 func (x *CommitOffset) Reset() {
 	*x = CommitOffset{}
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1204,7 @@ func (x *CommitOffset) String() string {
 func (*CommitOffset) ProtoMessage() {}
 
 func (x *CommitOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1217,7 @@ func (x *CommitOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffset.ProtoReflect.Descriptor instead.
 func (*CommitOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CommitOffset) GetTopic() string {
@@ -1111,16 +1241,28 @@ func (x *CommitOffset) GetOffset() int64 {
 	return 0
 }
 
+// ConsumeResponse has one field set. It is always a record, unless the delivery is "acknowledged" or "cursor".
 type ConsumeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Record        *Record                `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Record *Record                `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	// The position after all earlier records. Send it back when they are processed.
+	Cursor *string `protobuf:"bytes,2,opt,name=cursor,proto3,oneof" json:"cursor,omitempty"`
+	// The member has gained these partitions, and reads them from these offsets.
+	Assigned *PartitionOffsets `protobuf:"bytes,3,opt,name=assigned,proto3" json:"assigned,omitempty"`
+	// These partitions move to another member once their records before these offsets are acknowledged. No more of their records follow.
+	Revoking *PartitionOffsets `protobuf:"bytes,4,opt,name=revoking,proto3" json:"revoking,omitempty"`
+	// The member no longer owns these partitions. Their next owner starts at these offsets, and later acknowledgements have no effect.
+	Revoked *PartitionOffsets `protobuf:"bytes,5,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	// The group has stored these offsets.
+	Committed     *PartitionOffsets `protobuf:"bytes,6,opt,name=committed,proto3" json:"committed,omitempty"`
+	Skipped       *SkippedOffsets   `protobuf:"bytes,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[14]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1274,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[14]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,12 +1287,98 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConsumeResponse) GetRecord() *Record {
 	if x != nil {
 		return x.Record
+	}
+	return nil
+}
+
+func (x *ConsumeResponse) GetCursor() string {
+	if x != nil && x.Cursor != nil {
+		return *x.Cursor
+	}
+	return ""
+}
+
+func (x *ConsumeResponse) GetAssigned() *PartitionOffsets {
+	if x != nil {
+		return x.Assigned
+	}
+	return nil
+}
+
+func (x *ConsumeResponse) GetRevoking() *PartitionOffsets {
+	if x != nil {
+		return x.Revoking
+	}
+	return nil
+}
+
+func (x *ConsumeResponse) GetRevoked() *PartitionOffsets {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+func (x *ConsumeResponse) GetCommitted() *PartitionOffsets {
+	if x != nil {
+		return x.Committed
+	}
+	return nil
+}
+
+func (x *ConsumeResponse) GetSkipped() *SkippedOffsets {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+type PartitionOffsets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Offsets       []*CommitOffset        `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionOffsets) Reset() {
+	*x = PartitionOffsets{}
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionOffsets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionOffsets) ProtoMessage() {}
+
+func (x *PartitionOffsets) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionOffsets.ProtoReflect.Descriptor instead.
+func (*PartitionOffsets) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PartitionOffsets) GetOffsets() []*CommitOffset {
+	if x != nil {
+		return x.Offsets
 	}
 	return nil
 }
@@ -1169,7 +1397,7 @@ type DeleteRecordsRequest struct {
 
 func (x *DeleteRecordsRequest) Reset() {
 	*x = DeleteRecordsRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[15]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1409,7 @@ func (x *DeleteRecordsRequest) String() string {
 func (*DeleteRecordsRequest) ProtoMessage() {}
 
 func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[15]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1422,7 @@ func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteRecordsRequest) GetTopic() string {
@@ -1237,7 +1465,7 @@ type DeleteRecordsResponse struct {
 
 func (x *DeleteRecordsResponse) Reset() {
 	*x = DeleteRecordsResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	mi := &file_streambus_v1_records_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1477,7 @@ func (x *DeleteRecordsResponse) String() string {
 func (*DeleteRecordsResponse) ProtoMessage() {}
 
 func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	mi := &file_streambus_v1_records_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1490,7 @@ func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteRecordsResponse) GetTopic() string {
@@ -1310,7 +1538,7 @@ type DeletedPartition struct {
 
 func (x *DeletedPartition) Reset() {
 	*x = DeletedPartition{}
-	mi := &file_streambus_v1_records_proto_msgTypes[17]
+	mi := &file_streambus_v1_records_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1550,7 @@ func (x *DeletedPartition) String() string {
 func (*DeletedPartition) ProtoMessage() {}
 
 func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[17]
+	mi := &file_streambus_v1_records_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1563,7 @@ func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedPartition.ProtoReflect.Descriptor instead.
 func (*DeletedPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeletedPartition) GetPartition() int32 {
@@ -1432,7 +1660,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	" \x01(\bR\bannounce\"t\n" +
 	"\fReadResponse\x12,\n" +
 	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x126\n" +
-	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\x85\x02\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\xbd\x02\n" +
 	"\fReadProgress\x12\x16\n" +
 	"\x06looked\x18\x01 \x01(\x03R\x06looked\x12\x14\n" +
 	"\x05found\x18\x02 \x01(\x03R\x05found\x12\x12\n" +
@@ -1440,10 +1668,17 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\tremaining\x18\x04 \x03(\tR\tremaining\x12+\n" +
 	"\x11remaining_offsets\x18\x05 \x01(\x03R\x10remainingOffsets\x12!\n" +
 	"\tundecoded\x18\x06 \x01(\x03H\x00R\tundecoded\x88\x01\x01\x12&\n" +
-	"\fdecode_error\x18\a \x01(\tH\x01R\vdecodeError\x88\x01\x01B\f\n" +
+	"\fdecode_error\x18\a \x01(\tH\x01R\vdecodeError\x88\x01\x01\x126\n" +
+	"\askipped\x18\b \x03(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
-	"\r_decode_error\"V\n" +
+	"\r_decode_error\"\x80\x01\n" +
+	"\x0eSkippedOffsets\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\x03R\x02to\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"V\n" +
 	"\x0eProduceRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\arecords\x18\x02 \x03(\v2\x14.streambus.v1.RecordR\arecords\"J\n" +
@@ -1479,7 +1714,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"partitions\x18\x02 \x03(\x05R\n" +
 	"partitions\x12\x18\n" +
 	"\aoffsets\x18\x03 \x03(\x03R\aoffsets\x125\n" +
-	"\x06failed\x18\x04 \x03(\v2\x1d.streambus.v1.AcknowledgementR\x06failed\"\xc2\x02\n" +
+	"\x06failed\x18\x04 \x03(\v2\x1d.streambus.v1.AcknowledgementR\x06failed\"\xbe\x03\n" +
 	"\x0eConsumeRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x12\n" +
@@ -1492,13 +1727,26 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x0eread_committed\x18\b \x01(\bR\rreadCommitted\x12#\n" +
 	"\rmanual_commit\x18\t \x01(\bR\fmanualCommit\x122\n" +
 	"\x06commit\x18\n" +
-	" \x03(\v2\x1a.streambus.v1.CommitOffsetR\x06commit\"Z\n" +
+	" \x03(\v2\x1a.streambus.v1.CommitOffsetR\x06commit\x12\x1a\n" +
+	"\bdelivery\x18\v \x01(\tR\bdelivery\x12\x16\n" +
+	"\x06window\x18\f \x01(\x05R\x06window\x12\x16\n" +
+	"\x06cursor\x18\r \x01(\tR\x06cursor\x12.\n" +
+	"\x13ack_timeout_seconds\x18\x0e \x01(\x05R\x11ackTimeoutSeconds\"Z\n" +
 	"\fCommitOffset\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
-	"\x06offset\x18\x03 \x01(\x03R\x06offset\"?\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\"\x8f\x03\n" +
 	"\x0fConsumeResponse\x12,\n" +
-	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\"\xe4\x01\n" +
+	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x12\x1b\n" +
+	"\x06cursor\x18\x02 \x01(\tH\x00R\x06cursor\x88\x01\x01\x12:\n" +
+	"\bassigned\x18\x03 \x01(\v2\x1e.streambus.v1.PartitionOffsetsR\bassigned\x12:\n" +
+	"\brevoking\x18\x04 \x01(\v2\x1e.streambus.v1.PartitionOffsetsR\brevoking\x128\n" +
+	"\arevoked\x18\x05 \x01(\v2\x1e.streambus.v1.PartitionOffsetsR\arevoked\x12<\n" +
+	"\tcommitted\x18\x06 \x01(\v2\x1e.streambus.v1.PartitionOffsetsR\tcommitted\x126\n" +
+	"\askipped\x18\a \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\t\n" +
+	"\a_cursor\"H\n" +
+	"\x10PartitionOffsets\x124\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x1a.streambus.v1.CommitOffsetR\aoffsets\"\xe4\x01\n" +
 	"\x14DeleteRecordsRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12I\n" +
 	"\aoffsets\x18\x02 \x03(\v2/.streambus.v1.DeleteRecordsRequest.OffsetsEntryR\aoffsets\x12\x16\n" +
@@ -1546,65 +1794,74 @@ func file_streambus_v1_records_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_records_proto_rawDescData
 }
 
-var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_streambus_v1_records_proto_goTypes = []any{
 	(*Record)(nil),                // 0: streambus.v1.Record
 	(*Header)(nil),                // 1: streambus.v1.Header
 	(*ReadRequest)(nil),           // 2: streambus.v1.ReadRequest
 	(*ReadResponse)(nil),          // 3: streambus.v1.ReadResponse
 	(*ReadProgress)(nil),          // 4: streambus.v1.ReadProgress
-	(*ProduceRequest)(nil),        // 5: streambus.v1.ProduceRequest
-	(*ProduceResponse)(nil),       // 6: streambus.v1.ProduceResponse
-	(*Acknowledgement)(nil),       // 7: streambus.v1.Acknowledgement
-	(*Batch)(nil),                 // 8: streambus.v1.Batch
-	(*BatchRecord)(nil),           // 9: streambus.v1.BatchRecord
-	(*ReadBatchesResponse)(nil),   // 10: streambus.v1.ReadBatchesResponse
-	(*BatchAcknowledgement)(nil),  // 11: streambus.v1.BatchAcknowledgement
-	(*ConsumeRequest)(nil),        // 12: streambus.v1.ConsumeRequest
-	(*CommitOffset)(nil),          // 13: streambus.v1.CommitOffset
-	(*ConsumeResponse)(nil),       // 14: streambus.v1.ConsumeResponse
-	(*DeleteRecordsRequest)(nil),  // 15: streambus.v1.DeleteRecordsRequest
-	(*DeleteRecordsResponse)(nil), // 16: streambus.v1.DeleteRecordsResponse
-	(*DeletedPartition)(nil),      // 17: streambus.v1.DeletedPartition
-	nil,                           // 18: streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	(*Error)(nil),                 // 19: streambus.v1.Error
+	(*SkippedOffsets)(nil),        // 5: streambus.v1.SkippedOffsets
+	(*ProduceRequest)(nil),        // 6: streambus.v1.ProduceRequest
+	(*ProduceResponse)(nil),       // 7: streambus.v1.ProduceResponse
+	(*Acknowledgement)(nil),       // 8: streambus.v1.Acknowledgement
+	(*Batch)(nil),                 // 9: streambus.v1.Batch
+	(*BatchRecord)(nil),           // 10: streambus.v1.BatchRecord
+	(*ReadBatchesResponse)(nil),   // 11: streambus.v1.ReadBatchesResponse
+	(*BatchAcknowledgement)(nil),  // 12: streambus.v1.BatchAcknowledgement
+	(*ConsumeRequest)(nil),        // 13: streambus.v1.ConsumeRequest
+	(*CommitOffset)(nil),          // 14: streambus.v1.CommitOffset
+	(*ConsumeResponse)(nil),       // 15: streambus.v1.ConsumeResponse
+	(*PartitionOffsets)(nil),      // 16: streambus.v1.PartitionOffsets
+	(*DeleteRecordsRequest)(nil),  // 17: streambus.v1.DeleteRecordsRequest
+	(*DeleteRecordsResponse)(nil), // 18: streambus.v1.DeleteRecordsResponse
+	(*DeletedPartition)(nil),      // 19: streambus.v1.DeletedPartition
+	nil,                           // 20: streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	(*Error)(nil),                 // 21: streambus.v1.Error
 }
 var file_streambus_v1_records_proto_depIdxs = []int32{
 	1,  // 0: streambus.v1.Record.headers:type_name -> streambus.v1.Header
 	0,  // 1: streambus.v1.ReadResponse.record:type_name -> streambus.v1.Record
 	4,  // 2: streambus.v1.ReadResponse.progress:type_name -> streambus.v1.ReadProgress
-	0,  // 3: streambus.v1.ProduceRequest.records:type_name -> streambus.v1.Record
-	7,  // 4: streambus.v1.ProduceResponse.records:type_name -> streambus.v1.Acknowledgement
-	19, // 5: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
-	9,  // 6: streambus.v1.Batch.records:type_name -> streambus.v1.BatchRecord
-	1,  // 7: streambus.v1.BatchRecord.headers:type_name -> streambus.v1.Header
-	8,  // 8: streambus.v1.ReadBatchesResponse.batch:type_name -> streambus.v1.Batch
-	4,  // 9: streambus.v1.ReadBatchesResponse.progress:type_name -> streambus.v1.ReadProgress
-	7,  // 10: streambus.v1.BatchAcknowledgement.failed:type_name -> streambus.v1.Acknowledgement
-	13, // 11: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
-	0,  // 12: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
-	18, // 13: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	17, // 14: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
-	19, // 15: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
-	2,  // 16: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
-	5,  // 17: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
-	0,  // 18: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
-	2,  // 19: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
-	8,  // 20: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
-	12, // 21: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
-	15, // 22: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
-	3,  // 23: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
-	6,  // 24: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
-	7,  // 25: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
-	10, // 26: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
-	11, // 27: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
-	14, // 28: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
-	16, // 29: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	5,  // 3: streambus.v1.ReadProgress.skipped:type_name -> streambus.v1.SkippedOffsets
+	0,  // 4: streambus.v1.ProduceRequest.records:type_name -> streambus.v1.Record
+	8,  // 5: streambus.v1.ProduceResponse.records:type_name -> streambus.v1.Acknowledgement
+	21, // 6: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
+	10, // 7: streambus.v1.Batch.records:type_name -> streambus.v1.BatchRecord
+	1,  // 8: streambus.v1.BatchRecord.headers:type_name -> streambus.v1.Header
+	9,  // 9: streambus.v1.ReadBatchesResponse.batch:type_name -> streambus.v1.Batch
+	4,  // 10: streambus.v1.ReadBatchesResponse.progress:type_name -> streambus.v1.ReadProgress
+	8,  // 11: streambus.v1.BatchAcknowledgement.failed:type_name -> streambus.v1.Acknowledgement
+	14, // 12: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
+	0,  // 13: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
+	16, // 14: streambus.v1.ConsumeResponse.assigned:type_name -> streambus.v1.PartitionOffsets
+	16, // 15: streambus.v1.ConsumeResponse.revoking:type_name -> streambus.v1.PartitionOffsets
+	16, // 16: streambus.v1.ConsumeResponse.revoked:type_name -> streambus.v1.PartitionOffsets
+	16, // 17: streambus.v1.ConsumeResponse.committed:type_name -> streambus.v1.PartitionOffsets
+	5,  // 18: streambus.v1.ConsumeResponse.skipped:type_name -> streambus.v1.SkippedOffsets
+	14, // 19: streambus.v1.PartitionOffsets.offsets:type_name -> streambus.v1.CommitOffset
+	20, // 20: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	19, // 21: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
+	21, // 22: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
+	2,  // 23: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
+	6,  // 24: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
+	0,  // 25: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
+	2,  // 26: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
+	9,  // 27: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
+	13, // 28: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
+	17, // 29: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
+	3,  // 30: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
+	7,  // 31: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
+	8,  // 32: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
+	11, // 33: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
+	12, // 34: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
+	15, // 35: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
+	18, // 36: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	30, // [30:37] is the sub-list for method output_type
+	23, // [23:30] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_records_proto_init() }
@@ -1616,16 +1873,17 @@ func file_streambus_v1_records_proto_init() {
 	file_streambus_v1_records_proto_msgTypes[0].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[1].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[8].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[17].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[10].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[15].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_records_proto_rawDesc), len(file_streambus_v1_records_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
