@@ -1,0 +1,265 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// memberState is a Consumer's part in its group. Consumer.mu guards it.
+type memberState struct {
+	joined   bool // it has its assignment, and no rebalance is running
+	closing  bool
+	released bool // the running revocation need not wait
+	progress int  // counts the confirmations of records that were delivered before the running revocation
+	// rebalance makes the member join once more. A static member's return causes no rebalance by itself.
+	rebalance bool
+	resumed   map[TopicPartition]Position // of ConsumerOptions.Resume, until their partitions are positioned
+}
+
+// Balancer returns the assignor with Kafka's name, or nil. The empty name selects cooperative-sticky.
+func Balancer(assignor string) kgo.GroupBalancer {
+	for _, b := range []kgo.GroupBalancer{kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer()} {
+		if assignor == "" || assignor == b.ProtocolName() {
+			return b
+		}
+	}
+	return nil
+}
+
+// rebalanceTimeout is the default of Kafka's max.poll.interval.ms.
+const rebalanceTimeout = 5 * time.Minute
+
+// groupOptions make the client a member that neither fetches nor commits by itself.
+func (c *Consumer) groupOptions() []kgo.Opt {
+	opts := []kgo.Opt{
+		kgo.ConsumerGroup(c.o.Group),
+		kgo.DisableAutoCommit(),
+		kgo.RebalanceTimeout(rebalanceTimeout),
+		kgo.AdjustFetchOffsetsFn(func(context.Context, map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+			return nil, nil
+		}),
+		kgo.OnPartitionsAssigned(c.onAssigned),
+		kgo.OnPartitionsRevoked(c.onRevoked),
+		kgo.OnPartitionsLost(c.onLost),
+		kgo.WithHooks(groupErrorHook{c}),
+	}
+	if c.o.Regex {
+		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(c.o.Topics...))
+	}
+	return opts
+}
+
+// subscribe joins the group, after the steps that must precede that.
+func (c *Consumer) subscribe(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
+	if c.o.UntilEnd || c.o.Resume != nil {
+		err = c.refreshTopics(ctx)
+	}
+	if err == nil && c.o.UntilEnd {
+		err = c.findEnds(ctx)
+	}
+	if err == nil && c.o.Resume != nil {
+		err = c.resume(ctx)
+	}
+	if err == nil {
+		c.client.AddConsumeTopics(c.o.Topics...)
+	}
+	return err
+}
+
+type groupErrorHook struct{ c *Consumer }
+
+// OnGroupManageError implements kgo.HookGroupManageError. kgo joins again after every error.
+func (h groupErrorHook) OnGroupManageError(err error) {
+	if isPermanent(err) && !isRebalance(err) {
+		h.c.mu.Lock()
+		defer h.c.mu.Unlock()
+		h.c.fail(err)
+		if errors.Is(err, kerr.FencedInstanceID) { // joining again could fence its successor
+			h.c.stop()
+		}
+	}
+}
+
+func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
+	client.PollFetches(nil) //lint:ignore SA1012 a nil context polls without waiting; this drops the errors that the hook has reported
+	c.mu.Lock()
+	for topic, partitions := range added {
+		for _, partition := range partitions {
+			if tp := (TopicPartition{topic, partition}); c.partitions[tp] == nil {
+				c.add(tp)
+			}
+		}
+	}
+	var lost []Position
+	for tp, at := range c.member.resumed {
+		if c.partitions[tp] == nil {
+			delete(c.member.resumed, tp)
+			lost = append(lost, Position{TopicPartition: tp, Offset: at.origin.committed})
+		}
+	}
+	c.notify(Revoked, lost)
+	rebalance := c.member.rebalance
+	c.member.rebalance = false
+	c.member.joined = !rebalance
+	c.mu.Unlock()
+	if rebalance {
+		client.ForceRebalance()
+	}
+}
+
+// onRevoked hands partitions over: it stops their delivery, waits for their confirmations, and commits. The group waits meanwhile.
+func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked map[string][]int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.member.joined = false
+	c.member.released = false
+	partitions := c.selected(revoked)
+	if len(partitions) == 0 {
+		return
+	}
+	var positions []Position
+	for _, p := range c.partitions {
+		p.barrier = p.next
+	}
+	for _, p := range partitions {
+		p.revoking = true
+		if p.positioned() {
+			positions = append(positions, p.position(p.next))
+		}
+	}
+	c.notify(Revoking, positions)
+	c.awaitConfirmations(ctx, partitions, option[time.Duration](client, kgo.RebalanceTimeout))
+	c.mu.Unlock()
+	c.commitBeforeHandover(ctx, partitions)
+	c.mu.Lock()
+	c.remove(partitions)
+}
+
+// awaitConfirmations ends early when the application has stopped confirming, or confirms only records that it got later: it has then
+// passed the remaining ones.
+func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partition, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stalled := time.AfterFunc(cmp.Or(c.o.ConfirmTimeout, timeout), cancel)
+	defer stalled.Stop()
+	unconfirmed := func(p *partition) bool { return p.unconfirmed.size > 0 && c.owns(p) }
+	for progress := c.member.progress; slices.ContainsFunc(partitions, unconfirmed) && !c.member.released && !c.member.closing; {
+		if c.changed.wait(ctx, &c.mu) != nil {
+			return
+		}
+		if progress != c.member.progress {
+			progress = c.member.progress
+			stalled.Reset(cmp.Or(c.o.ConfirmTimeout, timeout))
+		}
+	}
+}
+
+// commitBeforeHandover gives up if the generation has ended, because only this callback's return lets the member join again. The next
+// owner then reads some records a second time, as after a crash, and the Revoked event says from where.
+func (c *Consumer) commitBeforeHandover(ctx context.Context, partitions []*partition) {
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
+	for {
+		retry, _, reason := c.commitOnce(ctx, partitions)
+		if len(retry) == 0 || isRebalance(reason) || !sleep(ctx, retryBackoff) {
+			return
+		}
+	}
+}
+
+func (c *Consumer) onLost(context.Context, *kgo.Client, map[string][]int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.member.joined = false
+	var partitions []*partition
+	for _, p := range c.partitions {
+		partitions = append(partitions, p)
+	}
+	c.remove(partitions)
+}
+
+func (c *Consumer) selected(byTopic map[string][]int32) (partitions []*partition) {
+	for topic, numbers := range byTopic {
+		for _, number := range numbers {
+			if p := c.partitions[TopicPartition{topic, number}]; p != nil {
+				partitions = append(partitions, p)
+			}
+		}
+	}
+	return partitions
+}
+
+// remove ends the ownership of partitions.
+func (c *Consumer) remove(partitions []*partition) {
+	var positions []Position
+	for _, p := range partitions {
+		if c.owns(p) {
+			delete(c.partitions, p.TopicPartition)
+		}
+		if p.positioned() {
+			positions = append(positions, p.position(p.committed))
+		}
+	}
+	c.notify(Revoked, positions)
+}
+
+// Release lets the partitions of the last Revoking event move, although some of their records are not confirmed.
+func (c *Consumer) Release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.member.released = true
+	c.changed.broadcast()
+}
+
+// resubscribe lets the client see changed topics now, so that the group assigns their partitions.
+func (c *Consumer) resubscribe(recreated []string, extended bool) {
+	if len(recreated) > 0 {
+		c.client.PurgeTopicsFromClient(recreated...)
+		if !c.o.Regex {
+			c.client.AddConsumeTopics(recreated...)
+		}
+	}
+	if len(recreated) > 0 || extended {
+		c.client.ForceMetadataRefresh()
+	}
+}
+
+// memberIdentity is what the coordinator checks in a member's requests.
+type memberIdentity struct {
+	id         string
+	instance   string // empty unless it is static
+	generation int32
+}
+
+func (c *Consumer) identity() (m memberIdentity) {
+	m.id, m.generation = c.client.GroupMetadata()
+	m.instance = option[string](c.client, kgo.InstanceID)
+	return m
+}
+
+func (c *Consumer) leave(ctx context.Context, removeStatic bool) error {
+	m := c.identity()
+	err := c.client.LeaveGroupContext(ctx)
+	if err == nil && removeStatic && m.instance != "" && m.id != "" {
+		req := kmsg.NewPtrLeaveGroupRequest()
+		req.Group = c.o.Group
+		req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: &m.instance}}
+		var resp *kmsg.LeaveGroupResponse
+		if resp, err = req.RequestWith(ctx, c.client); err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+	}
+	if errors.Is(err, kerr.UnknownMemberID) {
+		return nil
+	}
+	return err
+}
