@@ -65,9 +65,6 @@ const (
 // connect makes a client and checks that one broker answers. Without this check kgo would retry a wrong address for a long time.
 func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if t.Client != nil {
-		if _, own := t.Client.OptValue(kgo.WithLogger).(*retriedErrors); own { // consumers need no debug log
-			opts = append([]kgo.Opt{kgo.WithLogger(nil)}, opts...)
-		}
 		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts, t.Options)...)
 	}
 	seeds, err := t.Addresses()
@@ -164,14 +161,13 @@ func (t Target) Addresses() ([]string, error) {
 
 // SharedOptions are what the Client of a Target needs beside a way to find brokers. It serves many requests at a time.
 func SharedOptions(timeout time.Duration) []kgo.Opt {
-	// The defaults of producers are valid. Topics are made for producers alone, see createForProducer, and not when somebody asks for them.
+	// The defaults of producers are valid. Topics are created for producers alone, and not when a request names them.
 	producing, _ := producerOptions(NewProduceOptions(""))
 	return append(producing,
 		// No compression, as an empty list: derived clients share the list, and kgo.NewClient writes to its elements.
 		kgo.ProducerBatchCompression(),
-		// Without kgo's delivery timeout, which counts from the record's timestamp: see deadlines.
 		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
-		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout), kgo.WithLogger(&retriedErrors{}),
+		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout),
 		kgo.FetchMaxBytes(sharedFetch), kgo.FetchMaxPartitionBytes(sharedFetch/2), kgo.MaxConcurrentFetches(4),
 	)
 }

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 // ConsumeOptions say what to read and how to print it.
@@ -32,6 +35,10 @@ type ConsumeOptions struct {
 	Filter func(*kgo.Record) bool
 	// Deserialize, if not nil, modifies a copy of each record before it is printed. An error ends the reading.
 	Deserialize func(*kgo.Record) error
+
+	// Skipped, if not nil, is called when a partition continues at another offset than the expected one, as after retention has
+	// deleted unread records. With UntilEnd, the reading then also ends with an error, after the remaining records.
+	Skipped func(error)
 
 	Progress *Progress // counts the records; may be nil
 
@@ -69,8 +76,8 @@ func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (Co
 	return ReadRecords(ctx, t, o, printer)
 }
 
-// ReadRecords gives records to a sink until the end that o asks for, or until ctx ends. The end of ctx is no error, because a
-// consumer without an end can only be stopped that way.
+// ReadRecords gives records to a sink until the end that o asks for, or until ctx ends. That is an error only with Count or UntilEnd,
+// because a consumer without an end can only be stopped that way.
 func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
@@ -85,6 +92,7 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
+	resolved := maps.Clone(spans)
 	if o.Began != nil {
 		ranges := make(map[int32]OffsetRange, len(spans))
 		for p, s := range spans {
@@ -95,166 +103,57 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 			spans[p] = span{ranges[p].Start, s.end}
 		}
 	}
-	c := &consumption{o: o, spans: spans, to: to}
-	if c.finished() {
-		return c.summary, nil
+	for _, p := range slices.Sorted(maps.Keys(o.Ranges)) {
+		if wanted, from := o.Ranges[p], resolved[p].start; wanted.Start < min(from, wanted.End) {
+			o.reportSkip(&delivery.Skip{TopicPartition: delivery.TopicPartition{Topic: o.Topic, Partition: p},
+				From: wanted.Start, To: min(from, wanted.End), Reason: delivery.Deleted})
+		}
 	}
-	err = c.run(ctx, t)
-	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		err = nil
-	}
-	return c.summary, errors.Join(err, to.Flush())
+	return readSpans(ctx, t, o, spans, to)
 }
 
-type consumption struct {
-	o       ConsumeOptions
-	spans   map[int32]span // what remains to be read; only if there is an end
-	to      RecordSink
-	summary ConsumeSummary
-	moved   time.Time // when the last records came
-}
-
-// idleCheck is the time without records after which the command checks whether there can be more.
-const idleCheck = 3 * time.Second
-
-// flushCheck is the time after which a sink is flushed once more, because it may hold back what came soon after its last flush.
-const flushCheck = 300 * time.Millisecond
-
-func (c *consumption) run(ctx context.Context, t Target) error {
-	client, err := t.connect(ctx, c.clientOptions()...)
+func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]span, to RecordSink) (ConsumeSummary, error) {
+	options := consumerOptions(ctx, t, o, to)
+	options.Partitions = map[delivery.TopicPartition]int64{}
+	if o.UntilEnd {
+		options.Ends = map[delivery.TopicPartition]int64{}
+	} else if len(o.Partitions)+len(o.Ranges) == 0 {
+		options.Topics = []string{o.Topic}
+	}
+	for p, s := range spans {
+		tp := delivery.TopicPartition{Topic: o.Topic, Partition: p}
+		if !o.UntilEnd {
+			options.Partitions[tp] = s.start
+		} else if s.start < s.end {
+			options.Partitions[tp] = s.start
+			options.Ends[tp] = s.end
+		}
+	}
+	if len(options.Partitions) == 0 {
+		return ConsumeSummary{}, nil
+	}
+	consumer, err := delivery.NewConsumer(ctx, options)
 	if err != nil {
-		return err
+		return ConsumeSummary{}, err
 	}
-	defer client.Close()
-	c.moved = time.Now()
-	for !c.finished() {
-		fetches, err := c.poll(ctx, client)
-		if err != nil {
-			return err
-		}
-		if err := c.take(fetches); err != nil {
-			return err
-		}
-		if fetches.NumRecords() > 0 {
-			c.moved = time.Now()
-		} else if time.Since(c.moved) >= idleCheck {
-			var unread map[int32]span
-			if c.o.UntilEnd {
-				unread = c.spans
-			}
-			if err := checkStalled(ctx, client, c.o.Topic, unread, time.Since(c.moved) > t.timeout(), c.advance); err != nil {
-				return err
-			}
-		}
-		if err := c.to.Flush(); err != nil {
-			return err
-		}
+	defer consumer.Suspend()
+	c := &consumption{o: o, consumer: consumer, to: to}
+	// Retention may pass a start that no caller has chosen before the first record arrives. That is like a start a moment later.
+	c.ignore = func(skip *delivery.Skip) bool {
+		chosen := len(o.Ranges) > 0 || o.Start.kind == fromOffset || o.Start.kind == fromLatest
+		return !chosen && c.summary.Records == 0 && skip.Reason == delivery.Deleted && skip.From == spans[skip.Partition].start
 	}
-	return nil
+	err = c.run(ctx)
+	return c.summary, err
 }
 
-func (c *consumption) clientOptions() []kgo.Opt {
-	offsets := map[int32]kgo.Offset{}
-	for p, s := range c.spans {
-		if !c.o.UntilEnd || s.start < s.end {
-			offsets[p] = kgo.NewOffset().At(s.start)
-		}
+// consumerOptions are those that do not depend on a group. A sink that implements delivery.Memory accounts for the fetched records.
+func consumerOptions(ctx context.Context, t Target, o ConsumeOptions, to RecordSink, own ...kgo.Opt) delivery.ConsumerOptions {
+	memory, _ := to.(delivery.Memory)
+	return delivery.ConsumerOptions{
+		Connect:       func(opts ...kgo.Opt) (*kgo.Client, error) { return t.connect(ctx, append(opts, own...)...) },
+		ReadCommitted: o.ReadCommitted, Timeout: t.timeout(), Memory: memory,
 	}
-	opts := []kgo.Opt{
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.o.Topic: offsets}),
-		// The marker of a transaction has an offset. If kgo dropped it, a partition that ends in one would never seem to be read.
-		kgo.KeepControlRecords(),
-		kgo.FetchMaxWait(500 * time.Millisecond),
-	}
-	if c.o.ReadCommitted {
-		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	}
-	return opts
-}
-
-// pollTimeout is how long a poll waits when no record has arrived for idle.
-func pollTimeout(idle time.Duration) time.Duration {
-	if idle < idleCheck {
-		return flushCheck
-	}
-	return idleCheck
-}
-
-func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches, error) {
-	wait, cancel := context.WithTimeout(ctx, pollTimeout(time.Since(c.moved)))
-	defer cancel()
-	fetches := client.PollFetches(wait)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	for _, e := range fetches.Errors() {
-		if !errors.Is(e.Err, context.DeadlineExceeded) {
-			return nil, fmt.Errorf("consume %s, partition %d: %w", e.Topic, e.Partition, e.Err)
-		}
-	}
-	return fetches, restoreTimestamps(ctx, client, fetches)
-}
-
-func (c *consumption) take(fetches kgo.Fetches) (err error) {
-	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		if err == nil && len(p.Records) > 0 {
-			err = c.takePartition(p.Partition, p.Records)
-		}
-	})
-	return err
-}
-
-func (c *consumption) takePartition(partition int32, records []*kgo.Record) error {
-	s, wanted := c.spans[partition]
-	for _, r := range records {
-		if c.o.UntilEnd && (!wanted || r.Offset >= s.end) {
-			break
-		}
-		if r.Attrs.IsControl() {
-			continue
-		}
-		if c.o.Count > 0 && c.summary.Records == c.o.Count {
-			return nil
-		}
-		if c.o.Filter != nil && !c.o.Filter(r) {
-			continue
-		}
-		if err := c.to.Record(r); err != nil {
-			return err
-		}
-		c.summary.Records++
-		c.summary.Bytes += int64(len(r.Key) + len(r.Value))
-	}
-	if c.o.UntilEnd {
-		c.advance(partition, records[len(records)-1].Offset+1)
-	}
-	return nil
-}
-
-// advance records that a partition was read up to next.
-func (c *consumption) advance(partition int32, next int64) {
-	s := c.spans[partition]
-	if s.start = max(s.start, next); s.start >= s.end {
-		delete(c.spans, partition)
-		return
-	}
-	c.spans[partition] = s
-}
-
-// finished reports whether everything that was asked for has been printed.
-func (c *consumption) finished() bool {
-	if c.o.Count > 0 && c.summary.Records >= c.o.Count {
-		return true
-	}
-	if !c.o.UntilEnd {
-		return false
-	}
-	for _, s := range c.spans {
-		if s.start < s.end {
-			return false
-		}
-	}
-	return true
 }
 
 // recordPrinter writes records in one of the formats.

@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
@@ -213,7 +216,16 @@ func TestMemberDoesNotWaitForDeletedRecords(t *testing.T) {
 	}
 	o.Count = 0
 	o.UntilEnd = true
-	if summary, err := ConsumeGroup(ctx, target, o, io.Discard); err != nil || ctx.Err() != nil || summary.Records != 0 {
+	var warnings []string
+	o.Skipped = func(skip error) { warnings = append(warnings, skip.Error()) }
+	summary, err := ConsumeGroup(ctx, target, o, io.Discard)
+	if !errors.Is(err, kerr.OffsetOutOfRange) || ctx.Err() != nil || summary.Records != 0 {
 		t.Errorf("%+v, error %v, context %v", summary, err, ctx.Err())
+	}
+	if _, err := ConsumeGroup(ctx, target, o, io.Discard); err != nil {
+		t.Errorf("the next run: %v", err)
+	}
+	if want := []string{"a, partition 0: offsets 4 to 9 were deleted before they were read"}; !slices.Equal(warnings, want) {
+		t.Errorf("warnings %q, want %q", warnings, want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -20,19 +21,22 @@ func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 	return ReadAsSharer(ctx, t, o, printer)
 }
 
-// ReadAsSharer gives records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is no error. It accepts the records
-// that the sink has taken. Where a new group begins is a property of the group.
+// ReadAsSharer gives records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is an
+// error only with Count. It accepts the records that the sink has taken. Where a new group begins is a property of the group.
 func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	o.UntilEnd = false
 	s := &sharer{o: o, to: to}
-	if err := (&membership{o: o}).look(ctx, t); err != nil {
+	if err := checkTopics(ctx, t, o); err != nil {
 		return s.summary, err
 	}
 	for !s.finished() {
-		if err := s.join(ctx, t); err != nil || ctx.Err() != nil {
+		if err := s.join(ctx, t); err != nil {
 			return s.summary, err
+		}
+		if ctx.Err() != nil && !s.finished() {
+			return s.summary, interruption(ctx, o.ConsumeOptions, s.summary)
 		}
 	}
 	return s.summary, nil
@@ -106,6 +110,26 @@ func (s *sharer) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// fatalInGroup reports whether an error is permanent. The others go away when kgo joins the group again.
+func fatalInGroup(e kgo.FetchError) error {
+	if errors.Is(e.Err, context.DeadlineExceeded) {
+		return nil
+	}
+	var session *kgo.ErrGroupSession
+	if !errors.As(e.Err, &session) {
+		return fmt.Errorf("%s, partition %d: %w", e.Topic, e.Partition, e.Err)
+	}
+	var answer *kerr.Error
+	if !errors.As(session.Err, &answer) || answer.Retriable {
+		return nil
+	}
+	switch answer {
+	case kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress:
+		return nil
+	}
+	return session.Err
 }
 
 func (s *sharer) take(fetches kgo.Fetches) error {

@@ -58,6 +58,15 @@ func StartAtTime(s string, now time.Time) (Start, error) {
 	return Start{kind: fromTime, time: t}, nil
 }
 
+// ForGroup returns the start of a group's partitions that have no committed offset: their end, a time, or else their beginning. The
+// error is a UsageError.
+func (s Start) ForGroup() (latest bool, at time.Time, err error) {
+	if s.kind == fromOffset || s.kind == fromEnd {
+		err = usagef("a group starts at its committed offsets, or else at earliest, latest or a timestamp; use group reset-offsets to change them")
+	}
+	return s.kind == fromLatest, s.time, err
+}
+
 // ParsePartitions reads lists as "0,3-5"; empty means all. The error is a UsageError.
 func ParsePartitions(lists []string) ([]int32, error) {
 	var all []int32

@@ -289,7 +289,4 @@ func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
 	if _, err := ReadRecords(t.Context(), target, o, s); !errors.Is(err, errContent) {
 		t.Fatal(err)
 	}
-	if active, idle := pollTimeout(0), pollTimeout(idleCheck); active != flushCheck || idle != idleCheck {
-		t.Errorf("a poll waits %v after a record and %v when idle", active, idle)
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -12,41 +11,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The Kafka client converts timestamps to nanoseconds in 64 bits, which overflows after the year 2262. Producers do write such timestamps,
-// usually microseconds or nanoseconds by mistake, and a consumer must show them as they are.
+// Timestamps after the year 2262 overflow in the Kafka client: see delivery.RestoreTimestamps. A share consumer does not see the batches, so
+// it fetches them again.
 
 const (
-	maxClientMillis = math.MaxInt64 / int64(time.Millisecond)
-	refetchBytes    = 1 << 20
-	refetchTimeout  = 30 * time.Second
+	refetchBytes   = 1 << 20
+	refetchTimeout = 30 * time.Second
 )
-
-// checkTimestamp rejects a timestamp that the client would send as another one.
-func checkTimestamp(r *kgo.Record) error {
-	if millis := r.Timestamp.UnixMilli(); !r.Timestamp.IsZero() && (millis > maxClientMillis || millis < -maxClientMillis) {
-		return fmt.Errorf("the timestamp %d is outside the years 1678 to 2262: it must be in milliseconds", millis)
-	}
-	return nil
-}
-
-// mayHaveOverflowed is true for all but one in 30,000 of the timestamps that have.
-func mayHaveOverflowed(r *kgo.Record) bool {
-	nanos := r.Timestamp.UnixNano()
-	return nanos < 0 || nanos%int64(time.Millisecond) != 0
-}
 
 // restoreTimestamps replaces the timestamps that have overflowed with those of the records' batches, which it fetches again.
 func restoreTimestamps(ctx context.Context, client *kgo.Client, fetches kgo.Fetches) error {
 	for _, fetch := range fetches {
 		for _, topic := range fetch.Topics {
 			for _, p := range topic.Partitions {
-				if !slices.ContainsFunc(p.Records, mayHaveOverflowed) {
+				if !slices.ContainsFunc(p.Records, delivery.MayHaveOverflowed) {
 					continue
 				}
-				records := slices.DeleteFunc(slices.Clone(p.Records), func(r *kgo.Record) bool { return !mayHaveOverflowed(r) })
+				records := slices.DeleteFunc(slices.Clone(p.Records), func(r *kgo.Record) bool { return !delivery.MayHaveOverflowed(r) })
 				if err := refetchTimestamps(ctx, client, topic.TopicID, records); err != nil {
 					return fmt.Errorf("read the timestamps of %s, partition %d: %w", topic.Topic, p.Partition, err)
 				}
@@ -60,14 +45,8 @@ func restoreTimestamps(ctx context.Context, client *kgo.Client, fetches kgo.Fetc
 func refetchTimestamps(ctx context.Context, client *kgo.Client, topic [16]byte, records []*kgo.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, refetchTimeout)
 	defer cancel()
-	pending := map[kafkaproto.Offset]*kgo.Record{}
-	for _, r := range records {
-		pending[kafkaproto.Offset(r.Offset)] = r
-	}
-	for _, first := range records {
-		if pending[kafkaproto.Offset(first.Offset)] == nil {
-			continue
-		}
+	for len(records) > 0 {
+		first := records[0]
 		data, err := fetchBatches(ctx, client, topic, first)
 		for kerr.IsRetriable(err) && ctx.Err() == nil { // the leader is changing, or is downloading the records
 			client.ForceMetadataRefresh()
@@ -77,23 +56,17 @@ func refetchTimestamps(ctx context.Context, client *kgo.Client, topic [16]byte, 
 		if err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
 			return err
 		}
-		read := 0
-		// The last batch may be incomplete, and Apache Kafka may hold older formats.
-		for batch, rest, err := kafkaproto.NextBatch(data); err == nil; batch, rest, err = kafkaproto.NextBatch(rest) {
-			read++
-			if err := kafkaproto.RecordsWithoutHeaders(batch, func(stored kafkaproto.Record) error {
-				if r := pending[stored.Offset]; r != nil {
-					r.Timestamp = time.UnixMilli(int64(stored.Timestamp))
-					delete(pending, stored.Offset)
-				}
-				return nil
-			}); err != nil {
-				return err
-			}
+		if err := delivery.RestoreTimestamps(records, data, kgo.DefaultDecompressor()); err != nil {
+			return err
 		}
-		if read == 0 {
+		end := first.Offset
+		for batch, rest, err := kafkaproto.NextBatch(data); err == nil; batch, rest, err = kafkaproto.NextBatch(rest) {
+			end = int64(batch.NextOffset())
+		}
+		if end <= first.Offset {
 			break
 		}
+		records = slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset < end })
 	}
 	return nil
 }

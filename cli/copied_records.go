@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
@@ -118,7 +119,7 @@ func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
 	done := func(r *kgo.Record, err error) { f.count(1, int64(len(r.Key)+len(r.Value)), err) }
-	if checkTimestamp(out) != nil && !f.useBatches.Swap(true) {
+	if delivery.CheckTimestamp(out) != nil && !f.useBatches.Swap(true) {
 		f.count(0, 0, f.client.Flush(ctx))
 	}
 	if f.useBatches.Load() {

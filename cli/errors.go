@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/internal/extension"
 )
 
@@ -61,6 +62,9 @@ func BrokerError(err error) (kind *kerr.Error, text string) {
 	var own *brokerError
 	if errors.As(err, &own) {
 		return own.kind, own.message
+	}
+	if failure, ok := errors.AsType[*delivery.ProduceError](err); ok {
+		return failure.Code, failure.Message
 	}
 	return extension.BrokerError(err)
 }

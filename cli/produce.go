@@ -1,18 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 // ProduceOptions say what to read and how to send it. Start from NewProduceOptions, which has the defaults.
@@ -40,9 +41,9 @@ type ProduceOptions struct {
 	Linger      time.Duration
 	Timeout     time.Duration // after which a record without an acknowledgement counts as failed
 	BatchBytes  int32         // largest size of a batch
-	FlushBytes  int           // if positive, buffered records are flushed before they exceed this size; a larger record is sent alone
+	FlushBytes  int           // if positive, a batch is full at this size; a larger record is sent alone
 
-	PerRecord func(ProducedRecord) // called once for each record, acknowledged or failed; from other goroutines, but never by two at once; may be nil
+	PerRecord func(ProducedRecord) // called once for each record, acknowledged or failed; never concurrently; may be nil
 }
 
 // NewProduceOptions returns the defaults. They are those of Kafka's own producer where it has the same option.
@@ -61,6 +62,8 @@ type ProducedRecord struct {
 	Offset    int64  `json:"offset"` // -1 without an acknowledgement
 	Timestamp int64  `json:"timestamp"`
 	Error     string `json:"error,omitempty"`
+	// MayBeStored is set for a failed record that may have been written all the same.
+	MayBeStored bool `json:"mayBeStored,omitempty"`
 
 	Number int64 `json:"-"` // of the record in the input; the first is 0
 	Err    error `json:"-"` // what Error says
@@ -97,8 +100,8 @@ func (s *ProduceSummary) WriteTable(w io.Writer) error {
 }
 
 // Produce reads records from in and sends them, until in or ctx ends. Then it waits for the last responses. After ctx has ended, it
-// waits only while records are being acknowledged (see drainTimeout). The summary counts the records that failed; one that timed out
-// may still have been written. The error is about everything else, such as invalid input or an unreachable cluster.
+// waits only while records are being acknowledged (see drainTimeout). The summary counts the records that failed. The error is about
+// everything else, such as invalid input, an unreachable cluster, or the end of ctx before that of the input.
 func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
 	if o.Topic == "" && o.Input != InputJSON {
 		return nil, usagef("a topic is required unless the input is JSON")
@@ -115,71 +118,59 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (_ *ProduceSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
-	opts, err := produceClientOptions(o, t.Options)
+	opts, err := producerOptions(o)
 	if err != nil {
 		return nil, err
 	}
-	client, done, err := t.open(ctx, append(opts, kgo.WithLogger(&retriedErrors{}))...)
+	client, done, err := t.open(ctx, append(opts, kgo.AllowAutoTopicCreation())...)
 	if err != nil {
 		return nil, err
 	}
-	p := &production{o: o, shared: t.Client != nil, deadlines: newDeadlines(o.Timeout), parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
-	p.retried, _ = client.OptValue(kgo.WithLogger).(*retriedErrors)
-	p.answered.L = &p.mu
-	defer p.deadlines.stop()
-	done = sync.OnceFunc(done)
 	defer done()
-	if !p.shared {
-		finished := make(chan struct{})
-		defer close(finished)
-		defer context.AfterFunc(ctx, func() { p.closeIfStalled(min(drainTimeout, t.timeout()), finished, done) })()
-	}
+	producer := delivery.NewProducer(client, delivery.ProducerOptions{Timeout: o.Timeout, BatchBytes: o.FlushBytes})
+	abandon := func() { producer.Close(interruptedText) }
+	defer abandon()
+	p := &production{o: o, parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
+	finished := make(chan struct{})
+	defer close(finished)
+	defer context.AfterFunc(ctx, func() { p.closeIfStalled(min(drainTimeout, t.timeout()), finished, abandon) })()
 	start := time.Now()
-	readErr := p.run(ctx, client, next)
-	if !p.shared { // a shared one doesn't linger, and has the records of others
-		// Not ctx: an interrupt ends the reading, but the records that were read are still delivered.
-		readErr = errors.Join(readErr, client.Flush(context.WithoutCancel(ctx)))
+	err = producer.Stream(ctx, func() (*kgo.Record, error) {
+		r, err := next()
+		if err != nil {
+			return nil, err
+		}
+		r.Topic = cmp.Or(r.Topic, o.Topic)
+		return r, delivery.CheckTimestamp(r)
+	}, p.done)
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		err = &interruptedError{"interrupted before the end of the input", ctx.Err()}
 	}
-	p.awaitAnswers()
-	return p.summary(time.Since(start)), readErr
+	return p.summary(time.Since(start)), err
 }
+
+const interruptedText = "interrupted before the broker acknowledged the record; see `streambus cluster health`"
 
 // drainTimeout is how long an interrupted producer waits for the next acknowledgement before it abandons its records. A limit on the
 // total time would drop records that a slow connection is still delivering.
 const drainTimeout = 5 * time.Second
 
-// closeIfStalled closes the client, which fails its pending records, after an interval in which none was acknowledged.
-func (p *production) closeIfStalled(interval time.Duration, finished <-chan struct{}, closeClient func()) {
+// closeIfStalled closes the producer, which fails its pending records, after an interval in which none was acknowledged.
+func (p *production) closeIfStalled(interval time.Duration, finished <-chan struct{}, abandon func()) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
-		before := p.acknowledged()
+		before := p.records.Load()
 		select {
 		case <-finished:
 			return
 		case <-ticker.C:
 		}
-		if p.acknowledged() == before {
-			closeClient()
+		if p.records.Load() == before {
+			abandon()
 			return
 		}
 	}
-}
-
-func (p *production) acknowledged() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.records
-}
-
-// createForProducer lets the cluster create a topic on demand, if it does so for producers. If that fails, so does the record.
-func createForProducer(ctx context.Context, client *kgo.Client, topic string) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = true
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = &topic
-	req.Topics = append(req.Topics, t)
-	_, _ = req.RequestWith(ctx, client)
 }
 
 // Each returns the records of a list one after the other, for ProduceRecords.
@@ -199,126 +190,33 @@ type topicPartition struct {
 	partition int32
 }
 
+// production counts the results.
 type production struct {
-	o         ProduceOptions
-	deadlines *deadlines
-	retried   *retriedErrors // nil if a shared client has another logger
-	shared    bool           // the client is not this command's own
-
-	mu       sync.Mutex // guards the fields below
-	answered sync.Cond  // on mu: waiting has become 0
-	waiting  int        // records without an answer
-	ended    bool       // no more records are sent
-	// kgo's goroutines change these.
-	records, bytes, failed int64
-	parts                  map[topicPartition]*ProducedPartition
-	kinds                  map[string]bool
-	errors                 []string
-}
-
-// run reads in a goroutine of its own, because a read of a terminal can't be cancelled.
-func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*kgo.Record, error)) error {
-	ended := make(chan error, 1)
-	known := map[string]bool{}
-	go func() {
-		buffered := 0
-		for number := int64(0); ; number++ {
-			r, err := next()
-			if err == nil && p.shared && !known[r.Topic] {
-				known[r.Topic] = true
-				createForProducer(ctx, client, r.Topic)
-			}
-			if err == nil {
-				err = checkTimestamp(r)
-			}
-			if err != nil || ctx.Err() != nil || !p.begin() {
-				ended <- err
-				return
-			}
-			if p.o.FlushBytes > 0 {
-				size := encodedSizeBound(r)
-				if buffered += size; buffered > p.o.FlushBytes {
-					_ = client.Flush(ctx) // fails only if ctx ends; each record reports its own error
-					buffered = size
-				}
-			}
-			client.Produce(p.deadlines.next(time.Now()), r, func(r *kgo.Record, err error) { p.done(number, r, err) })
-		}
-	}()
-	select {
-	case err := <-ended:
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		return err
-	case <-ctx.Done():
-		return nil
-	}
-}
-
-// encodedSizeBound is an upper bound for the size of a record in a batch.
-func encodedSizeBound(r *kgo.Record) int {
-	const recordVarints, headerVarints = 36, 10
-	size := recordVarints + len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		size += headerVarints + len(h.Key) + len(h.Value)
-	}
-	return size
-}
-
-// begin counts a record that is about to be sent. It returns false if none may be.
-func (p *production) begin() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.ended {
-		p.waiting++
-	}
-	return !p.ended
-}
-
-// awaitAnswers returns when all records that were sent have been acknowledged, or have failed.
-func (p *production) awaitAnswers() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for p.ended = true; p.waiting > 0; {
-		p.answered.Wait()
-	}
+	o             ProduceOptions
+	records       atomic.Int64
+	bytes, failed int64
+	parts         map[topicPartition]*ProducedPartition
+	kinds         map[string]bool
+	errors        []string
 }
 
 func (p *production) done(number int64, r *kgo.Record, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.waiting--; p.waiting == 0 {
-		defer p.answered.Broadcast()
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = p.retried.timeoutError(r.Topic, p.o.Timeout)
-	} else if errors.Is(err, kgo.ErrClientClosed) && !p.shared {
-		err = errInterrupted
-	} else if errors.Is(err, kerr.InvalidRecord) {
-		err = errInvalidRecord
-	}
 	if err != nil {
 		p.fail(r, err)
 	} else {
-		p.records++
+		p.records.Add(1)
 		p.bytes += int64(len(r.Key) + len(r.Value))
 		p.note(r)
 	}
 	if p.o.PerRecord != nil {
 		e := ProducedRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Number: number, Err: err}
-		if err != nil {
-			e.Error, e.Offset = Explain(err), -1
+		if failure, ok := errors.AsType[*delivery.ProduceError](err); ok {
+			e.Error = Explain(err)
+			e.MayBeStored = failure.MayBeStored
 		}
 		p.o.PerRecord(e)
 	}
 }
-
-var errInterrupted = errors.New("interrupted before the broker acknowledged the record; see `streambus cluster health`")
-
-// errInvalidRecord names the usual causes, because kgo drops the broker's message.
-var errInvalidRecord = &brokerError{kerr.InvalidRecord,
-	"the broker rejected the batch: a compacted topic needs keys, and a topic with schema validation needs a schema id of its subject"}
 
 // maxErrorKinds limits the errors in the summary, however many records fail.
 const maxErrorKinds = 10
@@ -348,10 +246,8 @@ func (p *production) note(r *kgo.Record) {
 }
 
 func (p *production) summary(took time.Duration) *ProduceSummary {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	s := &ProduceSummary{
-		Topic: p.o.Topic, Records: p.records, Bytes: p.bytes, Failed: p.failed,
+		Topic: p.o.Topic, Records: p.records.Load(), Bytes: p.bytes, Failed: p.failed,
 		Seconds: took.Seconds(), Errors: p.errors, Partitions: []ProducedPartition{},
 	}
 	for _, part := range p.parts {

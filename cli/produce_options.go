@@ -19,19 +19,6 @@ var (
 // does the same since 3.3 (KIP-794).
 const stickyBytes = 64 << 10
 
-// produceClientOptions returns the options of a client that only produces. overrides will be applied after them.
-func produceClientOptions(o ProduceOptions, overrides []kgo.Opt) ([]kgo.Opt, error) {
-	opts, err := producerOptions(o)
-	// By default kgo ignores the deadline of an idempotent batch whose outcome is unknown, as after REQUEST_TIMED_OUT, and retries it
-	// for ever. Failing it causes no duplicate, because this package never sends a failed record again. kgo rejects the option for a
-	// transactional producer.
-	cancellable := kgo.AllowIdempotentProduceCancellation()
-	if kgo.ValidateOpts(append(slices.Clone(overrides), cancellable)...) == nil {
-		opts = append(opts, cancellable)
-	}
-	return append(opts, kgo.AllowAutoTopicCreation()), err
-}
-
 func producerOptions(o ProduceOptions) ([]kgo.Opt, error) {
 	codec, err := compression(o.Compression)
 	if err != nil {

@@ -236,7 +236,7 @@ func TestAnInterruptDeliversWhatWasRead(t *testing.T) {
 	o.PerRecord = func(ProducedRecord) { cancel() }
 	go func() { _, _ = out.Write([]byte("x\n")) }() // and then nothing, for ever
 	s, err := Produce(ctx, target, o, in)
-	if err != nil || s.Records != 1 {
+	if !errors.Is(err, context.Canceled) || s.Records != 1 {
 		t.Errorf("got %+v, %v", s, err)
 	}
 }

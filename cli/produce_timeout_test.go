@@ -38,7 +38,7 @@ func produceFailure(ctx context.Context, t *testing.T, target Target, timeout ti
 		result <- err
 	}()
 	testwait.Until(t, "Produce returns", func() bool { return len(result) > 0 })
-	if err := <-result; err != nil {
+	if err := <-result; err != nil && !errors.Is(err, ctx.Err()) {
 		t.Fatal(err)
 	}
 	return failure
@@ -56,15 +56,14 @@ func TestInterruptAbandonsRejectedRecords(t *testing.T) {
 	t.Parallel()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	if err := produceFailure(ctx, t, rejectingTarget(t, kerr.NotEnoughReplicas, interrupt), time.Hour); !errors.Is(err, errInterrupted) {
+	if err := produceFailure(ctx, t, rejectingTarget(t, kerr.NotEnoughReplicas, interrupt), time.Hour); err == nil || !strings.Contains(err.Error(), interruptedText) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestTransactionalProducerOptionsAreValid(t *testing.T) {
-	overrides := []kgo.Opt{kgo.TransactionalID("t")}
-	opts, err := produceClientOptions(NewProduceOptions("a"), overrides)
-	if err := errors.Join(err, kgo.ValidateOpts(append(opts, overrides...)...)); err != nil {
+	opts, err := producerOptions(NewProduceOptions("a"))
+	if err := errors.Join(err, kgo.ValidateOpts(append(opts, kgo.TransactionalID("t"))...)); err != nil {
 		t.Error(err)
 	}
 }

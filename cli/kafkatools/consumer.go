@@ -130,12 +130,13 @@ func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinte
 		defer idle.timer.Stop()
 		sink = idle
 	}
+	o.Skipped = func(skip error) { c.warn(c.tool.class, cli.Explain(skip)) }
 	err := c.read(ctx, t, o, sink)
 	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool exits with 0, too
 		c.logError(javaError{"org.apache.kafka.common.errors.TimeoutException", "Error processing message, terminating consumer process"})
 	}
 	switch {
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+	case ctx.Err() != nil && errors.Is(err, ctx.Err()) && (c.ctx.Err() == nil || o.Count <= 0):
 		return nil
 	case errors.Is(err, syscall.EPIPE): // as in Kafka, the end of `| head` is no error
 		fmt.Fprintln(c.Err, "Unable to write to standard out, closing consumer.")

@@ -21,14 +21,10 @@ type consumeFlags struct {
 
 var isolations = []string{"read_uncommitted", "read_committed"}
 
-func newConsume(a *app) *cobra.Command {
-	o := cli.NewConsumeOptions("")
-	var flags consumeFlags
-	c := &cobra.Command{
-		Use:   "consume TOPIC...",
-		Short: "Consume records from topics",
-		Long: `Prints the records of a topic, from the beginning by default. Without --until-end or --count, it waits for new records
-until interrupted.
+const consumeHelp = `Prints the records of a topic, from the beginning by default. Without --until-end or --count, it waits for new records
+until interrupted. With either, an interrupt makes the exit code 1.
+
+It warns of records that were deleted before it could read them, and continues. With --until-end, the exit code is then 1.
 
 With --group, it joins a consumer group and resumes from the committed offsets. Partitions without one start at --offset
 (earliest, latest) or --timestamp. Offsets of printed records are committed periodically and on exit.
@@ -50,7 +46,15 @@ Placeholders for --format:
   %k key        %K its length (-1: null)   %h headers, name=value,...
   %t topic      %p partition               %o offset
   %T timestamp in ms                       %e leader epoch
-  \n \r \t \0 \\ \xNN as in C              %% a percent sign`,
+  \n \r \t \0 \\ \xNN as in C              %% a percent sign`
+
+func newConsume(a *app) *cobra.Command {
+	o := cli.NewConsumeOptions("")
+	var flags consumeFlags
+	c := &cobra.Command{
+		Use:   "consume TOPIC...",
+		Short: "Consume records from topics",
+		Long:  consumeHelp,
 		Example: `  streambus consume orders
   streambus consume orders --offset -10 --until-end
   streambus consume orders --partition 0,3-5 --offset 1500 --count 20
@@ -102,6 +106,7 @@ Placeholders for --format:
 		if err := search.apply(ctx, c, a, &o); err != nil {
 			return err
 		}
+		o.Skipped = func(skip error) { a.say("warning: " + cli.Explain(skip)) }
 		if flags.member.Group != "" {
 			consume := cli.ConsumeGroup
 			if flags.share {

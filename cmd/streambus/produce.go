@@ -19,10 +19,11 @@ func newProduce(a *app) *cobra.Command {
 		Use:   "produce [TOPIC]",
 		Short: "Produce records to a topic, one per line",
 		Long: `Reads records from standard input or a file and produces them to a topic. A summary of successes and failures is printed
-on standard error (on standard output with -o json or yaml). The exit code is 1 if any record failed.
+on standard error (on standard output with -o json or yaml). The exit code is 1 if any record failed, or if an interrupt
+ended the input.
 
-A record fails if it is not acknowledged within --delivery-timeout, or within --timeout if only that is given. It may still
-have been written. An interrupt ends the input; pending records then fail once none has been acknowledged for 5 seconds.
+A record fails if it is not acknowledged within --delivery-timeout, or within --timeout if only that is given. The error says
+whether it may have been stored. After an interrupt, pending records fail once none has been acknowledged for 5 seconds.
 
 Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
 byte order mark is dropped and UTF-16 input with one is converted to UTF-8.
