@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -34,7 +35,30 @@ func ReadJSON(data []byte, m proto.Message) error {
 	if _, err := in.Token(); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("malformed JSON: unexpected data after the first value, at byte %d", in.InputOffset())
 	}
+	if hasUnpairedSurrogate(data) { // encoding/json would replace it with U+FFFD
+		return errors.New(`unpaired surrogate (\ud800 to \udfff): encode binary data as base64 and set the matching encoding field`)
+	}
 	return reader{}.message(m.ProtoReflect(), v)
+}
+
+// hasUnpairedSurrogate checks the escapes of valid JSON.
+func hasUnpairedSurrogate(data []byte) bool {
+	unit := func(escape []byte) rune {
+		if !bytes.HasPrefix(escape, []byte(`\u`)) {
+			return 0
+		}
+		n, _ := strconv.ParseUint(string(escape[2:6]), 16, 16)
+		return rune(n)
+	}
+	for at := bytes.IndexByte(data, '\\'); at >= 0; at = bytes.IndexByte(data, '\\') {
+		if first := unit(data[at:]); utf16.IsSurrogate(first) {
+			if at += 6; utf16.DecodeRune(first, unit(data[at:])) == utf8.RuneError {
+				return true
+			}
+		}
+		data = data[at+2:]
+	}
+	return false
 }
 
 func malformed(err error, in *json.Decoder) error {

@@ -108,6 +108,9 @@ func decode(r *http.Request, data []byte, m proto.Message) error {
 
 // record makes a request to write one record. The body is its value, and the query has its other fields.
 func (h *handler) record(m *v1.ProduceRequest, r *http.Request, query url.Values, value []byte) error {
+	if query.Has("value") && len(value) > 0 {
+		return invalid("value: given both in the query and as the body")
+	}
 	record := &v1.Record{Value: append([]byte{}, value...)}
 	for _, header := range query["header"] {
 		name, value, ok := strings.Cut(header, "=")

@@ -3,6 +3,7 @@ package rest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -71,7 +73,13 @@ func (s *stream) Receive(msg any) error {
 	begin := s.first
 	s.first = false
 	if begin && (s.h.body == noBody || s.h.body == laterBody) {
-		return s.h.fields(m, s.r, s.query)
+		if err := s.h.fields(m, s.r, s.query); err != nil {
+			return err
+		}
+		if consume, ok := m.(*v1.ConsumeRequest); ok {
+			return s.completeConsume(consume)
+		}
+		return nil
 	}
 	if s.h.body == noBody {
 		return io.EOF
@@ -90,7 +98,7 @@ func (s *stream) Receive(msg any) error {
 		if s.h.body == laterBody {
 			return nil
 		}
-		return s.defaults(m)
+		return s.defaults(m, line)
 	}
 }
 
@@ -114,8 +122,27 @@ func (s *stream) readLine() ([]byte, error) {
 	}
 }
 
-// defaults sets the fields of the query that a line doesn't have.
-func (s *stream) defaults(m proto.Message) error {
+// completeConsume applies what HTTP adds to the first request of a consumer.
+func (s *stream) completeConsume(req *v1.ConsumeRequest) error {
+	if id := s.r.Header.Get("Last-Event-ID"); id != "" { // a client that reconnects repeats its first URL
+		req.Cursor = id
+	}
+	if req.Delivery == "acknowledged" && s.r.ContentLength == 0 {
+		return invalid(`delivery "acknowledged" needs a request body that stays open: use the delivery "cursor"`)
+	}
+	return nil
+}
+
+// defaults sets the fields of the query that a line doesn't have. The query's topic also replaces that of records that were read from
+// another one, which have an offset. For other lines, it is not clear which of two topics is meant.
+func (s *stream) defaults(m proto.Message, line []byte) error {
+	topic := m.ProtoReflect().Descriptor().Fields().ByName("topic")
+	if named, own := s.query.Get("topic"), m.ProtoReflect().Get(topic).String(); named != "" && own != "" && named != own {
+		if !bytes.Contains(line, []byte(`"offset":`)) {
+			return invalid("topic: the query has %.60q and a line has %.60q: name it in only one of them", named, own)
+		}
+		m.ProtoReflect().Clear(topic)
+	}
 	missing := url.Values{}
 	for name, values := range s.query {
 		f := m.ProtoReflect().Descriptor().Fields().ByJSONName(name)
@@ -143,13 +170,39 @@ func (s *stream) Send(msg any) error {
 		if event == s.h.line {
 			event = ""
 		}
-		if event == "" || s.events { // lines are for programs that want what they asked for, and nothing else
+		switch read, isRead := msg.(interface{ GetProgress() *v1.ReadProgress }); {
+		case f.Message() == nil: // a cursor
+			err = s.writeCursor(v.String(), m.Interface())
+		case event == "" || s.events:
 			err = s.write(event, v.Message().Interface())
-		} else if progress, ok := v.Message().Interface().(*v1.ReadProgress); ok {
-			err = s.reportUndecoded(progress)
+		case isRead: // its lines are records, and nothing else unless some are missing
+			err = cmp.Or(s.reportSkipped(read.GetProgress()), s.reportUndecoded(read.GetProgress()))
+		default:
+			err = s.write("", m.Interface())
 		}
 		return err == nil
 	})
+	return err
+}
+
+// writeCursor writes a cursor, as an event also in the field that a client presents as Last-Event-ID. The caller holds mu.
+func (s *stream) writeCursor(cursor string, m proto.Message) error {
+	if s.begin(); s.events {
+		_, _ = s.out.WriteString("id: " + cursor + "\n") // the next write reports an error
+	}
+	return s.write("cursor", m)
+}
+
+// reportSkipped writes an error line for a client that gets no progress messages. The caller holds mu.
+func (s *stream) reportSkipped(p *v1.ReadProgress) error {
+	gap := p.GetSkipped()
+	if gap == nil {
+		return nil
+	}
+	s.begin()
+	skip := &delivery.Skip{TopicPartition: delivery.TopicPartition{Topic: gap.Topic, Partition: gap.Partition},
+		From: gap.From, To: gap.To, Reason: delivery.SkipReason(gap.Reason)}
+	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(skip))))
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/security"
 )
 
@@ -44,23 +45,25 @@ type clients struct {
 	retired map[*client]bool // replaced, and closed by their last call
 	sweep   *time.Timer      // runs while clients are open
 	closed  bool
+	calls   int           // of all clients
+	drained chan struct{} // closed after the last call, once closed is set
 }
 
 // client is a user's Kafka client. clients.mu guards the fields below it.
 type client struct {
 	*kgo.Client
+	producer *delivery.Producer
 	cached   *cacheMeter
 	calls    int // that use it
 	lastCall time.Time
 }
 
-// cacheMeter estimates what a Kafka client keeps for names that requests have chosen: a coordinator for each group or transactional id, and
-// state for each topic that was produced to, even if it does not exist. kgo never drops these, so a client past maxCachedBytes is replaced.
+// cacheMeter estimates what a Kafka client keeps for names that requests have chosen: a coordinator for each group or transactional id.
+// kgo never drops these, so a client past maxCachedBytes is replaced.
 type cacheMeter struct{ bytes atomic.Int64 }
 
 const (
 	maxCachedBytes   = 512 << 10
-	failedTopicBytes = 512
 	coordinatorScale = 8 // of a cache entry to its name in a request
 )
 
@@ -71,47 +74,67 @@ func (m *cacheMeter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, written int,
 	}
 }
 
-// OnProduceRecordUnbuffered implements kgo.HookProduceRecordUnbuffered.
-func (m *cacheMeter) OnProduceRecordUnbuffered(_ *kgo.Record, err error) {
-	if err != nil {
-		m.bytes.Add(failedTopicBytes)
-	}
+func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
+	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}, retired: map[*client]bool{}, drained: make(chan struct{})}
 }
 
-func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
-	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}, retired: map[*client]bool{}}
+func (c *clients) newClient(who security.Client) (*client, error) {
+	cached := new(cacheMeter)
+	connect := func() (*kgo.Client, error) {
+		return kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
+			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
+	}
+	kafka, err := connect()
+	if err != nil {
+		return nil, fmt.Errorf("creating a client: %w", err)
+	}
+	return &client{Client: kafka, producer: delivery.NewProducer(kafka, delivery.ProducerOptions{Timeout: requestTime, Connect: connect}), cached: cached}, nil
+}
+
+func (c *client) close() {
+	c.producer.Close("the node is stopping")
+	c.Close()
 }
 
 // target returns a target for the functions of package cli that acts as a user. release must be called when the call has ended.
 func (c *clients) target(who security.Client) (t cli.Target, release func(), err error) {
+	user, release, err := c.acquire(who)
+	if err != nil {
+		return t, nil, err
+	}
+	return c.targetOf(who, user), release, nil
+}
+
+func (c *clients) targetOf(who security.Client, user *client) cli.Target {
+	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
+	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}
+}
+
+// acquire returns a user's client, which stays open until release is called.
+func (c *clients) acquire(who security.Client) (user *client, release func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return t, nil, errStopping
+		return nil, nil, errStopping
 	}
-	user := c.open[who]
-	if user == nil {
+	if user = c.open[who]; user == nil {
 		if len(c.open) >= maxClients && !c.closeOldest() {
-			return t, nil, limitError("too many concurrent users (%d): try again later", maxClients)
+			return nil, nil, limitError("too many concurrent users (%d): try again later", maxClients)
 		}
-		cached := new(cacheMeter)
-		kafka, err := kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
-			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
-		if err != nil {
-			return t, nil, fmt.Errorf("creating a client: %w", err)
+		if user, err = c.newClient(who); err != nil {
+			return nil, nil, err
 		}
-		user = &client{Client: kafka, cached: cached}
 		c.open[who] = user
 		if c.sweep == nil {
 			c.sweep = time.AfterFunc(closingPeriod, c.closeIdle)
 		}
 	}
 	if user.calls == 0 && !c.inUse.TryAcquire(who.Principal, 1) {
-		return t, nil, limitError("%s has requests from too many addresses: try again later", who.Principal)
+		return nil, nil, limitError("%s has requests from too many addresses: try again later", who.Principal)
 	}
 	user.calls++
-	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
-	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}, sync.OnceFunc(func() { c.release(who, user) }), nil
+	c.calls++
+	return user, sync.OnceFunc(func() { c.release(who, user) }), nil
 }
 
 func (c *clients) release(who security.Client, user *client) {
@@ -125,10 +148,13 @@ func (c *clients) release(who security.Client, user *client) {
 		c.inUse.Release(who.Principal, 1)
 		if c.retired[user] {
 			delete(c.retired, user)
-			go user.Close()
+			go user.close()
 		}
 	}
 	user.lastCall = time.Now()
+	if c.calls--; c.calls == 0 && c.closed {
+		close(c.drained)
+	}
 }
 
 // closeOldest makes room for one more client. It returns false if all are in use.
@@ -149,7 +175,7 @@ func (c *clients) closeOldest() bool {
 }
 
 func (c *clients) end(who security.Client) {
-	go c.open[who].Close()
+	go c.open[who].close()
 	delete(c.open, who)
 }
 
@@ -167,20 +193,32 @@ func (c *clients) closeIdle() {
 	}
 }
 
-// close ends all clients, and with them the calls that use them.
+// drainTimeout is how long a stopping node waits for the acknowledgements and commits of running calls.
+const drainTimeout = 3 * time.Second
+
+// close rejects new calls, lets the running ones finish for a moment, and then ends all clients.
 func (c *clients) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	wait := !c.closed && c.calls > 0
 	c.closed = true
+	if wait {
+		c.mu.Unlock()
+		select {
+		case <-c.drained:
+		case <-time.After(drainTimeout):
+		}
+		c.mu.Lock()
+	}
 	if c.sweep != nil {
 		c.sweep.Stop()
 	}
 	var ending sync.WaitGroup
 	for _, user := range c.open {
-		ending.Go(user.Close)
+		ending.Go(user.close)
 	}
 	for user := range c.retired {
-		ending.Go(user.Close)
+		ending.Go(user.close)
 	}
 	ending.Wait()
 	c.retired = nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/security"
 )
@@ -73,9 +74,7 @@ func TestClientWithTooManyCachedNamesIsReplaced(t *testing.T) {
 	defer c.close()
 	old, release, _ := c.target(security.Client{})
 	_, releaseLast, _ := c.target(security.Client{})
-	for range maxCachedBytes/failedTopicBytes + 1 {
-		old.Client.ProduceSync(t.Context(), &kgo.Record{}) // fails without a topic
-	}
+	c.open[security.Client{}].cached.OnBrokerWrite(kgo.BrokerMetadata{}, int16(kmsg.FindCoordinator), maxCachedBytes/coordinatorScale+1, 0, 0, nil)
 	release()
 	if next, _, _ := c.target(security.Client{}); next.Client == old.Client || old.Client.Context().Err() != nil {
 		t.Fatal("the client must be replaced, and stay open for its running call")

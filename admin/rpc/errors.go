@@ -13,8 +13,11 @@ import (
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connectproto"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -78,10 +81,18 @@ func invalid(format string, args ...any) error {
 	return kafkaproto.ErrInvalidRequest.With(format, args...)
 }
 
+// resumable ends a stream to report something. The same call succeeds afterwards, whatever the error code says.
+type resumable struct{ error }
+
+func (e resumable) Unwrap() error { return e.error }
+
 // Error makes of any error one for clients, with a v1.Error as its detail.
 func Error(err error) *connect.Error {
 	detail := detailOf(err)
 	code := codeOf(kafkaproto.ErrorForCode(int16(detail.Number)))
+	if _, ok := errors.AsType[resumable](err); ok {
+		code = connect.CodeUnavailable
+	}
 	var own *connect.Error
 	if errors.As(err, &own) {
 		if len(own.Details()) > 0 {
@@ -124,7 +135,12 @@ func detailOf(err error) *v1.Error {
 		texts = append(texts, audit.Truncate(textOf(e), maxMessageBytes))
 		size += len(texts[i])
 	}
-	return &v1.Error{Name: kind.Name, Number: int32(kind.Num), Retriable: kind.Retriable, Message: strings.Join(texts, "; ")}
+	_, resumes := errors.AsType[resumable](list[0])
+	detail := &v1.Error{Name: kind.Name, Number: int32(kind.Num), Retriable: kind.Retriable || resumes, Message: strings.Join(texts, "; ")}
+	if failure, ok := errors.AsType[*delivery.ProduceError](err); ok {
+		detail.MayBeStored = &failure.MayBeStored
+	}
+	return detail
 }
 
 // errorsOf returns one error for each thing that failed.
@@ -170,8 +186,11 @@ func kindOf(err error) *kafkaproto.Error {
 		}
 	case errors.Is(err, context.DeadlineExceeded):
 		return kafkaproto.ErrRequestTimedOut
-	case errors.Is(err, context.Canceled), errors.Is(err, io.EOF), errors.As(err, &network):
+	case errors.Is(err, context.Canceled), errors.Is(err, io.EOF), errors.As(err, &network),
+		errors.Is(err, kgo.ErrClientClosed), errors.Is(err, io.ErrClosedPipe), errors.Is(err, io.ErrUnexpectedEOF), kgo.IsRetryableBrokerErr(err):
 		return kafkaproto.ErrNetworkException
+	case errors.As(err, new(*delivery.NotAssignedError)):
+		return kafkaproto.ErrRebalanceInProgress
 	}
 	return kafkaproto.ErrInvalidRequest // what is asked for can't be done as the cluster is
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -35,8 +36,10 @@ func (c limitChecker) Receive(msg any) error {
 		return err
 	}
 	switch m := msg.(type) {
-	case *v1.Record, *v1.Batch, *v1.ProduceRequest:
+	case *v1.Record, *v1.Batch:
 		return nil // recordToWrite checks these without reflection
+	case *v1.ProduceRequest:
+		return checkKnownFields(m.ProtoReflect())
 	case *v1.ReadRequest, *v1.ConsumeRequest:
 		c.request.NextMessage() // a stream must not keep the memory for decoding
 	case interface{ GetFilter() string }:
@@ -54,7 +57,19 @@ func (c limitChecker) Receive(msg any) error {
 // fieldLimits checks the strings and lists of one request.
 type fieldLimits struct{ textBytes int }
 
+// checkKnownFields rejects the fields of a newer client. Ignoring them could drop a filter, or the safe form of a call.
+func checkKnownFields(m protoreflect.Message) error {
+	if unknown := m.GetUnknown(); len(unknown) > 0 {
+		number, _, _ := protowire.ConsumeTag(unknown)
+		return invalid("%s has no field number %d in this release", m.Descriptor().Name(), number)
+	}
+	return nil
+}
+
 func (l *fieldLimits) message(m protoreflect.Message) (err error) {
+	if err := checkKnownFields(m); err != nil {
+		return err
+	}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case f.IsList() && v.List().Len() > budget.MaxListLength, f.IsMap() && v.Map().Len() > budget.MaxListLength:

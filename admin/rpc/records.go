@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 type recordService struct{ s *Server }
@@ -60,7 +62,28 @@ func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
 	if m.Timestamp != nil {
 		r.Timestamp = time.UnixMilli(*m.Timestamp)
 	}
-	return r, nil
+	return r, checkRecord(r, m, m.Headers)
+}
+
+// checkRecord checks a record to be written, and the message that it was made of.
+func checkRecord(r *kgo.Record, m proto.Message, headers []*v1.Header) error {
+	if err := delivery.CheckTimestamp(r); err != nil {
+		return invalid("%v", err)
+	}
+	for _, h := range headers {
+		if err := checkKnownFields(h.ProtoReflect()); err != nil {
+			return err
+		}
+	}
+	return checkKnownFields(m.ProtoReflect())
+}
+
+func recordSize(r *kgo.Record) int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
 }
 
 // startOf reads where a consumer begins: a word, an offset, or a time.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 const (
@@ -32,10 +32,7 @@ type batchSender struct {
 }
 
 func (s *batchSender) record(r *kgo.Record) error {
-	size := len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		size += len(h.Key) + len(h.Value)
-	}
+	size := recordSize(r)
 	if r.Partition != *s.batch.Partition || len(s.batch.Records) == maxRecords || s.bytes+size > fullBatchBytes {
 		if err := s.sendHeld(); err != nil {
 			return err
@@ -66,7 +63,7 @@ func (s *batchSender) progress(p *v1.ReadProgress) error {
 // ProduceBatches implements v1.RecordServiceHandler.
 func (recordService) ProduceBatches(ctx context.Context, stream v1.RecordServiceProduceBatchesServerStream) error {
 	w := &batchWriter{stream: newProduceStream(ctx, maxBatchesInFlight, stream.Receive, stream.Send)}
-	return w.stream.run(w.next, w.answered)
+	return w.stream.run(w.next, w.answered, w.failUnsent)
 }
 
 // batchWriter takes batches apart into records, and puts their answers together again.
@@ -74,6 +71,7 @@ type batchWriter struct {
 	stream           *produceStream[v1.Batch, v1.BatchAcknowledgement]
 	unsent           []kgo.Record // of the newest batch
 	batches, records int64        // received so far
+	results          int64        // records that have one
 
 	mu   sync.Mutex
 	open []*openBatch // in the order of the stream
@@ -107,15 +105,16 @@ func (w *batchWriter) next() (*kgo.Record, error) {
 	return r, nil
 }
 
-func (w *batchWriter) answered(p cli.ProducedRecord) {
+func (w *batchWriter) answered(number int64, r *kgo.Record, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.open, func(b *openBatch) bool { return p.Number < b.first+int64(len(b.ack.Offsets)) })
+	w.results++
+	i := slices.IndexFunc(w.open, func(b *openBatch) bool { return number < b.first+int64(len(b.ack.Offsets)) })
 	b := w.open[i]
-	p.Number -= b.first
-	b.ack.Partitions[p.Number], b.ack.Offsets[p.Number] = p.Partition, p.Offset
-	if p.Err != nil {
-		b.ack.Failed = append(b.ack.Failed, acknowledgement(p))
+	number -= b.first
+	b.ack.Partitions[number], b.ack.Offsets[number] = r.Partition, r.Offset
+	if err != nil {
+		b.ack.Failed = append(b.ack.Failed, acknowledgement(number, r, err))
 	}
 	if b.waiting--; b.waiting == 0 {
 		w.open = slices.Delete(w.open, i, i+1)
@@ -123,10 +122,26 @@ func (w *batchWriter) answered(p cli.ProducedRecord) {
 	}
 }
 
+// failUnsent completes a batch that the end of the stream has interrupted, because its other records are stored.
+func (w *batchWriter) failUnsent() {
+	w.mu.Lock()
+	next, end := w.results, w.results
+	if len(w.open) > 0 && w.open[0].first < next {
+		end = w.open[0].first + int64(len(w.open[0].ack.Offsets))
+	}
+	w.mu.Unlock()
+	for ; next < end; next++ {
+		w.answered(next, &kgo.Record{Partition: -1, Offset: -1}, delivery.NotSent("the stream ended before the record was sent"))
+	}
+}
+
 // batchToWrite returns the records that a message describes.
 func batchToWrite(m *v1.Batch) ([]kgo.Record, error) {
 	if len(m.Records) == 0 || len(m.Records) > maxRecords {
 		return nil, invalid("records: expected between 1 and %d per batch, got %d", maxRecords, len(m.Records))
+	}
+	if err := checkKnownFields(m.ProtoReflect()); err != nil {
+		return nil, err
 	}
 	place, err := recordToWrite(&v1.Record{Partition: m.Partition}, m.Topic)
 	if err != nil {
@@ -140,6 +155,9 @@ func batchToWrite(m *v1.Batch) ([]kgo.Record, error) {
 		r.Key, r.Value, r.Headers = from.GetKey(), from.GetValue(), headersToWrite(from.GetHeaders())
 		if at := from.GetTimestamp(); at != 0 {
 			r.Timestamp = time.UnixMilli(at)
+		}
+		if err := checkRecord(r, from, from.GetHeaders()); err != nil {
+			return nil, err
 		}
 	}
 	return records, nil

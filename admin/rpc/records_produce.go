@@ -9,19 +9,13 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 const (
 	maxRecords  = 1000 // in one request
 	maxInFlight = 1000 // records of a stream without an acknowledgement
 )
-
-func produceOptions(topic string) cli.ProduceOptions {
-	o := cli.NewProduceOptions(topic)
-	o.Timeout = requestTime
-	return o
-}
 
 // Produce implements v1.RecordServiceHandler.
 func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.ProduceResponse, error) {
@@ -37,29 +31,48 @@ func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.P
 		records[i] = r
 	}
 	resp := &v1.ProduceResponse{Records: make([]*v1.Acknowledgement, len(records))}
-	var failed []error
-	o := produceOptions(req.Topic)
-	o.PerRecord = func(p cli.ProducedRecord) {
-		resp.Records[p.Number] = acknowledgement(p)
-		if p.Err != nil {
-			failed = append(failed, p.Err)
-		}
-	}
+	var first error
+	same := true // all records have failed in the same way
 	budget.Of(ctx).Yield()
-	_, err := cli.ProduceRecords(context.WithoutCancel(ctx), target(ctx), o, cli.Each(records))
-	if err == nil && len(failed) == len(records) {
-		err = failed[0]
-	}
-	if err != nil {
-		return nil, err
+	producer(ctx).Produce(records, func(number int64, r *kgo.Record, err error) {
+		resp.Records[number] = acknowledgement(number, r, err)
+		first = cmp.Or(first, err)
+		same = same && err != nil && sameFailure(first, err)
+	})
+	if same {
+		return nil, first
 	}
 	return resp, nil
 }
 
-func acknowledgement(p cli.ProducedRecord) *v1.Acknowledgement {
-	a := &v1.Acknowledgement{Number: p.Number, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset, Timestamp: p.Timestamp}
-	if p.Err != nil {
-		a.Error = detailOf(p.Err)
+// sameFailure reports whether a client can treat two errors of the producer alike.
+func sameFailure(a, b error) bool {
+	x, y := a.(*delivery.ProduceError), b.(*delivery.ProduceError)
+	return x.Code == y.Code && x.MayBeStored == y.MayBeStored
+}
+
+// Produce writes records as the user of a context, for requests that are no calls. It returns an error or nil for each record, and sets
+// the partition and offset of those that are acknowledged. If err is not nil, nothing was written.
+func (s *Server) Produce(ctx context.Context, records []*kgo.Record) (results []error, err error) {
+	user, err := UserOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, release, err := s.clients.acquire(user.Client)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	results = make([]error, len(records))
+	budget.Of(ctx).Yield()
+	c.producer.Produce(records, func(number int64, _ *kgo.Record, err error) { results[number] = err })
+	return results, nil
+}
+
+func acknowledgement(number int64, r *kgo.Record, err error) *v1.Acknowledgement {
+	a := &v1.Acknowledgement{Number: number, Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
+	if err != nil {
+		a.Error = detailOf(err)
 	}
 	return a
 }
@@ -74,11 +87,11 @@ func (recordService) ProduceStream(ctx context.Context, stream v1.RecordServiceP
 		}
 		return recordToWrite(m, "")
 	}
-	return s.run(next, func(p cli.ProducedRecord) { s.ready <- acknowledgement(p) })
+	return s.run(next, func(number int64, r *kgo.Record, err error) { s.ready <- acknowledgement(number, r, err) }, func() {})
 }
 
 // produceStream receives messages of type M, and sends an acknowledgement of type A for each. A message holds a slot from before it is received
-// until its acknowledgement was sent, so a client that doesn't read them can't write without end, and the Kafka client never waits for it.
+// until its acknowledgement was sent, so a client that doesn't read them can't write without end.
 type produceStream[M, A any] struct {
 	ctx     context.Context
 	fail    context.CancelCauseFunc
@@ -94,23 +107,21 @@ func newProduceStream[M, A any](ctx context.Context, slots int, receive func() (
 	return s
 }
 
-// run writes the records that next returns. answered is called for each, and puts acknowledgements into s.ready.
-func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), answered func(cli.ProducedRecord)) error {
+// run writes the records that next returns. It calls result for each and then finish, which put acknowledgements into s.ready.
+func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), result delivery.Result, finish func()) error {
 	defer s.fail(nil)
 	var sending sync.WaitGroup
 	sending.Go(s.acknowledge)
-	o := produceOptions("")
-	o.Input = cli.InputJSON
-	failedTopics := map[string]bool{} // the Kafka client keeps state for each, even if it does not exist
-	o.PerRecord = func(p cli.ProducedRecord) {
-		answered(p)
-		if p.Err != nil {
-			if failedTopics[p.Topic] = true; len(failedTopics) > maxNames {
+	failedTopics := map[string]bool{} // each costs the brokers several lookups
+	err := producer(s.ctx).Stream(s.ctx, next, func(number int64, r *kgo.Record, err error) {
+		result(number, r, err)
+		if err != nil {
+			if failedTopics[r.Topic] = true; len(failedTopics) > maxNames {
 				s.fail(limitError("records for more than %d topics have failed on this stream", maxNames))
 			}
 		}
-	}
-	_, err := cli.ProduceRecords(s.ctx, target(s.ctx), o, next)
+	})
+	finish()
 	close(s.ready)
 	sending.Wait()
 	return cmp.Or(context.Cause(s.ctx), err)

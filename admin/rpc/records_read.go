@@ -11,6 +11,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/internal/recordfilter"
 )
 
@@ -86,14 +87,15 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	if req.Follow {
 		budget.Of(ctx).Yield()
 	}
-	sink := charged(ctx, r)
-	defer sink.memory.Close()
-	_, err = cli.ReadRecords(ctx, sink.target, o, sink)
-	if err != nil && !errors.Is(err, errEnough) {
-		return err
-	}
+	o.Skipped = r.skipped
+	sink, t := charged(ctx, r)
+	defer sink.Close()
+	_, err = cli.ReadRecords(ctx, t, o, sink)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if err != nil && !errors.Is(err, errEnough) {
+		return err
 	}
 	if err == nil {
 		r.remaining, r.last = nil, nil // markers of transactions may follow the last record
@@ -134,7 +136,8 @@ type readStream struct {
 
 	looked, found int64
 	undecoded     int64
-	decodeError   string // of the first undecoded record
+	decodeError   string             // of the first undecoded record
+	skip          *v1.SkippedOffsets // for the next progress message
 	remaining     map[int32]cli.OffsetRange
 	last          *kgo.Record // read, but still in remaining; may be nil
 	told          time.Time   // when the progress was last sent; zero: it is due before the next record
@@ -203,9 +206,29 @@ func (r *readStream) countUndecoded(err error) {
 // noteLast brings remaining up to date.
 func (r *readStream) noteLast() {
 	if r.last != nil {
-		r.remaining[r.last.Partition] = cli.OffsetRange{Start: r.last.Offset + 1, End: r.remaining[r.last.Partition].End}
+		r.advance(r.last.Partition, r.last.Offset+1)
 		r.last = nil
 	}
+}
+
+func (r *readStream) advance(partition int32, next int64) {
+	its, known := r.remaining[partition]
+	if !known { // it was created while the stream follows the topic
+		its.End = cli.NoEnd
+	}
+	r.remaining[partition] = cli.OffsetRange{Start: next, End: its.End}
+}
+
+// skipped reports a gap in a progress message of its own.
+func (r *readStream) skipped(err error) {
+	skip, _ := errors.AsType[*delivery.Skip](err)
+	r.noteLast()
+	if skip.From >= r.remaining[skip.Partition].Start || skip.Reason != delivery.Deleted { // otherwise it precedes the range
+		r.advance(skip.Partition, skip.To)
+	}
+	r.skip = skipMessage(skip)
+	_ = r.tell(false) // if that can't be sent, nothing else can
+	r.skip = nil
 }
 
 // Flush implements cli.RecordSink.
@@ -233,7 +256,7 @@ func (r *readStream) tell(done bool) error {
 	}
 	r.noteLast()
 	r.told = time.Now()
-	progress := &v1.ReadProgress{Looked: r.looked, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining)}
+	progress := &v1.ReadProgress{Looked: r.looked, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining), Skipped: r.skip}
 	if r.undecoded > 0 {
 		progress.Undecoded = new(r.undecoded)
 		progress.DecodeError = new(r.decodeError)

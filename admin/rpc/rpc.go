@@ -5,11 +5,12 @@
 // Data that has no Kafka request is fetched from other nodes with the same RPCs (nodes.go).
 //
 // Read rpc.go first for what wraps each call. errors.go maps errors to Kafka's, and pages.go paginates. Each service has its own file; record
-// streams are in records_*.go.
+// streams are in records_*.go, and only translate for internal/delivery.
 package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -24,6 +25,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/security"
 )
 
@@ -105,7 +107,7 @@ func New(o Options) *Server {
 	return s
 }
 
-// Close ends the calls that are running.
+// Close ends the calls that are running. Those that have produced records get their acknowledgements first.
 func (s *Server) Close() {
 	s.end()
 	s.nodes.CloseIdleConnections()
@@ -121,8 +123,9 @@ type User struct {
 }
 
 type (
-	userKey   struct{}
-	targetKey struct{}
+	userKey     struct{}
+	targetKey   struct{}
+	producerKey struct{}
 )
 
 // WithUser returns a context for the calls of a user. Without one they are refused.
@@ -139,6 +142,11 @@ func WithRefusal(ctx context.Context, err error) context.Context {
 func target(ctx context.Context) cli.Target {
 	t, _ := ctx.Value(targetKey{}).(cli.Target)
 	return t
+}
+
+// producer writes as the user of a call.
+func producer(ctx context.Context) *delivery.Producer {
+	return ctx.Value(producerKey{}).(*delivery.Producer)
 }
 
 // UserOf returns who makes the request of a context, or why nobody does.
@@ -176,7 +184,8 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 				err = recovered(p)
 			}
 			// A cancelled stream may return nil, which would look like its regular end.
-			if failure := budget.Of(ctx).Failure(); failure != nil && (err != nil || spec.StreamType != connect.StreamTypeUnary) {
+			_, produced := errors.AsType[*delivery.ProduceError](err) // only that says whether the records may be stored
+			if failure := budget.Of(ctx).Failure(); failure != nil && !produced && (err != nil || spec.StreamType != connect.StreamTypeUnary) {
 				err = failure
 			}
 			if err != nil {
@@ -210,7 +219,7 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 		if checksBlanks(spec) {
 			stream = blankChecker{stream}
 		}
-		t, release, err := s.clients.target(user.Client)
+		kafka, release, err := s.clients.acquire(user.Client)
 		if err != nil {
 			return err
 		}
@@ -218,6 +227,7 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer context.AfterFunc(s.ending, func() { cancel(errStopping) })()
-		return next(context.WithValue(cli.Fresh(ctx), targetKey{}, t), spec, stream)
+		ctx = context.WithValue(cli.Fresh(ctx), targetKey{}, s.clients.targetOf(user.Client, kafka))
+		return next(context.WithValue(ctx, producerKey{}, kafka.producer), spec, stream)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -39,6 +40,8 @@ type Request struct {
 	working  atomic.Int64 // likewise, when it got its work slot
 	response atomic.Int64 // bytes reserved for the response
 	queued   atomic.Bool  // it is waiting for such bytes
+
+	slowWrites atomic.Pointer[func() bool] // see AllowSlowWrites
 
 	mu          sync.Mutex // held while control is used, which is invalid once the handler has returned
 	timer       *time.Timer
@@ -102,6 +105,23 @@ func (r *Request) Failure() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failure
+}
+
+// AllowSlowWrites exempts the writes of the response from Limits.Timeout while allowed returns true.
+func (r *Request) AllowSlowWrites(allowed func() bool) {
+	if r != nil {
+		r.slowWrites.Store(&allowed)
+	}
+}
+
+// maxUnsentBytes is enough to keep a connection busy.
+const maxUnsentBytes = 64 << 10
+
+// LimitUnsent makes the writes of the request's connection wait for a slow client early, if that is a TCP connection.
+func (r *Request) LimitUnsent() {
+	if r != nil {
+		_ = socket.LimitUnsent(r.conn.conn, maxUnsentBytes) // otherwise they only wait later
+	}
 }
 
 // InterruptRead makes current and future reads of the body fail.

@@ -105,8 +105,9 @@ func (r *Request) checkStall() {
 	exceeds := func(since int64, limit time.Duration) bool { return since != 0 && time.Duration(r.age()-since) > limit }
 	writing := r.writing.Load()
 	working := r.working.Load()
+	slowWrites := r.slowWrites.Load()
 	switch {
-	case exceeds(writing, l.limits.Timeout):
+	case exceeds(writing, l.limits.Timeout) && (slowWrites == nil || !(*slowWrites)()):
 		r.abort(errWriteTimeout)
 	case exceeds(writing, l.limits.StallTimeout):
 		if r.response.Load() > 0 && l.responses.Waiting(r.principal()) || working != 0 && l.workers.Waiting(r.principal()) {

@@ -33,6 +33,7 @@ type Error struct {
 	// What was attempted, and why it failed.
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// Set for a record that was not acknowledged. If true, it may have been stored all the same, so sending it again can duplicate it.
+	// A Produce call whose error lacks it has stored nothing.
 	MayBeStored   *bool `protobuf:"varint,5,opt,name=may_be_stored,json=mayBeStored,proto3,oneof" json:"may_be_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

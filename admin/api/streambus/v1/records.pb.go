@@ -388,8 +388,8 @@ type ReadProgress struct {
 	Undecoded *int64 `protobuf:"varint,6,opt,name=undecoded,proto3,oneof" json:"undecoded,omitempty"`
 	// The position of the first such record, and the reason.
 	DecodeError *string `protobuf:"bytes,7,opt,name=decode_error,json=decodeError,proto3,oneof" json:"decode_error,omitempty"`
-	// Offsets that were deleted before the stream could read them, since the previous message of this kind.
-	Skipped       []*SkippedOffsets `protobuf:"bytes,8,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	// Offsets that the stream could not read. Each such gap has a progress message of its own.
+	Skipped       *SkippedOffsets `protobuf:"bytes,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,7 +473,7 @@ func (x *ReadProgress) GetDecodeError() string {
 	return ""
 }
 
-func (x *ReadProgress) GetSkipped() []*SkippedOffsets {
+func (x *ReadProgress) GetSkipped() *SkippedOffsets {
 	if x != nil {
 		return x.Skipped
 	}
@@ -1669,7 +1669,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x11remaining_offsets\x18\x05 \x01(\x03R\x10remainingOffsets\x12!\n" +
 	"\tundecoded\x18\x06 \x01(\x03H\x00R\tundecoded\x88\x01\x01\x12&\n" +
 	"\fdecode_error\x18\a \x01(\tH\x01R\vdecodeError\x88\x01\x01\x126\n" +
-	"\askipped\x18\b \x03(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\f\n" +
+	"\askipped\x18\b \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
 	"\r_decode_error\"\x80\x01\n" +
