@@ -65,8 +65,12 @@ func (d *describer) operation(r *route, m protoreflect.MethodDescriptor) object 
 	if r.body == valueBody { // one record, and its acknowledgement
 		input, output = new(v1.Record).ProtoReflect().Descriptor(), new(v1.Acknowledgement).ProtoReflect().Descriptor()
 	}
+	schema := d.message(output)
+	if r.body == laterBody { // a consumer's other messages are lines too
+		schema = object{"anyOf": []object{schema, d.message(m.Output())}}
+	}
 	o["responses"] = object{
-		"200": object{"description": "Done.", "content": object{kind: object{"schema": d.message(output)}}},
+		"200": object{"description": "Done.", "content": object{kind: object{"schema": schema}}},
 		"default": object{"description": "Kafka's error.", "content": object{"application/json": object{"schema": object{
 			"type": "object", "properties": object{"error": d.message(new(v1.Error).ProtoReflect().Descriptor())},
 		}}}},

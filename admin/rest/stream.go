@@ -18,7 +18,6 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -200,9 +199,7 @@ func (s *stream) reportSkipped(p *v1.ReadProgress) error {
 		return nil
 	}
 	s.begin()
-	skip := &delivery.Skip{TopicPartition: delivery.TopicPartition{Topic: gap.Topic, Partition: gap.Partition},
-		From: gap.From, To: gap.To, Reason: delivery.SkipReason(gap.Reason)}
-	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(skip))))
+	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(kafkaproto.ErrOffsetOutOfRange.With("%s", gap.Message)))))
 	return err
 }
 

@@ -301,7 +301,7 @@ func eventMessage(e *delivery.Event) *v1.ConsumeResponse {
 }
 
 func skipMessage(s *delivery.Skip) *v1.SkippedOffsets {
-	return &v1.SkippedOffsets{Topic: s.Topic, Partition: s.Partition, From: s.From, To: s.To, Reason: string(s.Reason)}
+	return &v1.SkippedOffsets{Topic: s.Topic, Partition: s.Partition, From: s.From, To: s.To, Reason: string(s.Reason), Message: s.Error()}
 }
 
 // receiveAcknowledgements confirms what the client sends until it ends the stream, and then ends the call.

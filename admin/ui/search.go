@@ -55,6 +55,7 @@ type search struct {
 
 	undecoded   int64
 	decodeError string
+	gap         *v1.SkippedOffsets // the first
 }
 
 // counts are the totals of a search, which the script passes from each request to the next.
@@ -69,12 +70,16 @@ func (s *search) total(before counts) counts {
 	return counts{before.Looked + looked, before.Found + s.found, before.Undecoded + s.undecoded}
 }
 
-// warning is empty if this request has decoded all the records that its filter needed.
+// warning is empty if this request has read all of its offsets, and decoded all the records that its filter needed.
 func (s *search) warning(before int64) string {
-	if s.undecoded == 0 {
-		return ""
+	var sentences []string
+	if s.gap != nil {
+		sentences = append(sentences, "Topic "+s.gap.Message+".")
 	}
-	return capitalized(recordfilter.Incomplete(before+s.undecoded, s.decodeError)) + "."
+	if s.undecoded > 0 {
+		sentences = append(sentences, capitalized(recordfilter.Incomplete(before+s.undecoded, s.decodeError))+".")
+	}
+	return strings.Join(sentences, " ")
 }
 
 // row is a record without the bytes that the page doesn't show.
@@ -124,6 +129,7 @@ func (s *search) progressed(p *v1.ReadProgress) {
 	s.looked, s.offsets, s.done, s.left = p.Looked, p.RemainingOffsets, p.Done, left
 	s.undecoded = p.GetUndecoded()
 	s.decodeError = p.GetDecodeError()
+	s.gap = cmp.Or(s.gap, p.Skipped)
 	if s.began == nil {
 		s.began = maps.Clone(left)
 	}

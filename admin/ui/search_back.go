@@ -101,6 +101,7 @@ func (s *search) takeWindow(part *search, window ranges) {
 	s.found += part.found
 	s.undecoded += part.undecoded
 	s.decodeError = cmp.Or(s.decodeError, part.decodeError)
+	s.gap = cmp.Or(s.gap, part.gap)
 	for p, its := range window {
 		s.looked += its.End - its.Start
 		s.offsets -= its.End - its.Start

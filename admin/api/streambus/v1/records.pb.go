@@ -490,7 +490,9 @@ type SkippedOffsets struct {
 	// The offset at which reading continues.
 	To int64 `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"`
 	// deleted (by retention or DeleteRecords), truncated (the log ends before from) or recreated (the topic is a new one).
-	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The same as a sentence, for logs.
+	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -556,6 +558,13 @@ func (x *SkippedOffsets) GetTo() int64 {
 func (x *SkippedOffsets) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *SkippedOffsets) GetMessage() string {
+	if x != nil {
+		return x.Message
 	}
 	return ""
 }
@@ -1672,13 +1681,14 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\askipped\x18\b \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
-	"\r_decode_error\"\x80\x01\n" +
+	"\r_decode_error\"\x9a\x01\n" +
 	"\x0eSkippedOffsets\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x03R\x02to\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"V\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\"V\n" +
 	"\x0eProduceRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\arecords\x18\x02 \x03(\v2\x14.streambus.v1.RecordR\arecords\"J\n" +
