@@ -17,12 +17,24 @@ public class Greetings {
     try {
       var written = RecordServiceGrpc.newBlockingStub(channel).produce(ProduceRequest.newBuilder().setTopic("greetings")
           .addRecords(record("hello from Java")).addRecords(record("goodbye from Java")).build());
-      written.getRecordsList().forEach(r -> System.out.printf("written to partition %d at offset %d%n", r.getPartition(), r.getOffset()));
+      for (var r : written.getRecordsList()) {
+        if (r.hasError()) {
+          throw new IllegalStateException(r.getError().getMessage());
+        }
+        System.out.printf("written to partition %d at offset %d%n", r.getPartition(), r.getOffset());
+      }
 
       var end = new CompletableFuture<Void>();
-      var requests = RecordServiceGrpc.newStub(channel).consume(new StreamObserver<ConsumeResponse>() {
-        public void onNext(ConsumeResponse answer) {
-          System.out.println("read " + answer.getRecord().getValue().toStringUtf8());
+      var requests = new CompletableFuture<StreamObserver<ConsumeRequest>>();
+      var stream = RecordServiceGrpc.newStub(channel).consume(new StreamObserver<ConsumeResponse>() {
+        public void onNext(ConsumeResponse response) {
+          if (response.hasRecord()) {
+            System.out.println("read " + response.getRecord().getValue().toStringUtf8());
+          } else if (response.hasSkipped()) {
+            System.err.println(response.getSkipped().getMessage());
+          } else if (response.hasCursor()) { // all earlier records are processed, so they may be committed
+            requests.join().onNext(ConsumeRequest.newBuilder().setCursor(response.getCursor()).build());
+          }
         }
 
         public void onError(Throwable error) {
@@ -33,8 +45,8 @@ public class Greetings {
           end.complete(null);
         }
       });
-      requests.onNext(ConsumeRequest.newBuilder().setGroup("java-readers").addTopics("greetings").setUntilEnd(true).build());
-      requests.onCompleted();
+      stream.onNext(ConsumeRequest.newBuilder().setGroup("java-readers").addTopics("greetings").setUntilEnd(true).setDelivery("acknowledged").build());
+      requests.complete(stream);
       end.get();
     } finally {
       channel.shutdownNow();

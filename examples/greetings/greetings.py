@@ -1,4 +1,5 @@
 """Writes two records to a topic by gRPC, and reads the topic to its end as a member of a group."""
+import queue
 import sys
 
 import grpc
@@ -14,8 +15,17 @@ with grpc.insecure_channel(address) as channel:
         messages.Record(key=b"python", value=b"goodbye from Python"),
     ]))
     for r in written.records:
+        if r.HasField("error"):
+            sys.exit(r.error.message)
         print(f"written to partition {r.partition} at offset {r.offset}")
 
-    request = messages.ConsumeRequest(group="python-readers", topics=["greetings"], until_end=True)
-    for answer in records.Consume(iter([request])):
-        print("read", answer.record.value.decode())
+    requests = queue.Queue()
+    requests.put(messages.ConsumeRequest(group="python-readers", topics=["greetings"], until_end=True, delivery="acknowledged"))
+    for response in records.Consume(iter(requests.get, None)):
+        if response.HasField("record"):
+            print("read", response.record.value.decode())
+        elif response.HasField("skipped"):
+            print(response.skipped.message, file=sys.stderr)
+        elif response.HasField("cursor"):  # all earlier records are processed, so they may be committed
+            requests.put(messages.ConsumeRequest(cursor=response.cursor))
+    requests.put(None)

@@ -1,5 +1,5 @@
-// Command greetings writes two records to a topic by gRPC, and reads the topic to its end as a member of a group, which commits what it has read. The same
-// is beside it in Python, JavaScript and Java: greetings.py, greetings.js and Greetings.java. README.md says how to run them.
+// Command greetings writes two records to a topic by gRPC, and reads the topic to its end as a member of a group, which commits what it has acknowledged.
+// The same is beside it in Python, JavaScript and Java: greetings.py, greetings.js and Greetings.java. README.md says how to run them.
 package main
 
 import (
@@ -40,6 +40,9 @@ func run(ctx context.Context, address string) error {
 		return err
 	}
 	for _, r := range written.Records {
+		if r.Error != nil {
+			return errors.New(r.Error.Message)
+		}
 		fmt.Printf("written to partition %d at offset %d\n", r.Partition, r.Offset)
 	}
 
@@ -47,16 +50,23 @@ func run(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	if err := read.Send(&streambusv1.ConsumeRequest{Group: "go-readers", Topics: []string{"greetings"}, UntilEnd: true}); err != nil {
+	if err := read.Send(&streambusv1.ConsumeRequest{Group: "go-readers", Topics: []string{"greetings"}, UntilEnd: true, Delivery: "acknowledged"}); err != nil {
 		return err
 	}
 	for {
-		answer, err := read.Receive()
+		response, err := read.Receive()
 		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		fmt.Printf("read %s\n", answer.Record.Value)
+		switch {
+		case response.Record != nil:
+			fmt.Printf("read %s\n", response.Record.Value)
+		case response.Skipped != nil:
+			log.Print(response.Skipped.Message)
+		case response.Cursor != nil: // all earlier records are processed, so they may be committed
+			_ = read.Send(&streambusv1.ConsumeRequest{Cursor: *response.Cursor}) // Receive reports why the stream has ended
+		}
 	}
 }
