@@ -1,0 +1,88 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/internal/bubble"
+)
+
+func TestRejectedRecordsFailAlone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"state","configs":{"cleanup.policy":"compact","max.message.bytes":"2000"}}`)
+		req := &v1.ProduceRequest{Topic: "state"}
+		for i := range 100 {
+			req.Records = append(req.Records, &v1.Record{Key: fmt.Append(nil, i), Value: make([]byte, 100)})
+		}
+		req.Records[10].Key = nil
+		req.Records[70].Value = make([]byte, 3000)
+		resp, err := recordService(u).Produce(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := int64(0)
+		for i, ack := range resp.Records {
+			if want := map[int]string{10: "INVALID_RECORD", 70: "MESSAGE_TOO_LARGE"}[i]; want != "" {
+				if e := ack.Error; e.GetName() != want || e.Retriable || e.MayBeStored == nil || *e.MayBeStored {
+					t.Errorf("record %d: %v", i, ack)
+				}
+			} else if next++; ack.Error != nil || ack.Offset != next-1 {
+				t.Errorf("record %d: %v", i, ack)
+			}
+		}
+	})
+}
+
+func TestProduceAfterTopicIsRecreated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "auto.create.topics.enable=false")
+		for range 3 {
+			u.must("POST /v1/topics", `{"topic":"orders"}`)
+			u.expect("POST /v1/topics/orders/records", "x", 200, `"offset":0`)
+			u.must("DELETE /v1/topics/orders", "")
+		}
+		u.expect("POST /v1/topics/orders/records", "x", 404, `"mayBeStored":false`)
+	})
+}
+
+func TestStoppingNodeRejectsRecordsAsRetriable(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")
+		u := apiUser{t: t, address: nodes[1].AdminAddr()}
+		u.must("POST /v1/topics", `{"topic":"blocked","replicationFactor":3,"configs":{"min.insync.replicas":"3"}}`)
+		stopBeforeDeadline(t, nodes[3])
+		var waiting sync.WaitGroup
+		waiting.Go(func() {
+			u.expect("POST /v1/topics/blocked/records", "x", 503, `"retriable":true,"message":"the node is stopping"`)
+		})
+		time.Sleep(5 * time.Second)
+		u.must("POST /v1/topics", `{"topic":"other","replicationFactor":2}`)
+		u.must("POST /v1/topics/other/records", "x")
+		nodes[1].http.server.EndCalls()
+		waiting.Wait()
+	})
+}
+
+func TestAmbiguousRecordsAreRejected(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		u := startJobs(t, 1, 3)
+		u.must("POST /v1/topics", `{"topic":"copy"}`)
+		u.must("POST /v1/records?topic=copy", u.must("GET /v1/topics/jobs/records", ""))
+		u.must("POST /v1/batches?topic=copy", u.must("GET /v1/topics/jobs/batches", ""))
+		u.expect("POST /v1/records?topic=copy", `{"topic":"jobs","value":"x"}`, 400, "name it in only one")
+		u.expect("POST /v1/topics/copy/records?value=x", "y", 400, "both in the query and as the body")
+		u.expect("POST /v1/records?topic=copy", `{"value":"\ud83d\ude00 \\ud800 \ud800"}`, 400, "unpaired surrogate")
+		u.expect("POST /v1/batches?topic=copy", `{"records":[{"value":"x"},{"timestamp":1767225600000000}]}`, 400, "outside the years")
+		u.must("POST /v1/records?topic=copy", `{"value":"\ud83d\ude00 \\ud800"}`)
+		for topic, want := range map[string]int{"jobs": 3, "copy": 7} {
+			if got := strings.Count(u.must("GET /v1/topics/"+topic+"/records", ""), "\n"); got != want {
+				t.Errorf("%s has %d records, want %d", topic, got, want)
+			}
+		}
+	})
+}
