@@ -58,7 +58,7 @@ func TestOversizedRecordFailsAlone(t *testing.T) {
 	}
 }
 
-func TestFailuresSayWhetherTheRecordMayBeStored(t *testing.T) {
+func TestFailuresReportWhetherTheRecordMayBeStored(t *testing.T) {
 	for code, mayBeStored := range map[*kerr.Error]bool{
 		kerr.NotEnoughReplicas: false, kerr.TopicAuthorizationFailed: false, kerr.NotEnoughReplicasAfterAppend: true, kerr.NotLeaderForPartition: true,
 	} {
