@@ -77,10 +77,14 @@ func TestClosingWorkerHandsRecordsBack(t *testing.T) {
 // TestRecordsInBackoffSurviveUpgradeAndRollback has each release load the state that the other has stored.
 func TestRecordsInBackoffSurviveUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	notKafka(t)
+	withEachReleaseOfLevel(t, 5, recordsInBackoffSurviveUpgradeAndRollback)
+}
+
+func recordsInBackoffSurviveUpgradeAndRollback(t *testing.T, r earlierRelease) {
 	const old, total, every = 1000, 20_000, 10
+	before := programOf(t, r.name)
 	b := newBroker(t)
-	b.program = programBefore(t)
+	b.program = before
 	b.start()
 	createTopic(t, b, "t", 1)
 	setGroup(t, b, "g", "share.auto.offset.reset", "earliest", "share.redelivery.backoff.ms", "3600000")
@@ -102,7 +106,7 @@ func TestRecordsInBackoffSurviveUpgradeAndRollback(t *testing.T) {
 	produceRoundRobin(t, b, old, 1)
 	phase(old, 1, 1, releaseEvery(every), program)
 	produceRoundRobin(t, b, total-old, 1)
-	phase(total-old, 1, 1, releaseEvery(every), programBefore(t))
+	phase(total-old, 1, 1, releaseEvery(every), before)
 	setGroup(t, b, "g", "share.redelivery.backoff.ms", "0")
 	next = 0
 	phase(total/every, every, 2, acceptRecord, program)

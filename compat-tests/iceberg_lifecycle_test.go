@@ -56,13 +56,20 @@ func numberRecord(schemaID int, numbers ...int64) *kgo.Record {
 	return &kgo.Record{Partition: int32(numbers[0] % icebergPartitions), Value: value}
 }
 
-// TestIcebergTablesOfTheLastReleaseContinue upgrades and rolls back a broker.
-func TestIcebergTablesOfTheLastReleaseContinue(t *testing.T) {
+// icebergLevel is the streambus.version of the first release with Iceberg topics.
+const icebergLevel = 5
+
+// TestIcebergTablesOfEarlierReleasesContinue upgrades and rolls back a broker.
+func TestIcebergTablesOfEarlierReleasesContinue(t *testing.T) {
 	parallel(t)
-	notKafka(t)
+	withEachReleaseOfLevel(t, icebergLevel, icebergTablesContinue)
+}
+
+func icebergTablesContinue(t *testing.T, r earlierRelease) {
+	before := programOf(t, r.name)
 	registry := freePorts(t, 1)[0]
 	b := newBroker(t, icebergFlags("file://"+memoryDir(t), registry)...)
-	b.program = programBefore(t)
+	b.program = before
 	b.start()
 	s := &icebergSite{sys: b, catalog: builtInCatalog(b), registry: "http://" + registry}
 	s.connect(t, startIcebergDriver(t, "python"))
@@ -76,7 +83,7 @@ func TestIcebergTablesOfTheLastReleaseContinue(t *testing.T) {
 		typed.addTyped(numberRecord(id, n), fmt.Sprintf(`{"n": %d}`, n))
 		typed.addDeadLetters(kgo.StringRecord("no schema"))
 	}
-	for turn, next := range []string{program, programBefore(t), program, ""} {
+	for turn, next := range []string{program, before, program, ""} {
 		for n := range int64(icebergPartitions) {
 			add(int64(10*turn) + n)
 		}
@@ -157,7 +164,11 @@ func TestIcebergTableContinuesAfterADisaster(t *testing.T) {
 	notKafka(t)
 	java := startIcebergDriver(t, "java")
 	t.Run("built-in catalog", func(t *testing.T) { testIcebergTakeOver(t, java, program, "") })
-	t.Run("original of the last release", func(t *testing.T) { testIcebergTakeOver(t, java, programBefore(t), "") })
+	for _, r := range testedReleases() {
+		if r.level >= icebergLevel {
+			t.Run("original of release "+r.name, func(t *testing.T) { testIcebergTakeOver(t, java, programOf(t, r.name), "") })
+		}
+	}
 	t.Run("external catalog", func(t *testing.T) {
 		var catalog struct{ URI string }
 		noError(t, java.ask("start_catalog", fields{"dir": memoryDir(t)}, &catalog))

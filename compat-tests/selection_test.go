@@ -68,7 +68,7 @@ var gateTests = []string{
 	// Rolling upgrade and rollback, stored data of the last release
 	"TestUpgradeAndBackUnderLoad",
 	"TestDataDirectoriesOpenInBothReleases",
-	"TestIcebergTablesOfTheLastReleaseContinue",
+	"TestIcebergTablesOfEarlierReleasesContinue",
 
 	// Import and links
 	"TestKafkaIsImportedAndGetsItsDataBack",

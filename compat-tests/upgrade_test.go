@@ -32,6 +32,7 @@ var releases = []earlierRelease{
 	{"0.2.0", "8e9ee6e", 3, "does not support finalized version"},
 	{"0.3.0", "17cd9356", 4, "does not support finalized version"},
 	{"0.4.0", "56cce988", 5, "does not support finalized version"},
+	{"0.5.0", "60d7d946", 6, "does not support finalized version"},
 }
 
 // newestLevel is this release's highest streambus.version.
@@ -49,8 +50,16 @@ func testedReleases() []earlierRelease {
 
 // withEachRelease runs a test for each tested release.
 func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
+	withEachReleaseOfLevel(t, 0, test)
+}
+
+// withEachReleaseOfLevel is withEachRelease for a feature that only the releases with at least this streambus.version have.
+func withEachReleaseOfLevel(t *testing.T, level int, test func(*testing.T, earlierRelease)) {
 	notKafka(t)
 	for _, r := range testedReleases() {
+		if r.level < level {
+			continue
+		}
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
