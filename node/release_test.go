@@ -19,36 +19,63 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// Release 0.4.0 wrote both fixtures in one run at level 5, which ended with kill -9. They have the records a to d in a plain and a tiered
-// topic, the transactions a, x (aborted) and b, and the offset 3 of a group.
+// releaseFixture is the data directory and the object store that a release wrote in one run, which ended with kill -9. They have the records
+// a to d in each of the topics, the transactions a, x (aborted) and b, and the offset 3 of a group.
+type releaseFixture struct {
+	release string
+	commit  string
+	level   int16
+	topics  []string
+}
+
+var releaseFixtures = []releaseFixture{
+	{"0.4.0", "56cce988", 5, []string{"plain", "tiered"}},
+	// In the diskless topic, a and b are tiered. The log has references to c and d, which are in WAL objects.
+	{"0.5.0", "60d7d946", 6, []string{"plain", "tiered", "diskless"}},
+}
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
 const keepOffsets = "offsets.retention.minutes=100000000"
 
-func TestStoreOfRelease040Restores(t *testing.T) {
-	b := newBackupTest(t)
-	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-56cce988")))
-	b.expectVerified()
-	b.expectBackup("tiered", time.Time{}, "abcd")
-	disk, err := b.restore(backup.Selection{}, false)
-	b.check(err)
-	b.start(disk, keepOffsets)
-	b.expectStateOfRelease040()
+// withEachFixture runs a test on a copy of each release's store.
+func withEachFixture(t *testing.T, test func(*backupTest, releaseFixture)) {
+	t.Parallel()
+	for _, f := range releaseFixtures {
+		t.Run(f.release, func(t *testing.T) {
+			b := newBackupTest(t)
+			b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-"+f.commit)))
+			test(b, f)
+		})
+	}
 }
 
-func TestDataDirectoryOfRelease040Opens(t *testing.T) {
-	b := newBackupTest(t)
-	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-56cce988")))
-	disk := env.NewMem()
-	b.check(unpack(disk, "testdata/data-56cce988.tar.gz"))
-	b.start(disk, keepOffsets)
-	b.expectStateOfRelease040()
+func TestStoreOfEarlierReleaseRestores(t *testing.T) {
+	withEachFixture(t, func(b *backupTest, f releaseFixture) {
+		b.expectVerified()
+		for _, topic := range f.topics {
+			b.expectBackup(topic, time.Time{}, "abcd")
+		}
+		disk, err := b.restore(backup.Selection{}, false)
+		b.check(err)
+		b.start(disk, keepOffsets)
+		b.expectStateOf(f)
+	})
 }
 
-func (b *backupTest) expectStateOfRelease040() {
-	b.expectServed("tiered", "abcd.")
-	b.expectServed("plain", "abcd.")
-	if level := b.node.quorum.Image().Features()[controller.StreambusVersion]; level != 5 {
+func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
+	withEachFixture(t, func(b *backupTest, f releaseFixture) {
+		disk := env.NewMem()
+		b.check(unpack(disk, "testdata/data-"+f.commit+".tar.gz"))
+		b.start(disk, keepOffsets)
+		b.expectStateOf(f)
+	})
+}
+
+func (b *backupTest) expectStateOf(f releaseFixture) {
+	for _, topic := range f.topics {
+		b.expectServed(topic, "abcd.")
+	}
+	if level := b.node.quorum.Image().Features()[controller.StreambusVersion]; level != f.level {
 		b.Errorf("the cluster is at level %d", level)
 	}
 	offsets, err := kadm.NewClient(b.client).FetchOffsets(b.Context(), "readers")
