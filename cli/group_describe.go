@@ -28,7 +28,8 @@ type DescribeGroupsOptions struct {
 	All    bool // every group; excludes Groups
 	View   GroupView
 	Topic  string // with the view of offsets: only the groups that read this topic, and only its partitions
-	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then.
+	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then, and
+	// only partitions with a committed offset or a member are listed.
 	CountOffsets bool
 }
 
@@ -45,6 +46,8 @@ type GroupDescription struct {
 	Members      []GroupMember    `json:"members,omitzero"`
 	Partitions   []GroupPartition `json:"partitions,omitzero"`
 	TotalLag     *int64           `json:"totalLag,omitempty"` // of the partitions whose lag is known
+	// UncountedPartitions is the number of Partitions that TotalLag omits, because they have no committed offset or no end offset.
+	UncountedPartitions int `json:"uncountedPartitions,omitempty"`
 
 	view            GroupView
 	assignmentEpoch *int32
@@ -83,7 +86,7 @@ type MemberTarget struct {
 // Target is nil for the members of other types of groups.
 func (m *GroupMember) Target() *MemberTarget { return m.target }
 
-// GroupPartition is a partition that is assigned to a member or that the group has committed an offset of.
+// GroupPartition is a partition that has a member or a committed offset, or a non-empty partition of the same topic.
 type GroupPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -140,7 +143,7 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		}
 	}
 	if o.View == GroupOffsets {
-		err = errors.Join(err, addLag(ctx, admin, list, o.Topic))
+		err = errors.Join(err, addLag(ctx, admin, list, o))
 		if o.Topic != "" {
 			list = list.thatRead(o.Topic)
 		}
@@ -148,6 +151,9 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 			countUnread(ctx, client, list)
 			clearWaitingLag(ctx, client, list)
 			addBackoffs(ctx, client, list)
+		}
+		for i := range list {
+			list[i].UncountedPartitions = list[i].uncounted()
 		}
 	}
 	return list, err

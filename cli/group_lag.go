@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 
 // addLag adds the partitions of groups: their committed offsets (OffsetFetch), the ends of their logs (ListOffsets), and the members
 // that they are assigned to. If a topic is named, others may be left out.
-func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions, topic string) error {
+func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions, o DescribeGroupsOptions) error {
 	var list, shares []*GroupDescription
 	for i := range groups {
 		if groups[i].Type == shareGroupType {
@@ -21,7 +22,43 @@ func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions, t
 			list = append(list, &groups[i])
 		}
 	}
-	return errors.Join(addCommitted(ctx, admin, list, topic), addShareOffsets(ctx, admin, shares))
+	ends, err := addCommitted(ctx, admin, list, o.Topic)
+	shareEnds, shareErr := addShareOffsets(ctx, admin, shares)
+	if !o.CountOffsets {
+		for _, d := range list {
+			d.addUncommitted(ends)
+		}
+		for _, d := range shares {
+			d.addUncommitted(shareEnds)
+		}
+	}
+	return errors.Join(err, shareErr)
+}
+
+// addUncommitted adds the other partitions of the group's topics, which have neither a committed offset nor a member. Their lag is unknown,
+// because it depends on auto.offset.reset. A partition that has never had a record is left out: it cannot add to the lag.
+func (d *GroupDescription) addUncommitted(ends kadm.ListedOffsets) {
+	listed := map[topicPartition]bool{}
+	for i := range d.Partitions {
+		listed[topicPartition{d.Partitions[i].Topic, d.Partitions[i].Partition}] = true
+	}
+	for _, topic := range topicsOf(sortedKeys(listed)) {
+		for partition, end := range ends[topic] {
+			if partition < 0 || listed[topicPartition{topic, partition}] || end.Err == nil && end.Offset == 0 {
+				continue
+			}
+			row := GroupPartition{Topic: topic, Partition: partition}
+			if end.Err != nil {
+				row.Error = oneLine(end.Err.Error())
+			} else {
+				row.LogEnd = new(end.Offset)
+			}
+			d.Partitions = append(d.Partitions, row)
+		}
+	}
+	slices.SortFunc(d.Partitions, func(a, b GroupPartition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 }
 
 // thatRead keeps the groups that have partitions of a topic, with these alone.
@@ -33,9 +70,10 @@ func (l GroupDescriptions) thatRead(topic string) GroupDescriptions {
 	return slices.DeleteFunc(l, func(g GroupDescription) bool { return len(g.Partitions) == 0 })
 }
 
-func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescription, topic string) error {
+// addCommitted returns the end offsets of the groups' topics.
+func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescription, topic string) (kadm.ListedOffsets, error) {
 	if len(list) == 0 {
-		return nil
+		return nil, nil
 	}
 	names := make([]string, len(list))
 	for i := range list {
@@ -63,15 +101,30 @@ func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescript
 	for i := range list {
 		list[i].addPartitions(owned[i], fetched[list[i].Group].Fetched, ends, shardError(err))
 	}
-	return errors.Join(errs...)
+	return ends, errors.Join(errs...)
 }
 
-// endOffsets returns nothing for an empty list of topics, for which kadm would ask for all topics.
+// endOffsets returns nothing for an empty list of topics, for which kadm would ask for all topics. A partition whose leader does not respond
+// has an entry with the error, which kadm leaves out.
 func endOffsets(ctx context.Context, admin *kadm.Client, topics []string) (kadm.ListedOffsets, error) {
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	return admin.ListEndOffsets(ctx, topics...)
+	details, _ := admin.ListTopicsWithInternal(ctx, topics...) // first, because a silent leader uses up ctx; ListEndOffsets reports the error
+	ends, err := admin.ListEndOffsets(ctx, topics...)
+	if err == nil || ends == nil {
+		return ends, err
+	}
+	details.EachPartition(func(p kadm.PartitionDetail) {
+		if _, ok := ends.Lookup(p.Topic, p.Partition); ok {
+			return
+		}
+		if ends[p.Topic] == nil {
+			ends[p.Topic] = map[int32]kadm.ListedOffset{}
+		}
+		ends[p.Topic][p.Partition] = kadm.ListedOffset{Topic: p.Topic, Partition: p.Partition, Offset: -1, Err: shardError(err)}
+	})
+	return ends, err
 }
 
 // assigned returns the partitions of all members.

@@ -50,9 +50,10 @@ func shareGroup(g *kadm.DescribedShareGroup) GroupDescription {
 
 // addShareOffsets adds the partitions of share groups (DescribeShareGroupOffsets, key 90). What takes the place of a committed offset is where a
 // partition's first record is that nobody has processed. Members are not named beside partitions, as each may have many.
-func addShareOffsets(ctx context.Context, admin *kadm.Client, list []*GroupDescription) error {
+// It returns the end offsets of the groups' topics.
+func addShareOffsets(ctx context.Context, admin *kadm.Client, list []*GroupDescription) (kadm.ListedOffsets, error) {
 	if len(list) == 0 {
-		return nil
+		return nil, nil
 	}
 	names := make([]string, len(list))
 	for i, d := range list {
@@ -73,11 +74,11 @@ func addShareOffsets(ctx context.Context, admin *kadm.Client, list []*GroupDescr
 			g.Err = orMissing(shardError(err))
 		}
 		if g.Err != nil {
-			return fmt.Errorf("fetch offsets of group %s: %w", d.Group, g.Err)
+			return ends, fmt.Errorf("fetch offsets of group %s: %w", d.Group, g.Err)
 		}
 		d.addShares(g.Offsets, ends, shardError(endErr))
 	}
-	return nil
+	return ends, nil
 }
 
 func (d *GroupDescription) addShares(offsets kadm.ShareOffsets, ends kadm.ListedOffsets, endErr error) {

@@ -76,6 +76,37 @@ func TestLagIsWhatLiesBetweenCommittedAndLogEnd(t *testing.T) {
 	}
 }
 
+func TestLagNamesPartitionsWithoutACommittedOffset(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(3, "orders"), kfake.SeedTopics(1, "other"))
+	numbered(t, target, "orders", 0, 100)
+	numbered(t, target, "orders", 1, 10)
+	numbered(t, target, "other", 0, 5)
+	reset(t, target, "g", ResetTo{Offset: "3"}, "orders:1")
+	reset(t, target, "h", ResetTo{Offset: "3"}, "other")
+	o := DescribeGroupsOptions{Groups: []string{"g", "h"}, View: GroupOffsets}
+	list, err := DescribeGroups(t.Context(), target, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, table(t, list[:1]), `
+	group g  classic  Empty  members 0  coordinator 0
+	TOPIC   PARTITION  COMMITTED  LOG-END  LAG  MEMBER  HOST  CLIENT-ID
+	orders  0          -          100      -    -       -     -
+	orders  1          3          10       7    -       -     -
+	total lag 7
+	the total excludes 1 of 2 partitions that have no committed offset or no end offset
+	`)
+	summaries := GroupList{{Group: "g"}, {Group: "h"}}
+	summaries.AddDetails(t.Context(), target)
+	if got := table(t, summaries); !strings.Contains(got, " 7+\n") || !strings.HasSuffix(got, " 2\n") {
+		t.Errorf("want the lags 7+ and 2:\n%s", got)
+	}
+	o.CountOffsets = true
+	if list, err = DescribeGroups(t.Context(), target, o); err != nil || len(list[0].Partitions) != 1 {
+		t.Errorf("Kafka's tools list only the committed partition: %+v, %v", list, err)
+	}
+}
+
 func TestAGroupThatIsNotThereIsAnErrorBesideTheOthers(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	reset(t, target, "g", ResetTo{Earliest: true}, "a")

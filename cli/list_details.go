@@ -146,7 +146,7 @@ func (l GroupList) AddDetails(ctx context.Context, t Target) {
 	for _, d := range described {
 		row := rows[d.Group]
 		row.Members = &d.MemberCount
-		row.UncountedPartitions = d.uncounted()
+		row.UncountedPartitions = d.UncountedPartitions
 		if row.UncountedPartitions < len(d.Partitions) {
 			row.Lag = d.TotalLag
 		}

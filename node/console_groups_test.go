@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -47,6 +48,37 @@ func TestConsoleShowsMembersOfEachProtocol(t *testing.T) {
 				return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
 			})
 			u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
+		}
+	})
+}
+
+func TestLagIsALowerBoundWhilePartitionsHaveNoCommit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		admin := adminOf(t, n)
+		if _, err := admin.CreateTopic(t.Context(), 3, 1, nil, "orders"); err != nil {
+			t.Fatal(err)
+		}
+		producer := client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		for _, partition := range []int32{0, 0, 0, 1} {
+			if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: partition}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		commitAll(t, admin, 1, "billing") // in partition 0
+		u.expect("GET /group?name=billing", "", 200, `<dt>Total lag</dt><dd class="number">≥ 2<`)
+		u.expect("GET /groups", "", 200, "≥ 2<")
+		u.expect("GET /v1/groups?details=true", "", 200, `"lag":2,"uncountedPartitions":1`)
+		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":2,"uncountedPartitions":1`)
+		for request, want := range map[string]string{
+			"GET /":        "The lag charts omit partitions without a committed offset",
+			"GET /metrics": `streambus_group_uncommitted_partitions{group="billing",topic="orders"} 2`,
+		} {
+			testwait.Until(t, want, func() bool {
+				time.Sleep(time.Second) // for the next sample
+				_, page := u.call(request, "")
+				return strings.Contains(page, want)
+			})
 		}
 	})
 }

@@ -22,9 +22,11 @@ const otherGroups = "(other)"
 var (
 	groupMembers = family{name: "streambus_group_members", kind: "gauge", help: "Members of a group.", labels: []string{"group"}}
 	groupRecords = family{name: "streambus_group_lag_records", kind: "gauge", labels: []string{"group", "topic"},
-		help: "Consumer lag of a group on a topic, in records, excluding transaction markers."}
+		help: "Consumer lag of a group on a topic, in records, excluding transaction markers and partitions without a committed offset."}
 	groupSeconds = family{name: "streambus_group_lag_seconds", kind: "gauge", labels: []string{"group", "topic"},
-		help: "Age of the oldest record of a topic that a group has not read yet."}
+		help: "Age of the oldest record of a topic that a group has not read yet, in partitions with a committed offset."}
+	groupUncommitted = family{name: "streambus_group_uncommitted_partitions", kind: "gauge", labels: []string{"group", "topic"},
+		help: "Partitions of a topic that a group's lag omits, because they have no committed offset."}
 
 	exporterMembers = family{name: "kafka_consumergroup_members", kind: "gauge", help: "Members of a group.", labels: []string{"consumergroup"}}
 	exporterOffset  = family{name: "kafka_consumergroup_current_offset", kind: "gauge", help: "Committed offset of a group in a partition.",
@@ -33,13 +35,13 @@ var (
 		labels: []string{"consumergroup", "topic", "partition"}}
 	exporterOffsetSum = family{name: "kafka_consumergroup_current_offset_sum", kind: "gauge", help: "Sum of a group's committed offsets in a topic.",
 		labels: []string{"consumergroup", "topic"}}
-	exporterLagSum = family{name: "kafka_consumergroup_lag_sum", kind: "gauge", help: "Consumer lag of a group on a topic, in records.",
+	exporterLagSum = family{name: "kafka_consumergroup_lag_sum", kind: "gauge", help: "Consumer lag of a group on a topic, in records, in partitions with a committed offset.",
 		labels: []string{"consumergroup", "topic"}}
 )
 
 func (*groupLag) families() []*family {
 	return []*family{
-		&groupMembers, &groupRecords, &groupSeconds,
+		&groupMembers, &groupRecords, &groupSeconds, &groupUncommitted,
 		&exporterMembers, &exporterOffset, &exporterLag, &exporterOffsetSum, &exporterLagSum,
 	}
 }
@@ -52,7 +54,7 @@ func (g *groupLag) read() reading {
 		of := groupRow{name: from.Name, members: from.Members, topics: make([]topicLag, len(from.Topics))}
 		for j := range from.Topics {
 			t := &from.Topics[j]
-			row := topicLag{topic: t.Name, partitions: t.Partitions}
+			row := topicLag{topic: t.Name, partitions: t.Partitions, uncommitted: t.Uncommitted}
 			row.records, row.behind, row.committed, row.known = t.Sum(now)
 			of.topics[j], of.behind, of.records = row, max(of.behind, row.behind), of.records+row.records
 		}
@@ -81,11 +83,13 @@ type topicLag struct {
 	partitions         []lag.Partition // nil in a sum
 	records, committed int64
 	behind             time.Duration
+	uncommitted        int  // partitions
 	known              bool // a leader has told the end of a partition
 }
 
 func (t *topicLag) add(o *topicLag) {
 	t.records, t.committed, t.behind, t.known = t.records+o.records, t.committed+o.committed, max(t.behind, o.behind), t.known || o.known
+	t.uncommitted += o.uncommitted
 }
 
 // sumOthers puts those groups into one that are least behind.
@@ -106,10 +110,10 @@ func (r *lagReading) sumOthers(most int) {
 
 func (r *lagReading) weigh(add func(string, int)) {
 	for i := range r.groups {
-		add("", 2+6) // and the sum of topics without series of their own
+		add("", 2+7) // and the sum of topics without series of their own
 		for j := range r.groups[i].topics {
 			t := &r.groups[i].topics[j]
-			add(t.topic, 4+2*len(t.partitions))
+			add(t.topic, 5+2*len(t.partitions))
 		}
 	}
 }
@@ -153,6 +157,7 @@ func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
 	records := func(i int) (float64, bool) { return float64(of[i].records), of[i].known }
 	dst = labels.write(dst, &groupRecords, records)
 	dst = labels.write(dst, &groupSeconds, func(i int) (float64, bool) { return of[i].behind.Seconds(), of[i].known })
+	dst = labels.write(dst, &groupUncommitted, func(i int) (float64, bool) { return float64(of[i].uncommitted), true })
 	dst = exported.write(dst, &exporterLagSum, records)
 	return exported.write(dst, &exporterOffsetSum, func(i int) (float64, bool) { return float64(of[i].committed), true })
 }

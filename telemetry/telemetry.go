@@ -210,7 +210,7 @@ func (m *Metrics) Watch(s Source) {
 	}
 }
 
-// seriesForAGroup is the share of MostSeries for which there can be one group. Each has six series at least.
+// seriesForAGroup is the share of MostSeries for which there can be one group. Each has seven series at least.
 const seriesForAGroup = 20
 
 func bit(b bool) float64 {

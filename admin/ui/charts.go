@@ -140,6 +140,9 @@ func chartsOf(v *visit, request *v1.ReadHistoryRequest, node *int32) *part {
 	} else if len(found.Errors) > 0 && node == nil {
 		p.say("faint", link{"The charts omit nodes that did not respond.", ""})
 	}
+	if len(p.Charts) > 0 && slices.Contains(request.Metrics, "lag.records") {
+		p.say("faint", link{"The lag charts omit partitions without a committed offset.", ""})
+	}
 	return p
 }
 

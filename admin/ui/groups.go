@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"maps"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -42,7 +43,7 @@ func groups(v *visit) error {
 			members = number(*g.Members)
 		}
 		list.Table.addRow(cell{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), members, node(g.Coordinator),
-			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}]),
+			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}], int(g.GetUncountedPartitions())),
 			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}
 	v.paginate(list.Table, found.NextPageToken)
@@ -71,9 +72,12 @@ func totalLag(g *v1.GroupDescription) cell {
 	return lagCell(g.TotalLag, uncounted)
 }
 
-// timeLag highlights a lag beyond the threshold of the health check.
-func timeLag(seconds *plot) cell {
+// timeLag highlights a lag beyond the threshold of the health check. Like lagCell, it marks a lower bound.
+func timeLag(seconds *plot, uncounted int) cell {
 	c := numeric(seconds.current("lag.seconds"))
+	if uncounted > 0 && seconds != nil && !math.IsNaN(seconds.last) {
+		c.Text = "≥ " + c.Text
+	}
 	if seconds != nil && seconds.last > health.MaxGroupLag.Seconds() {
 		c.Badge = warn
 	}

@@ -184,9 +184,11 @@ var Sections = []Section{
 		{Name: "streambus_group_members", Kind: gauge, Labels: []string{"group"}, Shown: true,
 			Meaning: "Members of a group"},
 		{Name: "streambus_group_lag_records", Kind: gauge, Labels: []string{"group", "topic"}, Shown: true,
-			Meaning: "Consumer lag of a group on a topic, in records, excluding transaction markers"},
+			Meaning: "Consumer lag of a group on a topic, in records, excluding transaction markers and partitions without a committed offset"},
 		{Name: "streambus_group_lag_seconds", Kind: gauge, Labels: []string{"group", "topic"}, Shown: true,
-			Meaning: "Age of the oldest record of a topic that a group has not consumed; 0 without lag"},
+			Meaning: "Age of the oldest record of a topic that a group has not consumed, in partitions with a committed offset; 0 without lag"},
+		{Name: "streambus_group_uncommitted_partitions", Kind: gauge, Labels: []string{"group", "topic"},
+			Meaning: "Partitions of the topic, empty or not, that the lag omits because the group has no committed offset for them"},
 	}},
 	{"Names of kafka_exporter", []Metric{
 		{Name: "kafka_brokers", Kind: gauge,
@@ -218,7 +220,7 @@ var Sections = []Section{
 		{Name: "kafka_consumergroup_current_offset_sum", Kind: gauge, Labels: []string{"consumergroup", "topic"},
 			Meaning: "Sum of the committed offsets"},
 		{Name: "kafka_consumergroup_lag_sum", Kind: gauge, Labels: []string{"consumergroup", "topic"},
-			Meaning: "Consumer lag in records"},
+			Meaning: "Consumer lag in records, in partitions with a committed offset"},
 	}},
 	{"Storage", []Metric{
 		{Name: "streambus_log_full", Kind: gauge,

@@ -30,6 +30,8 @@ type Group struct {
 type Topic struct {
 	Name       string
 	Partitions []Partition // by number
+	// Uncommitted is the number of the topic's other partitions. Their lag is unknown, because it depends on auto.offset.reset.
+	Uncommitted int
 }
 
 // Partition is how far a group has read a partition.

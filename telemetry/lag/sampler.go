@@ -113,6 +113,7 @@ func groupOf(image *controller.Image, from *groups.GroupOverview) Group {
 				topic.Partitions = append(topic.Partitions, Partition{ID: p.Partition, Committed: p.Offset, End: kafkaproto.NoOffset, Since: kafkaproto.NoTimestamp})
 			}
 		}
+		topic.Uncommitted = len(existing.Partitions) - len(topic.Partitions)
 		g.Topics = append(g.Topics, topic)
 	}
 	return g

@@ -414,9 +414,11 @@ type GroupDescription struct {
 	Members     []*GroupMember    `protobuf:"bytes,9,rep,name=members,proto3" json:"members,omitempty"`
 	Partitions  []*GroupPartition `protobuf:"bytes,10,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Sum over the partitions whose lag is known.
-	TotalLag      *int64 `protobuf:"varint,11,opt,name=total_lag,json=totalLag,proto3,oneof" json:"total_lag,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TotalLag *int64 `protobuf:"varint,11,opt,name=total_lag,json=totalLag,proto3,oneof" json:"total_lag,omitempty"`
+	// Partitions that totalLag leaves out, because they have no committed offset or no leader. Not set if there are none.
+	UncountedPartitions *int32 `protobuf:"varint,12,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GroupDescription) Reset() {
@@ -522,6 +524,13 @@ func (x *GroupDescription) GetPartitions() []*GroupPartition {
 func (x *GroupDescription) GetTotalLag() int64 {
 	if x != nil && x.TotalLag != nil {
 		return *x.TotalLag
+	}
+	return 0
+}
+
+func (x *GroupDescription) GetUncountedPartitions() int32 {
+	if x != nil && x.UncountedPartitions != nil {
+		return *x.UncountedPartitions
 	}
 	return 0
 }
@@ -1474,7 +1483,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\"}\n" +
 	"\x16DescribeGroupsResponse\x126\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1e.streambus.v1.GroupDescriptionR\x06groups\x12+\n" +
-	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xd2\x03\n" +
+	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xa3\x04\n" +
 	"\x10GroupDescription\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -1489,11 +1498,13 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"partitions\x18\n" +
 	" \x03(\v2\x1c.streambus.v1.GroupPartitionR\n" +
 	"partitions\x12 \n" +
-	"\ttotal_lag\x18\v \x01(\x03H\x02R\btotalLag\x88\x01\x01B\v\n" +
+	"\ttotal_lag\x18\v \x01(\x03H\x02R\btotalLag\x88\x01\x01\x126\n" +
+	"\x14uncounted_partitions\x18\f \x01(\x05H\x03R\x13uncountedPartitions\x88\x01\x01B\v\n" +
 	"\t_assignorB\b\n" +
 	"\x06_epochB\f\n" +
 	"\n" +
-	"_total_lag\"J\n" +
+	"_total_lagB\x17\n" +
+	"\x15_uncounted_partitions\"J\n" +
 	"\x10GroupCoordinator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +

@@ -192,7 +192,7 @@ func (x *Metric) GetValue() float64 {
 type ReadHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// bytes.in, bytes.out and records.in (per second), size (bytes), end (the sum of the high watermarks), lag.records, lag.seconds, and
-	// produce.seconds (the 99th percentile). Empty: all.
+	// produce.seconds (the 99th percentile). Empty: all. Lag omits partitions without a committed offset.
 	Metrics []string `protobuf:"bytes,1,rep,name=metrics,proto3" json:"metrics,omitempty"`
 	// Topics to return metrics for; * for all.
 	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
