@@ -26,6 +26,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	s := newApplyStep(m, next, c)
 	if s.brokerConfigChanged {
 		m.setThrottles()
+		m.fetchers.resize()
 	}
 	if m.applied {
 		s.prev = m.image

@@ -275,8 +275,8 @@ func (fc *fetchCycle) applyQueued() {
 	fc.delayed = still
 }
 
-// handOver transfers partitions that have joined or left the ISR to their new fetchers. No response is being handled,
-// so no append or truncation is in progress. This fetcher ignores the partitions in later responses.
+// handOver transfers partitions to their new fetchers, after a change of the ISR or of num.replica.fetchers. No response
+// is being handled, so no append or truncation is in progress. This fetcher ignores the partitions in later responses.
 func (fc *fetchCycle) handOver(leaving []*followerState) {
 	if len(leaving) == 0 {
 		return

@@ -16,7 +16,8 @@ import (
 // and as many again for replicas outside it. The latter may have a whole log to read from disk. In a shared fetcher,
 // each of their responses would delay the records that producers are waiting for.
 type fetcherManager struct {
-	m *Manager
+	m         *Manager
+	perLeader atomic.Uint32 // num.replica.fetchers
 
 	mu     sync.Mutex // acquired before fetcher.mu; the caller may hold Partition.roleMu, but no other partition lock
 	byID   map[fetcherID]*fetcher
@@ -55,11 +56,28 @@ func (s *fetcherManager) fetcherFor(f *followerState) fetcherID {
 	h := fnv.New32a()
 	_, _ = h.Write(f.p.id.Topic[:])
 	_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(f.p.id.Partition)))
-	number := int(h.Sum32() % uint32(s.m.replica.numFetchers))
+	count := s.perLeader.Load()
+	number := h.Sum32() % count
 	if !f.inISR.Load() {
-		number += s.m.replica.numFetchers
+		number += count
 	}
-	return fetcherID{f.metadataLeader.id, number}
+	return fetcherID{f.metadataLeader.id, int(number)}
+}
+
+// resize applies the current num.replica.fetchers. It only queues the partitions: each fetcher then hands over those
+// that now belong to another, as after a change of the ISR, and exits if it has none left. No lock but applyMu is held.
+func (s *fetcherManager) resize() {
+	count := uint32(max(s.m.config.Int("num.replica.fetchers"), 1))
+	if s.perLeader.Swap(count) == count {
+		return
+	}
+	for _, p := range s.m.Partitions() {
+		p.mu.Lock()
+		if f := p.follower; f != nil && f.fetcher != nil {
+			f.fetcher.push(f)
+		}
+		p.mu.Unlock()
+	}
 }
 
 // add starts fetching a partition.

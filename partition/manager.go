@@ -153,6 +153,7 @@ func NewManager(o Options) *Manager {
 	m.proposals.logs.m = m
 	m.corruption.uncleanStart = o.Unproven
 	m.setThrottles()
+	m.fetchers.resize()
 	m.authority = authorityChecker{m: m, stopped: o.Stopped, quorumStopped: o.QuorumStopped, contactTimeout: contactTimeout(o.Config)}
 	if m.lease != nil {
 		m.authority.checkAfter(authorityCheckInterval)

@@ -59,7 +59,6 @@ func (p pooled) Fetch(ctx context.Context, node int32, lane int, req *kmsg.Fetch
 // replicaSettings holds the broker's replication settings.
 type replicaSettings struct {
 	lag             time.Duration // replica.lag.time.max.ms
-	numFetchers     int           // num.replica.fetchers
 	partitionSize   int32         // replica.fetch.max.bytes
 	responseSize    int32         // replica.fetch.response.max.bytes
 	minBytes        int32         // replica.fetch.min.bytes
@@ -74,7 +73,6 @@ type replicaSettings struct {
 func readReplicaSettings(c *config.Config, cpuBusy func() bool) replicaSettings {
 	return replicaSettings{
 		lag:             c.Duration("replica.lag.time.max.ms"),
-		numFetchers:     max(int(c.Int("num.replica.fetchers")), 1),
 		partitionSize:   int32(c.Int("replica.fetch.max.bytes")),
 		responseSize:    int32(c.Int("replica.fetch.response.max.bytes")),
 		minBytes:        int32(c.Int("replica.fetch.min.bytes")),

@@ -1,9 +1,12 @@
 package partition
 
 import (
+	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -53,6 +56,38 @@ func TestFollowerChangesFetcherWithISRMembership(t *testing.T) {
 			c.do(controller.FenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
 			replicatesIn(1)
 			c.do(controller.UnfenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
+		}
+	})
+}
+
+func TestFetcherCountChangesWhileReplicating(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
+		const partitions = 16
+		topic := c.create("t", slices.Repeat([][]int32{{1, 3}}, partitions))
+		m := c.nodes[3].manager
+		for _, count := range []int{2, 4, 2, 1} {
+			set := map[string]string{"num.replica.fetchers": strconv.Itoa(count)}
+			for i := range partitions { // in flight during the change
+				c.produceTo(1, part(topic, i), replication.AcksLeader, batch("before"))
+			}
+			m.config.SetDynamic(config.Dynamic{Cluster: set})
+			c.do(controller.ChangeConfigs{Resources: []controller.ChangeConfig{{
+				Kind: controller.BrokerConfig,
+				Set:  map[string]*string{"num.replica.fetchers": new(strconv.Itoa(count))},
+			}}})
+			testwait.Until(t, "the new number of fetchers", func() bool {
+				m.fetchers.mu.Lock()
+				defer m.fetchers.mu.Unlock()
+				return len(m.fetchers.byID) == count
+			})
+			for i := range partitions {
+				id := part(topic, i)
+				if last := c.mustProduce(id, "after"); c.on(3, id).log().Ends().Flushed != last+1 {
+					t.Fatalf("%d fetchers: partition %d was committed without its follower", count, i)
+				}
+			}
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -328,6 +329,10 @@ func TestNothingAcknowledgedIsLostWhenNodesCrash(t *testing.T) {
 				return len(acked[i])
 			}
 			for round := range 6 {
+				for _, n := range c.nodes[1:] { // the partitions change fetchers under load
+					n.manager.config.SetDynamic(config.Dynamic{Cluster: map[string]string{"num.replica.fetchers": strconv.Itoa(1 + round%4)}})
+					n.manager.fetchers.resize()
+				}
 				n := c.nodes[round%3+1]
 				n.crash(policy == "always")
 				for i := range partitions {
