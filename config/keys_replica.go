@@ -37,7 +37,7 @@ var replicaKeys = []Key{
 	{Name: "replica.socket.receive.buffer.bytes", Type: Int, Default: "65536", Meaning: Accepted,
 		Doc: "Receive buffer of a follower's connection."},
 	{Name: "replica.socket.timeout.ms", Type: Int, Default: "30000", Meaning: Served,
-		Doc: "Timeout for follower requests."},
+		Doc: "Timeout for follower requests, in addition to replica.fetch.wait.max.ms. The follower then reconnects."},
 	{Name: "replication.quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Meaning: Accepted,
 		Doc: "Number of windows over which replication is measured."},
 	{Name: "replication.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Meaning: Accepted,

@@ -24,6 +24,7 @@ func (n *Node) openPeers() {
 	n.peers = peer.NewPool(peer.Options{
 		Net: n.listenerSecurity.tls.interBrokerNet(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerAuthentication(),
 		DialTimeout: peerDialTimeout, HandshakeTimeout: peerHandshakeTimeout, Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
+		FollowerTimeout: n.o.Config.Duration("replica.socket.timeout.ms"),
 	})
 	n.liveness = liveness.New(n.ctx, liveness.Options{
 		Clock: n.o.Env.Clock, Image: n.quorum.Image, Peers: n.peers, SessionTimeout: n.settings.defaults.SessionTimeout, Go: n.running.Go,

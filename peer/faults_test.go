@@ -148,6 +148,17 @@ func TestSlowResponseIsReadAndMissingOneTimesOut(t *testing.T) {
 	r.event("lost")
 }
 
+func TestFollowerLanesHaveTheirOwnTimeout(t *testing.T) {
+	r := newRig(t, func(o *Options) { o.FollowerTimeout = 2 * time.Second })
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis = 1000
+	for lane, want := range map[int]time.Duration{OffsetsLane: 3 * time.Second, FetchLane + 3: 3 * time.Second, LinksLane: 11 * time.Second} {
+		if got := r.timeout(lane, req); got != want {
+			t.Errorf("lane %d has a timeout of %v, want %v", lane, got, want)
+		}
+	}
+}
+
 func TestFetchTimeoutIncludesMaxWait(t *testing.T) {
 	got, respond := make(chan struct{}), make(chan struct{})
 	r := newRig(t, nil, func(n *nodeConn) {

@@ -43,6 +43,8 @@ type Options struct {
 	// Timeout is how long a response may take, in addition to the wait that the request itself specifies (a Fetch's max
 	// wait, a Produce's timeout).
 	Timeout time.Duration
+	// FollowerTimeout replaces Timeout on the lanes of followers: OffsetsLane, and FetchLane and above. The default is Timeout.
+	FollowerTimeout time.Duration
 	// DialTimeout limits connecting, including TLS.
 	DialTimeout time.Duration
 	// HandshakeTimeout limits the handshake that follows, which takes up to four round trips with authentication. The
@@ -97,6 +99,7 @@ func NewPool(o Options) *Pool {
 	setDefault(&o.MaxInFlight, DefaultMaxInFlight)
 	setDefault(&o.MaxFrameBytes, DefaultMaxFrameBytes)
 	setDefault(&o.Timeout, DefaultTimeout)
+	setDefault(&o.FollowerTimeout, o.Timeout)
 	setDefault(&o.DialTimeout, DefaultDialTimeout)
 	setDefault(&o.HandshakeTimeout, o.DialTimeout)
 	setDefault(&o.BackoffMin, DefaultBackoffMin)
@@ -287,7 +290,7 @@ func (p *Pool) send(c *conn, k *call, req kmsg.Request) error {
 	if int64(len(k.request)-4) > int64(p.o.MaxFrameBytes) {
 		return &Error{Node: node, Err: ErrTooLarge}
 	}
-	if err := c.submit(k, p.timeout(req)); err != nil {
+	if err := c.submit(k, p.timeout(c.link.id.lane, req)); err != nil {
 		return &Error{Node: node, Err: err}
 	}
 	return nil
@@ -312,7 +315,7 @@ func (p *Pool) openConn(id linkID) *conn {
 }
 
 // timeout returns how long the response to a request may take.
-func (p *Pool) timeout(req kmsg.Request) time.Duration {
+func (p *Pool) timeout(lane int, req kmsg.Request) time.Duration {
 	var wait int32 // the wait that the request specifies, in milliseconds
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
@@ -320,7 +323,11 @@ func (p *Pool) timeout(req kmsg.Request) time.Duration {
 	case kmsg.TimeoutRequest:
 		wait = r.Timeout()
 	}
-	return p.o.Timeout + time.Duration(min(max(wait, 0), math.MaxInt32))*time.Millisecond
+	timeout := p.o.Timeout
+	if lane >= OffsetsLane {
+		timeout = p.o.FollowerTimeout
+	}
+	return timeout + time.Duration(min(max(wait, 0), math.MaxInt32))*time.Millisecond
 }
 
 func (p *Pool) decode(node int32, req kmsg.Request, body []byte) (kmsg.Response, error) {
