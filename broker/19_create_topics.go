@@ -17,6 +17,7 @@ package broker
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -64,7 +65,23 @@ func handleCreateTopics(s *Server, r *request) {
 			return
 		}
 	}
+	if !command.ValidateOnly {
+		warnOfCreatedTopics(s.log, command.Topics, results)
+	}
 	r.reply(s.createTopicsResponse(r, req, results, rejected))
+}
+
+// warnOfCreatedTopics logs the configs without effect of the topics that were created.
+func warnOfCreatedTopics(log *slog.Logger, topics []controller.CreateTopic, results []controller.CreateTopicResult) {
+	created := make(map[string]bool, len(results))
+	for i := range results {
+		created[results[i].Name] = results[i].Err == nil
+	}
+	for i := range topics {
+		if created[topics[i].Name] {
+			warnOfIgnoredTopicConfigs(log, topics[i].Name, topics[i].Configs)
+		}
+	}
 }
 
 // partitionsOf counts the partitions of a topic that is to be created.

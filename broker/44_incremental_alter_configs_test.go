@@ -239,6 +239,24 @@ func TestConnectionLimitsChangeWhileTheBrokerRuns(t *testing.T) {
 	b.dial().describe(brokerType, "")
 }
 
+func TestTopicConfigsWithoutEffectAreLogged(t *testing.T) {
+	b := startServer(t, nil)
+	c := b.dial()
+	create := createRequest(7, newTopicRequest("t", 1, 1, "compression.zstd.level", "9", "retention.ms", "1000"))
+	for _, validateOnly := range []bool{true, false, false} { // the last finds that the topic exists
+		create.ValidateOnly = validateOnly
+		roundTrip[*kmsg.CreateTopicsResponse](c, create)
+	}
+	c.change(1, true, setConfig(kmsg.ConfigResourceTypeTopic, "t", "index.interval.bytes", "1"))
+	c.mustChange(setConfig(kmsg.ConfigResourceTypeTopic, "t", "preallocate", "true"))
+	c.mustChange(changeConfig(kmsg.ConfigResourceTypeTopic, "t", kmsg.IncrementalAlterConfigOpDelete, "preallocate", nil))
+	const warning = `"topic config has no effect in StreamBus" topic=t key=`
+	lines := b.logged.lines()
+	if len(lines) != 2 || !strings.Contains(lines[0], warning+"compression.zstd.level") || !strings.Contains(lines[1], warning+"preallocate") {
+		t.Errorf("logged %q", lines)
+	}
+}
+
 func TestSecretsAreNeitherDescribedNorLogged(t *testing.T) {
 	b := startBroker(t)
 	c := b.dial()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -107,8 +108,20 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 	}
 	for i, a := range results {
 		submitted[i].err = a.Err
+		if c := submitted[i]; c.Kind == controller.TopicConfig && a.Err == nil && !validateOnly {
+			warnOfIgnoredTopicConfigs(s.log, c.Name, c.Set)
+		}
 	}
 	return nil
+}
+
+// warnOfIgnoredTopicConfigs logs the configs without effect among those that a request has set. A nil value is a deletion.
+func warnOfIgnoredTopicConfigs(log *slog.Logger, topic string, set map[string]*string) {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if k, ok := config.LookupTopic(name); ok && k.Meaning == config.Accepted && set[name] != nil {
+			log.Warn("topic config has no effect in StreamBus", "topic", topic, "key", name)
+		}
+	}
 }
 
 // checkChange validates a change against the protocol and this broker's configuration. The controller does most of the

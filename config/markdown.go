@@ -25,6 +25,7 @@ func Markdown() string {
 	}
 
 	b.WriteString("\n## Properties without effect\n\nThese Kafka properties are validated but ignored. A non-default value logs a warning at startup.\n")
+	b.WriteString("Setting one on a topic or a running broker logs a warning on the broker that receives the request.\n")
 	b.WriteString("Protective settings among them [prevent startup](#rejected-settings).\n")
 	for i, r := range reasons {
 		writeTable(&b, r.title, r.text, rows, func(k *Key) bool { return ignored(k) && sectionOf(k, reasons) == i })
