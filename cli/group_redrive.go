@@ -226,7 +226,7 @@ func (r *redriver) unsent(ctx context.Context) (unsent map[topicPartition]Offset
 			r.resumed = true
 		}
 		if next < bounds.start {
-			warnings = append(warnings, fmt.Sprintf("%v: offsets %d to %d were deleted before a redrive read them", p, next, bounds.start-1))
+			warnings = append(warnings, deletedUnread(p, OffsetRange{next, bounds.start}))
 		}
 		if next > bounds.end {
 			warnings = append(warnings, fmt.Sprintf("%v: group %s is at offset %d, past the end offset %d, and will miss new dead letters: reset it", p, progress, next, bounds.end))

@@ -64,9 +64,18 @@ type deadLetterReader struct {
 }
 
 func (r *redriver) newReader() *deadLetterReader {
-	return &deadLetterReader{
-		o: r.o, sources: r.sources, scanner: newRecordScanner(r.client, r.target.timeout()), seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{},
+	scanner := newRecordScanner(r.client, r.target.timeout())
+	scanner.deleted = func(p topicPartition, offsets OffsetRange) {
+		if p.topic == r.o.From { // a deleted original is counted with its dead letter
+			r.result.Warnings = distinct(append(r.result.Warnings, deletedUnread(p, offsets)))
+		}
 	}
+	return &deadLetterReader{o: r.o, sources: r.sources, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}}
+}
+
+// deletedUnread is the warning about dead letters that retention or DeleteRecords has removed.
+func deletedUnread(p topicPartition, offsets OffsetRange) string {
+	return fmt.Sprintf("%v: offsets %d to %d were deleted before a redrive read them", p, offsets.Start, offsets.End-1)
 }
 
 // read visits the group's dead letters in ranges of the dead-letter topic, in offset order.

@@ -28,6 +28,7 @@ type recordScanner struct {
 	client  *kgo.Client
 	timeout time.Duration // of one fetch, with its retries
 	topics  kadm.TopicDetails
+	deleted func(topicPartition, OffsetRange) // optional; receives the requested offsets that are below the log start offset
 }
 
 // recordVisitor must copy the bytes that it keeps.
@@ -48,9 +49,13 @@ func (s *recordScanner) scan(ctx context.Context, p topicPartition, ranges []Off
 		}
 	}
 	for skipTo(0); len(ranges) > 0; {
-		batches, from, err := s.fetch(ctx, p, max(next, ranges[0].Start))
+		wanted := max(next, ranges[0].Start)
+		batches, from, err := s.fetch(ctx, p, wanted)
 		if err != nil {
 			return err
+		}
+		if from > wanted && s.deleted != nil {
+			s.deleted(p, OffsetRange{wanted, min(from, ranges[len(ranges)-1].End)})
 		}
 		skipTo(from)
 		for len(batches) > 0 && len(ranges) > 0 {

@@ -271,4 +271,27 @@ func TestInterruptedRedriveLosesNothing(t *testing.T) {
 	}
 }
 
+func TestRedriveReportsDeadLettersDeletedAfterItsPlan(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	c.fail("first", "second", "third")
+	var deleted atomic.Bool
+	intercept := func(key kmsg.Key) error {
+		if key == kmsg.InitProducerID && !deleted.Swap(true) {
+			if code, _, stderr := call(t, "", "topic", "delete-records", "dlq.jobs", "--offset=0:2", "-b="+c.address); code != exitClean {
+				t.Error(stderr)
+			}
+		}
+		return nil
+	}
+	target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return interceptedConn{conn, intercept}, err
+	})}}
+	result, err := cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+	if err != nil || result.Sent != 1 || len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "offsets 0 to 1 were deleted") {
+		t.Errorf("%+v, %v", result, err)
+	}
+}
+
 var errCrashed = errors.New("the process has crashed")
