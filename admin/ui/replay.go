@@ -276,33 +276,55 @@ func (r *replayRun) Send(msg any) error {
 	return nil
 }
 
-// write writes the batch. It fails if nothing of it could be written, so that the rest is not tried.
+// write writes the batch.
 func (r *replayRun) write() error {
 	if len(r.batch) == 0 {
 		return nil
 	}
 	answer, err := ask[*v1.ProduceResponse](r.v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Records: r.batch})
-	first, last := r.places[0], r.places[len(r.places)-1]
 	if err != nil {
 		return err
 	}
-	wrong := 0
+	return r.report(answer)
+}
+
+// report prints the outcome of the batch. The line links to the failed records, because its resume link continues after them, and it may
+// be the page's last. report fails, which ends the replay, if no record was written or the final retry link could not hold further failures.
+func (r *replayRun) report(answer *v1.ProduceResponse) error {
+	first, last := r.places[0], r.places[len(r.places)-1]
+	var failed []string
 	for i, a := range answer.Records {
 		if a.Error != nil {
-			wrong++
-			r.failed = append(r.failed, r.places[i])
+			failed = append(failed, r.places[i])
 			r.last = errors.New(a.Error.Message)
 		} else {
 			delete(r.ticked, r.places[i])
 		}
 	}
-	r.written += int64(len(r.batch) - wrong)
+	written := len(r.batch) - len(failed)
+	r.written += int64(written)
+	r.failed = append(r.failed, failed...)
 	r.batch, r.places, r.bytes = r.batch[:0], r.places[:0], 0
+	if written == 0 || len(r.failed)+replayBatch > maxFailures {
+		return r.last
+	}
 	line := []link{{fmt.Sprintf("%s produced, %s to %s", plural(int(r.written), "record"), first, last), ""}}
+	if len(failed) > 0 {
+		line = append(append(line, link{" · ", ""}), r.retry(failed)...)
+	}
 	if on := r.on(); on != "" {
 		line = append(line, link{" · ", ""}, link{"resume from here", on})
 	}
 	return r.v.line("", line...)
+}
+
+// retry links to a plan for records that were not acknowledged.
+func (r *replayRun) retry(places []string) []link {
+	pairs := []string{"into", r.into, "header", r.header}
+	for _, place := range places[:min(len(places), maxFailures)] {
+		pairs = append(pairs, "record", place)
+	}
+	return []link{{plural(len(places), "record") + " not acknowledged: ", ""}, {"retry", address(r.v.r.URL.EscapedPath(), pairs...)}}
 }
 
 // on is the address of a plan for what is left.
@@ -359,14 +381,13 @@ func (r *replayRun) end(err error) error {
 	if r.skipped > 0 {
 		_ = v.line("", link{plural(int(r.skipped), "record") + " skipped as planned.", ""})
 	}
-	if len(r.failed) == 0 && err == nil {
+	if missing := len(r.ticked) - len(r.failed); missing > 0 && err == nil {
+		r.last = errors.Join(r.last, fmt.Errorf("%s not found in the topic", plural(missing, "selected record")))
+	}
+	if r.last == nil {
 		return v.end("good", link{"Done: " + plural(int(r.written), "record") + " produced. ", ""}, link{"Back to records", topicPage(r.request.Topic, "")})
 	}
-	why := "Replay incomplete"
-	if r.last != nil {
-		why += ": " + r.last.Error()
-	}
-	_ = v.line("bad", link{why, ""})
+	_ = v.line("bad", link{"Replay incomplete: " + r.last.Error(), ""})
 	if on := r.on(); on != "" && err != nil {
 		_ = v.line("", link{"The remaining records were not attempted: ", ""}, link{"resume", on})
 	}
@@ -374,11 +395,7 @@ func (r *replayRun) end(err error) error {
 		r.failed = slices.Sorted(maps.Keys(r.ticked))
 	}
 	if len(r.failed) > 0 {
-		pairs := []string{"into", r.into, "header", r.header}
-		for _, place := range r.failed[:min(len(r.failed), maxFailures)] {
-			pairs = append(pairs, "record", place)
-		}
-		_ = v.line("", link{plural(len(r.failed), "record") + " not acknowledged: ", ""}, link{"retry", address(v.r.URL.EscapedPath(), pairs...)})
+		_ = v.line("", r.retry(r.failed)...)
 	}
 	return v.end("", link{plural(int(r.written), "record") + " produced.", ""})
 }

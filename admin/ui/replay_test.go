@@ -2,7 +2,9 @@ package ui
 
 import (
 	"errors"
+	"fmt"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +31,53 @@ func TestAReplayNamesWhatItHasReadAndNotWritten(t *testing.T) {
 		if !strings.Contains(page.Body.String(), text) {
 			t.Errorf("%q is missing in %s", text, page.Body)
 		}
+	}
+}
+
+// The resume links continue after a failed record, so the page must have a retry link for each, also if it is closed early.
+func TestReplayLinksEveryFailedRecord(t *testing.T) {
+	for _, c := range []struct{ failuresPerBatch, batches int }{{1, 5}, {300, 2}, {replayBatch, 1}} {
+		page := httptest.NewRecorder()
+		r := &replayRun{
+			replay: &replay{search: &search{left: ranges{0: cli.OffsetRange{End: 9000}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
+			v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
+		}
+		var err error
+		batches := 0
+		for ; batches < 5 && err == nil; batches++ {
+			answer := &v1.ProduceResponse{}
+			for i := range replayBatch {
+				r.batch = append(r.batch, &v1.Record{})
+				r.places = append(r.places, fmt.Sprint("0:", batches*replayBatch+i))
+				answer.Records = append(answer.Records, &v1.Acknowledgement{})
+				if i < c.failuresPerBatch {
+					answer.Records[i].Error = &v1.Error{Message: "too large"}
+				}
+			}
+			err = r.report(answer)
+		}
+		if err != nil {
+			_ = r.end(err)
+		}
+		if batches != c.batches {
+			t.Errorf("%+v: the replay has tried %d batches", c, batches)
+		}
+		for _, place := range r.failed {
+			if !strings.Contains(page.Body.String(), "record="+url.QueryEscape(place)) {
+				t.Fatalf("%+v: no link to %s", c, place)
+			}
+		}
+	}
+}
+
+func TestReplayOfDeletedRecordsIsIncomplete(t *testing.T) {
+	page := httptest.NewRecorder()
+	r := &replayRun{
+		replay: &replay{search: &search{}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders", ticked: map[string]bool{"0:1": true}},
+		v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
+	}
+	if err := r.end(nil); err != nil || !strings.Contains(page.Body.String(), "Replay incomplete: 1 selected record not found") {
+		t.Errorf("%v: %s", err, page.Body)
 	}
 }
 
