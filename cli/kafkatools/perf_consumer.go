@@ -130,10 +130,12 @@ func (p *consumerPerf) run(s *session) error {
 	p.idle = time.AfterFunc(p.timeout, stop)
 	defer p.idle.Stop()
 	p.target.Options = append(p.target.Options, kgo.WithHooks(&p.joining))
-	if _, err := cli.ReadAsMember(ctx, p.target, p.options, p); err != nil {
+	_, err := cli.ReadAsMember(ctx, p.target, p.options, p)
+	incomplete := p.current.records < p.options.Count
+	if err != nil && (!incomplete || ctx.Err() == nil) { // otherwise the timeout or an interrupt has ended the reading
 		return err
 	}
-	if p.current.records < p.options.Count {
+	if incomplete {
 		if s.ctx.Err() != nil {
 			return terse("Interrupted after %d of %d records.", p.current.records, p.options.Count)
 		}
@@ -143,6 +145,9 @@ func (p *consumerPerf) run(s *session) error {
 	}
 	if !p.detailed {
 		p.print(p.formatTime(start.at)+", "+p.formatTime(p.current.at), start)
+	}
+	if incomplete {
+		return terse("Timed out after %d of %d records.", p.current.records, p.options.Count)
 	}
 	return nil
 }

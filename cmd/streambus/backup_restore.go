@@ -86,7 +86,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 			return err
 		}
 	}
-	ctx, stop := interruptible()
+	ctx, stop := r.a.job.start()
 	defer stop()
 	if r.src.key.file == "" {
 		r.src.key.file = cfg.String("backup.key.file")

@@ -167,7 +167,11 @@ func newBenchProduce(a *app) *cobra.Command {
 			return nil, err
 		}
 		o.Target, o.Progress = target, t.progress(a.err)
-		return bench.Produce(ctx, o)
+		r, err := bench.Produce(ctx, o)
+		if err == nil && r.Errors > 0 && o.Duration == 0 && (r.Records < o.Records || r.Bytes < o.Bytes) {
+			err = fmt.Errorf("not all records were written: %s", r.FirstError)
+		}
+		return r, err
 	})
 }
 
@@ -243,7 +247,7 @@ func (a *app) bench(c *cobra.Command, t *benchTarget, load func(context.Context,
 			return err
 		}
 		t.quiet = t.quiet || f != cli.Table
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		r, err := load(ctx, target)
 		t.clear(a.err)

@@ -56,7 +56,7 @@ The consume workload fills one topic per side before the first round. Set its si
 		if !o.target.quiet && f == cli.Table {
 			o.Tell = tellPairs(a.err)
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		r, err := bench.Pairs(ctx, o.PairsOptions)
 		if r != nil {

@@ -69,7 +69,7 @@ for the broker to come up, so it can measure recovery time after a restart. --de
 		if err != nil {
 			return err
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		return a.benchGroups(ctx, f, target, &o)
 	}
@@ -185,7 +185,7 @@ The file is removed at the end.`,
 		if err != nil {
 			return err
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		r, err := bench.SyncLoop(ctx, o)
 		if err != nil {

@@ -45,7 +45,7 @@ the broker together.`,
 		if o.Security, err = a.benchSecurity(c, &o.Bootstrap); err != nil {
 			return err
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		r, err := bench.Ready(ctx, o)
 		if r != nil {

@@ -72,7 +72,7 @@ one. The version and destination are printed on standard error. The request is n
 		if o.list && !c.Flags().Changed("output") {
 			f = cli.Table
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		answer, err := a.debug(ctx, c, o, args)
 		if err != nil {

@@ -43,7 +43,7 @@ Remote callers must always authenticate.`,
 		if err != nil {
 			return err
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		result, err := debug.Bundle(ctx, a.target(), o, file)
 		if closed := file.Close(); err == nil {

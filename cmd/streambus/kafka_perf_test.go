@@ -46,7 +46,7 @@ func TestConsumerPerfTestCountsRecords(t *testing.T) {
 	const stamp, rest = `\d{4}-\d\d-\d\d \d\d:\d\d:\d\d:\d{3}, `, `[\d.]+, \d+, \d+, [\d.]+, [\d.]+$`
 	expectTool(t, address, consume+"--topic t --messages 512 --group g", 0, `^start.time, .*fetch.nMsg.sec `+stamp+stamp+`0.5000, [\d.]+, 512, `+rest)
 	expectTool(t, address, consume+"--include t.* --num-records 1024 --hide-header --date-format yy/MM", 0, `^\d\d/\d\d, \d\d/\d\d, 1.0000, [\d.]+, 1024, `+rest)
-	expectTool(t, address, "kafka-consumer-perf-test --topic t --num-records 1 --from-latest --timeout 200", 0, `WARNING: Exiting before .*\(200 ms\).* 0.0000, 0.0000, 0, `)
+	expectTool(t, address, "kafka-consumer-perf-test --topic t --num-records 1 --from-latest --timeout 200", 1, `WARNING: Exiting before .*\(200 ms\).* 0.0000, 0.0000, 0, .*Timed out after 0 of 1 `)
 	expectTool(t, address, consume+"--topic t --num-records 1 --date-format EEE", 1, "EEE is not supported")
 	expectTool(t, address, consume+"--topic missing --num-records 1", 1, "UnknownTopicOrPartition")
 	expectTool(t, address, "kafka-consumer-groups --describe --group g --state", 0, "Empty 0")

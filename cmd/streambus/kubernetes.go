@@ -26,7 +26,7 @@ func newKubernetes(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ctx, stop := interruptible()
+			ctx, stop := a.job.start()
 			defer stop()
 			return run(ctx, client, args)
 		}

@@ -96,7 +96,7 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 	if login.Issuer == "" || login.ClientID == "" {
 		return usage(c, errors.New("the first login needs --issuer and --oidc-client-id"))
 	}
-	ctx, stop := interruptible()
+	ctx, stop := l.app.job.start()
 	defer stop()
 	login, err := login.LogIn(ctx, func(address, code string) { l.app.say("open " + address + " and confirm the code " + code) })
 	if err != nil {

@@ -35,6 +35,7 @@ type app struct {
 	bootstrap  []string
 	timeout    time.Duration
 	connection connection
+	job        finiteJob
 	signals    chan os.Signal // of serve
 
 	forPrograms bool // the output, as -o says; see output
@@ -43,15 +44,22 @@ type app struct {
 // errSilent ends a command with exit code 1 without a message, because the command has printed one.
 var errSilent = errors.New("failed")
 
+// errInterrupted is the error of a finite job that has returned none after an interrupt.
+var errInterrupted = errors.New("interrupted; the result may be incomplete")
+
 // run executes the program and returns the exit code.
 func run(args []string, io stdio) int {
-	root := newRoot(&app{stdio: io, signals: make(chan os.Signal, 2)})
+	a := &app{stdio: io, signals: make(chan os.Signal, 2)}
+	root := newRoot(a)
 	args, err := translateAliases(root, args)
 	if err != nil {
 		return exitCode(err, io.err)
 	}
 	root.SetArgs(args)
-	return exitCode(root.Execute(), io.err)
+	if err = root.Execute(); err == nil && a.job.interrupted {
+		err = errInterrupted
+	}
+	return exitCode(err, io.err)
 }
 
 // exitCode prints err, one line for each error joined in it.
@@ -202,7 +210,7 @@ func (a *app) show(c *cobra.Command, ask func(ctx context.Context, args []string
 		if err != nil {
 			return err
 		}
-		ctx, stop := interruptible()
+		ctx, stop := a.job.start()
 		defer stop()
 		answer, err := ask(ctx, args)
 		if answer == nil {
@@ -225,7 +233,21 @@ func choice(c *cobra.Command, p *string, name, short, def, text string, values [
 	})
 }
 
-// interruptible returns a context that the first interrupt ends. A second one ends the process.
+// finiteJob is the work of a command that ends by itself. After an interrupt, the program exits with 1 even if the command returns no
+// error, as a benchmark does that prints what it has measured so far, or a list that omits the columns that it could not read.
+type finiteJob struct{ interrupted bool }
+
+// start is interruptible for the job. The command must call the returned function before it returns.
+func (j *finiteJob) start() (context.Context, func()) {
+	ctx, stop := interruptible()
+	return ctx, func() {
+		j.interrupted = ctx.Err() != nil
+		stop()
+	}
+}
+
+// interruptible returns a context that the first interrupt ends. A second one ends the process. Use it directly only if an interrupt can be
+// the regular end of the command, and otherwise app.job.
 func interruptible() (context.Context, func()) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
