@@ -58,6 +58,32 @@ func TestLargeRecordsPassGatewayUnchanged(t *testing.T) {
 	}
 }
 
+func TestStalledGatewayClientDelaysNoOtherAndLosesNothing(t *testing.T) {
+	const pipelined = 20 // their responses exceed the socket buffers
+	g := startGateways(t)
+	g.fill(900_000)
+	stalled, other, req := g.dial(1), g.dial(1), fetchAt([3]int64{})
+	req.MaxWaitMillis = 0
+	want := other.roundTrip(req).(*kmsg.FetchResponse).Topics[0].Partitions
+	check := func(resp kmsg.Response) {
+		t.Helper()
+		for p, got := range resp.(*kmsg.FetchResponse).Topics[0].Partitions {
+			if len(got.RecordBatches) < 900_000 || !bytes.Equal(got.RecordBatches, want[p].RecordBatches) {
+				t.Fatalf("partition %d: error %d, and %d bytes that differ from the first response", p, got.ErrorCode, len(got.RecordBatches))
+			}
+		}
+	}
+	for range pipelined {
+		stalled.send(req)
+	}
+	for range pipelined {
+		check(other.roundTrip(req))
+	}
+	for range pipelined {
+		check(stalled.receive(req))
+	}
+}
+
 func TestGatewayClosesPipesOfUndeliveredRecords(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has such pipes")
