@@ -90,12 +90,12 @@ func TestRESTProxyProducesAndConsumes(t *testing.T) {
 		u.expect("POST /topics/jsontest", `{"records":`, 400, "malformed JSON")
 		u.expect("POST /topics/jsontest", `{"records":[]}`, 422, "between 1 and")
 		u.expect("POST /topics/jsontest/partitions/9", `{"records":[{"value":1}]}`, 200, `"partition":null,"offset":null,"error_code":500`)
-		u.expect("PUT /topics/jsontest", "", 404, `"error_code":404`)
+		u.expect("PUT /topics/jsontest", "", 405, `"error_code":405`)
 		u.header.Set("Content-Type", "application/vnd.kafka.avro.v2+json")
 		u.expect("POST /topics/jsontest", `{"records":[{"value":1}]}`, 415, "without a schema registry")
 		u.header.Set("Content-Type", "application/vnd.kafka.binary.v2+json")
 		u.expect("POST /topics/jsontest", `{"records":[{"key":"/w==","value":"S2Fma2E="}]}`, 200, `"offset":2`)
-		u.expect("POST /topics/jsontest", `{"records":[{"value":"?"}]}`, 422, "not base64")
+		u.expect("POST /topics/jsontest", `{"records":[{"value":"?"}]}`, 400, "not base64")
 	})
 }
 
@@ -107,7 +107,7 @@ func TestRESTProxyConsumersBelongToTheirUser(t *testing.T) {
 		admin, bob := u, u
 		admin.user, admin.password, bob.user, bob.password = "admin", "admin-secret", "bob", "bob-secret"
 		admin.must("POST /topics/orders", `{"records":[{"value":1}]}`)
-		bob.expect("POST /topics/orders", `{"records":[{"value":1}]}`, 200, `"error_code":40301`)
+		bob.expect("POST /topics/orders", `{"records":[{"value":1}]}`, 403, `"error_code":40301`)
 		bob.expect("GET /topics/orders", "", 403, `"error_code":40301`)
 		admin.must("POST /consumers/g", `{"name":"one","format":"json"}`)
 		bob.expect("DELETE /consumers/g/instances/one", "", 404, `"error_code":40403`)

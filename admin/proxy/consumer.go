@@ -186,10 +186,6 @@ func (c *consumer) start(ctx context.Context, size int, opts ...kgo.Opt) error {
 
 const fetchWait = 500 * time.Millisecond
 
-func illegal(text string) error {
-	return &failure{http.StatusConflict, codeState, "Illegal state: " + text}
-}
-
 type subscriptionBody struct {
 	Topics  []string
 	Pattern string `json:"topic_pattern"`
@@ -204,7 +200,7 @@ func (c *consumer) subscribe(r *http.Request) (any, error) {
 		return nil, unprocessable("topics or topic_pattern is required")
 	}
 	if len(c.given) > 0 {
-		return nil, illegal("Subscription to topics, partitions and pattern are mutually exclusive")
+		return nil, illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
 	}
 	c.stop()
 	opts := []kgo.Opt{
@@ -285,7 +281,7 @@ func (c *consumer) assign(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if len(c.topics) > 0 || c.pattern != "" {
-		return nil, illegal("Subscription to topics, partitions and pattern are mutually exclusive")
+		return nil, illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
 	}
 	c.stop()
 	if len(body.Partitions) == 0 {
@@ -335,12 +331,11 @@ const (
 )
 
 func (c *consumer) records(r *http.Request) (any, error) {
-	asked, err := formatOf(r.Header.Get("Accept"))
 	switch {
-	case err != nil || asked != "" && asked != c.format:
+	case !c.format.acceptable(r.Header.Values("Accept")):
 		return nil, &failure{http.StatusNotAcceptable, codeOtherFormat, "The requested embedded data format does not match the deserializer for this consumer instance"}
 	case c.client == nil:
-		return nil, illegal("Consumer is not subscribed to any topics or assigned any partitions")
+		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	timeout, most := c.timeout, maxResponseBytes
 	if ms, err := strconv.ParseInt(r.URL.Query().Get("timeout"), 10, 64); err == nil && ms > 0 {
@@ -400,7 +395,7 @@ func (c *consumer) records(r *http.Request) (any, error) {
 	if len(list) > 0 && c.memory.BlocksOthers() {
 		c.discardPrefetched(r.Context())
 	}
-	return typed{typeStart + string(c.format) + typeEnd, list}, nil
+	return &response{status: http.StatusOK, contentType: c.format.contentType(), body: list}, nil
 }
 
 // discardPrefetched gives the consumer's memory to those that wait, and fetches its records again after them. A client that reads a few
@@ -486,7 +481,7 @@ func (c *consumer) commit(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if c.client == nil {
-		return nil, illegal("Consumer is not subscribed to any topics or assigned any partitions")
+		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	commit := c.next
 	if body.Offsets != nil { // an empty list commits nothing
@@ -648,7 +643,7 @@ func (c *consumer) move(ctx context.Context, to offsets) error {
 	for topic, partitions := range to {
 		for p := range partitions {
 			if !own[topicPartition{topic, p}] {
-				return illegal("No current assignment for partition " + topic + "-" + strconv.Itoa(int(p)))
+				return illegalState("No current assignment for partition %s-%d", topic, p)
 			}
 		}
 	}

@@ -15,8 +15,8 @@ const (
 	maxSubscribed = 2 * budget.MaxListLength // of all consumers
 )
 
-// limitedBody is a request body with limits beyond its size. readBody checks them.
-type limitedBody interface{ checkLimits() error }
+// checkedBody is a request body with required fields, or with limits beyond its size. readBody checks them.
+type checkedBody interface{ check() error }
 
 func checkLength(what, name string, limit int) error {
 	if len(name) > limit {
@@ -42,7 +42,7 @@ func checkList(n int, topic func(i int) string) error {
 	return nil
 }
 
-func (b *subscriptionBody) checkLimits() error {
+func (b *subscriptionBody) check() error {
 	if err := checkLength("topic_pattern", b.Pattern, maxNameBytes); err != nil {
 		return err
 	}
@@ -52,10 +52,10 @@ func (b *subscriptionBody) checkLimits() error {
 	return checkList(len(b.Topics), func(i int) string { return b.Topics[i] })
 }
 
-func (b *partitionsBody) checkLimits() error {
+func (b *partitionsBody) check() error {
 	return checkList(len(b.Partitions), func(i int) string { return b.Partitions[i].Topic })
 }
 
-func (b *offsetsBody) checkLimits() error {
+func (b *offsetsBody) check() error {
 	return checkList(len(b.Offsets), func(i int) string { return b.Offsets[i].Topic })
 }

@@ -8,18 +8,12 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
-	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/security"
 )
 
 // Server answers requests. Close ends its consumers.
@@ -40,39 +34,80 @@ func New(api *rpc.Server) *Server {
 	s := &Server{api: api, mux: http.NewServeMux(), subscribed: budget.NewPool(maxSubscribed)}
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.consumers.init()
-	for path, handle := range map[string]func(*http.Request) (any, error){
-		"GET /topics":                                        s.listTopics,
-		"GET /topics/{topic}":                                s.describeTopic,
-		"GET /topics/{topic}/partitions":                     s.listPartitions,
-		"GET /topics/{topic}/partitions/{partition}":         s.describePartition,
-		"GET /topics/{topic}/partitions/{partition}/offsets": s.listOffsets,
-		"POST /topics/{topic}":                               s.produce,
-		"POST /topics/{topic}/partitions/{partition}":        s.produce,
-		"POST /consumers/{group}":                            s.createConsumer,
-	} {
-		s.mux.HandleFunc(path, answering(handle))
-	}
+	s.route("GET /{$}", withoutBody(root))
+	s.route("GET /brokers", withoutBody(s.listBrokers))
+	s.route("GET /topics", withoutBody(s.listTopics))
+	s.route("GET /topics/{topic}", withoutBody(s.describeTopic))
+	s.route("GET /topics/{topic}/partitions", withoutBody(s.listPartitions))
+	s.route("GET /topics/{topic}/partitions/{partition}", withoutBody(s.describePartition))
+	s.route("GET /topics/{topic}/partitions/{partition}/offsets", withoutBody(s.listOffsets))
+	s.route("POST /topics/{topic}", s.produce, "async")
+	s.route("POST /topics/{topic}/partitions/{partition}", s.produce, "async")
+	s.route("POST /consumers/{group}", s.createConsumer)
 	const instance = "/consumers/{group}/instances/{instance}"
-	for path, handle := range map[string]func(*consumer, *http.Request) (any, error){
-		"DELETE " + instance:                        (*consumer).delete,
-		"GET " + instance + "/records":              (*consumer).records,
-		"GET " + instance + "/subscription":         (*consumer).subscription,
-		"POST " + instance + "/subscription":        (*consumer).subscribe,
-		"DELETE " + instance + "/subscription":      (*consumer).unsubscribe,
-		"GET " + instance + "/assignments":          (*consumer).assignments,
-		"POST " + instance + "/assignments":         (*consumer).assign,
-		"GET " + instance + "/offsets":              (*consumer).committed,
-		"POST " + instance + "/offsets":             (*consumer).commit,
-		"POST " + instance + "/positions":           (*consumer).seek,
-		"POST " + instance + "/positions/beginning": (*consumer).seekToBeginning,
-		"POST " + instance + "/positions/end":       (*consumer).seekToEnd,
-	} {
-		s.mux.HandleFunc(path, answering(s.withConsumer(handle)))
-	}
-	s.mux.HandleFunc("/", answering(func(r *http.Request) (any, error) {
-		return nil, &failure{http.StatusNotFound, http.StatusNotFound, "HTTP 404 Not Found: no " + r.Method + " endpoint at this path"}
-	}))
+	s.route("DELETE "+instance, withoutBody(s.withConsumer((*consumer).delete)))
+	s.route("GET "+instance+"/records", withoutBody(s.withConsumer((*consumer).records)), "timeout", "max_bytes")
+	s.route("GET "+instance+"/subscription", withoutBody(s.withConsumer((*consumer).subscription)))
+	s.route("POST "+instance+"/subscription", s.withConsumer((*consumer).subscribe))
+	s.route("DELETE "+instance+"/subscription", withoutBody(s.withConsumer((*consumer).unsubscribe)))
+	s.route("GET "+instance+"/assignments", withoutBody(s.withConsumer((*consumer).assignments)))
+	s.route("POST "+instance+"/assignments", s.withConsumer((*consumer).assign))
+	s.route("GET "+instance+"/offsets", s.withConsumer((*consumer).committed))
+	s.route("POST "+instance+"/offsets", s.withConsumer((*consumer).commit), "async")
+	s.route("POST "+instance+"/positions", s.withConsumer((*consumer).seek))
+	s.route("POST "+instance+"/positions/beginning", s.withConsumer((*consumer).seekToBeginning))
+	s.route("POST "+instance+"/positions/end", s.withConsumer((*consumer).seekToEnd))
+	s.mux.HandleFunc("/", s.serveUnknown)
 	return s
+}
+
+// handler returns the body of a response, a *response, or nil for 204.
+type handler func(*http.Request) (any, error)
+
+// route registers an endpoint with the query parameters that it accepts.
+func (s *Server) route(pattern string, handle handler, parameters ...string) {
+	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if err := cmp.Or(s.admit(r), checkQuery(r, parameters)); err != nil {
+			respond(w, r, nil, err)
+			return
+		}
+		body, err := handle(r)
+		if err != nil && s.ending.Err() != nil {
+			err = errStopping // the cause may be a closed client, whose error is not retriable
+		}
+		respond(w, r, body, err)
+	})
+}
+
+// admit rejects a request without a user, and all requests after Close.
+func (s *Server) admit(r *http.Request) error {
+	if _, err := rpc.UserOf(r.Context()); err != nil {
+		return err
+	}
+	if s.ending.Err() != nil {
+		return errStopping
+	}
+	return nil
+}
+
+// serveUnknown responds with 405 if the path has endpoints for other methods, and else with 404.
+func (s *Server) serveUnknown(w http.ResponseWriter, r *http.Request) {
+	var allowed []string
+	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodDelete} {
+		if _, pattern := s.mux.Handler(&http.Request{Method: method, Host: r.Host, URL: r.URL}); pattern != "/" {
+			allowed = append(allowed, method)
+		}
+	}
+	err := s.admit(r)
+	switch {
+	case err != nil:
+	case len(allowed) > 0:
+		w.Header().Set("Allow", strings.Join(allowed, ", "))
+		err = statusError(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed")
+	default:
+		err = statusError(http.StatusNotFound, "HTTP 404 Not Found: no %.20s endpoint at this path", r.Method)
+	}
+	respond(w, r, nil, err)
 }
 
 // ServeHTTP implements http.Handler. The context must have its user, see rpc.WithUser.
@@ -82,137 +117,4 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 func (s *Server) Close() {
 	s.end()
 	s.consumers.close()
-}
-
-// failure is an error as the proxy tells it.
-type failure struct {
-	status  int
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-func (f *failure) Error() string { return f.Message }
-
-// Codes of errors, as clients compare them.
-const (
-	codeUnauthenticated = 40101
-	codeForbidden       = 40301
-	codeNoTopic         = 40401
-	codeNoPartition     = 40402
-	codeNoConsumer      = 40403
-	codeOtherFormat     = 40601
-	codeExists          = 40902
-	codeState           = 40903
-	codeInvalid         = 42204
-	codeKafka           = 50002
-	codeRetriable       = 50003
-)
-
-var (
-	errNoPartition = &failure{http.StatusNotFound, codeNoPartition, "Partition not found."}
-	errNoConsumer  = &failure{http.StatusNotFound, codeNoConsumer, "Consumer instance not found."}
-)
-
-func unprocessable(format string, args ...any) error {
-	return &failure{http.StatusUnprocessableEntity, http.StatusUnprocessableEntity, fmt.Sprintf(format, args...)}
-}
-
-// failureOf makes the proxy's error of one of Kafka's.
-func failureOf(err error) *failure {
-	var own *failure
-	if errors.As(err, &own) {
-		return own
-	}
-	detail := rpc.DetailOf(rpc.Error(err))
-	kind := kafkaproto.ErrorForCode(int16(detail.Number))
-	switch {
-	case errors.Is(err, security.ErrProviderUnavailable):
-		return &failure{http.StatusServiceUnavailable, http.StatusServiceUnavailable, detail.Message}
-	case kind == kafkaproto.ErrSaslAuthenticationFailed:
-		return &failure{http.StatusUnauthorized, codeUnauthenticated, detail.Message}
-	case strings.HasSuffix(kind.Name, "_AUTHORIZATION_FAILED"):
-		return &failure{http.StatusForbidden, codeForbidden, detail.Message}
-	case kind == kafkaproto.ErrUnknownTopicOrPartition || kind == kafkaproto.ErrUnknownTopicID:
-		return &failure{http.StatusNotFound, codeNoTopic, "Topic not found."}
-	case kind == kafkaproto.ErrThrottlingQuotaExceeded:
-		return &failure{http.StatusTooManyRequests, http.StatusTooManyRequests, detail.Message}
-	case kind.Retriable:
-		return &failure{http.StatusInternalServerError, codeRetriable, "Retriable Kafka error: " + detail.Message}
-	}
-	return &failure{http.StatusInternalServerError, codeKafka, "Kafka error: " + detail.Message}
-}
-
-// Types of contents. Between kafka and v2 there may be the format of records.
-const (
-	plainType = "application/vnd.kafka.v2+json"
-	typeStart = "application/vnd.kafka."
-	typeEnd   = ".v2+json"
-)
-
-// typed is an answer with a type of its own.
-type typed struct {
-	contentType string
-	body        any
-}
-
-// answering makes a handler of a function that returns what is to be written as JSON. nil: there is nothing to say.
-func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		body, err := any(nil), error(nil)
-		if _, err = rpc.UserOf(r.Context()); err == nil {
-			body, err = handle(r)
-		}
-		status, contentType := http.StatusOK, plainType
-		if err != nil {
-			f := failureOf(cmp.Or(budget.Of(r.Context()).Failure(), err))
-			status, body = f.status, f
-		}
-		if t, ok := body.(typed); ok {
-			contentType, body = t.contentType, t.body
-		}
-		if body == nil {
-			w.WriteHeader(http.StatusNoContent)
-			return
-		}
-		text, err := json.Marshal(body)
-		if err != nil {
-			status, text = http.StatusInternalServerError, []byte(`{"error_code":500,"message":"cannot encode the response as JSON"}`)
-		}
-		w.Header().Set("Content-Type", contentType)
-		w.WriteHeader(status)
-		_, _ = w.Write(text)
-	}
-}
-
-const maxBytes = 4 << 20 // of a body
-
-// listDepth is where bodies have their lists. Deeper JSON is the keys and values of records, which are not decoded.
-const listDepth = 2
-
-// readBody reads the body of a request into v. An empty one leaves v as it is, and is not an error if it may be empty.
-func readBody(r *http.Request, v any, mayBeEmpty bool) error {
-	return readNestedBody(r, v, mayBeEmpty, listDepth)
-}
-
-// readNestedBody is readBody that reserves memory for the JSON elements down to depth.
-func readNestedBody(r *http.Request, v any, mayBeEmpty bool, depth int) error {
-	text, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
-	switch {
-	case err != nil:
-		return &failure{http.StatusBadRequest, http.StatusBadRequest, "reading the body: " + err.Error()}
-	case len(text) > maxBytes:
-		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
-	case len(text) == 0 && mayBeEmpty:
-		return nil
-	}
-	if err := budget.Of(r.Context()).Decode(len(text), budget.JSONElements(text, depth)); err != nil {
-		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, err.Error()}
-	}
-	if err := json.Unmarshal(text, v); err != nil {
-		return &failure{http.StatusBadRequest, http.StatusBadRequest, "malformed JSON: " + err.Error()}
-	}
-	if body, ok := v.(limitedBody); ok {
-		return body.checkLimits()
-	}
-	return nil
 }

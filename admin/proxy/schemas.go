@@ -37,14 +37,14 @@ func (s *Server) checkFormat(f format) error {
 
 // requestSchemas are the fields of a produce request that select schemas. An id takes precedence over a text.
 type requestSchemas struct {
-	KeySchema     string  `json:"key_schema"`
-	KeySchemaID   *uint32 `json:"key_schema_id"`
-	ValueSchema   string  `json:"value_schema"`
-	ValueSchemaID *uint32 `json:"value_schema_id"`
+	KeySchema     string           `json:"key_schema"`
+	KeySchemaID   *integer[uint32] `json:"key_schema_id"`
+	ValueSchema   string           `json:"value_schema"`
+	ValueSchemaID *integer[uint32] `json:"value_schema_id"`
 }
 
 // serialize replaces the JSON in one part of all records with its encoding. It returns the schema's id, or nil if all are null.
-func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Part, text string, id *uint32, records []*kgo.Record) (*uint32, error) {
+func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Part, text string, id *integer[uint32], records []*kgo.Record) (*uint32, error) {
 	var encoder *client.Encoder
 	var err error
 	total := 0
@@ -80,12 +80,12 @@ func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Par
 
 // encoder finds a schema by id or registers its text. An external registry is only searched, because it sees the broker's
 // credentials and cannot authorize the caller.
-func (s *Server) encoder(ctx context.Context, subject string, given client.Schema, id *uint32) (_ *client.Encoder, err error) {
+func (s *Server) encoder(ctx context.Context, subject string, given client.Schema, id *integer[uint32]) (_ *client.Encoder, err error) {
 	registry := s.Schemas.Client()
 	schema := &client.Schema{Type: client.Avro}
 	switch {
 	case id != nil:
-		schema, err = registry.ByID(ctx, client.ID{Number: *id, Subject: subject})
+		schema, err = registry.ByID(ctx, client.ID{Number: id.value, Subject: subject})
 	case s.Schemas.BuiltIn():
 		err = registry.Do(ctx, http.MethodPost, client.Path("subjects", subject, "versions"), given, schema)
 	default:

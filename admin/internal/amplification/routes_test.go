@@ -63,7 +63,7 @@ func TestEveryRouteIsListed(t *testing.T) {
 	for _, r := range restRoutes(t) {
 		served["api "+r[3]] = true
 	}
-	literals := strings.NewReplacer(`" + instance + "`, "{consumer}", `" + instance`, `{consumer}"`, `"+profiles.Prefix`, `/debug/pprof/{profile}"`, `/"+name`, `/console.js"`)
+	literals := strings.NewReplacer(`"+instance+"`, "{consumer}", `"+instance`, `{consumer}"`, `"+profiles.Prefix`, `/debug/pprof/{profile}"`, `/"+name`, `/console.js"`)
 	for file, kind := range map[string]string{
 		"admin.go": "admin", "probes.go": "admin", "rest/rest.go": "admin", "ui/ui.go": "admin", "ui/views.go": "console", "proxy/proxy.go": "proxy",
 		"../registry/internal/rest/routes.go": "registry", "internal/icebergrest/handler.go": "admin",

@@ -1,11 +1,39 @@
 package proxy
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/cli"
 )
+
+// root serves liveness probes.
+func root(*http.Request) (any, error) { return struct{}{}, nil }
+
+func (s *Server) listBrokers(r *http.Request) (any, error) {
+	target, release, err := s.api.Target(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would request all topics
+	ctx, cancel := context.WithTimeout(r.Context(), target.Timeout)
+	defer cancel()
+	resp, err := req.RequestWith(ctx, target.Client)
+	if err != nil {
+		return nil, err
+	}
+	ids := make([]int32, len(resp.Brokers))
+	for i, b := range resp.Brokers {
+		ids[i] = b.NodeID
+	}
+	slices.Sort(ids)
+	return map[string]any{"brokers": ids}, nil
+}
 
 func (s *Server) listTopics(r *http.Request) (any, error) {
 	target, release, err := s.api.Target(r.Context())
