@@ -87,6 +87,7 @@ type Consumer struct {
 	fetcher    fetcher
 	notices    []Polled // events and skips that precede all fetched records
 	lastPolled chunk    // for Unread
+	lastSkip   chunk    // for UnreadSkip
 	window     int
 	err        error // for the next poll
 	member     memberState
@@ -226,6 +227,7 @@ func (c *Consumer) take(limit int) (Polled, error) {
 		p.epoch = taken.endEpoch
 		if taken.skip != nil {
 			c.applySkip(p)
+			c.lastSkip = taken
 			return Polled{Skip: taken.skip}, nil
 		}
 		if len(taken.records) > 0 {
@@ -264,6 +266,35 @@ func (c *Consumer) Unread(n int) {
 		p.epoch = -1
 		c.fetcher.held = slices.Insert(c.fetcher.held, 0, last)
 	}
+	c.changed.broadcast()
+}
+
+// UnreadSkip takes back the skip of the last poll. A later poll returns it again, and deleted offsets cannot be confirmed before that.
+func (c *Consumer) UnreadSkip(skip *Skip) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if skip.Reason != Deleted { // the position has passed nothing
+		c.notices = slices.Insert(c.notices, 0, Polled{Skip: skip})
+	} else if c.lastSkip.skip == skip {
+		c.lastSkip.partition.moveTo(skip.From, -1) // the next fetch is out of range again
+		c.fetch()
+	}
+	c.changed.broadcast()
+}
+
+// Redeliver takes back the unconfirmed records from the given offsets on, which have not reached the application. Unlike Unread, it
+// covers several polls, and fetches the records again. It must precede the next poll.
+func (c *Consumer) Redeliver(offsets map[TopicPartition]int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for tp, offset := range offsets {
+		// A partition that was assigned again, or belongs to a recreated topic, has no unconfirmed records yet.
+		if p := c.partitions[tp]; p != nil && p.unconfirmed.size > 0 && offset < p.next {
+			p.moveTo(offset, -1)
+			p.unconfirmed.removeFrom(offset)
+		}
+	}
+	c.fetch()
 	c.changed.broadcast()
 }
 

@@ -151,7 +151,7 @@ func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partiti
 	defer cancel()
 	stalled := time.AfterFunc(cmp.Or(c.o.ConfirmTimeout, timeout), cancel)
 	defer stalled.Stop()
-	unconfirmed := func(p *partition) bool { return p.unconfirmed.size > 0 && c.owns(p) }
+	unconfirmed := func(p *partition) bool { return (p.unconfirmed.size > 0 || p.sought) && c.owns(p) }
 	for progress := c.member.progress; slices.ContainsFunc(partitions, unconfirmed) && !c.member.released && !c.member.closing; {
 		if c.changed.wait(ctx, &c.mu) != nil {
 			return
