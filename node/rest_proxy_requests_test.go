@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
@@ -63,6 +64,30 @@ func TestRESTProxyStoresReserializedJSONWithHeadersAndTimestamp(t *testing.T) {
 		for _, want := range []string{`"key":"\"Müller/1\""`, `"value":"[1.5,100.0]"`, `{"key":"trace","value":"ab"}`, `"timestamp":1000`} {
 			if !strings.Contains(stored, want) {
 				t.Errorf("%s is not in %s", want, stored)
+			}
+		}
+	})
+}
+
+func TestRESTProxyReportsFailedRecordsSeparately(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u, _ := startProxyTopic(t, 1)
+		var result struct {
+			Offsets []struct {
+				Offset      *int64
+				Code        int   `json:"error_code"`
+				MayBeStored *bool `json:"may_be_stored"`
+			}
+		}
+		response := u.must("POST /topics/t", `{"records":[{"value":1},{"value":"`+strings.Repeat("x", 2<<20)+`"},{"partition":9},{"value":2}]}`)
+		if err := json.Unmarshal([]byte(response), &result); err != nil || len(result.Offsets) != 4 {
+			t.Fatalf("%v: %s", err, response)
+		}
+		for i, o := range result.Offsets {
+			stored := o.Offset != nil && o.Code == 0 && o.MayBeStored == nil
+			rejected := o.Offset == nil && o.Code == 50002 && o.MayBeStored != nil && !*o.MayBeStored
+			if want := i == 0 || i == 3; stored != want || rejected == want {
+				t.Errorf("record %d in %s", i, response)
 			}
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -212,10 +212,11 @@ type produceResult struct {
 
 // produced is the position of a record, or its error.
 type produced struct {
-	Partition *int32  `json:"partition"`
-	Offset    *int64  `json:"offset"`
-	Code      *int    `json:"error_code"`
-	Error     *string `json:"error"`
+	Partition   *int32  `json:"partition"`
+	Offset      *int64  `json:"offset"`
+	Code        *int    `json:"error_code"`
+	Error       *string `json:"error"`
+	MayBeStored *bool   `json:"may_be_stored,omitempty"`
 }
 
 // status is 200 even if records have failed, unless one failed authentication or authorization.
@@ -232,25 +233,33 @@ func (p *produceResult) status() int {
 	return http.StatusOK
 }
 
-// write returns when each record is acknowledged or has failed.
+// write returns when each record is acknowledged or has failed. After an error, no record is stored.
 func (s *Server) write(ctx context.Context, records []*kgo.Record) ([]produced, error) {
-	target, release, err := s.api.Target(ctx)
+	results, err := s.api.Produce(ctx, records)
 	if err != nil {
 		return nil, err
 	}
-	defer release()
 	offsets := make([]produced, len(records))
-	o := cli.NewProduceOptions(records[0].Topic)
-	o.Timeout = target.Timeout
-	o.PerRecord = func(p cli.ProducedRecord) {
-		if p.Err == nil {
-			offsets[p.Number] = produced{Partition: &p.Partition, Offset: &p.Offset}
-			return
+	for i, r := range records {
+		if results[i] == nil {
+			offsets[i] = produced{Partition: &r.Partition, Offset: &r.Offset}
+		} else {
+			offsets[i] = failedRecord(results[i])
 		}
-		f := failureOf(p.Err)
-		offsets[p.Number] = produced{Code: &f.Code, Error: &f.Message}
 	}
-	budget.Of(ctx).Yield()
-	_, err = cli.ProduceRecords(context.WithoutCancel(ctx), target, o, cli.Each(records))
-	return offsets, err
+	return offsets, nil
+}
+
+// failedRecord uses only the four codes that Confluent's proxy gives to records, because clients decide by them whether to retry.
+func failedRecord(err error) produced {
+	detail := rpc.DetailOf(rpc.Error(err))
+	code := failureOf(err).Code
+	switch {
+	case code == codeUnauthenticated || code == codeForbidden:
+	case detail.Retriable:
+		code = codeRetriable
+	default:
+		code = codeKafka
+	}
+	return produced{Code: &code, Error: &detail.Message, MayBeStored: detail.MayBeStored}
 }
