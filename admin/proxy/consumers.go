@@ -1,14 +1,9 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,12 +13,10 @@ import (
 )
 
 const (
-	maxConsumers   = 256              // of all principals
-	instanceTime   = 5 * time.Minute  // after which a consumer that nobody uses is closed
-	stallTime      = 30 * time.Second // the same, if its records take memory that other consumers wait for
-	sweepPeriod    = time.Second
-	defaultTimeout = time.Second // of a request for records
-	maxTimeout     = time.Minute
+	maxConsumers = 256              // of all principals
+	instanceTime = 5 * time.Minute  // after which a consumer that nobody uses is closed
+	stallTime    = 30 * time.Second // the same, if its records take memory that other consumers wait for
+	sweepPeriod  = time.Second
 )
 
 // consumerKey identifies a consumer. Another user can't see it.
@@ -56,7 +49,7 @@ func (c *consumers) add(key consumerKey, one *consumer) error {
 	}
 	switch {
 	case c.closed:
-		return &failure{http.StatusServiceUnavailable, http.StatusServiceUnavailable, "the node is stopping"}
+		return errStopping
 	case c.all[key] != nil:
 		return &failure{http.StatusConflict, codeExists, "Consumer with specified consumer ID already exists in the specified consumer group."}
 	case !budget.WithinShare(owned, 1, maxConsumers-len(c.all)):
@@ -105,85 +98,8 @@ func (c *consumers) close() {
 	closing.Wait()
 }
 
-// flag is a boolean that clients write as a string, too.
-type flag string
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (f *flag) UnmarshalJSON(b []byte) error {
-	*f = flag(strings.Trim(string(b), `"`))
-	return nil
-}
-
-func (s *Server) createConsumer(r *http.Request) (any, error) {
-	user, err := rpc.UserOf(r.Context())
-	if err != nil {
-		return nil, err
-	}
-	var body struct {
-		ID, Name, Format string
-		Reset            string `json:"auto.offset.reset"`
-		AutoCommit       flag   `json:"auto.commit.enable"`
-		EnableAutoCommit flag   `json:"enable.auto.commit"` // Strimzi's name
-		MinBytes         int    `json:"fetch.min.bytes"`
-		Timeout          int64  `json:"consumer.request.timeout.ms"`
-	}
-	if err := readBody(r, &body, true); err != nil {
-		return nil, err
-	}
-	name := body.ID
-	if name == "" {
-		name = body.Name
-	}
-	if name == "" {
-		name = "rest-consumer-" + strings.ToLower(rand.Text())
-	}
-	if err := cmp.Or(checkLength("group", r.PathValue("group"), maxNameBytes), checkLength("name", name, maxNameBytes)); err != nil {
-		return nil, err
-	}
-	one := &consumer{server: s, busy: make(chan struct{}, 1), group: r.PathValue("group"), key: consumerKey{user.Principal, r.PathValue("group"), name}, format: format(strings.ToLower(body.Format)), used: time.Now(), timeout: defaultTimeout}
-	if one.format == "" {
-		one.format = binaryFormat
-	}
-	invalid := func(format string, args ...any) error {
-		return &failure{http.StatusUnprocessableEntity, codeInvalid, "Invalid consumer configuration: " + fmt.Sprintf(format, args...)}
-	}
-	if err := s.checkFormat(one.format); err != nil {
-		return nil, invalid("%v", err)
-	}
-	switch body.Reset {
-	case "", "latest":
-	case "earliest":
-		one.fromStart = true
-	default:
-		return nil, invalid("auto.offset.reset %.40q is neither earliest nor latest", body.Reset)
-	}
-	one.autoCommit = true
-	for _, given := range []flag{body.AutoCommit, body.EnableAutoCommit} {
-		if given != "" && given != "null" {
-			if one.autoCommit, err = strconv.ParseBool(string(given)); err != nil {
-				return nil, invalid("auto.commit.enable %.40q is neither true nor false", given)
-			}
-		}
-	}
-	if body.Timeout > 0 {
-		one.timeout = min(time.Duration(body.Timeout)*time.Millisecond, maxTimeout)
-	}
-	one.credential = user.Credential
-	one.userGroups = user.Groups
-	one.minBytes = max(body.MinBytes, 1)
-	if err := s.consumers.add(one.key, one); err != nil {
-		return nil, err
-	}
-	base := url.URL{Scheme: "http", Host: r.Host, Path: "/consumers/" + one.group + "/instances/" + name}
-	if r.TLS != nil {
-		base.Scheme = "https"
-	}
-	base.RawPath = "/consumers/" + url.PathEscape(one.group) + "/instances/" + url.PathEscape(name)
-	return map[string]string{"instance_id": name, "base_uri": base.String()}, nil
-}
-
 // withConsumer finds the consumer that a path names, and lets one request at a time use it.
-func (s *Server) withConsumer(handle func(*consumer, *http.Request) (any, error)) func(*http.Request) (any, error) {
+func (s *Server) withConsumer(handle func(*consumer, *http.Request) (any, error)) handler {
 	return func(r *http.Request) (any, error) {
 		user, err := rpc.UserOf(r.Context())
 		if err != nil {

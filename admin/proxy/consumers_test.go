@@ -47,7 +47,7 @@ func TestClosingEndsTheRequestsOfConsumers(t *testing.T) {
 
 // A request that waits for its turn may find that the consumer was ended meanwhile. If it made a Kafka client, nobody would close that.
 func TestNoRequestUsesAConsumerThatHasEnded(t *testing.T) {
-	for how, end := range map[string]func(*consumer){"closed": (*consumer).close, "deleted": func(c *consumer) { _, _ = c.delete(nil) }} {
+	for how, end := range map[string]func(*consumer){"closed": (*consumer).close, "deleted": func(c *consumer) { _, _ = c.delete(&http.Request{}) }} {
 		s, one, r := withOne(t)
 		end(one)
 		s.consumers.all[one.key] = one // as who has found it before

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -38,6 +39,8 @@ const (
 var (
 	errNoPartition = &failure{http.StatusNotFound, codeNoPartition, "Partition not found."}
 	errNoConsumer  = &failure{http.StatusNotFound, codeNoConsumer, "Consumer instance not found."}
+	errNotReading  = illegalState("Consumer is not subscribed to any topics or assigned any partitions")
+	errMixedModes  = illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
 	errStopping    = &failure{http.StatusServiceUnavailable, codeRetriable, "Retriable Kafka error: the node is stopping"}
 )
 
@@ -64,6 +67,9 @@ func failureOf(err error) *failure {
 	if errors.As(err, &own) {
 		return own
 	}
+	if lost, ok := errors.AsType[*delivery.NotAssignedError](err); ok {
+		return &failure{http.StatusConflict, codeState, fmt.Sprintf("Illegal state: No current assignment for partition %s-%d", lost.Topic, lost.Partition)}
+	}
 	detail := rpc.DetailOf(rpc.Error(err))
 	kind := kafkaproto.ErrorForCode(int16(detail.Number))
 	switch {
@@ -77,7 +83,7 @@ func failureOf(err error) *failure {
 		return &failure{http.StatusNotFound, codeNoTopic, "Topic not found."}
 	case kind == kafkaproto.ErrThrottlingQuotaExceeded:
 		return &failure{http.StatusTooManyRequests, http.StatusTooManyRequests, detail.Message}
-	case kind.Retriable:
+	case detail.Retriable:
 		return &failure{http.StatusInternalServerError, codeRetriable, "Retriable Kafka error: " + detail.Message}
 	}
 	return &failure{http.StatusInternalServerError, codeKafka, "Kafka error: " + detail.Message}

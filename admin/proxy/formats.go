@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -123,7 +124,7 @@ func (f format) decode(v json.RawMessage) ([]byte, error) {
 	return b, nil
 }
 
-// encode returns a stored key or value for a response.
+// encode returns a copy of a stored key or value for a response.
 func (f format) encode(b []byte) (any, error) {
 	switch {
 	case b == nil:
@@ -135,5 +136,5 @@ func (f format) encode(b []byte) (any, error) {
 	case !json.Valid(b):
 		return nil, fmt.Errorf("not JSON: %.40q", b)
 	}
-	return json.RawMessage(b), nil
+	return json.RawMessage(bytes.Clone(b)), nil
 }

@@ -1,9 +1,6 @@
 package proxy
 
-import (
-	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/internal/regex"
-)
+import "github.com/streambus/streambus/admin/internal/budget"
 
 // Limits on what a consumer instance keeps. They are documented in docs/limits.md.
 const (
@@ -40,22 +37,4 @@ func checkList(n int, topic func(i int) string) error {
 		}
 	}
 	return nil
-}
-
-func (b *subscriptionBody) check() error {
-	if err := checkLength("topic_pattern", b.Pattern, maxNameBytes); err != nil {
-		return err
-	}
-	if _, err := regex.Names.Check(b.Pattern); err != nil { // kgo compiles it without limits
-		return unprocessable("topic_pattern: %v", err)
-	}
-	return checkList(len(b.Topics), func(i int) string { return b.Topics[i] })
-}
-
-func (b *partitionsBody) check() error {
-	return checkList(len(b.Partitions), func(i int) string { return b.Partitions[i].Topic })
-}
-
-func (b *offsetsBody) check() error {
-	return checkList(len(b.Offsets), func(i int) string { return b.Offsets[i].Topic })
 }

@@ -2,7 +2,12 @@
 // under /consumers/G/instances/I. It has no privileges of its own: package admin authenticates the caller and supplies that user's Kafka
 // client from admin/rpc.
 //
-// Read proxy.go first, then produce.go and topics.go. consumer.go has a consumer's life cycle, and consumers.go its endpoints.
+// The proxy only translates: internal/delivery has the producer and the consumer, with all positions, ownership and commits. The one
+// decision here is when a client has confirmed records, which consumer.go describes. docs/rest-proxy.md lists the differences from
+// Confluent's proxy, Redpanda's and Strimzi's bridge.
+//
+// Read proxy.go first, which has the routes, then request.go, response.go and errors.go. formats.go and reserialize.go convert keys and
+// values. The endpoints are in produce.go, metadata.go and consumer_*.go, and consumers.go keeps a node's instances.
 package proxy
 
 import (
@@ -113,7 +118,7 @@ func (s *Server) serveUnknown(w http.ResponseWriter, r *http.Request) {
 // ServeHTTP implements http.Handler. The context must have its user, see rpc.WithUser.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// Close ends all consumers and the requests that use them. They commit what was read, if they do so by themselves.
+// Close ends all consumers and the requests that use them. They commit only what their clients have confirmed.
 func (s *Server) Close() {
 	s.end()
 	s.consumers.close()

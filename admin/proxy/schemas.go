@@ -137,5 +137,5 @@ func deserialize(ctx context.Context, decoder *client.Decoder, r *kgo.Record) (*
 	if f := registryFailure(err); f.Code != codeInvalidSchema {
 		return nil, retryRecord{f}
 	}
-	return nil, &failure{http.StatusInternalServerError, codeKafka, "Kafka error: " + err.Error()}
+	return nil, err
 }
