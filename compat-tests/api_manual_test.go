@@ -51,6 +51,7 @@ func TestTheCurlLinesOfTheManualWork(t *testing.T) {
 	if len(lines) < 20 {
 		t.Fatalf("docs/api.md has %d lines with curl", len(lines))
 	}
+	lines = append(lines, curlLines(t, "../docs/rest-proxy.md")...)
 	lines = append(lines, curlLines(t, "../README.md")...)
 	script := curlFunction + strings.NewReplacer("localhost:8080", b.admin, "localhost:8082", proxy).Replace(strings.Join(lines, ""))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
