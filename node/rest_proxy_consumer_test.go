@@ -554,3 +554,18 @@ func TestRESTProxyStopIsRetriableAndConfirmsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestRESTProxyDeleteDuringRebalanceLeavesGroup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u, _ := startProxyTopic(t, 2)
+		u.produceTo(0, 1)
+		a := u.subscriber("a", fromEarliest)
+		a.poll("timeout=20000")
+		b := u.subscriber("b", "")
+		b.drain() // its JoinGroup request waits for a
+		b.delete()
+		if a.drain(); len(a.partitions()) != 2 {
+			t.Errorf("a has the partitions %v", a.partitions())
+		}
+	})
+}

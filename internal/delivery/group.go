@@ -246,20 +246,59 @@ func (c *Consumer) identity() (m memberIdentity) {
 	return m
 }
 
+// leaveGrace is how long a member that leaves waits for its client to do so.
+const leaveGrace = time.Second
+
+// leave removes the member from its group. kgo first waits for a running JoinGroup request, which lasts as long as the slowest member's
+// revocation. If the client closed meanwhile, the group would assign partitions to it until its session ended. Another client then
+// sends the request, because this one would react by joining again.
 func (c *Consumer) leave(ctx context.Context, removeStatic bool) error {
 	m := c.identity()
-	err := c.client.LeaveGroupContext(ctx)
-	if err == nil && removeStatic && m.instance != "" && m.id != "" {
-		req := kmsg.NewPtrLeaveGroupRequest()
-		req.Group = c.o.Group
-		req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: &m.instance}}
-		var resp *kmsg.LeaveGroupResponse
-		if resp, err = req.RequestWith(ctx, c.client); err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
+	left := make(chan error, 1)
+	go func() { left <- c.client.LeaveGroupContext(ctx) }()
+	var err error
+	select {
+	case err = <-left:
+	case <-time.After(leaveGrace):
+		if other, failed := c.o.Connect(); failed == nil {
+			defer other.Close()
+			m = c.identity()
+			c.stop()
+			<-left
+			if m.instance != "" && !removeStatic {
+				return nil
+			}
+			return c.removeMember(ctx, other, m)
 		}
+		err = <-left
 	}
+	if err == nil && removeStatic && m.instance != "" {
+		return c.removeMember(ctx, c.client, m)
+	}
+	return unlessUnknownMember(err)
+}
+
+func unlessUnknownMember(err error) error {
 	if errors.Is(err, kerr.UnknownMemberID) {
 		return nil
 	}
 	return err
+}
+
+func (c *Consumer) removeMember(ctx context.Context, client *kgo.Client, m memberIdentity) error {
+	if m.id == "" {
+		return nil
+	}
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group = c.o.Group
+	req.MemberID = m.id
+	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id}}
+	if m.instance != "" {
+		req.Members[0].InstanceID = &m.instance
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return unlessUnknownMember(kerr.ErrorForCode(resp.ErrorCode))
 }
