@@ -113,7 +113,7 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 }
 
 func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]span, to RecordSink) (ConsumeSummary, error) {
-	options := consumerOptions(ctx, t, o, to)
+	options := consumerOptions(t, o, to)
 	options.Partitions = map[delivery.TopicPartition]int64{}
 	if o.UntilEnd {
 		options.Ends = map[delivery.TopicPartition]int64{}
@@ -148,10 +148,12 @@ func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]
 }
 
 // consumerOptions are those that do not depend on a group. A sink that implements delivery.Memory accounts for the fetched records.
-func consumerOptions(ctx context.Context, t Target, o ConsumeOptions, to RecordSink, own ...kgo.Opt) delivery.ConsumerOptions {
+func consumerOptions(t Target, o ConsumeOptions, to RecordSink, own ...kgo.Opt) delivery.ConsumerOptions {
 	memory, _ := to.(delivery.Memory)
 	return delivery.ConsumerOptions{
-		Connect:       func(opts ...kgo.Opt) (*kgo.Client, error) { return t.connect(ctx, append(opts, own...)...) },
+		Connect: func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+			return t.connect(ctx, append(opts, own...)...)
+		},
 		ReadCommitted: o.ReadCommitted, Timeout: t.timeout(), Memory: memory,
 	}
 }

@@ -43,7 +43,7 @@ func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
-	options, err := memberConsumerOptions(ctx, t, o, to)
+	options, err := memberConsumerOptions(t, o, to)
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
@@ -67,7 +67,7 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 
 const maxUnflushedRecords = 500
 
-func memberConsumerOptions(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (options delivery.ConsumerOptions, err error) {
+func memberConsumerOptions(t Target, o ConsumeGroupOptions, to RecordSink) (options delivery.ConsumerOptions, err error) {
 	balancer := delivery.Balancer(o.Assignor)
 	switch {
 	case balancer == nil:
@@ -81,7 +81,7 @@ func memberConsumerOptions(ctx context.Context, t Target, o ConsumeGroupOptions,
 	if o.InstanceID != "" {
 		own = append(own, kgo.InstanceID(o.InstanceID))
 	}
-	options = consumerOptions(ctx, t, o.ConsumeOptions, to, own...)
+	options = consumerOptions(t, o.ConsumeOptions, to, own...)
 	options.Group = o.Group
 	options.Topics = o.Topics
 	options.Regex = o.Regex

@@ -100,9 +100,10 @@ func (c *consumer) start(ctx context.Context, size int, o delivery.ConsumerOptio
 	s := &session{memory: fetches.NewReader(ctx, c.key.owner), size: size}
 	own := append(s.memory.Options(target.Client), kgo.FetchMaxBytes(maxFetchBytes))
 	if o.Partitions == nil {
-		own = append(own, assignors())
+		// The Java consumer's defaults, in its order. Members of earlier releases support only cooperative-sticky.
+		own = append(own, delivery.Balancers(delivery.Balancer("range"), delivery.Balancer("cooperative-sticky")))
 	}
-	o.Connect = func(opts ...kgo.Opt) (*kgo.Client, error) {
+	o.Connect = func(_ context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(target.Client.Opts(), opts, own)...)
 	}
 	o.Group = c.key.group

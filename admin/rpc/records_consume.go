@@ -174,7 +174,9 @@ func (c *consumeCall) join() (err error) {
 	if err := delivery.CheckTopics(c.ctx, t.Client, o.Topics); err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
-	o.Connect = func(opts ...kgo.Opt) (*kgo.Client, error) { return t.Connect(c.ctx, slices.Concat(opts, own)...) }
+	o.Connect = func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+		return t.Connect(ctx, slices.Concat(opts, own)...)
+	}
 	c.consumer, err = delivery.NewConsumer(c.ctx, o)
 	return err
 }

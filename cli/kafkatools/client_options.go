@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 // This file maps the properties of Kafka's Java clients to franz-go. The ranges are those that franz-go accepts.
@@ -150,5 +151,5 @@ func (s *settings) groupOptions() (opts []kgo.Opt) {
 			s.invalid("partition.assignment.strategy", noClasses)
 		}
 	}
-	return append(opts, kgo.Balancers(balancers...))
+	return append(opts, delivery.Balancers(balancers...))
 }

@@ -101,7 +101,9 @@ func (c *cluster) stored(topic string, partition int32) (values []string) {
 
 func (c *cluster) consumer(o ConsumerOptions, opts ...kgo.Opt) *Consumer {
 	c.t.Helper()
-	o.Connect = func(own ...kgo.Opt) (*kgo.Client, error) { return c.connect(slices.Concat(own, opts)...) }
+	o.Connect = func(_ context.Context, own ...kgo.Opt) (*kgo.Client, error) {
+		return c.connect(slices.Concat(own, opts)...)
+	}
 	o.CommitInterval = time.Millisecond
 	consumer, err := NewConsumer(c.t.Context(), o)
 	c.check(err)

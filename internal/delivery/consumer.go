@@ -38,8 +38,8 @@ type Memory interface {
 
 // ConsumerOptions configure a Consumer.
 type ConsumerOptions struct {
-	// Connect creates the client, which the Consumer closes. The client's options also configure fetching and the membership.
-	Connect func(...kgo.Opt) (*kgo.Client, error)
+	// Connect creates a client, which the Consumer closes. The client's options also configure fetching and the membership.
+	Connect func(context.Context, ...kgo.Opt) (*kgo.Client, error)
 	// Group stores the offsets. It may be empty if Partitions is set.
 	Group string
 	// Topics are the subscription of a member. With Partitions, they are the topics whose new partitions are read too.
@@ -119,7 +119,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 		opts = append(opts, c.groupOptions()...)
 	}
 	var err error
-	if c.client, err = o.Connect(opts...); err != nil {
+	if c.client, err = o.Connect(ctx, opts...); err != nil {
 		c.stop()
 		return nil, err
 	}

@@ -23,16 +23,6 @@ type memberState struct {
 	resumed   map[TopicPartition]Position // of ConsumerOptions.Resume, until their partitions are positioned
 }
 
-// Balancer returns the assignor with Kafka's name, or nil. The empty name selects cooperative-sticky.
-func Balancer(assignor string) kgo.GroupBalancer {
-	for _, b := range []kgo.GroupBalancer{kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer()} {
-		if assignor == "" || assignor == b.ProtocolName() {
-			return b
-		}
-	}
-	return nil
-}
-
 // rebalanceTimeout is the default of Kafka's max.poll.interval.ms.
 const rebalanceTimeout = 5 * time.Minute
 
@@ -260,7 +250,7 @@ func (c *Consumer) leave(ctx context.Context, removeStatic bool) error {
 	select {
 	case err = <-left:
 	case <-time.After(leaveGrace):
-		if other, failed := c.o.Connect(); failed == nil {
+		if other, failed := c.o.Connect(ctx); failed == nil {
 			defer other.Close()
 			m = c.identity()
 			c.stop()
