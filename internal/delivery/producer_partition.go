@@ -216,7 +216,7 @@ func (q *partitionQueue) recover() {
 		q.writer.stale = true
 	}
 	q.failures++
-	q.retryAt = time.Now().Add(min(settings.backoff(q.failures), retryBackoff<<min(q.failures-1, 4)))
+	q.retryAt = time.Now().Add(min(settings.backoff(q.failures), retryBackoff<<min(q.failures-1, 3)))
 }
 
 // isolate finds the records for which a broker has rejected a batch, so that the others can be stored.

@@ -69,7 +69,11 @@ func TestFailuresReportWhetherTheRecordMayBeStored(t *testing.T) {
 				p := c.producer(ProducerOptions{Timeout: 10 * time.Second})
 				expectFailure(t, produce(p, numbered("a", 0, 1)...)[0], code, mayBeStored)
 				fault.Remove()
+				began := time.Now()
 				c.check(produce(p, &kgo.Record{Topic: "a", Value: []byte("next")})[0])
+				if waited := time.Since(began); waited > 0 {
+					t.Errorf("the next record waited %s of virtual time", waited)
+				}
 				if got := c.stored("a", 0); got[len(got)-1] != "next" || len(got) > 1 && !mayBeStored {
 					t.Errorf("stored: %v", got)
 				}

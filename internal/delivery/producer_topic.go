@@ -148,7 +148,10 @@ func (t *topicWriter) step(now time.Time) time.Duration {
 	due := t.expire(now)
 	t.active = slices.DeleteFunc(t.active, func(q *partitionQueue) bool {
 		q.dropAbandoned()
-		q.active = !q.empty()
+		if q.active = !q.empty(); !q.active { // the next record does not inherit the backoff of failed ones
+			q.failures = 0
+			q.retryAt = time.Time{}
+		}
 		t.stale = t.stale || q.active && q.leader < 0
 		return !q.active
 	})
