@@ -203,7 +203,7 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 		switch {
 		case !p.dirty:
 			rejected = cmp.Or(rejected, p.commitErr)
-		case !c.owns(p):
+		case p.lost:
 			rejected = cmp.Or[error](rejected, &NotAssignedError{p.TopicPartition})
 		case c.isDeleted(p):
 			p.dirty = p.state == needsStore
@@ -280,7 +280,7 @@ func (c *Consumer) applyCommitted(commits []*pendingCommit) {
 			p.state = fetchable
 			p.err = nil
 			positioned = append(positioned, p)
-		} else if p.positioned() && c.owns(p) {
+		} else if p.positioned() && !p.lost {
 			stored = append(stored, p.position(commit.offset))
 		}
 	}
@@ -304,7 +304,7 @@ func (c *Consumer) commitAsMember(ctx context.Context, commits []*pendingCommit)
 	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		req.Topics = commitTopics(slices.DeleteFunc(slices.Clone(commits), func(commit *pendingCommit) bool { return !c.owns(commit.partition) }))
+		req.Topics = commitTopics(slices.DeleteFunc(slices.Clone(commits), func(commit *pendingCommit) bool { return commit.partition.lost }))
 		return nil
 	})
 	c.client.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {

@@ -157,8 +157,13 @@ func (c *Consumer) add(tp TopicPartition) *partition {
 	return p
 }
 
-// owns reports whether this period of ownership continues.
-func (c *Consumer) owns(p *partition) bool { return c.partitions[p.TopicPartition] == p }
+// drop ends the ownership of a partition.
+func (c *Consumer) drop(p *partition) {
+	if !p.lost {
+		p.lost = true
+		delete(c.partitions, p.TopicPartition)
+	}
+}
 
 // Poll waits for up to limit records, an event or a skip. It returns io.EOF when all partitions have reached their Ends, and the error
 // of ctx if nothing was ready before that ended. The consumer stays usable after an error, which recurs if its cause lasts. With a limit

@@ -235,6 +235,36 @@ func TestLeaderChangesLoseAndRepeatNothing(t *testing.T) {
 	})
 }
 
+func TestFetchSessionsListOnlyChangedPartitions(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		const partitions = 6 * minSessionPartitions
+		c.check(c.CreateTopic("a", partitions, nil))
+		member := c.member(Start{})
+		c.drain(member, minSessionAge+settle)
+		large := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Observe: true, Count: -1, When: func(req kmsg.Request) bool {
+			return slices.ContainsFunc(req.(*kmsg.FetchRequest).Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Partitions) > 1 })
+		}})
+		for round, disturb := range []func(){
+			func() {},
+			func() {
+				if large.Hits() > 0 {
+					t.Errorf("%d requests have listed unchanged partitions", large.Hits())
+				}
+				c.ShufflePartitionLeaders()
+			},
+			func() {
+				c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, TopLevel: true, Err: kerr.FetchSessionIDNotFound, Count: 3})
+			},
+		} {
+			disturb()
+			c.fill("a", 7, 3)
+			c.drain(member, settle).expect(t, 7, int64(3*round), int64(3*round+3))
+		}
+		c.check(member.Seek(t.Context(), map[TopicPartition]int64{{"a", 7}: 2}))
+		c.drain(member, settle).expect(t, 7, 2, 9)
+	})
+}
+
 // contended is a Memory for which other consumers wait.
 type contended struct{ polled bool }
 

@@ -7,7 +7,7 @@
 // report whether a failed record was sent. Its consumer keeps positions that a seek may not reach, and moves them without notice.
 //
 // For the consumer, read consumer.go and then partition.go, which has the life cycle of a position. topics.go follows the metadata,
-// positions.go finds where to read, fetch.go reads, group.go hands partitions over, and commit.go stores offsets.
+// positions.go finds where to read, fetch.go and fetch_session.go read, group.go hands partitions over, and commit.go stores offsets.
 // cursor.go lets a member continue in another process.
 //
 // For the producer, read producer.go and then producer_partition.go, which has the rules for retries. producer_topic.go routes,

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -20,13 +19,15 @@ type fetcher struct {
 	decoding      kgo.ProcessFetchPartitionOpts
 	decompressor  kgo.Decompressor
 
+	sessions  map[int32]*fetchSession // by broker
+	started   time.Time
 	busy      map[int32]bool // brokers with a request, or with a response in fetched
 	responded []int32        // those with a response in fetched
 	fetched   []chunk        // not begun yet
 	held      []chunk        // being delivered
 	paused    bool           // until the caller wants records again
-	responses int64          // counts those with records
-	received  time.Time      // when the last of them arrived
+	responses int64
+	received  time.Time // when records last arrived
 }
 
 // chunk is a partition's part of a response: records, a skip or an error.
@@ -52,6 +53,8 @@ func newFetcher(client *kgo.Client, readCommitted bool) fetcher {
 		decompressor:  option[kgo.Decompressor](client, kgo.WithDecompressor),
 		busy:          map[int32]bool{},
 		received:      time.Now(),
+		started:       time.Now(),
+		sessions:      map[int32]*fetchSession{},
 	}
 	f.request.MaxWaitMillis = int32(option[time.Duration](client, kgo.FetchMaxWait).Milliseconds())
 	f.request.MinBytes = option[int32](client, kgo.FetchMinBytes)
@@ -107,7 +110,7 @@ func (f *fetcher) dropChunk() {
 
 // isCurrent reports whether a result for a version of a partition still applies.
 func (c *Consumer) isCurrent(p *partition, version int) bool {
-	return c.owns(p) && p.version == version && !p.revoking
+	return !p.lost && p.version == version && !p.revoking
 }
 
 // YieldMemory discards the fetched records if other consumers wait for their memory. They are fetched again after the next poll.
@@ -161,8 +164,12 @@ func (c *Consumer) fetch() {
 			return
 		}
 		f.busy[broker] = true
-		req, targets := f.newRequest(partitions)
-		c.background.Go(func() { c.fetchFrom(broker, req, targets) })
+		if f.sessions[broker] == nil && len(partitions) >= minSessionPartitions && now.Sub(f.started) >= minSessionAge {
+			f.sessions[broker] = &fetchSession{}
+		}
+		session := f.sessions[broker]
+		req, targets := f.newRequest(partitions, session)
+		c.background.Go(func() { c.fetchFrom(broker, session, req, targets) })
 	}
 }
 
@@ -189,21 +196,22 @@ func keyOf(topic string, id topicID, partition int32, byID bool) responseKey {
 	return responseKey{topic: topic, partition: partition}
 }
 
-func (f *fetcher) newRequest(partitions []*partition) (*kmsg.FetchRequest, []fetchTarget) {
-	// The broker fills the response in this order.
-	slices.SortFunc(partitions, func(a, b *partition) int {
-		return cmp.Or(cmp.Compare(a.fetchedAt, b.fetchedAt), compareTopicPartitions(a.TopicPartition, b.TopicPartition))
-	})
+// newRequest lists the partitions that have waited longest first, because the broker fills the response in that order.
+func (f *fetcher) newRequest(partitions []*partition, session *fetchSession) (*kmsg.FetchRequest, []fetchTarget) {
 	req := f.request
 	targets := make([]fetchTarget, len(partitions))
-	topics := map[string]int{}
 	for i, p := range partitions {
 		p.fetching = true
 		targets[i] = fetchTarget{chunk: chunk{partition: p, version: p.version, end: p.fetchOffset}, offset: p.fetchOffset, leader: p.leader, replica: -1}
-		at, listed := topics[p.Topic]
-		if !listed {
-			at = len(req.Topics)
-			topics[p.Topic] = at
+	}
+	if session != nil {
+		partitions = session.update(&req, partitions)
+	}
+	slices.SortFunc(partitions, func(a, b *partition) int {
+		return cmp.Or(cmp.Compare(a.fetchedAt, b.fetchedAt), compareTopicPartitions(a.TopicPartition, b.TopicPartition))
+	})
+	for i, p := range partitions {
+		if i == 0 || p.Topic != partitions[i-1].Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
 		}
 		entry := kmsg.NewFetchRequestTopicPartition()
@@ -211,7 +219,8 @@ func (f *fetcher) newRequest(partitions []*partition) (*kmsg.FetchRequest, []fet
 		entry.CurrentLeaderEpoch = p.leader.epoch
 		entry.FetchOffset = p.fetchOffset
 		entry.PartitionMaxBytes = f.partitionMax
-		req.Topics[at].Partitions = append(req.Topics[at].Partitions, entry)
+		topic := &req.Topics[len(req.Topics)-1]
+		topic.Partitions = append(topic.Partitions, entry)
 	}
 	return &req, targets
 }
@@ -219,7 +228,8 @@ func (f *fetcher) newRequest(partitions []*partition) (*kmsg.FetchRequest, []fet
 // fetchByIDVersion is the first version of Fetch with topic ids.
 const fetchByIDVersion = 13
 
-func (c *Consumer) fetchFrom(broker int32, req *kmsg.FetchRequest, targets []fetchTarget) {
+// fetchFrom sends a request, within a session unless that is nil.
+func (c *Consumer) fetchFrom(broker int32, session *fetchSession, req *kmsg.FetchRequest, targets []fetchTarget) {
 	f := &c.fetcher
 	resp, err := req.RequestWith(c.ctx, c.client.Broker(int(broker)))
 	if err == nil {
@@ -227,9 +237,16 @@ func (c *Consumer) fetchFrom(broker int32, req *kmsg.FetchRequest, targets []fet
 	}
 	if err == nil {
 		f.decode(resp, targets)
+	} else {
+		resp = nil
+	}
+	if session != nil {
+		session.advance(resp)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	f.responses++
+	now := time.Now()
 	queued := len(f.fetched)
 	for i := range targets {
 		t := &targets[i]
@@ -237,7 +254,7 @@ func (c *Consumer) fetchFrom(broker int32, req *kmsg.FetchRequest, targets []fet
 		// After a change of leader, the position that is validated must not move.
 		if p := t.partition; c.isCurrent(p, t.version) && p.leader == t.leader && p.state == fetchable {
 			t.code = cmp.Or(err, t.code)
-			c.applyFetched(t)
+			c.applyFetched(t, now)
 		}
 	}
 	if len(f.fetched) == queued {
@@ -252,34 +269,32 @@ func (c *Consumer) fetchFrom(broker int32, req *kmsg.FetchRequest, targets []fet
 // decode fills in the results. It reads only what never changes, so it runs without the lock.
 func (f *fetcher) decode(resp *kmsg.FetchResponse, targets []fetchTarget) {
 	byID := resp.Version >= fetchByIDVersion
-	index := make(map[responseKey]*fetchTarget, len(targets))
-	for i, t := range targets {
-		index[keyOf(t.partition.Topic, t.partition.topicID, t.partition.Partition, byID)] = &targets[i]
-	}
+	parts := map[responseKey]*kmsg.FetchResponseTopicPartition{}
 	for _, topic := range resp.Topics {
-		for i := range topic.Partitions {
-			part := &topic.Partitions[i]
-			t := index[keyOf(topic.Topic, topic.TopicID, part.Partition, byID)]
-			if t == nil {
-				continue
-			}
-			t.replica = part.PreferredReadReplica
-			if t.code = kerr.ErrorForCode(part.ErrorCode); t.code != nil || len(part.RecordBatches) == 0 {
-				continue
-			}
-			opts := f.decoding
-			opts.Topic = t.partition.Topic
-			opts.Partition = part.Partition
-			opts.Offset = t.offset
-			decoded, end := kgo.ProcessFetchPartition(opts, part, f.decompressor, nil)
-			t.records = decoded.Records
-			t.end = end
-			t.endEpoch = lastEpoch(part.RecordBatches, end)
-			if len(t.records) == 0 { // otherwise the next response begins with the bad batch
-				t.err = decoded.Err
-			} else if err := RestoreTimestamps(t.records, part.RecordBatches, f.decompressor); err != nil {
-				t.err = err
-			}
+		for i, part := range topic.Partitions {
+			parts[keyOf(topic.Topic, topic.TopicID, part.Partition, byID)] = &topic.Partitions[i]
+		}
+	}
+	for i := range targets {
+		t := &targets[i]
+		part := parts[keyOf(t.partition.Topic, t.partition.topicID, t.partition.Partition, byID)]
+		if part == nil {
+			continue
+		}
+		t.replica = part.PreferredReadReplica
+		if t.code = kerr.ErrorForCode(part.ErrorCode); t.code != nil || len(part.RecordBatches) == 0 {
+			continue
+		}
+		opts := f.decoding
+		opts.Topic = t.partition.Topic
+		opts.Partition = part.Partition
+		opts.Offset = t.offset
+		decoded, end := kgo.ProcessFetchPartition(opts, part, f.decompressor, nil)
+		t.records = decoded.Records
+		t.end = end
+		t.endEpoch = lastEpoch(part.RecordBatches, end)
+		if t.err = decoded.Err; len(t.records) > 0 { // the next response then begins with any bad batch
+			t.err = RestoreTimestamps(t.records, part.RecordBatches, f.decompressor)
 		}
 	}
 }
@@ -287,16 +302,15 @@ func (f *fetcher) decode(resp *kmsg.FetchResponse, targets []fetchTarget) {
 // errorBackoff is the pause after an error that was returned to the caller.
 const errorBackoff = time.Second
 
-func (c *Consumer) applyFetched(t *fetchTarget) {
+func (c *Consumer) applyFetched(t *fetchTarget, now time.Time) {
 	f, p := &c.fetcher, t.partition
-	now := time.Now()
 	fromFollower := now.Before(p.replicaUntil)
 	p.err = t.code
 	switch {
-	case errors.Is(t.code, kerr.OffsetOutOfRange) && !fromFollower:
+	case t.code == kerr.OffsetOutOfRange && !fromFollower:
 		p.state = needsBounds
 		c.lookUp.fire()
-	case t.err != nil || isPermanent(t.code) && !fromFollower:
+	case t.err != nil || t.code != nil && isPermanent(t.code) && !fromFollower:
 		f.fetched = append(f.fetched, chunk{partition: p, version: p.version, err: cmp.Or(t.err, t.code)})
 		p.retryAt = now.Add(errorBackoff)
 	case t.code != nil:
@@ -304,7 +318,6 @@ func (c *Consumer) applyFetched(t *fetchTarget) {
 		p.retryAt = now.Add(retryBackoff)
 		c.lookUp.fire()
 	case t.end > t.offset:
-		f.responses++
 		f.received = now
 		p.fetchedAt = f.responses
 		p.fetchOffset = t.end

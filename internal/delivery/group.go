@@ -141,7 +141,7 @@ func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partiti
 	defer cancel()
 	stalled := time.AfterFunc(cmp.Or(c.o.ConfirmTimeout, timeout), cancel)
 	defer stalled.Stop()
-	unconfirmed := func(p *partition) bool { return (p.unconfirmed.size > 0 || p.sought) && c.owns(p) }
+	unconfirmed := func(p *partition) bool { return (p.unconfirmed.size > 0 || p.sought) && !p.lost }
 	for progress := c.member.progress; slices.ContainsFunc(partitions, unconfirmed) && !c.member.released && !c.member.closing; {
 		if c.changed.wait(ctx, &c.mu) != nil {
 			return
@@ -192,9 +192,7 @@ func (c *Consumer) selected(byTopic map[string][]int32) (partitions []*partition
 func (c *Consumer) remove(partitions []*partition) {
 	var positions []Position
 	for _, p := range partitions {
-		if c.owns(p) {
-			delete(c.partitions, p.TopicPartition)
-		}
+		c.drop(p)
 		if p.positioned() {
 			positions = append(positions, p.position(p.committed))
 		}

@@ -27,6 +27,7 @@ type partition struct {
 	topicID  topicID
 	state    partitionState
 	revoking bool
+	lost     bool
 	end      int64 // records from here on are not delivered
 
 	version      int // invalidates fetched records and running lookups when the position moves

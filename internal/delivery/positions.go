@@ -417,7 +417,7 @@ func (c *Consumer) Seek(ctx context.Context, offsets map[TopicPartition]int64) e
 	found := c.listOffsets(ctx, symbolic, func(l lookup) int64 { return offsets[l.TopicPartition] })
 	c.mu.Lock()
 	for _, l := range list {
-		if !c.owns(l.partition) || l.partition.revoking {
+		if l.partition.lost || l.partition.revoking {
 			return &NotAssignedError{l.TopicPartition}
 		}
 		if err := found[l.TopicPartition].err; err != nil {

@@ -127,7 +127,7 @@ func (c *Consumer) replaceTopic(name string, t *topicState, count int32) {
 		}
 		old := c.partitions[tp]
 		t.interrupted[tp.Partition] = old.next
-		delete(c.partitions, tp)
+		c.drop(old)
 		if tp.Partition < count && !old.revoking {
 			c.add(tp)
 		}
