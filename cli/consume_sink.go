@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"time"
 
@@ -66,7 +65,7 @@ func (e *interruptedError) Unwrap() error { return e.err }
 func (c *consumption) read(ctx context.Context) error {
 	for c.o.Count <= 0 || c.summary.Records < c.o.Count {
 		polled, err := c.poll(ctx)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, delivery.ErrEnd) {
 			return nil
 		}
 		if err != nil {
@@ -111,7 +110,7 @@ func (c *consumption) poll(ctx context.Context) (delivery.Polled, error) {
 			return polled, nil
 		}
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && !errors.Is(err, delivery.ErrEnd) {
 		err = fmt.Errorf("consume: %w", err)
 	}
 	return polled, err

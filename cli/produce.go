@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -126,9 +127,11 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	if err != nil {
 		return nil, err
 	}
-	defer done()
 	producer := delivery.NewProducer(client, delivery.ProducerOptions{Timeout: o.Timeout, BatchBytes: o.FlushBytes})
-	abandon := func() { producer.Close(interruptedText) }
+	abandon := sync.OnceFunc(func() {
+		producer.Close(interruptedText)
+		done() // fails the records of a transaction
+	})
 	defer abandon()
 	p := &production{o: o, parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
 	finished := make(chan struct{})

@@ -91,7 +91,7 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	if cause := context.Cause(c.ctx); cause != nil {
 		err = cause
 	}
-	if errors.Is(err, io.EOF) {
+	if errors.Is(err, delivery.ErrEnd) {
 		err = nil
 	}
 	return cmp.Or(errors.Join(err, leave()), c.skipped)
@@ -211,12 +211,12 @@ func (c *consumeCall) newForm() consumeForm {
 
 func (c *consumeCall) close(ctx context.Context) error { return c.consumer.Close(ctx) }
 
-// poll returns up to limit records or a notice, and io.EOF at the requested end. If nothing is ready, it calls idle, flushes, and waits
+// poll returns up to limit records or a notice, and delivery.ErrEnd at the requested end. If nothing is ready, it calls idle, flushes, and waits
 // for at most pollTick.
 func (c *consumeCall) poll(limit int, idle func() error) (delivery.Polled, error) {
 	if c.req.Count > 0 && limit > 0 {
 		if c.sent >= c.req.Count {
-			return delivery.Polled{}, io.EOF
+			return delivery.Polled{}, delivery.ErrEnd
 		}
 		limit = int(min(int64(limit), c.req.Count-c.sent))
 	}
@@ -312,6 +312,8 @@ func (c *consumeCall) receiveAcknowledgements(received func()) {
 		req, err := c.stream.Receive()
 		if err == nil {
 			err = c.acknowledge(req)
+		} else if errors.Is(err, io.EOF) {
+			err = delivery.ErrEnd
 		}
 		if err != nil {
 			c.cancel(err)

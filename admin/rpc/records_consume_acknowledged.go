@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"errors"
-	"io"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +31,7 @@ func (f *acknowledgedForm) run() error {
 	go f.watch()
 	for {
 		polled, err := f.poll(max(1, int(f.spacing.Load())-f.sinceCursor), f.idle)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, delivery.ErrEnd) {
 			return f.finish()
 		}
 		if err == nil {
@@ -93,7 +92,7 @@ func (f *acknowledgedForm) finish() error {
 		}
 		polled, err := f.poll(0, func() error {
 			if committed {
-				return io.EOF
+				return delivery.ErrEnd
 			}
 			return nil
 		})

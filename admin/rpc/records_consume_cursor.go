@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -39,7 +38,7 @@ func (f *cursorForm) run() error {
 	if f.ctx.Err() != nil && !f.awaitsAcknowledgement() {
 		return err
 	}
-	if _, failed := f.sendCursor(); errors.Is(err, io.EOF) {
+	if _, failed := f.sendCursor(); errors.Is(err, delivery.ErrEnd) {
 		return failed
 	}
 	return err
@@ -70,7 +69,7 @@ func (f *cursorForm) forward() error {
 			}
 		}
 	}
-	return io.EOF
+	return delivery.ErrEnd
 }
 
 func (f *cursorForm) idle() error {

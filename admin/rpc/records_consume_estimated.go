@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -53,7 +52,7 @@ func (f *estimatedForm) run() error {
 	idle := func() error { return f.write(func() error { return flush(f.ctx) }) }
 	for {
 		polled, err := f.poll(pollRecords, idle)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, delivery.ErrEnd) {
 			if err = flush(f.ctx); err == nil {
 				f.consumer.ConfirmAll()
 			}

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -31,7 +30,7 @@ func (f atMostOnceForm) run() error {
 		if err == nil {
 			err = f.sendOnlyRecords(polled)
 		}
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, delivery.ErrEnd) {
 			f.consumer.ConfirmAll()
 		}
 		if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"testing"
@@ -89,7 +88,7 @@ func (c *cluster) stored(topic string, partition int32) (values []string) {
 	})
 	for {
 		polled, err := reader.Poll(c.t.Context(), 1000)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, ErrEnd) {
 			return values
 		}
 		c.check(err)

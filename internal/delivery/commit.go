@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -85,7 +86,7 @@ func (c *Consumer) setConfirmed(p *partition, confirmed checkpoint) {
 	c.changed.broadcast()
 }
 
-// Commit stores the given offsets, which may be lower than the committed ones, and all confirmed records. It fails with a
+// Commit stores the given offsets, which may be lower than the committed ones. It fails with a
 // NotAssignedError if the consumer does not own a partition, or loses it first.
 func (c *Consumer) Commit(ctx context.Context, positions ...Position) error {
 	c.mu.Lock()
@@ -101,12 +102,14 @@ func (c *Consumer) Commit(ctx context.Context, positions ...Position) error {
 			return &NotAssignedError{at.TopicPartition}
 		}
 	}
+	dirty := map[*partition]bool{}
 	for _, at := range positions {
-		c.setConfirmed(c.partitions[at.TopicPartition], checkpoint{at.Offset, -1, at.Metadata})
+		p := c.partitions[at.TopicPartition]
+		c.setConfirmed(p, checkpoint{at.Offset, -1, at.Metadata})
+		dirty[p] = true
 	}
-	dirty := c.dirtyPartitions()
 	c.mu.Unlock()
-	return c.flush(ctx, dirty)
+	return c.flush(ctx, slices.Collect(maps.Keys(dirty)))
 }
 
 // Flush returns when all confirmed records are committed. It fails with a NotAssignedError if one's partition is lost first.
@@ -169,7 +172,7 @@ func (c *Consumer) commitLoop() {
 		}
 		last = time.Now()
 		retry, rejected, _ := c.commitOnce(c.ctx, dirty)
-		if _, lost := errors.AsType[*NotAssignedError](rejected); rejected != nil && !lost { // a Revoked event reports those
+		if isPermanent(rejected) { // events report lost partitions and recreated topics
 			c.mu.Lock()
 			c.fail(fmt.Errorf("commit offsets: %w", rejected))
 			c.mu.Unlock()
@@ -199,6 +202,8 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 	}
 	var commits []*pendingCommit
 	c.mu.Lock()
+	member := c.identity() // with the lock, so that the ownership below is that of this generation
+	c.checkMemberID(member.id)
 	for _, p := range partitions {
 		switch {
 		case !p.dirty:
@@ -206,7 +211,7 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 		case p.lost:
 			rejected = cmp.Or[error](rejected, &NotAssignedError{p.TopicPartition})
 		case c.isDeleted(p):
-			p.dirty = p.state == needsStore
+			rejected = cmp.Or(rejected, partitionError(p.TopicPartition, kerr.UnknownTopicOrPartition)) // retried if the topic returns
 		default:
 			commits = append(commits, &pendingCommit{TopicPartition: p.TopicPartition, checkpoint: p.confirmed, topicID: p.topicID, partition: p})
 		}
@@ -215,11 +220,7 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 	if len(commits) == 0 {
 		return nil, rejected, nil
 	}
-	if c.isMember() {
-		c.commitAsMember(ctx, commits)
-	} else {
-		c.commitAs(ctx, memberIdentity{generation: -1}, commits)
-	}
+	c.commitAs(ctx, member, commits)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, commit := range commits {
@@ -230,7 +231,10 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 		default:
 			retry = append(retry, commit.partition)
 			reason = commit.err
-			commit.partition.err = commit.err
+			commit.partition.setErr(commit.err)
+			if errors.Is(reason, kerr.UnknownMemberID) && !commit.partition.lost {
+				c.loseAll()
+			}
 			c.lookUp.fire() // the topic may be gone
 		}
 	}
@@ -278,7 +282,7 @@ func (c *Consumer) applyCommitted(commits []*pendingCommit) {
 		p.dirty = p.confirmed != commit.checkpoint
 		if p.state == needsStore && c.isCurrent(p, p.version) {
 			p.state = fetchable
-			p.err = nil
+			p.setErr(nil)
 			positioned = append(positioned, p)
 		} else if p.positioned() && !p.lost {
 			stored = append(stored, p.position(commit.offset))
@@ -291,28 +295,8 @@ func (c *Consumer) applyCommitted(commits []*pendingCommit) {
 	}
 }
 
-// commitAsMember sets the results of the commits. kgo waits for a running rebalance before it builds the request with the current
-// generation, so ownership is checked only then: a partition that was lost meanwhile must not be committed in a later generation.
-func (c *Consumer) commitAsMember(ctx context.Context, commits []*pendingCommit) {
-	offsets := map[string]map[int32]kgo.EpochOffset{}
-	for _, commit := range commits {
-		if offsets[commit.Topic] == nil {
-			offsets[commit.Topic] = map[int32]kgo.EpochOffset{}
-		}
-		offsets[commit.Topic][commit.Partition] = kgo.EpochOffset{Epoch: commit.epoch, Offset: commit.offset}
-	}
-	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		req.Topics = commitTopics(slices.DeleteFunc(slices.Clone(commits), func(commit *pendingCommit) bool { return commit.partition.lost }))
-		return nil
-	})
-	c.client.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
-		setCommitResults(commits, resp, err)
-	})
-}
-
-// commitAs sets the results of commits that are sent without a running membership.
+// commitAs sends commits and sets their results. kgo's own commit would wait for a running rebalance, and then use the new generation
+// even if the member had been expelled in between.
 func (c *Consumer) commitAs(ctx context.Context, member memberIdentity, commits []*pendingCommit) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = c.o.Group

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"sync"
@@ -73,6 +72,7 @@ type ConsumerOptions struct {
 type Consumer struct {
 	o          ConsumerOptions
 	client     *kgo.Client
+	instance   string          // the client's group.instance.id
 	ctx        context.Context // of the client and the background loops
 	stop       context.CancelFunc
 	background sync.WaitGroup
@@ -103,6 +103,9 @@ type Polled struct {
 // Empty reports whether nothing was ready.
 func (p Polled) Empty() bool { return len(p.Records) == 0 && p.Event == nil && p.Skip == nil }
 
+// ErrEnd reports that all partitions have reached their Ends. It is not io.EOF, which the error of a broken connection may wrap.
+var ErrEnd = errors.New("all requested records were read")
+
 const defaultFetchWait = 500 * time.Millisecond
 
 // NewConsumer starts a consumer. ctx limits only the start. The caller must call Close, Leave or Suspend.
@@ -111,7 +114,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 	o.ReadOnly = o.ReadOnly || o.Group == ""
 	c := &Consumer{
 		o: o, lookUp: newTrigger(), commit: newTrigger(), committing: make(chan struct{}, 1), window: math.MaxInt,
-		partitions: map[TopicPartition]*partition{}, topics: map[string]*topicState{},
+		partitions: map[TopicPartition]*partition{}, topics: map[string]*topicState{}, member: memberState{assigned: map[TopicPartition]bool{}},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	opts := []kgo.Opt{kgo.WithContext(c.ctx), kgo.FetchMaxWait(defaultFetchWait)}
@@ -123,6 +126,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 		c.stop()
 		return nil, err
 	}
+	c.instance = option[string](c.client, kgo.InstanceID)
 	c.mu.Lock()
 	c.fetcher = newFetcher(c.client, o.ReadCommitted)
 	c.member.joined = c.member.joined || !c.isMember()
@@ -165,7 +169,7 @@ func (c *Consumer) drop(p *partition) {
 	}
 }
 
-// Poll waits for up to limit records, an event or a skip. It returns io.EOF when all partitions have reached their Ends, and the error
+// Poll waits for up to limit records, an event or a skip. It returns ErrEnd when all partitions have reached their Ends, and the error
 // of ctx if nothing was ready before that ended. The consumer stays usable after an error, which recurs if its cause lasts. With a limit
 // of 0 or a full window, it returns only events and errors.
 func (c *Consumer) Poll(ctx context.Context, limit int) (Polled, error) {
@@ -208,7 +212,7 @@ func (c *Consumer) poll(limit int) (Polled, error) {
 	}
 	polled, err := c.take(limit)
 	if err == nil && polled.Empty() && c.finished() {
-		err = io.EOF
+		err = ErrEnd
 	}
 	return polled, err
 }
@@ -238,6 +242,9 @@ func (c *Consumer) take(limit int) (Polled, error) {
 		if len(taken.records) > 0 {
 			if c.o.Group != "" {
 				p.unconfirmed.add(taken.records)
+				if !p.sought {
+					p.unconfirmed.removeBefore(p.confirmed.offset) // the caller has confirmed them in advance
+				}
 			}
 			c.lastPolled = taken
 			return Polled{Records: taken.records}, nil
@@ -387,6 +394,11 @@ func (c *Consumer) close(ctx context.Context, removeStatic bool) error {
 	c.mu.Unlock()
 	err := c.Flush(ctx)
 	if c.isMember() {
+		if ctx.Err() != nil { // the commit has used it up, but the group should not wait for a session timeout
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 2*leaveGrace)
+			defer cancel()
+		}
 		if failed := c.leave(ctx, removeStatic); failed != nil {
 			err = errors.Join(err, fmt.Errorf("leave group %s: %w", c.o.Group, failed))
 		}

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"errors"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -214,7 +213,7 @@ func TestUnreadRecordsAreNotConfirmed(t *testing.T) {
 		if polled, err := member.Poll(t.Context(), 100); err != nil || len(polled.Records) != 4 || polled.Records[0].Offset != 6 {
 			t.Fatal(polled, err)
 		}
-		if _, err := member.Poll(t.Context(), 100); !errors.Is(err, io.EOF) {
+		if _, err := member.Poll(t.Context(), 100); !errors.Is(err, ErrEnd) {
 			t.Errorf("at the end: %v", err)
 		}
 	})

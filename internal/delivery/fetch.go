@@ -129,6 +129,12 @@ func (c *Consumer) yieldMemory() {
 	}
 	if c.o.Memory.BlocksOthers() {
 		c.beginFetched()
+		for _, discarded := range f.held {
+			if p := discarded.partition; discarded.skip != nil && p.state == fetchable && p.epoch >= 0 { // a fetch may not find it again
+				p.state = needsValidation
+				c.lookUp.fire()
+			}
+		}
 		f.held = nil
 		f.paused = true
 		for _, p := range c.partitions {
@@ -305,7 +311,7 @@ const errorBackoff = time.Second
 func (c *Consumer) applyFetched(t *fetchTarget, now time.Time) {
 	f, p := &c.fetcher, t.partition
 	fromFollower := now.Before(p.replicaUntil)
-	p.err = t.code
+	p.setErr(t.code)
 	switch {
 	case t.code == kerr.OffsetOutOfRange && !fromFollower:
 		p.state = needsBounds

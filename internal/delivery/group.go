@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,7 +15,10 @@ import (
 
 // memberState is a Consumer's part in its group. Consumer.mu guards it.
 type memberState struct {
-	joined   bool // it has its assignment, and no rebalance is running
+	id       string                  // under which it got its partitions
+	assigned map[TopicPartition]bool // as the client sees it, which may have missed an expulsion
+	expelled bool                    // it has lost partitions that the client may still list
+	joined   bool                    // it has its assignment, and no rebalance is running
 	closing  bool
 	released bool // the running revocation need not wait
 	progress int  // counts the confirmations of records that were delivered before the running revocation
@@ -81,12 +85,21 @@ func (h groupErrorHook) OnGroupManageError(err error) {
 
 func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
 	client.PollFetches(nil) //lint:ignore SA1012 a nil context polls without waiting; this drops the errors that the hook has reported
+	id, _ := client.GroupMetadata()
 	c.mu.Lock()
-	for topic, partitions := range added {
-		for _, partition := range partitions {
-			if tp := (TopicPartition{topic, partition}); c.partitions[tp] == nil {
-				c.add(tp)
-			}
+	c.checkMemberID(id)
+	c.member.id = id
+	gained := topicPartitions(added)
+	for _, tp := range gained {
+		c.member.assigned[tp] = true
+	}
+	if c.member.expelled {
+		c.member.expelled = false
+		gained = slices.Collect(maps.Keys(c.member.assigned))
+	}
+	for _, tp := range gained {
+		if c.partitions[tp] == nil {
+			c.add(tp)
 		}
 	}
 	var lost []Position
@@ -108,11 +121,19 @@ func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[s
 
 // onRevoked hands partitions over: it stops their delivery, waits for their confirmations, and commits. The group waits meanwhile.
 func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked map[string][]int32) {
+	id, _ := client.GroupMetadata()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.checkMemberID(id)
 	c.member.joined = false
 	c.member.released = false
-	partitions := c.selected(revoked)
+	var partitions []*partition
+	for _, tp := range topicPartitions(revoked) {
+		delete(c.member.assigned, tp)
+		if p := c.partitions[tp]; p != nil {
+			partitions = append(partitions, p)
+		}
+	}
 	if len(partitions) == 0 {
 		return
 	}
@@ -169,33 +190,41 @@ func (c *Consumer) commitBeforeHandover(ctx context.Context, partitions []*parti
 func (c *Consumer) onLost(context.Context, *kgo.Client, map[string][]int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.member.joined = false
-	var partitions []*partition
-	for _, p := range c.partitions {
-		partitions = append(partitions, p)
-	}
-	c.remove(partitions)
+	clear(c.member.assigned)
+	c.loseAll()
 }
 
-func (c *Consumer) selected(byTopic map[string][]int32) (partitions []*partition) {
+// checkMemberID notices an expulsion. If only JoinGroup reports that, kgo joins under a new id as if it still had its partitions.
+func (c *Consumer) checkMemberID(current string) {
+	if current != c.member.id && len(c.partitions) > 0 {
+		c.loseAll()
+	}
+}
+
+// loseAll ends the ownership of all partitions without a commit, because other members may have had them since.
+func (c *Consumer) loseAll() {
+	c.member.joined = false
+	c.member.expelled = true
+	c.remove(slices.Collect(maps.Values(c.partitions)))
+}
+
+func topicPartitions(byTopic map[string][]int32) (list []TopicPartition) {
 	for topic, numbers := range byTopic {
 		for _, number := range numbers {
-			if p := c.partitions[TopicPartition{topic, number}]; p != nil {
-				partitions = append(partitions, p)
-			}
+			list = append(list, TopicPartition{topic, number})
 		}
 	}
-	return partitions
+	return list
 }
 
 // remove ends the ownership of partitions.
 func (c *Consumer) remove(partitions []*partition) {
 	var positions []Position
 	for _, p := range partitions {
-		c.drop(p)
-		if p.positioned() {
+		if p.positioned() && !p.lost {
 			positions = append(positions, p.position(p.committed))
 		}
+		c.drop(p)
 	}
 	c.notify(Revoked, positions)
 }
@@ -229,8 +258,11 @@ type memberIdentity struct {
 }
 
 func (c *Consumer) identity() (m memberIdentity) {
+	if !c.isMember() {
+		return memberIdentity{generation: -1}
+	}
 	m.id, m.generation = c.client.GroupMetadata()
-	m.instance = option[string](c.client, kgo.InstanceID)
+	m.instance = c.instance
 	return m
 }
 

@@ -40,6 +40,7 @@ type partition struct {
 	replicaUntil time.Time
 	retryAt      time.Time
 	err          error // of the last attempt to read it
+	failingSince time.Time
 
 	next        int64 // after the last delivered record, and after any transaction markers behind it
 	epoch       int32 // like fetchEpoch, for next
@@ -58,6 +59,13 @@ type checkpoint struct {
 	offset   int64
 	epoch    int32
 	metadata string
+}
+
+func (p *partition) setErr(err error) {
+	if p.err == nil && err != nil {
+		p.failingSince = time.Now()
+	}
+	p.err = err
 }
 
 // positioned reports whether the partition has its first position.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -48,14 +47,12 @@ func (c *Consumer) lookUpLoop() {
 
 // lookUpRound returns false if a partition needs another round.
 func (c *Consumer) lookUpRound() (complete bool) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.o.Timeout)
-	defer cancel()
-	err := c.refreshTopics(ctx)
+	err := c.refreshTopics(c.ctx)
 	if err == nil {
-		c.findCommitted(ctx)
-		c.findStarts(ctx)
-		c.validate(ctx)
-		c.findBounds(ctx)
+		c.findCommitted(c.ctx)
+		c.findStarts(c.ctx)
+		c.validate(c.ctx)
+		c.findBounds(c.ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,8 +68,11 @@ func (c *Consumer) lookUpRound() (complete bool) {
 		}
 		waiting := p.state != fetchable && p.state != needsStore || p.leader.id < 0 || now.Before(p.retryAt)
 		complete = complete && !waiting
-		if cause := cmp.Or(p.err, err); cause != nil && c.o.Ends != nil && time.Since(c.fetcher.received) > c.o.Timeout && c.isStarved() {
-			c.fail(fmt.Errorf("%s, partition %d, offset %d (see `streambus cluster health`): %w", p.Topic, p.Partition, p.fetchOffset, cause))
+		if err != nil && p.err == nil && waiting {
+			p.setErr(err)
+		}
+		if p.err != nil && c.o.Ends != nil && min(now.Sub(p.failingSince), now.Sub(c.fetcher.received)) > c.o.Timeout && c.isStarved() {
+			c.fail(fmt.Errorf("%s, partition %d, offset %d (see `streambus cluster health`): %w", p.Topic, p.Partition, p.fetchOffset, p.err))
 		}
 	}
 	return complete
@@ -144,7 +144,7 @@ func (c *Consumer) apply(list []lookup, found results, use func(*partition, list
 		if !c.isCurrent(p, l.version) || p.state != l.state {
 			continue
 		}
-		if p.err = result.err; isPermanent(p.err) {
+		if p.setErr(result.err); isPermanent(p.err) {
 			c.fail(partitionError(p.TopicPartition, p.err))
 		} else if p.err == nil {
 			use(p, result)
@@ -229,6 +229,8 @@ func (c *Consumer) fetchCommitted(ctx context.Context, list []lookup) results {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.RequireStable = true
 	req.Groups = []kmsg.OffsetFetchRequestGroup{group}
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil || len(resp.Groups) != 1 {
 		return newResults(list, err)
@@ -303,7 +305,7 @@ func (c *Consumer) findBounds(ctx context.Context) {
 		case p.fetchOffset < start.offset:
 			c.skipTo(p, start.offset, Deleted)
 		case end.err != nil || end.offset < 0:
-			p.err = end.err
+			p.setErr(end.err)
 		case p.fetchOffset <= end.offset: // the log has caught up
 			p.state = fetchable
 			p.retryAt = time.Now().Add(retryBackoff)
@@ -341,7 +343,7 @@ func (c *Consumer) listOffsets(ctx context.Context, list []lookup, timestamp fun
 		topic := &req.Topics[len(req.Topics)-1]
 		topic.Partitions = append(topic.Partitions, entry)
 	}
-	return requestSharded(ctx, c.client, list, req, func(resp *kmsg.ListOffsetsResponse, found results) {
+	return requestSharded(ctx, c, list, req, func(resp *kmsg.ListOffsetsResponse, found results) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				found[TopicPartition{t.Topic, p.Partition}] = listed{p.Offset, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
@@ -364,7 +366,7 @@ func (c *Consumer) validate(ctx context.Context) {
 			Partition: l.Partition, CurrentLeaderEpoch: l.leader.epoch, LeaderEpoch: l.epoch,
 		})
 	}
-	found := requestSharded(ctx, c.client, list, req, func(resp *kmsg.OffsetForLeaderEpochResponse, found results) {
+	found := requestSharded(ctx, c, list, req, func(resp *kmsg.OffsetForLeaderEpochResponse, found results) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				found[TopicPartition{t.Topic, p.Partition}] = listed{p.EndOffset, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
@@ -380,11 +382,13 @@ func (c *Consumer) validate(ctx context.Context) {
 }
 
 // requestSharded sends a request to the leaders of its partitions. Those that no response includes get the error of a failed leader.
-func requestSharded[R kmsg.Response](ctx context.Context, client *kgo.Client, list []lookup, req kmsg.Request, read func(R, results)) results {
+func requestSharded[R kmsg.Response](ctx context.Context, c *Consumer, list []lookup, req kmsg.Request, read func(R, results)) results {
 	if len(list) == 0 {
 		return nil
 	}
-	shards := client.RequestSharded(ctx, req)
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
+	shards := c.client.RequestSharded(ctx, req)
 	var failure error
 	for _, shard := range shards {
 		failure = cmp.Or(failure, shard.Err)

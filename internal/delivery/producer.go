@@ -298,7 +298,9 @@ func (p *Producer) add(c *caller, r *kgo.Record, size int) {
 func (p *Producer) addToTransaction(e *entry) {
 	p.mu.Unlock()
 	defer p.mu.Lock()
-	p.client.Produce(p.ctx, e.record, func(_ *kgo.Record, err error) {
+	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.o.Timeout, math.MaxInt64))
+	p.client.Produce(ctx, e.record, func(_ *kgo.Record, err error) {
+		cancel()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err == nil {

@@ -209,7 +209,9 @@ func (q *partitionQueue) recover() {
 		if isPermanent(err.Code) || int64(q.failures) >= settings.retries {
 			first.fail(err)
 			q.restart(errOutcomeUnknown)
-			q.failures = 0
+			if q.failures = 0; !isPermanent(err.Code) {
+				q.leader = -1 // the next record waits for current metadata
+			}
 			return
 		}
 		q.lastErr = err

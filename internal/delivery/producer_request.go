@@ -16,7 +16,6 @@ type sender struct {
 	lane     *lane // while requests are in flight
 	requests int
 	brokers  map[int32]*pipeline
-	sendsIDs bool // the last request named the topic by its id
 }
 
 // pipeline is a topic's requests to one broker.
@@ -25,10 +24,7 @@ type pipeline struct {
 	written  <-chan struct{} // closed when the last request has its place on the connection
 }
 
-const (
-	maxRequestBytes    = 8 << 20 // after which no further batch is added
-	produceByIDVersion = 13
-)
+const maxRequestBytes = 8 << 20 // after which no further batch is added
 
 // request is a Produce request with one batch for each of some partitions.
 type request struct {
@@ -104,9 +100,6 @@ func (t *topicWriter) start(broker int32, r *request) {
 		for i, q := range r.queues {
 			q.complete(r.batches[i], outcomes[i])
 		}
-		if req.encoded.Load() {
-			t.sender.sendsIDs = req.version.Load() >= produceByIDVersion
-		}
 		pipe.inFlight--
 		t.sender.lane.progress = time.Now()
 		if t.sender.requests--; t.sender.requests == 0 {
@@ -139,12 +132,10 @@ type orderedRequest struct {
 	*kmsg.ProduceRequest
 	notify  func()
 	encoded atomic.Bool
-	version atomic.Int32
 }
 
 // AppendTo implements kmsg.Request.
 func (r *orderedRequest) AppendTo(dst []byte) []byte {
-	r.version.Store(int32(r.Version))
 	r.encoded.Store(true)
 	r.notify()
 	return r.ProduceRequest.AppendTo(dst)

@@ -23,7 +23,6 @@ type topicWriter struct {
 	batchBytes  int     // lowered when the broker rejects a batch as too large
 
 	id         topicID
-	formerID   topicID // before it was recreated; a lagging broker may still report it
 	partitions []*partitionQueue
 	available  []*partitionQueue // those with a leader
 	active     []*partitionQueue // those with records
@@ -264,7 +263,7 @@ func (t *topicWriter) load() {
 	case isPermanent(err), !t.missingSince.IsZero() && began.Sub(t.missingSince) >= creationGrace:
 		t.failUntil(began, produceError(err, "")) // for later records, the topic may exist by now
 		t.stale = true
-	case err != nil, m.id == t.formerID && m.id != t.id:
+	case err != nil:
 		t.stale = true
 	case m.id != t.id && len(t.partitions) > 0:
 		t.replacement = &m
@@ -322,23 +321,16 @@ func (t *topicWriter) apply(m topicMetadata) {
 	})
 }
 
-// replace moves the records of a deleted topic to the one that has its name now. If the requests named the topic by its id, they cannot
-// have stored anything in the new one.
+// replace moves the records of a deleted topic to the one that has its name now. Uncertain batches fail, because the metadata may come
+// from a lagging broker, so that they are in the topic that lasts.
 func (t *topicWriter) replace() {
 	var moved []*entry
 	for _, q := range t.partitions {
-		for _, b := range q.batches {
-			if t.sender.sendsIDs {
-				b.uncertain = false
-				b.splitUncertain = nil
-			}
-		}
 		q.restart(errOutcomeUnknown)
 		moved = append(moved, q.waiting...)
 	}
 	slices.SortStableFunc(moved, func(a, b *entry) int { return a.added.Compare(b.added) })
 	t.unrouted = append(moved, t.unrouted...)
-	t.formerID = t.id
 	t.partitions = nil
 	t.active = nil
 	m := *t.replacement

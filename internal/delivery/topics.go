@@ -13,8 +13,10 @@ import (
 
 // topicState is what a Consumer remembers of a topic, also while it owns none of its partitions. Consumer.mu guards it.
 type topicState struct {
-	id       topicID
-	formerID topicID // before it was recreated; a lagging broker may still report it
+	id topicID
+	// formerID is its id before replacedAt. A lagging broker may report that for a moment. If it lasts, the other report was the outdated one.
+	formerID   topicID
+	replacedAt time.Time
 	// watchedFrom is the first partition that was created while the consumer ran. Such a partition is read from its beginning, because
 	// all of its records are new.
 	watchedFrom  int32
@@ -40,6 +42,8 @@ func (c *Consumer) refreshTopics(ctx context.Context) error {
 			names[name] = true
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
 	found, err := loadMetadata(ctx, c.client, slices.Collect(maps.Keys(names)), false)
 	if err != nil {
 		return err
@@ -99,7 +103,7 @@ func (c *Consumer) applyTopic(name string, t *topicState, m topicMetadata) bool 
 		}
 	case m.id == t.id:
 		count = max(count, t.partitions)
-	case m.id == t.formerID:
+	case m.id == t.formerID && time.Since(t.replacedAt) < deletionGrace:
 		return false
 	default:
 		c.replaceTopic(name, t, count)
@@ -107,7 +111,10 @@ func (c *Consumer) applyTopic(name string, t *topicState, m topicMetadata) bool 
 	known := t.partitions
 	t.id = m.id
 	t.partitions = count
-	t.missingSince = time.Time{}
+	if !t.missingSince.IsZero() {
+		t.missingSince = time.Time{}
+		c.commit.fire()
+	}
 	if !c.isMember() && c.o.Ends == nil && slices.Contains(c.o.Topics, name) {
 		for tp := (TopicPartition{name, known}); tp.Partition < count; tp.Partition++ {
 			if c.partitions[tp] == nil {
@@ -120,7 +127,7 @@ func (c *Consumer) applyTopic(name string, t *topicState, m topicMetadata) bool 
 
 // replaceTopic ends the ownership of a deleted topic's partitions, and begins that of the new topic's.
 func (c *Consumer) replaceTopic(name string, t *topicState, count int32) {
-	*t = topicState{formerID: t.id, interrupted: map[int32]int64{}}
+	*t = topicState{formerID: t.id, replacedAt: time.Now(), interrupted: map[int32]int64{}}
 	for _, tp := range slices.Collect(maps.Keys(c.partitions)) {
 		if tp.Topic != name {
 			continue
@@ -143,7 +150,7 @@ func (c *Consumer) applyLeader(p *partition, m topicMetadata) {
 	}
 	if m.err != nil {
 		p.leader.id = -1
-		p.err = m.err
+		p.setErr(m.err)
 		return
 	}
 	current := m.leaders[p.Partition]
@@ -157,7 +164,7 @@ func (c *Consumer) applyLeader(p *partition, m topicMetadata) {
 		}
 	}
 	if p.leader = current; current.id < 0 {
-		p.err = kerr.LeaderNotAvailable
+		p.setErr(kerr.LeaderNotAvailable)
 	}
 }
 
