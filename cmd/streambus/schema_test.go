@@ -112,7 +112,7 @@ func TestSchemaEncodingInProduceAndConsume(t *testing.T) {
 	c.ok("consume avro -e --offset 2 --decode key --format %k=%s", "", `{"city":"Graz"}=plain`)
 	c.expect("consume avro -e --decode value", "", exitFailed, value+" streambus: decode the value of avro, partition 0, offset 2: no schema id")
 	must(t, "", "topic", "create", "checked", "--config=confluent.value.schema.validation=true", c.bootstrap)
-	c.expect("produce checked --value-subject avro-value", value, exitFailed, "schema id")
+	c.expect("produce checked --value-subject avro-value", value, exitFailed, "is not registered under the value subject")
 	c.ok("produce json --value-subject json-value", "\n"+value+"\n \r\n"+value+"\n\n", "")
 	c.ok("consume json -e --offset 2 --decode value --format %o;", "", "2;3;")
 	c.expect("produce json --value-subject json-value", "\n{", exitFailed, "record 2 of the input")

@@ -151,7 +151,6 @@ func recreateWithLag(c *cluster) (lag func()) {
 	c.check(errors.Join(err, c.DeleteTopic("a"), c.CreateTopic("a", 1, nil)))
 	return func() {
 		c.ControlKey(int16(kmsg.Metadata), func(r kmsg.Request) (kmsg.Response, error, bool) {
-			outdated.Version = r.GetVersion()
 			return outdated, nil, len(r.(*kmsg.MetadataRequest).Topics) > 0
 		})
 	}
