@@ -100,6 +100,8 @@ var gateTests = []string{
 	"TestCompanyLogins/browser",
 
 	// REST, gRPC, metrics, Kafka's tools and the built-in ones
+	"TestDeliveryContract",
+	"TestDeliveryCheckerFindsEachViolation",
 	"TestTheCurlLinesOfTheManualWork",
 	"TestTheExamplesOfGRPCWork/Go",
 	"TestClientsPushTheirMetrics",
