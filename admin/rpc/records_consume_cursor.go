@@ -50,14 +50,14 @@ func (f *cursorForm) forward() error {
 		if err != nil {
 			return err
 		}
-		if polled.Event != nil && polled.Event.Kind == delivery.Revoking && f.awaitsAcknowledgement() {
-			break // the partitions move when the next call has committed the cursor
-		}
 		if len(polled.Records) > 0 || polled.Skip != nil {
 			f.expectAcknowledgement()
 		}
 		if err := f.send(polled); err != nil {
 			return err
+		}
+		if polled.Event != nil && polled.Event.Kind == delivery.Revoking && f.awaitsAcknowledgement() {
+			break // the partitions move when the next call has committed the cursor
 		}
 		if !polled.Empty() {
 			f.cursorDue = true

@@ -307,8 +307,12 @@ func TestCursorIsCommittedBeforeItsPartitionsMove(t *testing.T) {
 		c.drain(second, settle)
 		c.expectCommitted(0, 0)
 		first = c.resume(cursor)
-		if a, b := c.drain(first, settle), c.drain(second, settle); len(a.offsets)+len(b.offsets) > 0 || len(second.Assignment()) != 1 {
-			t.Errorf("the first member got %+v, and the second %+v", a, b)
+		a, b := c.drain(first, settle), c.drain(second, settle)
+		if len(a.offsets)+len(b.offsets) > 0 || len(second.Assignment()) != 1 {
+			t.Fatalf("the first member got %+v, and the second %+v", a, b)
+		}
+		if lost := a.events[Revoked]; len(lost) != 1 || lost[0].TopicPartition != second.Assignment()[0] || lost[0].Offset != 10 {
+			t.Errorf("revoked: %v", lost)
 		}
 		c.expectCommitted(10, 10)
 	})

@@ -1,8 +1,6 @@
 package delivery
 
 import (
-	"cmp"
-	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -22,15 +20,29 @@ import (
 //	version (1), CRC of the group's name, member id, instance id, generation, CRC of the topics (0: a rebalance is due), number of topics
 //	for each topic: name, id (16 bytes), number of partitions
 //	for each partition: number, committed offset, distance from there, leader epoch
+//	number of assigned topics; for each: CRC of its name, CRC of its id, bitmap of the partitions
 //	CRC of all of the above
 type Cursor struct {
 	Positions []Position
 	group     uint32
 	member    memberIdentity
 	topics    uint32
+	assigned  []assignedTopic // of a static member, unless they exceed maxAssignedBytes
 }
 
-const cursorVersion = 1
+// assignedTopic lets the next Consumer report what the member has lost in between.
+type assignedTopic struct {
+	name, id   uint32 // CRCs
+	partitions []byte
+}
+
+const (
+	cursorVersion = 1
+	// maxAssignedBytes keeps a cursor short enough for an HTTP header. It allows about 200 topics, or 16,000 partitions.
+	maxAssignedBytes = 2 << 10
+)
+
+func checksum(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 // Instance returns the group.instance.id of the cursor's member, which is empty unless that is static.
 func (c *Cursor) Instance() string { return c.member.instance }
@@ -40,13 +52,46 @@ func (c *Consumer) Cursor() *Cursor {
 	member := c.identity()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cursor := &Cursor{Positions: c.positions(), group: crc32.ChecksumIEEE([]byte(c.o.Group)), member: member}
-	cursor.Positions = slices.AppendSeq(cursor.Positions, maps.Values(c.member.resumed))
+	cursor := &Cursor{Positions: c.positions(), group: checksum(c.o.Group), member: member}
+	for _, at := range c.member.resumed {
+		if at.Offset > at.origin.committed {
+			cursor.Positions = append(cursor.Positions, at)
+		}
+	}
+	if member.instance != "" {
+		cursor.assigned = c.assignedTopics()
+	}
 	sortPositions(cursor.Positions)
 	if c.member.joined {
 		cursor.topics = c.topicsChecksum()
 	}
 	return cursor
+}
+
+func (c *Consumer) assignedTopics() (list []assignedTopic) {
+	bitmaps := map[string][]byte{}
+	add := func(tp TopicPartition) {
+		bitmap := bitmaps[tp.Topic]
+		bitmap = append(bitmap, make([]byte, max(0, int(tp.Partition)/8+1-len(bitmap)))...)
+		bitmap[tp.Partition/8] |= 1 << (tp.Partition % 8)
+		bitmaps[tp.Topic] = bitmap
+	}
+	for tp, p := range c.partitions {
+		if p.positioned() {
+			add(tp)
+		}
+	}
+	for tp := range c.member.resumed {
+		add(tp)
+	}
+	size := 0
+	for name, bitmap := range bitmaps {
+		list = append(list, assignedTopic{checksum(name), crc32.ChecksumIEEE(c.topics[name].id[:]), bitmap})
+		if size += 2*crc32.Size + 1 + len(bitmap); size > maxAssignedBytes {
+			return nil
+		}
+	}
+	return list
 }
 
 // topicsChecksum covers what the assignment depends on, apart from the members.
@@ -85,6 +130,10 @@ func (c *Cursor) String() string {
 			data = kbin.AppendVarint(data, at.origin.epoch)
 		}
 	}
+	data = kbin.AppendVarint(data, int32(len(c.assigned)))
+	for _, t := range c.assigned {
+		data = kbin.AppendVarintBytes(kbin.AppendUint32(kbin.AppendUint32(data, t.name), t.id), t.partitions)
+	}
 	return base64.RawURLEncoding.EncodeToString(kbin.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
 
@@ -115,92 +164,14 @@ func ParseCursor(text, group string) (*Cursor, error) {
 			c.Positions = append(c.Positions, at)
 		}
 	}
+	for topics := r.Varint(); topics > 0 && r.Ok(); topics-- {
+		c.assigned = append(c.assigned, assignedTopic{r.Uint32(), r.Uint32(), r.VarintBytes()})
+	}
 	if r.Complete() != nil || len(r.Src) > 0 {
 		return nil, errMalformedCursor
 	}
-	if c.group != crc32.ChecksumIEEE([]byte(group)) {
+	if c.group != checksum(group) {
 		return nil, errors.New("it belongs to another group")
 	}
 	return c, nil
-}
-
-// continues reports whether a position of a cursor follows from the group's offset. If not, the offset was reset or has passed it.
-func (at Position) continues(committed int64) bool {
-	return at.origin.committed <= committed && committed < at.Offset
-}
-
-// resume commits the cursor of ConsumerOptions.Resume.
-//
-// The commit precedes the join, which may give partitions to other members, and so has the previous Consumer's identity. The coordinator
-// rejects it if that member has lost them already. The cursor then applies only to the partitions that this member gets (resumedOffset).
-func (c *Consumer) resume(ctx context.Context) error {
-	cursor := c.o.Resume
-	var list []lookup
-	resumed := map[TopicPartition]Position{}
-	c.mu.Lock()
-	for _, at := range cursor.Positions {
-		switch t := c.topics[at.Topic]; {
-		case t == nil || t.partitions == 0:
-		case t.id == at.origin.topicID:
-			list = append(list, lookup{TopicPartition: at.TopicPartition, topicID: t.id})
-			resumed[at.TopicPartition] = at
-		default:
-			if t.interrupted == nil {
-				t.interrupted = map[int32]int64{}
-			}
-			t.interrupted[at.Partition] = at.Offset
-			t.watchedFrom = 0
-		}
-	}
-	c.member.rebalance = cursor.topics != c.topicsChecksum()
-	c.mu.Unlock()
-	var commits []*pendingCommit
-	for tp, committed := range c.fetchCommitted(ctx, list) {
-		at, ok := resumed[tp]
-		if !ok {
-			continue
-		}
-		if committed.err != nil {
-			return partitionError(tp, committed.err)
-		}
-		if at.continues(committed.offset) {
-			commits = append(commits, &pendingCommit{TopicPartition: tp, checkpoint: checkpoint{offset: at.Offset, epoch: at.origin.epoch}, topicID: at.origin.topicID})
-		} else {
-			delete(resumed, tp)
-		}
-	}
-	if len(commits) > 0 && cursor.member.id != "" {
-		if err := c.commitResumed(ctx, commits, resumed); err != nil {
-			return err
-		}
-	}
-	c.mu.Lock()
-	c.member.resumed = resumed
-	c.mu.Unlock()
-	return nil
-}
-
-// commitResumed removes the positions that it has stored from resumed.
-func (c *Consumer) commitResumed(ctx context.Context, commits []*pendingCommit, resumed map[TopicPartition]Position) (err error) {
-	c.commitAs(ctx, c.o.Resume.member, commits)
-	var stored []Position
-	for _, commit := range commits {
-		if commit.err == nil {
-			stored = append(stored, resumed[commit.TopicPartition])
-			delete(resumed, commit.TopicPartition)
-		} else if !isPermanent(commit.err) {
-			err = cmp.Or(err, fmt.Errorf("commit the cursor: %w", commit.err))
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.notify(Committed, stored)
-	return err
-}
-
-// resumedOffset returns a partition's position in ConsumerOptions.Resume, if that is still to be committed.
-func (c *Consumer) resumedOffset(p *partition) (offset int64, ok bool) {
-	at, ok := c.member.resumed[p.TopicPartition]
-	delete(c.member.resumed, p.TopicPartition)
-	return at.Offset, ok && at.origin.topicID == p.topicID && at.continues(p.committed)
 }

@@ -8,7 +8,7 @@
 //
 // For the consumer, read consumer.go and then partition.go, which has the life cycle of a position. topics.go follows the metadata,
 // positions.go finds where to read, fetch.go and fetch_session.go read, group.go hands partitions over, and commit.go stores offsets.
-// cursor.go lets a member continue in another process.
+// cursor.go and resume.go let a member continue in another process.
 //
 // For the producer, read producer.go and then producer_partition.go, which has the rules for retries. producer_topic.go routes,
 // producer_request.go sends, and batch.go encodes.

@@ -24,7 +24,7 @@ type memberState struct {
 	progress int  // counts the confirmations of records that were delivered before the running revocation
 	// rebalance makes the member join once more. A static member's return causes no rebalance by itself.
 	rebalance bool
-	resumed   map[TopicPartition]Position // of ConsumerOptions.Resume, until their partitions are positioned
+	resumed   map[TopicPartition]Position // the previous Consumer's partitions, until they are positioned or lost
 }
 
 // rebalanceTimeout is the default of Kafka's max.poll.interval.ms.
