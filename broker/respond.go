@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"os"
@@ -572,7 +573,7 @@ func (c *conn) noteWriteProgress() { c.sendingSince.Store(c.s.env.Clock.Now().Un
 
 // peerError returns errPeerClosed, which is not logged as a warning, if a write failed because the connection ended.
 func peerError(err error) error {
-	for _, ended := range []error{net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET, os.ErrDeadlineExceeded} {
+	for _, ended := range []error{net.ErrClosed, io.ErrClosedPipe, syscall.EPIPE, syscall.ECONNRESET, os.ErrDeadlineExceeded} {
 		if errors.Is(err, ended) {
 			return errPeerClosed
 		}
