@@ -54,8 +54,8 @@ func TestRESTProxyProducesAndConsumes(t *testing.T) {
 		}
 		u.expect("GET "+one+"/subscription", "", 200, `{"topics":["jsontest"]}`)
 		u.expect("GET "+one+"/assignments", "", 200, `{"partitions":[{"topic":"jsontest","partition":0}]}`)
-		u.expect("POST "+one+"/offsets", `{"offsets":[]}`, 200, "[]") // commits nothing
-		u.expect("GET "+one+"/offsets", `{"partitions":[{"topic":"jsontest","partition":0}]}`, 200, `"offset":0`) // the first position
+		u.expect("POST "+one+"/offsets", `{"offsets":[]}`, 200, "[]")                                              // commits nothing
+		u.expect("GET "+one+"/offsets", `{"partitions":[{"topic":"jsontest","partition":0}]}`, 200, `"offset":0`)  // the first position
 		u.expect("POST "+one+"/offsets", `{"offsets":[{"topic":"jsontest","partition":0,"offset":0}]}`, 200, "[]") // the record that was processed
 		u.expect("GET "+one+"/offsets", `{"partitions":[{"topic":"jsontest","partition":0}]}`, 200, `"offset":1`)
 		u.expect("POST "+one+"/positions/beginning", `{"partitions":[{"topic":"jsontest","partition":0}]}`, 204, "")
