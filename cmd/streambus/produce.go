@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -78,15 +79,17 @@ The command stops at the first record that does not match.`,
 		if c.Flags().Changed("timeout") && !c.Flags().Changed("delivery-timeout") && a.timeout > 0 {
 			o.Timeout = a.timeout
 		}
+		var outputErr error
 		if report {
 			enc := json.NewEncoder(a.out)
-			o.PerRecord = func(r cli.ProducedRecord) { _ = enc.Encode(r) }
+			o.PerRecord = func(r cli.ProducedRecord) { outputErr = cmp.Or(outputErr, enc.Encode(r)) }
 		}
 		if o.Serialize, err = serializer(c.Context(), a.target()); err != nil {
 			return err
 		}
 		o.SkipBlank = !o.EmptyAsNull && (c.Flags().Changed("value-subject") || o.Serialize != nil && o.KeySeparator != "")
-		return a.produce(o, file, f)
+		err = a.produce(o, file, f)
+		return errors.Join(err, outputErr)
 	}
 	return c
 }
