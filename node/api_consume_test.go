@@ -190,7 +190,7 @@ func TestAcknowledgedConsumeCommitsOnlyAcknowledgedRecords(t *testing.T) {
 func TestClientThatStopsReadingLosesItsPartitions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		u := startJobs(t, 1, 5000)
-		startWorker(u, &v1.ConsumeRequest{Delivery: "acknowledged", Window: 5000, AckTimeoutSeconds: 10})
+		startWorker(u, &v1.ConsumeRequest{Delivery: "acknowledged", Window: 5000, AckTimeoutSeconds: 10, InstanceId: "one"})
 		time.Sleep(5 * time.Second)
 		startWorker(u, &v1.ConsumeRequest{Delivery: "acknowledged"}).receive(20*time.Second).expect(t, 0, 500)
 	})
@@ -223,10 +223,14 @@ func TestConsumeHandsPartitionsOver(t *testing.T) {
 				kept := first.receive(3 * time.Second)
 				kept.expect(t, 10, 5)
 				second.receive(3*time.Second).expect(t, 10, 5)
-				first.send(commit(12))
-				first.send(commit(3))
 				want := []int64{10, 10}
 				want[kept.records[0].GetPartition()] = 12
+				late := commit(12)
+				if name == "acknowledged" { // it rejects an offset that the stream has not reached
+					late.Commit[1-kept.records[0].GetPartition()].Offset = 10
+				}
+				first.send(late)
+				first.send(commit(3))
 				expectOffsets(u, want...)
 			})
 		})
@@ -259,10 +263,11 @@ func TestUnacknowledgedConsumeFollowsItsClient(t *testing.T) {
 		w.disconnect()
 		expectOffsets(u, 10_000)
 
+		addJobs(u, 0, 995)
 		w = startWorker(u, &v1.ConsumeRequest{}) // a client that never stays long still advances
-		w.receive(2*time.Second).expect(t, 10_000, 5)
+		w.receive(2*time.Second).expect(t, 10_000, 1000)
 		w.disconnect()
-		expectOffsets(u, 10_005)
+		expectOffsets(u, 11_000)
 	})
 }
 
@@ -395,6 +400,21 @@ func TestCursorConfirmsThePreviousResponse(t *testing.T) {
 	})
 }
 
+func TestThrottledMemberKeepsItsSession(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		u := startJobs(t, 1, 8000)
+		u.must("PATCH /v1/quotas", `{"defaultClientId":true,"set":{"consumer_byte_rate":20000}}`)
+		response := u.must("POST /v1/groups/workers/records?topics=jobs&delivery=cursor&window=1&ackTimeoutSeconds=6", "")
+		for range 3 { // each request fetches much more than its window
+			cursors := regexp.MustCompile(`"cursor":"(.*)"`).FindAllStringSubmatch(response, -1)
+			response = u.must("POST /v1/groups/workers/records?topics=jobs&window=1&ackTimeoutSeconds=6&cursor="+cursors[len(cursors)-1][1], "")
+			if strings.Contains(response, "revoked") || !strings.Contains(response, `"value"`) {
+				t.Fatal(response)
+			}
+		}
+	})
+}
+
 func TestCursorClientSeesNewPartitions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		u := startJobs(t, 1, 1)
@@ -422,6 +442,11 @@ func TestInvalidConsumeRequestsAreRejected(t *testing.T) {
 		} {
 			u.expect("POST /v1/groups/workers/records?topics=jobs&"+query, "", 400, text)
 		}
+		w := startWorker(u, &v1.ConsumeRequest{Delivery: "acknowledged"})
+		w.receive(5 * time.Second)
+		w.send(&v1.ConsumeRequest{Commit: []*v1.CommitOffset{{Topic: "jobs", Offset: 2}}})
+		w.expectEnd("INVALID_REQUEST", false)
+		expectOffsets(u, 0)
 		newer := &v1.ConsumeRequest{}
 		newer.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
 		startWorker(u, newer).expectEnd("INVALID_REQUEST", false)

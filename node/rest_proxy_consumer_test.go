@@ -277,7 +277,7 @@ func TestRESTProxyReplacesStalledMember(t *testing.T) {
 		a.poll("timeout=20000")
 		b := u.subscriber("b", fromEarliest)
 		got := 0
-		for end := time.Now().Add(7 * time.Minute); got < 2 && time.Now().Before(end); {
+		for end := time.Now().Add(90 * time.Second); got < 2 && time.Now().Before(end); {
 			a.partitions() // keeps the instance, but confirms nothing
 			got += len(b.poll("timeout=10000"))
 		}
@@ -286,6 +286,13 @@ func TestRESTProxyReplacesStalledMember(t *testing.T) {
 		}
 		a.post("/offsets", offsetList("offsets", 0, 0), 409, "40903")
 		a.post("/offsets", "", 409, "was lost after the last poll")
+		for end := time.Now().Add(time.Minute); len(a.partitions()) == 0 && time.Now().Before(end); {
+			a.poll("timeout=1000")
+			b.poll("timeout=1000")
+		}
+		if len(a.partitions()) != 1 {
+			t.Error("the member has not returned to the group")
+		}
 	})
 }
 

@@ -22,6 +22,10 @@ import (
 const (
 	commitInterval = 100 * time.Millisecond // the minimum between automatic commits
 	closeTimeout   = 5 * time.Second        // for the last commit, and for leaving the group
+	// handoverTimeout is how long a rebalance waits for a client with uncommitted records. It is Kafka's default session timeout, for
+	// which a crashed consumer holds up its group too.
+	handoverTimeout = 45 * time.Second
+	patternRefresh  = time.Minute // how often a subscription by pattern looks for new topics
 	// settleTimeout is how long a request waits for the previous response to be written. A client that sends it earlier has abandoned that.
 	settleTimeout = 5 * time.Second
 )
@@ -103,18 +107,23 @@ func (c *consumer) start(ctx context.Context, size int, o delivery.ConsumerOptio
 		// The Java consumer's defaults, in its order. Members of earlier releases support only cooperative-sticky.
 		own = append(own, delivery.Balancers(delivery.Balancer("range"), delivery.Balancer("cooperative-sticky")))
 	}
+	if o.Regex {
+		own = append(own, kgo.MetadataMaxAge(patternRefresh))
+	}
 	o.Connect = func(_ context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(target.Client.Opts(), opts, own)...)
 	}
 	o.Group = c.key.group
 	o.Start.Latest = !c.settings.fromStart
 	o.ReadCommitted = c.settings.readCommitted
+	o.ConfirmTimeout = handoverTimeout
+	o.LeaveIfStalled = true
 	o.CommitInterval = commitInterval
 	o.Timeout = target.Timeout
 	o.Memory = s.memory
 	if s.Consumer, err = delivery.NewConsumer(ctx, o); err != nil {
 		c.server.subscribed.Release(c.key.owner, size)
-		return unprocessable("%v", err)
+		return err
 	}
 	c.reading = s
 	return nil

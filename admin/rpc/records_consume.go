@@ -307,13 +307,17 @@ func skipMessage(s *delivery.Skip) *v1.SkippedOffsets {
 }
 
 // receiveAcknowledgements confirms what the client sends until it ends the stream, and then ends the call.
-func (c *consumeCall) receiveAcknowledgements(received func()) {
+func (c *consumeCall) receiveAcknowledgements(check func(*v1.ConsumeRequest) error, received func()) {
 	for {
 		req, err := c.stream.Receive()
+		if errors.Is(err, io.EOF) {
+			err = delivery.ErrEnd
+		}
+		if err == nil {
+			err = check(req)
+		}
 		if err == nil {
 			err = c.acknowledge(req)
-		} else if errors.Is(err, io.EOF) {
-			err = delivery.ErrEnd
 		}
 		if err != nil {
 			c.cancel(err)
@@ -327,9 +331,6 @@ func (c *consumeCall) acknowledge(req *v1.ConsumeRequest) error {
 	if len(req.Commit) == 0 && req.Cursor == "" {
 		return invalid("cursor or commit: required in every request after the first")
 	}
-	if other := otherField(req); other != "" && !c.req.ManualCommit { // such clients may repeat their first request's fields
-		return invalid("%s: allowed only in the first request", other)
-	}
 	var positions []delivery.Position
 	if req.Cursor != "" {
 		cursor, err := delivery.ParseCursor(req.Cursor, c.req.Group)
@@ -342,21 +343,8 @@ func (c *consumeCall) acknowledge(req *v1.ConsumeRequest) error {
 		if at.Offset < 0 || at.Partition < 0 || at.Topic == "" {
 			return invalid("commit: invalid position: topic %.60q, partition %d, offset %d", at.Topic, at.Partition, at.Offset)
 		}
-		if !slices.Contains(c.req.Topics, at.Topic) && !c.req.ManualCommit {
-			return invalid("commit: the stream does not subscribe to topic %.60q", at.Topic)
-		}
 		positions = append(positions, delivery.Position{TopicPartition: delivery.TopicPartition{Topic: at.Topic, Partition: at.Partition}, Offset: at.Offset})
 	}
 	c.consumer.Confirm(positions...)
 	return nil
-}
-
-// otherField returns the name of a field that is set and is no acknowledgement, or "".
-func otherField(req *v1.ConsumeRequest) string {
-	for f := range req.ProtoReflect().Range {
-		if f.Name() != "cursor" && f.Name() != "commit" {
-			return f.JSONName()
-		}
-	}
-	return ""
 }

@@ -1,10 +1,13 @@
 package rpc
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -19,12 +22,17 @@ type acknowledgedForm struct {
 	delivered    atomic.Int64 // records
 	acknowledged atomic.Bool  // since the last check
 	skipPending  atomic.Bool  // no acknowledgement has arrived since a skip was sent
+	timedOut     atomic.Bool
+
+	mu      sync.Mutex
+	reached map[delivery.TopicPartition]int64 // the highest offset that the client may commit
 }
 
 func (f *acknowledgedForm) run() error {
 	f.consumer.SetWindow(int(f.req.Window))
 	f.spacing.Store(1)
-	go f.receiveAcknowledgements(func() {
+	f.reached = map[delivery.TopicPartition]int64{}
+	go f.receiveAcknowledgements(f.check, func() {
 		f.acknowledged.Store(true)
 		f.skipPending.Store(false)
 	})
@@ -44,6 +52,7 @@ func (f *acknowledgedForm) run() error {
 }
 
 func (f *acknowledgedForm) forward(polled delivery.Polled) error {
+	f.noteReached(polled)
 	f.delivered.Add(int64(len(polled.Records)))
 	if polled.Skip != nil {
 		f.skipPending.Store(true)
@@ -58,6 +67,48 @@ func (f *acknowledgedForm) forward(polled delivery.Polled) error {
 		return f.sendDueCursor()
 	}
 	return nil
+}
+
+func (f *acknowledgedForm) noteReached(polled delivery.Polled) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	reach := func(tp delivery.TopicPartition, offset int64) { f.reached[tp] = max(f.reached[tp], offset) }
+	switch {
+	case len(polled.Records) > 0:
+		last := polled.Records[len(polled.Records)-1]
+		reach(delivery.TopicPartition{Topic: last.Topic, Partition: last.Partition}, last.Offset+1)
+	case polled.Skip != nil:
+		reach(polled.Skip.TopicPartition, polled.Skip.To)
+	case polled.Event != nil:
+		for _, at := range polled.Event.Positions {
+			reach(at.TopicPartition, at.Offset)
+		}
+	}
+}
+
+// check rejects a later request that is more than an acknowledgement of what this stream has sent.
+func (f *acknowledgedForm) check(req *v1.ConsumeRequest) error {
+	for field := range req.ProtoReflect().Range {
+		if field.Name() != "cursor" && field.Name() != "commit" {
+			return invalid("%s: allowed only in the first request", field.JSONName())
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, at := range req.Commit {
+		if reached, ok := f.reached[delivery.TopicPartition{Topic: at.Topic, Partition: at.Partition}]; !ok || at.Offset > reached {
+			return invalid("commit: this stream has not reached offset %d of topic %.60q, partition %d", at.Offset, at.Topic, at.Partition)
+		}
+	}
+	return nil
+}
+
+// close also removes a static member that has timed out, so that its partitions move at once.
+func (f *acknowledgedForm) close(ctx context.Context) error {
+	if f.timedOut.Load() {
+		return f.consumer.Leave(ctx)
+	}
+	return f.consumer.Close(ctx)
 }
 
 func (f *acknowledgedForm) sendDueCursor() error {
@@ -128,6 +179,7 @@ func (f *acknowledgedForm) watch() {
 		if f.acknowledged.Swap(false) || unconfirmed == 0 {
 			progress = time.Now()
 		} else if time.Since(progress) >= f.ackTimeout() {
+			f.timedOut.Store(true)
 			f.cancel(kafkaproto.ErrRequestTimedOut.With("%d records were not acknowledged within %s, so the member has left its group: "+
 				"send each cursor back, or raise ackTimeoutSeconds", unconfirmed, f.ackTimeout()))
 		}

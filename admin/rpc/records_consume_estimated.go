@@ -18,7 +18,8 @@ import (
 //   - More than clientBufferBytes were written after it, so it has left the client's buffers.
 //   - It is settleTime old, and the client keeps up. Each write that had to wait postpones this by twice its duration.
 //   - The stream has reached its requested end.
-//   - The client has kept up, but disconnects before any of the above. It would otherwise get the same records for ever.
+//   - The client has never stalled, but disconnects before any of the above. It would otherwise get the same records for ever. That
+//     covers the records that are minAge old, and at least the first defaultWindow.
 type estimatedForm struct {
 	*consumeCall
 	bytes int64 // written
@@ -27,7 +28,7 @@ type estimatedForm struct {
 	marks        []sentMark
 	holdUntil    time.Time
 	writingSince time.Time     // zero unless a write is running
-	waited       time.Duration // in all writes
+	longestWait  time.Duration // of a write
 	advanced     bool
 	first        []delivery.Position // after at most defaultWindow records
 }
@@ -44,7 +45,8 @@ const (
 	settleTime        = 5 * time.Second
 	markBytes         = 1 << 20
 	messageBytes      = 24                     // of a record's message, apart from its topic, key, value and headers
-	keepingUp         = 500 * time.Millisecond // in all writes of a stream that ends early
+	stallTime         = 500 * time.Millisecond // of a write
+	minAge            = time.Second
 )
 
 func (f *estimatedForm) run() error {
@@ -86,7 +88,7 @@ func (f *estimatedForm) write(write func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.writingSince = time.Time{}
-	f.waited += now.Sub(began)
+	f.longestWait = max(f.longestWait, now.Sub(began))
 	if err != nil {
 		return err
 	}
@@ -120,12 +122,17 @@ func (f *estimatedForm) mark(now time.Time) {
 
 func (f *estimatedForm) close(ctx context.Context) error {
 	f.mu.Lock()
-	waited := f.waited
+	waited := f.longestWait
 	if !f.writingSince.IsZero() {
-		waited += time.Since(f.writingSince)
+		waited = max(waited, time.Since(f.writingSince))
 	}
-	if !f.advanced && waited < keepingUp && !errors.Is(context.Cause(f.ctx), errStopping) {
+	if !f.advanced && waited < stallTime && !errors.Is(context.Cause(f.ctx), errStopping) {
 		f.consumer.Confirm(f.first...)
+		for _, mark := range f.marks {
+			if time.Since(mark.at) >= minAge {
+				f.consumer.Confirm(mark.positions...)
+			}
+		}
 	}
 	f.mu.Unlock()
 	return f.consumer.Close(ctx)

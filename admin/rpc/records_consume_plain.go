@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/internal/delivery"
 )
 
@@ -59,7 +60,7 @@ const minStall = time.Second
 func (f *manualForm) run() error {
 	f.window = defaultWindow
 	f.consumer.SetWindow(f.window)
-	go f.receiveAcknowledgements(f.committed)
+	go f.receiveAcknowledgements(func(*v1.ConsumeRequest) error { return nil }, f.committed)
 	for {
 		polled, err := f.poll(pollRecords, f.idle)
 		if err != nil {

@@ -31,13 +31,19 @@ func (c *Consumer) positions() (positions []Position) {
 	return positions
 }
 
+// maxEarly limits the confirmations that wait for the first assignment.
+const maxEarly = 10_000
+
 // Confirm reports that the records before the positions are processed, so that they will be committed. It never moves an offset
-// backwards, and has no effect on a partition that the consumer does not own.
+// backwards, and has no effect on a partition that the consumer does not own. Before the first assignment, it waits for that.
 func (c *Consumer) Confirm(positions ...Position) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, at := range positions {
 		p := c.partitions[at.TopicPartition]
+		if early := c.isMember() && c.member.id == "" || p != nil && !p.positioned(); early && at.origin == nil && len(c.member.early) < maxEarly {
+			c.member.early[at.TopicPartition] = max(c.member.early[at.TopicPartition], at.Offset)
+		}
 		if p == nil || !p.positioned() || at.Offset <= p.confirmed.offset {
 			continue
 		}
@@ -281,9 +287,10 @@ func (c *Consumer) applyCommitted(commits []*pendingCommit) {
 		p.commitErr = nil
 		p.dirty = p.confirmed != commit.checkpoint
 		if p.state == needsStore && c.isCurrent(p, p.version) {
-			p.state = fetchable
 			p.setErr(nil)
-			positioned = append(positioned, p)
+			if c.begin(p, p.next, -1); p.positioned() { // unless a confirmation has arrived during this commit
+				positioned = append(positioned, p)
+			}
 		} else if p.positioned() && !p.lost {
 			stored = append(stored, p.position(commit.offset))
 		}

@@ -62,6 +62,8 @@ type ConsumerOptions struct {
 	CommitInterval time.Duration
 	// ConfirmTimeout ends a revocation after this long without a confirmation. The client's RebalanceTimeout always ends it.
 	ConfirmTimeout time.Duration
+	// LeaveIfStalled makes a member leave its group until its next poll, if a revocation times out without any poll.
+	LeaveIfStalled bool
 	// Timeout limits each lookup, and how long a consumer with Ends waits for a failing partition. 0 selects 30 s.
 	Timeout time.Duration
 	Memory  Memory // may be nil
@@ -114,7 +116,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 	o.ReadOnly = o.ReadOnly || o.Group == ""
 	c := &Consumer{
 		o: o, lookUp: newTrigger(), commit: newTrigger(), committing: make(chan struct{}, 1), window: math.MaxInt,
-		partitions: map[TopicPartition]*partition{}, topics: map[string]*topicState{}, member: memberState{assigned: map[TopicPartition]bool{}},
+		partitions: map[TopicPartition]*partition{}, topics: map[string]*topicState{}, member: memberState{assigned: map[TopicPartition]bool{}, early: map[TopicPartition]int64{}},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	opts := []kgo.Opt{kgo.WithContext(c.ctx), kgo.FetchMaxWait(defaultFetchWait)}
@@ -134,7 +136,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 		c.add(tp)
 	}
 	c.mu.Unlock()
-	if c.isMember() && !o.Regex {
+	if c.isMember() {
 		if err := c.subscribe(ctx); err != nil {
 			c.Suspend()
 			return nil, err
@@ -194,6 +196,10 @@ func (c *Consumer) TryPoll(limit int) (Polled, error) {
 
 func (c *Consumer) poll(limit int) (Polled, error) {
 	c.lastPolled = chunk{}
+	if c.member.polled = true; c.member.away {
+		c.member.away = false
+		c.changed.broadcast()
+	}
 	if len(c.notices) > 0 {
 		notice := c.notices[0]
 		c.notices = c.notices[1:]
@@ -315,7 +321,7 @@ func (c *Consumer) finished() bool {
 		return false
 	}
 	for _, p := range c.partitions {
-		if !p.positioned() || p.next < p.end {
+		if !p.fetchedAll() || p.next < p.end {
 			return false
 		}
 	}

@@ -339,6 +339,58 @@ func TestCursorOutlivesItsSessionButNotAReset(t *testing.T) {
 	}
 }
 
+func TestNewPartitionsAndTopicsAreReadFromTheirBeginning(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 1, nil))
+		c.fill("a", 0, 3)
+		member := c.member(Start{Latest: true}, kgo.InstanceID("one"))
+		matching := c.consumer(ConsumerOptions{Group: "h", Topics: []string{"^[ab]$"}, Regex: true, Start: Start{Latest: true}})
+		c.drain(member, settle)
+		text := member.Cursor().String()
+		member.Suspend()
+		req := kmsg.NewPtrCreatePartitionsRequest()
+		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 2}}
+		_, err := req.RequestWith(t.Context(), matching.Client())
+		c.check(errors.Join(err, c.CreateTopic("b", 3, nil)))
+		c.fill("a", 1, 4)
+		c.fill("b", 2, 5)
+		cursor, err := ParseCursor(text, "g")
+		c.check(err)
+		member = c.consumer(ConsumerOptions{Group: "g", Topics: []string{"a"}, Start: Start{Latest: true}, Resume: cursor}, kgo.InstanceID("one"))
+		c.drain(member, settle).expect(t, 1, 0, 4)
+		got := c.drain(matching, 10*time.Minute)
+		got.expect(t, 0, 0, 0)
+		got.expect(t, 1, 0, 4)
+		got.expect(t, 2, 0, 5)
+	})
+}
+
+func TestFiniteConsumerReportsAnOffsetBeyondTheLog(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 1, nil))
+		c.fill("a", 0, 10)
+		c.check(c.consumer(ConsumerOptions{Group: "g", Partitions: map[TopicPartition]int64{{"a", 0}: FromGroup}}).Commit(t.Context(), at(0, 15)))
+		member := c.consumer(ConsumerOptions{Group: "g", Topics: []string{"a"}, UntilEnd: true})
+		if polled, err := member.Poll(t.Context(), 100); err != nil || polled.Skip == nil || polled.Skip.Reason != Truncated {
+			t.Fatal(polled, err)
+		}
+		if polled, err := member.Poll(t.Context(), 100); err != nil || len(polled.Records) != 10 {
+			t.Fatal(polled, err)
+		}
+	})
+}
+
+func TestConfirmationBeforeTheFirstAssignmentCounts(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 1, nil))
+		c.fill("a", 0, 10)
+		member := c.member(Start{})
+		member.Confirm(at(0, 6))
+		c.drain(member, settle).expect(t, 0, 6, 10)
+		c.expectCommitted(6)
+	})
+}
+
 func TestInvalidCursorsAreRejected(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster) {
 		c.check(c.CreateTopic("a", 1, nil))

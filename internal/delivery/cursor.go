@@ -20,7 +20,8 @@ import (
 //	version (1), CRC of the group's name, member id, instance id, generation, CRC of the topics (0: a rebalance is due), number of topics
 //	for each topic: name, id (16 bytes), number of partitions
 //	for each partition: number, committed offset, distance from there, leader epoch
-//	number of assigned topics; for each: CRC of its name, CRC of its id, bitmap of the partitions
+//	number of subscribed topics
+//	for each: CRC of its name, CRC of its id, first partition that is read from its beginning, bitmap of the assigned ones
 //	CRC of all of the above
 type Cursor struct {
 	Positions []Position
@@ -30,15 +31,16 @@ type Cursor struct {
 	assigned  []assignedTopic // of a static member, unless they exceed maxAssignedBytes
 }
 
-// assignedTopic lets the next Consumer report what the member has lost in between.
+// assignedTopic lets the next Consumer report what the member has lost in between, and find the partitions that are new.
 type assignedTopic struct {
-	name, id   uint32 // CRCs
-	partitions []byte
+	name, id    uint32 // CRCs
+	watchedFrom int32  // see topicState
+	partitions  []byte
 }
 
 const (
 	cursorVersion = 1
-	// maxAssignedBytes keeps a cursor short enough for an HTTP header. It allows about 200 topics, or 16,000 partitions.
+	// maxAssignedBytes keeps a cursor short enough for an HTTP header. It allows about 150 topics, or 16,000 partitions.
 	maxAssignedBytes = 2 << 10
 )
 
@@ -85,9 +87,9 @@ func (c *Consumer) assignedTopics() (list []assignedTopic) {
 		add(tp)
 	}
 	size := 0
-	for name, bitmap := range bitmaps {
-		list = append(list, assignedTopic{checksum(name), crc32.ChecksumIEEE(c.topics[name].id[:]), bitmap})
-		if size += 2*crc32.Size + 1 + len(bitmap); size > maxAssignedBytes {
+	for name, t := range c.topics {
+		list = append(list, assignedTopic{checksum(name), crc32.ChecksumIEEE(t.id[:]), t.watchedFrom, bitmaps[name]})
+		if size += 2*crc32.Size + 2 + len(bitmaps[name]); size > maxAssignedBytes {
 			return nil
 		}
 	}
@@ -132,7 +134,8 @@ func (c *Cursor) String() string {
 	}
 	data = kbin.AppendVarint(data, int32(len(c.assigned)))
 	for _, t := range c.assigned {
-		data = kbin.AppendVarintBytes(kbin.AppendUint32(kbin.AppendUint32(data, t.name), t.id), t.partitions)
+		data = kbin.AppendUint32(kbin.AppendUint32(data, t.name), t.id)
+		data = kbin.AppendVarintBytes(kbin.AppendVarint(data, t.watchedFrom), t.partitions)
 	}
 	return base64.RawURLEncoding.EncodeToString(kbin.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
@@ -165,7 +168,7 @@ func ParseCursor(text, group string) (*Cursor, error) {
 		}
 	}
 	for topics := r.Varint(); topics > 0 && r.Ok(); topics-- {
-		c.assigned = append(c.assigned, assignedTopic{r.Uint32(), r.Uint32(), r.VarintBytes()})
+		c.assigned = append(c.assigned, assignedTopic{r.Uint32(), r.Uint32(), r.Varint(), r.VarintBytes()})
 	}
 	if r.Complete() != nil || len(r.Src) > 0 {
 		return nil, errMalformedCursor

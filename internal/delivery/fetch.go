@@ -20,6 +20,7 @@ type fetcher struct {
 	decompressor  kgo.Decompressor
 
 	sessions  map[int32]*fetchSession // by broker
+	throttled map[int32]bool          // brokers that enforce a quota
 	started   time.Time
 	busy      map[int32]bool // brokers with a request, or with a response in fetched
 	responded []int32        // those with a response in fetched
@@ -51,6 +52,7 @@ func newFetcher(client *kgo.Client, readCommitted bool) fetcher {
 		maxConcurrent: option[int](client, kgo.MaxConcurrentFetches),
 		decoding:      kgo.ProcessFetchPartitionOpts{DisableCRCValidation: option[bool](client, kgo.DisableFetchCRCValidation)},
 		decompressor:  option[kgo.Decompressor](client, kgo.WithDecompressor),
+		throttled:     map[int32]bool{},
 		busy:          map[int32]bool{},
 		received:      time.Now(),
 		started:       time.Now(),
@@ -161,7 +163,7 @@ func (c *Consumer) fetch() {
 		if now.Before(p.replicaUntil) {
 			broker = p.replica
 		}
-		if p.state == fetchable && broker >= 0 && !f.busy[broker] && !p.fetching && !p.revoking && p.fetchOffset < p.end && !now.Before(p.retryAt) {
+		if broker >= 0 && !f.busy[broker] && !f.throttled[broker] && p.wantsFetch(now) {
 			byBroker[broker] = append(byBroker[broker], p)
 		}
 	}
@@ -263,6 +265,9 @@ func (c *Consumer) fetchFrom(broker int32, session *fetchSession, req *kmsg.Fetc
 			c.applyFetched(t, now)
 		}
 	}
+	if resp != nil && resp.ThrottleMillis > 0 {
+		c.pauseBroker(broker, time.Duration(resp.ThrottleMillis)*time.Millisecond)
+	}
 	if len(f.fetched) == queued {
 		delete(f.busy, broker)
 	} else {
@@ -270,6 +275,18 @@ func (c *Consumer) fetchFrom(broker int32, session *fetchSession, req *kmsg.Fetc
 	}
 	c.changed.broadcast()
 	c.fetch()
+}
+
+// pauseBroker waits out a quota's throttle time. kgo would do so too, but it would hold up all requests to the broker, also heartbeats.
+func (c *Consumer) pauseBroker(broker int32, d time.Duration) {
+	c.fetcher.throttled[broker] = true
+	c.background.Go(func() {
+		sleep(c.ctx, d)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.fetcher.throttled, broker)
+		c.fetch()
+	})
 }
 
 // decode fills in the results. It reads only what never changes, so it runs without the lock.
@@ -323,6 +340,8 @@ func (c *Consumer) applyFetched(t *fetchTarget, now time.Time) {
 		p.replicaUntil = time.Time{}
 		p.retryAt = now.Add(retryBackoff)
 		c.lookUp.fire()
+	case p.unverified:
+		p.unverified = false
 	case t.end > t.offset:
 		f.received = now
 		p.fetchedAt = f.responses

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -15,11 +16,14 @@ import (
 
 // memberState is a Consumer's part in its group. Consumer.mu guards it.
 type memberState struct {
-	id       string                  // under which it got its partitions
-	assigned map[TopicPartition]bool // as the client sees it, which may have missed an expulsion
-	expelled bool                    // it has lost partitions that the client may still list
-	joined   bool                    // it has its assignment, and no rebalance is running
+	id       string                   // under which it got its partitions
+	assigned map[TopicPartition]bool  // as the client sees it, which may have missed an expulsion
+	expelled bool                     // it has lost partitions that the client may still list
+	early    map[TopicPartition]int64 // confirmed before the partitions were positioned
+	joined   bool                     // it has its assignment, and no rebalance is running
 	closing  bool
+	polled   bool // since the running revocation began
+	away     bool // it has left until the next poll
 	released bool // the running revocation need not wait
 	progress int  // counts the confirmations of records that were delivered before the running revocation
 	// rebalance makes the member join once more. A static member's return causes no rebalance by itself.
@@ -51,10 +55,14 @@ func (c *Consumer) groupOptions() []kgo.Opt {
 }
 
 // subscribe joins the group, after the steps that must precede that.
-func (c *Consumer) subscribe(ctx context.Context) (err error) {
+func (c *Consumer) subscribe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
-	if c.o.UntilEnd || c.o.Resume != nil {
+	if c.o.Regex {
+		return c.noteMatchingTopics(ctx)
+	}
+	var err error
+	if c.o.UntilEnd || c.instance != "" || c.o.Resume != nil { // a cursor describes the topics
 		err = c.refreshTopics(ctx)
 	}
 	if err == nil && c.o.UntilEnd {
@@ -76,6 +84,9 @@ func (h groupErrorHook) OnGroupManageError(err error) {
 	if isPermanent(err) && !isRebalance(err) {
 		h.c.mu.Lock()
 		defer h.c.mu.Unlock()
+		if errors.Is(err, kerr.InconsistentGroupProtocol) {
+			err = fmt.Errorf("choose an assignor that the group's other members support, such as range: %w", err)
+		}
 		h.c.fail(err)
 		if errors.Is(err, kerr.FencedInstanceID) { // joining again could fence its successor
 			h.c.stop()
@@ -102,6 +113,7 @@ func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[s
 			c.add(tp)
 		}
 	}
+	maps.DeleteFunc(c.member.early, func(tp TopicPartition, _ int64) bool { return c.partitions[tp] == nil })
 	var lost []Position
 	for tp, at := range c.member.resumed {
 		if c.partitions[tp] == nil {
@@ -127,6 +139,7 @@ func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked ma
 	c.checkMemberID(id)
 	c.member.joined = false
 	c.member.released = false
+	c.member.polled = false
 	var partitions []*partition
 	for _, tp := range topicPartitions(revoked) {
 		delete(c.member.assigned, tp)
@@ -148,16 +161,30 @@ func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked ma
 		}
 	}
 	c.notify(Revoking, positions)
-	c.awaitConfirmations(ctx, partitions, option[time.Duration](client, kgo.RebalanceTimeout))
+	timedOut := c.awaitConfirmations(ctx, partitions, option[time.Duration](client, kgo.RebalanceTimeout))
 	c.mu.Unlock()
 	c.commitBeforeHandover(ctx, partitions)
 	c.mu.Lock()
 	c.remove(partitions)
+	if timedOut && c.o.LeaveIfStalled && !c.member.polled {
+		c.stayAway(ctx)
+	}
+}
+
+// stayAway leaves the group, and keeps the client from joining again until the next poll.
+func (c *Consumer) stayAway(ctx context.Context) {
+	c.loseAll()
+	c.member.away = true
+	c.mu.Unlock()
+	_ = c.removeMember(ctx, c.client, c.identity()) // otherwise the rebalance timeout removes it
+	c.mu.Lock()
+	for c.member.away && c.changed.wait(ctx, &c.mu) == nil {
+	}
 }
 
 // awaitConfirmations ends early when the application has stopped confirming, or confirms only records that it got later: it has then
 // passed the remaining ones.
-func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partition, timeout time.Duration) {
+func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partition, timeout time.Duration) (timedOut bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	stalled := time.AfterFunc(cmp.Or(c.o.ConfirmTimeout, timeout), cancel)
@@ -165,13 +192,14 @@ func (c *Consumer) awaitConfirmations(ctx context.Context, partitions []*partiti
 	unconfirmed := func(p *partition) bool { return (p.unconfirmed.size > 0 || p.sought) && !p.lost }
 	for progress := c.member.progress; slices.ContainsFunc(partitions, unconfirmed) && !c.member.released && !c.member.closing; {
 		if c.changed.wait(ctx, &c.mu) != nil {
-			return
+			return true
 		}
 		if progress != c.member.progress {
 			progress = c.member.progress
 			stalled.Reset(cmp.Or(c.o.ConfirmTimeout, timeout))
 		}
 	}
+	return false
 }
 
 // commitBeforeHandover gives up if the generation has ended, because only this callback's return lets the member join again. The next

@@ -29,6 +29,8 @@ type partition struct {
 	revoking bool
 	lost     bool
 	end      int64 // records from here on are not delivered
+	// unverified is set while the first position is beyond end. Another member may have read on, or the log may be shorter.
+	unverified bool
 
 	version      int // invalidates fetched records and running lookups when the position moves
 	fetchOffset  int64
@@ -70,6 +72,15 @@ func (p *partition) setErr(err error) {
 
 // positioned reports whether the partition has its first position.
 func (p *partition) positioned() bool { return p.state > needsStore }
+
+// fetchedAll reports whether nothing more is to be fetched before the end.
+func (p *partition) fetchedAll() bool {
+	return p.positioned() && p.fetchOffset >= p.end && !p.unverified
+}
+
+func (p *partition) wantsFetch(now time.Time) bool {
+	return p.state == fetchable && !p.fetching && !p.revoking && !p.fetchedAll() && !now.Before(p.retryAt)
+}
 
 // moveTo discards what was fetched, and continues at an offset.
 func (p *partition) moveTo(offset int64, epoch int32) {

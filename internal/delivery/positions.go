@@ -63,7 +63,7 @@ func (c *Consumer) lookUpRound() (complete bool) {
 	c.fetch()
 	complete = err == nil
 	for _, p := range c.partitions {
-		if p.revoking || p.positioned() && p.fetchOffset >= p.end {
+		if p.revoking || p.fetchedAll() {
 			continue
 		}
 		waiting := p.state != fetchable && p.state != needsStore || p.leader.id < 0 || now.Before(p.retryAt)
@@ -176,7 +176,13 @@ func (c *Consumer) announce(partitions []*partition) {
 // begin gives a partition its first position. Unless that is the group's offset, it is stored before any record is delivered: otherwise
 // the next owner would choose "latest" or "an hour ago" again, and skip the records in between.
 func (c *Consumer) begin(p *partition, offset int64, epoch int32) {
+	if early := c.member.early[p.TopicPartition]; early > offset {
+		offset = early
+		epoch = -1
+	}
+	delete(c.member.early, p.TopicPartition)
 	p.moveTo(offset, epoch)
+	p.unverified = offset > p.end
 	p.confirmed = checkpoint{offset: offset, epoch: epoch}
 	switch {
 	case offset != p.committed && !c.o.ReadOnly:
@@ -209,11 +215,14 @@ func (c *Consumer) findCommitted(ctx context.Context) {
 // fetchCommitted returns the group's offsets, and -1 where it has none. The list is sorted.
 func (c *Consumer) fetchCommitted(ctx context.Context, list []lookup) results {
 	found := newResults(list, nil)
-	if c.o.Group == "" || len(list) == 0 {
+	none := func() results {
 		for tp := range found {
 			found[tp] = listed{offset: -1}
 		}
 		return found
+	}
+	if c.o.Group == "" || len(list) == 0 {
+		return none()
 	}
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = c.o.Group
@@ -235,7 +244,9 @@ func (c *Consumer) fetchCommitted(ctx context.Context, list []lookup) results {
 	if err != nil || len(resp.Groups) != 1 {
 		return newResults(list, err)
 	}
-	if err := kerr.ErrorForCode(resp.Groups[0].ErrorCode); err != nil {
+	if err := kerr.ErrorForCode(resp.Groups[0].ErrorCode); err == kerr.GroupIDNotFound {
+		return none()
+	} else if err != nil {
 		return newResults(list, err)
 	}
 	for _, t := range resp.Groups[0].Topics {
@@ -320,11 +331,12 @@ func (c *Consumer) findBounds(ctx context.Context) {
 // skipTo continues at another offset, after the records that are already fetched.
 func (c *Consumer) skipTo(p *partition, offset int64, reason SkipReason) {
 	skip := &Skip{p.TopicPartition, p.fetchOffset, min(offset, p.end), reason}
-	if skip.From < p.end {
+	if skip.From < p.end || reason == Truncated && offset <= p.end {
 		c.fetcher.fetched = append(c.fetcher.fetched, chunk{partition: p, version: p.version, skip: skip, end: skip.To, endEpoch: -1})
 		p.fetchOffset = skip.To
 	}
 	p.fetchEpoch = -1
+	p.unverified = false
 	p.state = fetchable
 }
 

@@ -75,6 +75,9 @@ func (c *Consumer) previousPartitions() map[TopicPartition]Position {
 			t.noteRecreated()
 			continue
 		}
+		if ok {
+			t.watchedFrom = min(t.watchedFrom, before.watchedFrom)
+		}
 		for number := range min(t.partitions, int32(8*len(before.partitions))) {
 			if tp := (TopicPartition{name, number}); before.partitions[number/8]&(1<<(number%8)) != 0 {
 				previous[tp] = Position{TopicPartition: tp, Offset: -1, origin: &origin{t.id, -1, -1}}

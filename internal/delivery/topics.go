@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/regex"
 )
 
 // topicState is what a Consumer remembers of a topic, also while it owns none of its partitions. Consumer.mu guards it.
@@ -20,6 +24,7 @@ type topicState struct {
 	// watchedFrom is the first partition that was created while the consumer ran. Such a partition is read from its beginning, because
 	// all of its records are new.
 	watchedFrom  int32
+	createdLater bool // it did not exist when the consumer started
 	partitions   int32
 	missingSince time.Time
 	// interrupted has the positions in the former topic, until its replacement is reported. It is nil if there is nothing to report.
@@ -54,7 +59,7 @@ func (c *Consumer) refreshTopics(ctx context.Context) error {
 	for name, m := range found {
 		t := c.topics[name]
 		if t == nil {
-			t = &topicState{}
+			t = &topicState{createdLater: c.o.Regex}
 			c.topics[name] = t
 		}
 		before := *t
@@ -78,12 +83,36 @@ func (c *Consumer) refreshTopics(ctx context.Context) error {
 	return nil
 }
 
+// noteMatchingTopics records the topics that exist when a subscription by pattern begins. Start applies only to those.
+func (c *Consumer) noteMatchingTopics(ctx context.Context) error {
+	if c.o.Start == (Start{}) {
+		return nil
+	}
+	pattern, err := regex.Names.Compile(strings.Join(c.o.Topics, "|"))
+	if err != nil {
+		return err
+	}
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range resp.Topics {
+		if name := text(t.Topic); pattern.MatchString(name) {
+			c.topics[name] = &topicState{}
+		}
+	}
+	return nil
+}
+
 // applyTopic returns false if the metadata is outdated.
 func (c *Consumer) applyTopic(name string, t *topicState, m topicMetadata) bool {
 	if errors.Is(m.err, kerr.UnknownTopicOrPartition) {
 		if t.missingSince.IsZero() {
 			t.missingSince = time.Now()
 		}
+		t.createdLater = t.createdLater || t.partitions == 0
 		// A member without an end waits for the topic, as Kafka's consumer does.
 		if time.Since(t.missingSince) >= deletionGrace && (!c.isMember() || c.o.Ends != nil) {
 			t.missingSince = time.Now()
@@ -98,7 +127,7 @@ func (c *Consumer) applyTopic(name string, t *topicState, m topicMetadata) bool 
 	count := int32(len(m.leaders))
 	switch {
 	case t.partitions == 0:
-		if t.missingSince.IsZero() {
+		if !t.createdLater {
 			t.watchedFrom = count
 		}
 	case m.id == t.id:
