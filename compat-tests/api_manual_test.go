@@ -45,6 +45,7 @@ func TestTheCurlLinesOfTheManualWork(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	needTool(t, "curl")
+	needTool(t, "jq")
 	proxy := freePorts(t, 1)[0]
 	b := startBroker(t, "--set", "rest.listener="+proxy, "--set", "audit.file="+filepath.Join(t.TempDir(), "audit.log"))
 	lines := curlLines(t, "../docs/api.md")
@@ -64,5 +65,28 @@ func TestTheCurlLinesOfTheManualWork(t *testing.T) {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("%s is not in\n%s", want, out)
 		}
+	}
+}
+
+func TestTheCursorScriptOfTheManualWorks(t *testing.T) {
+	parallel(t)
+	notKafka(t)
+	needTool(t, "curl")
+	needTool(t, "jq")
+	b := startBroker(t)
+	page, err := os.ReadFile("../docs/delivery.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, script, _ := strings.Cut(string(page), "```bash\n")
+	script, _, _ = strings.Cut(script, "```")
+	produce := `seq 1200 | jq -c '{value: tostring}' | curl -sSf 'localhost:8080/v1/records?topic=orders' --data-binary @- >/dev/null` + "\n"
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-c", strings.ReplaceAll(produce+script+script, "localhost:8080", b.admin))
+	cmd.Dir = t.TempDir()
+	out, err := cmd.CombinedOutput()
+	if records := strings.Count(string(out), `"value"`); err != nil || records != 1200 {
+		t.Errorf("two runs printed %d records of 1200: %v\n%.500s", records, err, out)
 	}
 }

@@ -27,6 +27,7 @@ missing_tools() {
   command -v mvn >/dev/null || echo maven
   if [ "$tier" = smoke ]; then return; fi
   command -v curl >/dev/null || echo curl
+  command -v jq >/dev/null || echo jq
   command -v ip >/dev/null || echo iproute2
   [ -x /usr/sbin/krb5kdc ] || echo krb5-kdc
   [ -x /usr/sbin/kadmin.local ] || echo krb5-admin-server
