@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/delivery"
 )
@@ -143,6 +144,14 @@ type flushKey struct{}
 // the moment.
 func WithFlush(ctx context.Context, flush func() error) context.Context {
 	return context.WithValue(ctx, flushKey{}, flush)
+}
+
+// withDeferredFlush makes a gRPC stream collect its messages like those of package rest. It would otherwise write each by itself.
+func withDeferredFlush(ctx context.Context) context.Context {
+	if request := budget.Of(ctx); request != nil && ctx.Value(flushKey{}) == nil {
+		return WithFlush(ctx, request.DeferFlushes())
+	}
+	return ctx
 }
 
 func flush(ctx context.Context) error {

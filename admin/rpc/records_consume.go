@@ -75,7 +75,7 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	user, _ := UserOf(ctx) // around has checked it
 	c := &consumeCall{stream: stream, req: req, memory: fetches.NewReader(ctx, user.Principal)}
 	defer c.memory.Close()
-	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	c.ctx, c.cancel = context.WithCancelCause(withDeferredFlush(ctx))
 	defer c.cancel(nil)
 	if err := c.join(); err != nil {
 		return err
@@ -88,6 +88,9 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	})
 	defer context.AfterFunc(c.ctx, func() { _ = leave() })() // the group must not wait for a client that has stopped reading
 	err = form.run()
+	if c.ctx.Err() == nil {
+		_ = flush(c.ctx) // leaving may take a while
+	}
 	if cause := context.Cause(c.ctx); cause != nil {
 		err = cause
 	}
@@ -162,7 +165,7 @@ func (c *consumeCall) join() (err error) {
 	switch req.Delivery {
 	case deliveryCursor:
 		instance = cmp.Or(instance, generatedInstancePrefix+rand.Text())
-		own = append(own, kgo.SessionTimeout(c.ackTimeout()), kgo.HeartbeatInterval(time.Second))
+		own = append(own, kgo.SessionTimeout(c.ackTimeout()), kgo.HeartbeatInterval(time.Second), kgo.FetchMaxBytes(cursorFetchBytes(req.Window)))
 		fallthrough
 	case deliveryAcknowledged:
 		o.Events = true

@@ -33,6 +33,9 @@ const (
 	pollWeight = 8
 )
 
+// cursorFetchBytes keeps a short response from fetching much more than it sends.
+func cursorFetchBytes(window int32) int32 { return min(max(window*128, 32<<10), 1<<20) }
+
 func (f *cursorForm) run() error {
 	err := f.forward()
 	if f.ctx.Err() != nil && !f.awaitsAcknowledgement() {

@@ -103,7 +103,7 @@ type produceStream[M, A any] struct {
 
 func newProduceStream[M, A any](ctx context.Context, slots int, receive func() (*M, error), send func(*A) error) *produceStream[M, A] {
 	s := &produceStream[M, A]{receive: receive, send: send, slots: make(chan struct{}, slots), ready: make(chan *A, slots)}
-	s.ctx, s.fail = context.WithCancelCause(ctx)
+	s.ctx, s.fail = context.WithCancelCause(withDeferredFlush(ctx))
 	return s
 }
 

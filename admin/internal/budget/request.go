@@ -41,7 +41,8 @@ type Request struct {
 	response atomic.Int64 // bytes reserved for the response
 	queued   atomic.Bool  // it is waiting for such bytes
 
-	slowWrites atomic.Pointer[func() bool] // see AllowSlowWrites
+	slowWrites   atomic.Pointer[func() bool] // see AllowSlowWrites
+	deferFlushes atomic.Bool
 
 	mu          sync.Mutex // held while control is used, which is invalid once the handler has returned
 	timer       *time.Timer
@@ -223,8 +224,6 @@ type writer struct {
 	request *Request
 }
 
-func (w *writer) begin() { w.request.writing.Store(w.request.age()) }
-
 // Write implements http.ResponseWriter.
 func (w *writer) Write(b []byte) (int, error) {
 	if len(b) > smallWriteBytes {
@@ -234,7 +233,7 @@ func (w *writer) Write(b []byte) (int, error) {
 		}
 		w.request.Yield()
 	}
-	w.begin()
+	w.request.writing.Store(w.request.age())
 	defer w.request.writing.Store(0)
 	return w.ResponseWriter.Write(b)
 }
@@ -244,11 +243,24 @@ func (w *writer) Flush() { _ = w.FlushError() }
 
 // FlushError is used by http.ResponseController.
 func (w *writer) FlushError() error {
-	w.request.Yield()
-	defer w.request.releaseResponse()
-	w.begin()
-	defer w.request.writing.Store(0)
-	return w.request.control.Flush()
+	if w.request.deferFlushes.Load() && w.request.response.Load() == 0 {
+		return nil
+	}
+	return w.request.flush()
+}
+
+// DeferFlushes makes the response's writer ignore flushes, unless one releases memory, and returns the function that replaces them.
+func (r *Request) DeferFlushes() (flush func() error) {
+	r.deferFlushes.Store(true)
+	return r.flush
+}
+
+func (r *Request) flush() error {
+	r.Yield()
+	defer r.releaseResponse()
+	r.writing.Store(r.age())
+	defer r.writing.Store(0)
+	return r.control.Flush()
 }
 
 // Unwrap is used by http.ResponseController.
