@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -398,6 +399,48 @@ func TestCursorConfirmsThePreviousResponse(t *testing.T) {
 		expectOffsets(u, 25)
 		u.expect("GET /v1/groups/workers", "", 200, `"state":"Empty"`)
 	})
+}
+
+// Clients that are between two requests most of the time must still agree on an assignment, and then keep it.
+func TestCursorClientsShareAGroup(t *testing.T) {
+	for _, assignor := range []string{"cooperative-sticky", "range"} {
+		t.Run(assignor, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				u := startJobs(t, 6, 1000)
+				record := regexp.MustCompile(`"partition":\d+,"offset":\d+,"leaderEpoch"`)
+				var mu sync.Mutex
+				seen := map[string]int{}
+				var clients sync.WaitGroup
+				end := time.Now().Add(90 * time.Second)
+				for i := range 3 {
+					clients.Go(func() {
+						time.Sleep(time.Duration(i) * 7 * time.Second)
+						for cursor := ""; time.Now().Before(end); time.Sleep(time.Duration(700+300*i) * time.Millisecond) {
+							began := time.Now()
+							response := u.must("POST /v1/groups/workers/records?topics=jobs&delivery=cursor&window=10&assignor="+assignor+"&cursor="+cursor, "")
+							cursors := regexp.MustCompile(`"cursor":"(.*)"`).FindAllStringSubmatch(response, -1)
+							cursor = cursors[len(cursors)-1][1]
+							if time.Until(end) < 50*time.Second && (strings.Contains(response, `"revok`) || time.Since(began) > 100*time.Millisecond) {
+								t.Errorf("client %d still takes part in rebalances: %.300s", i, response)
+								return
+							}
+							mu.Lock()
+							for _, position := range record.FindAllString(response, -1) {
+								if seen[position]++; seen[position] == 2 {
+									t.Errorf("delivered twice: %s", position)
+								}
+							}
+							mu.Unlock()
+						}
+					})
+				}
+				clients.Wait()
+				if described := u.must("GET /v1/groups/workers", ""); len(seen) < 1500 || !strings.Contains(described, `"state":"Stable"`) {
+					t.Errorf("%d records were delivered; %.300s", len(seen), described)
+				}
+			})
+		})
+	}
 }
 
 func TestThrottledMemberKeepsItsSession(t *testing.T) {

@@ -212,7 +212,7 @@ func (c *Consumer) poll(limit int) (Polled, error) {
 	if c.window < math.MaxInt {
 		limit = min(limit, c.window-c.unconfirmed())
 	}
-	if limit <= 0 {
+	if limit <= 0 || c.member.forcing {
 		c.yieldMemory()
 		return Polled{}, nil
 	}

@@ -64,7 +64,7 @@ func (c *Consumer) Cursor() *Cursor {
 		cursor.assigned = c.assignedTopics()
 	}
 	sortPositions(cursor.Positions)
-	if c.member.joined {
+	if m := &c.member; m.revokedIn == 0 && !m.rebalance && !m.forcing && (m.joined || cursor.assigned != nil) {
 		cursor.topics = c.topicsChecksum()
 	}
 	return cursor

@@ -28,6 +28,9 @@ type memberState struct {
 	progress int  // counts the confirmations of records that were delivered before the running revocation
 	// rebalance makes the member join once more. A static member's return causes no rebalance by itself.
 	rebalance bool
+	forcing   bool // that join is running, and no records are delivered, so that the caller does not suspend it
+	// revokedIn is the generation in which it has given up partitions, until the next one, which assigns them. Otherwise it is 0.
+	revokedIn int32
 	resumed   map[TopicPartition]Position // the previous Consumer's partitions, until they are positioned or lost
 }
 
@@ -96,7 +99,7 @@ func (h groupErrorHook) OnGroupManageError(err error) {
 
 func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
 	client.PollFetches(nil) //lint:ignore SA1012 a nil context polls without waiting; this drops the errors that the hook has reported
-	id, _ := client.GroupMetadata()
+	id, generation := client.GroupMetadata()
 	c.mu.Lock()
 	c.checkMemberID(id)
 	c.member.id = id
@@ -122,7 +125,11 @@ func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[s
 		}
 	}
 	c.notify(Revoked, lost)
-	rebalance := c.member.rebalance
+	if generation != c.member.revokedIn {
+		c.member.revokedIn = 0
+	}
+	rebalance := c.member.rebalance || len(lost) > 0 // the group may wait for this member to confirm that it has given them up
+	c.member.forcing = rebalance
 	c.member.rebalance = false
 	c.member.joined = !rebalance
 	c.mu.Unlock()
@@ -133,7 +140,7 @@ func (c *Consumer) onAssigned(_ context.Context, client *kgo.Client, added map[s
 
 // onRevoked hands partitions over: it stops their delivery, waits for their confirmations, and commits. The group waits meanwhile.
 func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked map[string][]int32) {
-	id, _ := client.GroupMetadata()
+	id, generation := client.GroupMetadata()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.checkMemberID(id)
@@ -150,6 +157,7 @@ func (c *Consumer) onRevoked(ctx context.Context, client *kgo.Client, revoked ma
 	if len(partitions) == 0 {
 		return
 	}
+	c.member.revokedIn = generation
 	var positions []Position
 	for _, p := range c.partitions {
 		p.barrier = p.next
