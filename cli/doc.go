@@ -6,7 +6,8 @@
 // imports a server package, never parses flags and never ends the process: cmd/streambus binds flags to it and turns
 // errors into exit codes.
 //
-// Read client.go first: how a command connects to a cluster. Then produce.go and consume.go, or one of the families:
+// Read client.go first: how a command connects to a cluster. Then produce.go and consume.go, which translate
+// for internal/delivery, or one of the families:
 //   - group_*, config_*, topic_*, partition_*, cluster_*, txn_*, acl_*, user, token, quota: one file for each command. group_reset_to.go
 //     has the rules of Kafka's reset-offsets, group_csv.go reads offsets files, partition_selection.go finds the partitions that a command
 //     line names.
