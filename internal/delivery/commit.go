@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // Positions returns where the partitions with something to confirm stand. Confirming them covers all that was polled so far.
@@ -144,7 +146,7 @@ func (c *Consumer) flush(ctx context.Context, partitions []*partition) error {
 	for {
 		retry, failed, err := c.commitOnce(ctx, partitions)
 		rejected = cmp.Or(rejected, failed)
-		if partitions = retry; len(retry) == 0 || !sleep(ctx, retryBackoff) {
+		if partitions = retry; len(retry) == 0 || !env.Sleep(ctx, env.System().Clock, retryBackoff) {
 			if err = cmp.Or(rejected, err); err != nil {
 				return fmt.Errorf("commit offsets of group %s: %w", c.o.Group, err)
 			}
@@ -183,7 +185,7 @@ func (c *Consumer) commitLoop() {
 			c.fail(fmt.Errorf("commit offsets: %w", rejected))
 			c.mu.Unlock()
 		}
-		if len(retry) > 0 && sleep(c.ctx, retryBackoff) {
+		if len(retry) > 0 && env.Sleep(c.ctx, env.System().Clock, retryBackoff) {
 			c.commit.fire()
 		}
 	}

@@ -131,7 +131,9 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 	c.instance = option[string](c.client, kgo.InstanceID)
 	c.mu.Lock()
 	c.fetcher = newFetcher(c.client, o.ReadCommitted)
-	c.member.joined = c.member.joined || !c.isMember()
+	if !c.isMember() {
+		c.member.joined = true
+	}
 	for tp := range o.Partitions {
 		c.add(tp)
 	}
@@ -153,14 +155,13 @@ func (c *Consumer) isMember() bool { return c.o.Partitions == nil }
 func (c *Consumer) Client() *kgo.Client { return c.client }
 
 // add begins the ownership of a partition.
-func (c *Consumer) add(tp TopicPartition) *partition {
+func (c *Consumer) add(tp TopicPartition) {
 	p := &partition{TopicPartition: tp, end: math.MaxInt64, leader: leader{id: -1}, committed: -1}
 	if c.o.Ends != nil {
 		p.end = c.o.Ends[tp]
 	}
 	c.partitions[tp] = p
 	c.lookUp.fire()
-	return p
 }
 
 // drop ends the ownership of a partition.

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // fetcher is the state of a Consumer's Fetch requests. A broker gets the next request when the caller begins with the previous
@@ -281,7 +283,7 @@ func (c *Consumer) fetchFrom(broker int32, session *fetchSession, req *kmsg.Fetc
 func (c *Consumer) pauseBroker(broker int32, d time.Duration) {
 	c.fetcher.throttled[broker] = true
 	c.background.Go(func() {
-		sleep(c.ctx, d)
+		env.Sleep(c.ctx, env.System().Clock, d)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.fetcher.throttled, broker)

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // memberState is a Consumer's part in its group. Consumer.mu guards it.
@@ -217,7 +219,7 @@ func (c *Consumer) commitBeforeHandover(ctx context.Context, partitions []*parti
 	defer cancel()
 	for {
 		retry, _, reason := c.commitOnce(ctx, partitions)
-		if len(retry) == 0 || isRebalance(reason) || !sleep(ctx, retryBackoff) {
+		if len(retry) == 0 || isRebalance(reason) || !env.Sleep(ctx, env.System().Clock, retryBackoff) {
 			return
 		}
 	}

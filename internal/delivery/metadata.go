@@ -87,15 +87,3 @@ func option[T any](client *kgo.Client, setter any) T {
 	value, _ := client.OptValue(setter).(T)
 	return value
 }
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

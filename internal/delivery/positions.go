@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // refreshInterval is how often a consumer without errors checks its topics.
@@ -36,7 +38,7 @@ func (c *Consumer) lookUpLoop() {
 			timer.Reset(refreshInterval)
 			continue
 		}
-		sleep(c.ctx, backoff)
+		env.Sleep(c.ctx, env.System().Clock, backoff)
 		backoff = min(2*backoff, errorBackoff)
 		timer.Reset(0)
 		c.mu.Lock()

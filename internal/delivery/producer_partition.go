@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/streambus/streambus/internal/backoff"
 )
 
 // partitionQueue holds a partition's records until they have results. Producer.mu guards it.
@@ -218,7 +220,7 @@ func (q *partitionQueue) recover() {
 		q.writer.stale = true
 	}
 	q.failures++
-	q.retryAt = time.Now().Add(min(settings.backoff(q.failures), retryBackoff<<min(q.failures-1, 3)))
+	q.retryAt = time.Now().Add(min(settings.backoff(q.failures), backoff.Delay(retryBackoff, 8*retryBackoff, q.failures-1)))
 }
 
 // isolate finds the records for which a broker has rejected a batch, so that the others can be stored.
