@@ -144,21 +144,23 @@ func waitingFetch(topic string, offset int64) *kmsg.FetchRequest {
 // waits blocks until at least n requests of this server wait.
 func (b *testBroker) waits(n int) {
 	b.t.Helper()
-	testwait.Until(b.t, "the fetch waits", func() bool {
-		waiting := 0
-		b.server.mu.Lock()
-		defer b.server.mu.Unlock()
-		for c := range b.server.conns {
-			c.mu.Lock()
-			for r := c.head; r != nil; r = r.next {
-				if r.wake != nil {
-					waiting++
-				}
+	testwait.Until(b.t, "the fetch waits", func() bool { return b.waiting() >= n })
+}
+
+// waiting counts the requests of this server that wait.
+func (b *testBroker) waiting() (waiting int) {
+	b.server.mu.Lock()
+	defer b.server.mu.Unlock()
+	for c := range b.server.conns {
+		c.mu.Lock()
+		for r := c.head; r != nil; r = r.next {
+			if r.wake != nil {
+				waiting++
 			}
-			c.mu.Unlock()
 		}
-		return waiting >= n
-	})
+		c.mu.Unlock()
+	}
+	return waiting
 }
 
 func TestAWaitingFetchIsWokenByNewRecords(t *testing.T) {

@@ -162,6 +162,8 @@ func TestAMemberWaitsForRecords(t *testing.T) {
 	a, c := anna.send(first), bert.send(second)
 	b.waits(2)
 	producer.mustProduce("t", 1, "x")
+	// Otherwise one member could acquire both records, and leave the other waiting.
+	testwait.Until(t, "one member has a record", func() bool { return b.waiting() == 1 })
 	producer.mustProduce("t", 0, "y")
 	got := []string{anna.show(anna.receive(a, first).(*kmsg.ShareFetchResponse)), bert.show(bert.receive(c, second).(*kmsg.ShareFetchResponse))}
 	if slices.Sort(got); !slices.Equal(got, []string{"0: 0-0/1 [y]", "1: 0-0/1 [x]"}) {
