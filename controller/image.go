@@ -18,6 +18,7 @@ const NoLeader int32 = -1
 type Image struct {
 	clusterID string
 	lastIndex uint64
+	entitySum uint64 // the part of Checksum that the builder keeps up to date
 
 	topicsByName table[*Topic]
 	topicsByID   topicTable

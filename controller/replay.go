@@ -38,9 +38,11 @@ func (img *Image) ApplyBatch(index, term uint64, data []byte) (*Image, Changes, 
 func (img *Image) Replay(events []Event) (*Image, Changes, error) {
 	b := newBuilder(img)
 	for _, e := range events {
+		before := b.hasher.affected(&b.img, e)
 		if err := b.apply(e); err != nil {
 			return nil, Changes{}, err
 		}
+		b.img.entitySum += b.hasher.affected(&b.img, e) - before
 	}
 	return b.finish()
 }
@@ -55,6 +57,7 @@ type builder struct {
 	changes        Changes
 	changedBrokers map[int32]bool
 	changedQuotas  []security.QuotaChange
+	hasher         hasher
 }
 
 func newBuilder(img *Image) *builder {
@@ -85,7 +88,9 @@ func (b *builder) finish() (*Image, Changes, error) {
 		}
 	}
 	if len(b.changedQuotas) > 0 {
-		b.img.quotas = b.img.quotas.With(b.changedQuotas)
+		before := b.img.quotas
+		b.img.quotas = before.With(b.changedQuotas)
+		b.img.entitySum += b.hasher.quotaDelta(before, b.img.quotas, b.changedQuotas)
 	}
 	img := b.img
 	return &img, b.changes, nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,6 +110,12 @@ func (s *script) apply(t *testing.T, r machine.Result[Event]) string {
 	return out.String()
 }
 
+func snapshotEvents(img *Image) []Event {
+	w := snapshotWriter{secrets: true}
+	img.addEvents(&w)
+	return w.events
+}
+
 func (s *script) commit(t *testing.T, events []Event) {
 	t.Helper()
 	s.index += 2
@@ -131,6 +138,12 @@ func (s *script) commit(t *testing.T, events []Event) {
 	}
 	if !bytes.Equal(snapshot.Bytes(), second.Bytes()) || again.NumPartitions() != next.NumPartitions() {
 		t.Fatalf("a snapshot changes the image")
+	}
+	if next.Checksum() != again.Checksum() {
+		t.Fatalf("the running checksum differs from that of the snapshot")
+	}
+	if changed := !reflect.DeepEqual(snapshotEvents(s.image), snapshotEvents(again)); changed != (s.image.Checksum() != again.Checksum()) {
+		t.Fatalf("contents changed: %v, checksum from %x to %x", changed, s.image.Checksum(), again.Checksum())
 	}
 	s.image = again
 	s.machine.Committed(again)

@@ -31,7 +31,7 @@ var modules = map[string]struct {
 	"github.com/spf13/cobra":                  {[]string{"cmd/streambus"}, "the command line; cli has no flags"},
 	"github.com/spf13/pflag":                  {[]string{"cmd/streambus"}, "cobra's flags"},
 	"github.com/prometheus/client_golang":     {[]string{"telemetry"}, "metrics; lower layers fire events"},
-	"github.com/zeebo/xxh3":                   {[]string{"groups/topics", "node/internal/replicacheck"}, "the hash that Kafka has in the records of groups; fingerprints of records"},
+	"github.com/zeebo/xxh3":                   {[]string{"controller", "groups/topics", "node/internal/replicacheck"}, "the hash that Kafka has in the records of groups; fingerprints of records and metadata"},
 	"github.com/google/pprof":                 {[]string{"admin/internal/profiles"}, "subtracting profiles"},
 	"github.com/twmb/avro":                    {[]string{"admin/schemas", "registry/internal/formats", "iceberg/internal"}, "values of Avro; 1.3 MB of the binary"},
 	"google.golang.org/protobuf":              {[]string{"telemetry", "admin", "registry/internal/formats", "iceberg/internal/translate"}, "the wire format of what clients push, and of the admin API"},
