@@ -95,6 +95,7 @@ func TestUncleanElectionAndItsDryRunChooseTheLongestLog(t *testing.T) {
 				t.Fatalf("dry run %v: %+v, %v; want broker 3", dryRun, list, err)
 			}
 		}
+		await(t, "broker 3 leads", []*Node{brokers[3]}, func(img *controller.Image) bool { return partitionOf(img, "orders").Leader == 3 })
 		if got := values(t, leader(t, brokers[3], "orders", 0)); len(got) != 2 || got[1] != "before 3" {
 			t.Errorf("the new leader has %v", got)
 		}
