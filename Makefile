@@ -277,6 +277,10 @@ fuzz: ## Run every fuzz target for FUZZTIME
 sim: ## Run N seeds of the simulated cluster starting at SEED (default: random), see sim/README.md
 	go test ./sim -count=1 -timeout=0 -run='^TestManySeeds$$' -args -seed=$(SEED) -n=$(N) $(SIMARGS)
 
+.PHONY: sim-quorum
+sim-quorum: ## Run N seeds of the real metadata quorum under message and disk faults, starting at SEED, see sim/README.md
+	GOGC=1000 go test ./controller/quorum -count=1 -timeout=0 -run='^TestSeededFaults$$' -args -seed=$(or $(SEED),1) -n=$(N)
+
 .PHONY: model
 model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see sim/README.md
 	go test ./sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
@@ -293,7 +297,7 @@ tool-diff: build ## Run COUNT generated command lines, starting at SEED, through
 
 .PHONY: sim-bugs
 sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=regexp)
-	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
+	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier ./controller/quorum -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
 
 .PHONY: bench
 bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)

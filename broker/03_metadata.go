@@ -46,7 +46,7 @@ func handleMetadata(s *Server, r *request) {
 	}
 	m := metadataBuilder{
 		topology: r.conn.topology(s.quorum.Image()), r: r, version: req.Version,
-		includeOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID),
+		includeOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID, r.conn.usesLeaders),
 	}
 	if redirectLink(r, m.image) != nil {
 		if resp := metadataOfSource(r, req, m.image); resp != nil {

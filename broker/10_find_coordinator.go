@@ -50,7 +50,7 @@ type coordinator struct {
 func handleFindCoordinator(s *Server, r *request) {
 	req := r.req.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
-	isolation := newIsolation(s.partitions, s.nodeID)
+	isolation := newIsolation(s.partitions, s.nodeID, true) // an unconfirmed coordinator serves nothing
 	defer func() {
 		if isolation.redirects(r.conn) {
 			r.conn.drain()

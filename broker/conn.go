@@ -96,6 +96,7 @@ type peer struct {
 	subject          *subject            // see authorizer; nil before the first request
 	standby          standby.Conn
 	commits          commitRun
+	usesLeaders      bool // it has sent Produce or Fetch (isolation.go)
 
 	software, softwareVersion string                   // from ApiVersions
 	clientID                  *string                  // of the last request

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/controller"
@@ -47,6 +49,7 @@ func (c *conn) dispatch(f *frame) bool {
 		return false
 	}
 	c.clientID = header.ClientID
+	c.usesLeaders = c.usesLeaders || header.Key == kmsg.Produce.Int16() || header.Key == kmsg.Fetch.Int16()
 	var subject *subject
 	if c.s.authorizer != nil {
 		subject = c.s.authorizer.subject(&c.peer)

@@ -17,7 +17,7 @@ import (
 
 const (
 	failoverRate    = 500
-	failoverSession = 6 * time.Second // broker.session.timeout.ms
+	failoverSession = 5 * time.Second // broker.session.timeout.ms
 	// A paused or cut off node can't be told dead before its session is over. The clients' own patience with such a
 	// connection is what a partition that it led waits for: theirs, and not the cluster's, so it is told beside.
 	failoverTimeout = 5 * time.Second

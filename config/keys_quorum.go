@@ -2,12 +2,14 @@ package config
 
 // quorumKeys are about the node itself and the metadata quorum.
 var quorumKeys = []Key{
+	{Name: "broker.fast.fencing.enable", Type: Boolean, Default: "true", Meaning: Own,
+		Doc: "Whether a broker that refuses connections counts as stopped, and is fenced at once. Set it to false on all nodes if a proxy or service mesh is between them."},
 	{Name: "broker.heartbeat.interval.ms", Type: Int, Default: "500", Meaning: Served,
 		Doc: "Interval between broker heartbeats to the controller."},
 	{Name: "broker.id", Type: Int, Default: "-1", Meaning: Served,
 		Doc: "Old name of node.id."},
-	{Name: "broker.session.timeout.ms", Type: Int, Default: "6000", Meaning: Served,
-		Doc: "Time without a heartbeat after which a broker is fenced. A broker whose process has died is fenced at once."},
+	{Name: "broker.session.timeout.ms", Type: Int, Default: "5000", Meaning: Served,
+		Doc: "Time without a heartbeat after which a broker is fenced. With broker.fast.fencing.enable, a broker whose process has died is fenced at once."},
 	{Name: "controller.listener.names", Type: List, Default: "CONTROLLER", Valid: someOf{}, Meaning: Served,
 		Doc: "Names of the controller listeners in listeners. They serve as the cluster listener."},
 	{Name: "controller.performance.always.log.threshold.ms", Type: Long, Default: "2000", Valid: atLeast(0), Meaning: Accepted,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node"
 )
@@ -152,7 +153,8 @@ func (n *Node) start(ctx context.Context) error {
 	return nil
 }
 
-// watch stops a process that fails, as the server would exit, and reports the failure to Cluster.Wait.
+// watch stops a process that fails, as the server would exit, and reports the failure to Cluster.Wait. Like the server,
+// it starts a node again whose metadata has diverged.
 func (n *Node) watch(p *process) {
 	err := p.server.Wait()
 	if err == nil {
@@ -162,6 +164,12 @@ func (n *Node) watch(p *process) {
 	defer n.lifecycle.Unlock()
 	if n.process.Load() == p {
 		_ = n.abort() // it would repeat err
+		if errors.Is(err, controller.ErrDiverged) {
+			err = n.start(n.cluster.closed)
+		}
+	}
+	if err == nil || errors.Is(err, controller.ErrDiverged) {
+		return
 	}
 	n.cluster.end(n.wrap(err))
 }

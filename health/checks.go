@@ -45,7 +45,7 @@ var (
 			"with their own data directories: empty replacements cannot vote. " +
 			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks", "NoController"}
 	metadataDiverged = &Check{"metadata_diverged", Critical, "The metadata of nodes differs from the active controller's",
-		"Restart the node that is named. If most voters are named, restart the active controller instead", "MetadataDiverged"}
+		"The node reloads its metadata by itself. If this lasts, make sure that another voter is the active controller", "MetadataDiverged"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
 		"Repair or replace the disk, then restart the node. Replacing it loses the partitions that have no other replica", "DiskFailed"}
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -24,10 +25,11 @@ import (
 
 // network connects the nodes to each other. Clients bypass it.
 type network struct {
-	mu    sync.Mutex
-	alone int // the isolated node, or 0
-	owner map[string]int
-	calls map[*call]bool
+	mu      sync.Mutex
+	alone   int  // the isolated node, or 0
+	rejects bool // its connections are refused, as by a proxy that is down, instead of timing out
+	owner   map[string]int
+	calls   map[*call]bool
 }
 
 // call is a connection from a node to an address.
@@ -69,6 +71,9 @@ func (n *network) cut(by int, to string) bool {
 func (p nodeNetwork) Dial(kind, address string, timeout time.Duration) (net.Conn, error) {
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
+	if p.of.cut(p.id, address) && p.of.rejects {
+		return nil, &net.OpError{Op: "dial", Net: kind, Err: syscall.ECONNREFUSED}
+	}
 	if p.of.cut(p.id, address) {
 		return nil, &net.OpError{Op: "dial", Net: kind, Err: os.ErrDeadlineExceeded} // packets are dropped
 	}
@@ -95,6 +100,14 @@ func (n *network) isolate(id int) {
 	for _, c := range gone {
 		_ = c.Close()
 	}
+}
+
+// reject is isolate with refused connections.
+func (n *network) reject(id int) {
+	n.mu.Lock()
+	n.rejects = true
+	n.mu.Unlock()
+	n.isolate(id)
 }
 
 // rawBatch is one record as clients send it.

@@ -101,6 +101,18 @@ var errStopped = errors.New("stopped")
 // all components that were started have been closed. Without a metadata quorum, Start waits until ctx ends or
 // Options.QuorumTimeout expires.
 func Start(ctx context.Context, o Options) (*Node, error) {
+	for {
+		n, err := start(ctx, o)
+		if !errors.Is(err, controller.ErrDiverged) || !env.Sleep(ctx, o.Env.Clock, reloadBackoff) {
+			return n, err
+		}
+	}
+}
+
+// reloadBackoff is the delay before a start is repeated because the node is reloading its metadata.
+const reloadBackoff = 250 * time.Millisecond
+
+func start(ctx context.Context, o Options) (*Node, error) {
 	set, err := readSettings(o.Config)
 	if err != nil {
 		return nil, err
@@ -192,7 +204,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
-		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
+		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, NoFastFencing: !n.settings.fastFencing, Timeouts: quorumTimeouts(n.o.Config),
 		DefaultSession:  n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
 		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
 		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
@@ -296,12 +308,17 @@ func (n *Node) register(ctx context.Context) error {
 	}
 	previous, current := n.session.previousRun()
 	bypass := n.disks.NewSlowBypass()
-	manager := partition.NewManager(partition.Options{
+	options := partition.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
-		Stopped: n.liveness.Stopped, QuorumStopped: n.quorum.MajorityStopped, CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
-	})
+		LeaseSuspended: n.quorum.LeaseSuspended, KeepStrays: n.quorum.Reloaded(), CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
+	}
+	if n.settings.fastFencing { // otherwise a refused connection does not show that a process has stopped
+		options.Stopped = n.liveness.Stopped
+		options.QuorumStopped = n.quorum.MajorityStopped
+	}
+	manager := partition.NewManager(options)
 	n.dirsMu.Lock()
 	n.manager = manager
 	n.dirsMu.Unlock()
@@ -420,9 +437,10 @@ func (n *Node) serveController(ctx context.Context) error {
 
 // checkReadiness implements /readyz. It returns an error unless the node is serving.
 func (n *Node) checkReadiness() error {
+	if err := context.Cause(n.ctx); err != nil {
+		return err
+	}
 	select {
-	case <-n.ctx.Done():
-		return context.Cause(n.ctx)
 	case <-n.ready:
 		return cmp.Or(n.checkLiveness(), n.monitor.InCluster())
 	default:
@@ -451,12 +469,17 @@ func (n *Node) Quorum() *quorum.Quorum { return n.quorum }
 
 // fail logs a fatal error and makes Wait return it.
 func (n *Node) fail(err error) {
-	n.log.Error("fatal error, shutting down", "error", err)
+	if errors.Is(err, controller.ErrDiverged) {
+		n.log.Warn("restarting to reload the metadata", "reason", err)
+	} else {
+		n.log.Error("fatal error, shutting down", "error", err)
+	}
 	n.cancel(err)
 }
 
 // Wait blocks until the node begins to shut down. It returns nil if Stop was the cause, and otherwise the fatal error.
-// Stop must be called in both cases.
+// Stop must be called in both cases. If the error wraps controller.ErrDiverged, the caller should then start the node
+// again, which reloads its metadata.
 func (n *Node) Wait() error {
 	<-n.ctx.Done()
 	if err := context.Cause(n.ctx); !errors.Is(err, errStopped) {

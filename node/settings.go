@@ -39,7 +39,8 @@ type settings struct {
 	metadataDir        string   // metadata.log.dir, from a configuration that was written for Kafka
 	broker             bool     // the node hosts partitions
 	controller         bool     // the node is a voter, unless the quorum is full
-	allowEmptyMetadata bool     // unsafe.allow.empty.metadata
+	fastFencing        bool
+	allowEmptyMetadata bool // unsafe.allow.empty.metadata
 }
 
 func readSettings(c *config.Config) (settings, error) {
@@ -49,6 +50,7 @@ func readSettings(c *config.Config) (settings, error) {
 		restProxy:          c.String("rest.listener"),
 		schemaRegistry:     c.String("schema.registry.listener"),
 		heartbeatInterval:  heartbeatInterval(c),
+		fastFencing:        c.Bool("broker.fast.fencing.enable"),
 		allowEmptyMetadata: c.Bool("unsafe.allow.empty.metadata"),
 		defaults: controller.Defaults{
 			NumPartitions:        int32(c.Int("num.partitions")),

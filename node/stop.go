@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/node/internal/stall"
 )
 
@@ -69,6 +70,10 @@ func (n *Node) close(ctx context.Context) error {
 func (n *Node) transferLeadership(ctx context.Context) error {
 	if n.http.server != nil {
 		n.http.server.EndCalls() // while the brokers still accept the offset commits of those calls
+	}
+	if errors.Is(context.Cause(n.ctx), controller.ErrDiverged) {
+		n.session.fenceWithoutMetadata(ctx)
+		return nil
 	}
 	n.releaseTimeline(ctx)
 	// A stalled node has already withdrawn, and could not apply the resulting metadata.
@@ -201,6 +206,21 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 		n.log.Warn("cannot transfer partition leadership", "error", err)
 	}
 	return err == nil
+}
+
+// fenceWithoutMetadata replaces controlledShutdown on a node that has diverged, and so would never apply the result.
+func (s *brokerSession) fenceWithoutMetadata(ctx context.Context) {
+	n := s.node
+	if !s.started.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second+controlledShutdownRoundTrips*n.quorum.RoundTrip())
+	defer cancel()
+	n.quorum.StepDown()
+	bypass := quorum.DiskBypass{Quorum: n.quorum}
+	if err := bypass.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: s.epoch.Load()}); err != nil {
+		n.log.Warn("cannot transfer partition leadership", "error", err)
+	}
 }
 
 // isLastActiveBroker reports whether no broker other than id is active.

@@ -33,6 +33,7 @@ type Leaderships struct {
 // lease.
 type authorityChecker struct {
 	m             *Manager
+	suspended     func() bool             // Options.LeaseSuspended
 	stopped       func(broker int32) bool // Options.Stopped
 	quorumStopped func() bool             // Options.QuorumStopped
 	// contactTimeout is how long a fetch counts as evidence that a follower still follows. It is 3/4 of a session
@@ -45,7 +46,9 @@ type authorityChecker struct {
 	timer  env.Timer
 	closed bool
 
-	reported leaseState // accessed only by the timer
+	// Only the timer accesses these.
+	reported leaseState
+	hadLease bool // false on a starting broker
 }
 
 // leaseState is the state whose changes Events.LeaseChanged reports.
@@ -60,8 +63,13 @@ func contactTimeout(c *config.Config) time.Duration {
 // LeaseExpired reports whether the controller may have replaced this broker for missing heartbeats. m is nil on a node
 // without a broker.
 func (m *Manager) LeaseExpired() bool {
-	return m != nil && m.lease != nil && !m.now().Before(m.lease())
+	return m != nil && m.lacksLease() && !m.authority.leaseSuspended()
 }
+
+// lacksLease reports whether the lease has expired or is suspended.
+func (m *Manager) lacksLease() bool { return m.lease != nil && !m.now().Before(m.lease()) }
+
+func (a *authorityChecker) leaseSuspended() bool { return a.suspended != nil && a.suspended() }
 
 // Authority returns which requests this node may serve as the leader of a partition. It returns Confirmed for a
 // partition that the node does not lead, because those requests fail anyway.
@@ -87,20 +95,28 @@ func (m *Manager) Leaderships() (l Leaderships, leaseExpired bool) {
 // evaluate returns the current authority of a partition. It returns Confirmed without applying the rule in three cases:
 // the partition has no other replica that could be elected, its requests already fail with p.unavailable, or the lease
 // is valid. p.mu is held.
+//
+// The lease is suspended whenever the active controller is killed, and that must not disturb the other leaders. So until
+// it expires, a rival that does not follow counts as stopped, without waiting for a probe. The leader then loses its
+// authority once no member of the ISR follows, which is what both a replacement and a cut-off look like.
 func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 	s := p.isrState
-	if s == nil || p.unavailable != nil || !a.m.LeaseExpired() {
+	if s == nil || p.unavailable != nil || !a.m.lacksLease() {
 		return replication.Confirmed
 	}
 	if planted.Is(planted.LeaseForAllWrites) {
 		return replication.Unconfirmed
+	}
+	suspended := a.leaseSuspended()
+	if !suspended && !a.m.lacksLease() {
+		return replication.Confirmed // the suspension has just ended
 	}
 	since := a.m.now().Add(-a.contactTimeout)
 	return s.isr.AuthorityWithoutLease(func(replica int32) replication.Contact {
 		switch {
 		case s.sessions.followedAfter(replica, since):
 			return replication.Following
-		case a.stopped != nil && a.stopped(replica):
+		case suspended, a.stopped != nil && a.stopped(replica):
 			return replication.Stopped
 		default:
 			return replication.Silent
@@ -108,15 +124,16 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
 }
 
-// lacksAuthority reports whether the leader lacks authority, and is cheaper than evaluate. It detects a loss of
-// authority only after the next updateAndUnlock, but detects its return immediately. p.mu is held.
+// lacksAuthority reports whether the leader lacks authority, and is cheaper than evaluate. It detects the expiry of
+// the lease only after the next updateAndUnlock, but a suspension and the return of authority immediately. p.mu is held.
 func (a *authorityChecker) lacksAuthority(p *Partition) bool {
 	s := p.isrState
-	if s == nil || !s.lacksAuthority {
+	if s == nil || !s.lacksAuthority && !a.leaseSuspended() {
 		return false
 	}
-	s.lacksAuthority = a.evaluate(p) != replication.Confirmed
-	return s.lacksAuthority
+	lacks := a.evaluate(p) != replication.Confirmed
+	s.lacksAuthority = s.lacksAuthority && lacks // only updateAndUnlock sets it, because that wakes the waiting requests
+	return lacks
 }
 
 // updateAndUnlock evaluates a partition's authority and caches the result. If the authority was lost, it fails the
@@ -158,12 +175,16 @@ func (a *authorityChecker) check() {
 	m := a.m
 	l, expired := m.Leaderships()
 	end := m.lease()
-	state := leaseState{expired: expired && !end.IsZero(), suspended: l.Suspended > 0} // a starting broker has never had a lease
+	a.hadLease = a.hadLease || !end.IsZero()
+	state := leaseState{expired: expired && a.hadLease, suspended: l.Suspended > 0}
 	if state != a.reported && m.events.LeaseChanged != nil {
 		m.events.LeaseChanged(state.expired, l)
 	}
 	a.reported = state
-	if expired {
+	if a.leaseSuspended() {
+		a.updateAll()
+	}
+	if m.lacksLease() {
 		a.checkAfter(authorityCheckInterval)
 	} else {
 		a.checkAfter(max(end.Sub(m.now()), time.Millisecond))

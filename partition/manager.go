@@ -49,11 +49,17 @@ type Options struct {
 	// (replication.Authority). If Lease is nil, the lease never expires. It is called for each append, and must be
 	// cheap.
 	Lease func() time.Time
+	// LeaseSuspended reports whether Lease is zero only because the connection to the controller has broken
+	// (quorum.LeaseSuspended). It must be cheap, and may be nil.
+	LeaseSuspended func() bool
 	// Stopped reports whether a broker's host has recently refused a connection. It is called only without a lease, and must not block.
 	// May be nil.
 	Stopped func(broker int32) bool
 	// QuorumStopped is like Stopped, for a majority of the metadata quorum.
 	QuorumStopped func() bool
+	// KeepStrays means that the node has had metadata of another history (quorum.Reloaded). The log of a partition that is
+	// assigned to other brokers may then be the only copy of some records, so it is quarantined instead of deleted.
+	KeepStrays bool
 	// CPUBusy reports whether the processors are near their limit. Followers then send fewer fetches. It must be cheap, and may be nil.
 	CPUBusy func() bool
 }
@@ -88,6 +94,7 @@ type Manager struct {
 	nodeID       int32
 	dirs         []*Dir
 	dirLost      bool
+	keepStrays   bool
 	config       *config.Config
 	events       Events
 	verifier     Verifier
@@ -145,6 +152,7 @@ func NewManager(o Options) *Manager {
 		m.dirs = append(m.dirs, &d)
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
+	m.keepStrays = o.KeepStrays
 	m.carrier = o.Carrier
 	m.diskless = o.Diskless
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)
@@ -154,7 +162,7 @@ func NewManager(o Options) *Manager {
 	m.corruption.uncleanStart = o.Unproven
 	m.setThrottles()
 	m.fetchers.resize()
-	m.authority = authorityChecker{m: m, stopped: o.Stopped, quorumStopped: o.QuorumStopped, contactTimeout: contactTimeout(o.Config)}
+	m.authority = authorityChecker{m: m, suspended: o.LeaseSuspended, stopped: o.Stopped, quorumStopped: o.QuorumStopped, contactTimeout: contactTimeout(o.Config)}
 	if m.lease != nil {
 		m.authority.checkAfter(authorityCheckInterval)
 	}

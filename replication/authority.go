@@ -7,6 +7,7 @@ import "slices"
 //
 // The controller replaces a leader whose broker session has expired. So for one session timeout after its last
 // acknowledged heartbeat, a broker knows that it has not been replaced for missing heartbeats: it holds a lease.
+// The lease is suspended while its connection to the controller is broken (quorum.Lease).
 // Without a lease, it cannot distinguish two cases. Either the controller is down, so nothing changes and the broker
 // should keep serving. Or the broker is isolated and has been replaced. Its followers provide the missing evidence,
 // because a follower that learns of a new leader epoch stops fetching in the old one.
@@ -49,8 +50,8 @@ type Authority int8
 const (
 	// Confirmed means that the leader serves all requests.
 	Confirmed Authority = iota
-	// Unconfirmed means that the leader rejects writes and serves only committed records. It has no reason to redirect
-	// its clients, because a rival still follows it or all rivals have stopped.
+	// Unconfirmed means that the leader rejects writes and serves only committed records. A rival still follows it, or all
+	// rivals refuse connections, so its clients may find no other leader.
 	Unconfirmed
 	// Isolated is like Unconfirmed, but no rival follows the leader and at least one may be running, so the leader has
 	// probably been replaced. Its clients should request metadata from other brokers.
@@ -91,8 +92,8 @@ func (s *ISR) rivals() (rivals []int32, inISR bool) {
 //  2. A rival is silent and none follows: Isolated. A new leader epoch looks exactly like this.
 //  3. A rival is silent and another follows: Unconfirmed. The silent one may have been elected, and the follower may
 //     not know it yet.
-//  4. The ISR has other members, and all of them have stopped: Unconfirmed. The leader has not been replaced, but it
-//     cannot shrink the ISR without the controller, so it could neither commit nor replicate a record.
+//  4. The ISR has other members, and all of them have stopped: Unconfirmed. The leader cannot shrink the ISR without the
+//     controller, so it could neither commit nor replicate a record. Behind a proxy that is down, it has been replaced.
 //  5. Every rival follows or has stopped: Confirmed.
 func (s *ISR) AuthorityWithoutLease(contact func(replica int32) Contact, quorumStopped func() bool) Authority {
 	rivals, inISR := s.rivals()

@@ -23,6 +23,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		if b == planted.NoCounter {
 			continue // it takes elections at the worst moments, which package tier's own model has more of
 		}
+		if b == planted.CommitIndexUnlimited || b == planted.RaftHeartbeatFastPath {
+			continue // they need the real Raft, which package quorum tests
+		}
 		if b == planted.FollowerReportsQueued || b == planted.LeaderCountsQueued {
 			continue // they need nodes with different settings, which the model-based test has
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 )
 
 // drainTimeout limits the time of a clean stop.
@@ -78,7 +79,19 @@ type server interface {
 type starter func(context.Context, *config.Config, *slog.Logger) (server, error)
 
 // serve runs a node until it ends by itself or by a signal. The first signal stops it cleanly, the second one at once.
+// A node whose metadata has diverged starts again.
 func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-chan os.Signal) error {
+	for {
+		if err := serveOnce(cfg, logger, start, signals); err != errRestart {
+			return err
+		}
+	}
+}
+
+// errRestart means that the node has stopped completely, and must start again.
+var errRestart = errors.New("restart")
+
+func serveOnce(cfg *config.Config, logger *slog.Logger, start starter, signals <-chan os.Signal) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	systemd := findManager(logger)
@@ -98,6 +111,9 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 		go systemd.feed(n.Responds, ctx.Done())
 		select {
 		case err := <-ended:
+			if errors.Is(err, controller.ErrDiverged) {
+				return stopForRestart(ctx, n)
+			}
 			return err
 		case first = <-signals:
 		}
@@ -119,6 +135,19 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 		return errors.New("stopped immediately by a second " + s.String())
 	}
 }
+
+// stopForRestart returns errRestart once a node has released its ports and directories. Requests in flight get little
+// time, because they are served with the wrong metadata.
+func stopForRestart(ctx context.Context, n server) error {
+	drain, cancel := context.WithTimeout(ctx, restartDrainTimeout)
+	defer cancel()
+	if err := n.Stop(drain); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("stop to reload the metadata: %w", err)
+	}
+	return errRestart
+}
+
+const restartDrainTimeout = 2 * time.Second
 
 // startUnlessStopped starts a node. A start may wait for other nodes without end, so a signal cancels it: then there is neither a node
 // nor an error, or a node that had just started, with the signal. A start that hangs on a disk ignores that, and is abandoned after

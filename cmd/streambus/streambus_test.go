@@ -18,6 +18,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 )
 
 // call runs the program and returns its exit code, standard output and standard error.
@@ -291,6 +292,19 @@ func serveFake(t *testing.T, n *fakeNode, startErr error, signals ...os.Signal) 
 	}
 	start := func(context.Context, *config.Config, *slog.Logger) (server, error) { return n, startErr }
 	return serve(cfg, slog.New(slog.DiscardHandler), start, ch)
+}
+
+func TestNodeWithDivergedMetadataIsStoppedAndStartedAgain(t *testing.T) {
+	stops, fatal := 0, errors.New("fatal")
+	n := &fakeNode{ended: make(chan error, 2), stop: func(context.Context) error {
+		stops++
+		return nil
+	}}
+	n.ended <- controller.ErrDiverged
+	n.ended <- fatal
+	if err := serveFake(t, n, nil); err != fatal || stops != 1 {
+		t.Errorf("serve returns %v after %d stops", err, stops)
+	}
 }
 
 func TestTheFirstSignalDrains(t *testing.T) {

@@ -24,7 +24,7 @@ func TestAddressChangesDuringReplication(t *testing.T) {
 			t.Fatal(err)
 		}
 		leader.stream.addresses.set(string(moved.id), moved.options.Advertise)
-		change, err := leader.beginChange(testContext(t))
+		change, err := leader.membership.beginChange(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestAddressChangesDuringReplication(t *testing.T) {
 func TestAddressChangeEndsWithTheLeadership(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader, moved := idlePair(t)
-		change, err := leader.beginChange(testContext(t))
+		change, err := leader.membership.beginChange(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}

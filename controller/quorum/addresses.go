@@ -112,12 +112,13 @@ func (q *Quorum) storedMembers() ([]raft.Server, error) {
 
 // recordAddress records a discovered address of a member if it differs from the stored one, and if the member no longer
 // runs at the stored one (checkTakeover).
-func (q *Quorum) recordAddress(server, address string) {
+func (m *membership) recordAddress(server, address string) {
+	q := m.q
 	s, member := q.findMember(raft.ServerID(server))
 	if !member || string(s.Address) == address || q.stream.addresses.lookup(server) == address {
 		return
 	}
-	if q.checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
+	if q.identities.checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
 		return
 	}
 	q.stream.addresses.set(server, address)
@@ -127,7 +128,8 @@ func (q *Quorum) recordAddress(server, address string) {
 }
 
 // discoverAddresses probes the configured addresses whenever this member has no leader, until the quorum closes.
-func (q *Quorum) discoverAddresses() {
+func (m *membership) discoverAddresses() {
+	q := m.q
 	var configured []probeTarget
 	for _, address := range q.seedAddresses() {
 		configured = append(configured, probeTarget{-1, address})
@@ -138,20 +140,21 @@ func (q *Quorum) discoverAddresses() {
 		}
 		for i, a := range q.bootstrapper.probe(configured) {
 			if a.err == nil {
-				q.recordAddress(a.serverID(), configured[i].address)
+				m.recordAddress(a.serverID(), configured[i].address)
 			}
 		}
 	}
 }
 
 // storeOwnAddress updates this node's address in the Raft configuration. The node must be the leader.
-func (q *Quorum) storeOwnAddress() error {
-	if !q.hasDiskSpace() {
+func (m *membership) storeOwnAddress() error {
+	q := m.q
+	if !q.driver.hasDiskSpace() {
 		return errDiskFull
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
-	return q.addMember(ctx, q.id, raft.ServerAddress(q.options.Advertise), true, false)
+	return m.addMember(ctx, q.id, raft.ServerAddress(q.options.Advertise), true, false)
 }
 
 // storeAddress sets the address of a member. If the node is not a member yet, it adds it as a non-voter.

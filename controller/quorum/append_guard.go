@@ -1,31 +1,103 @@
 package quorum
 
-// Guards against two faults in Raft 1.8's handling of AppendEntries. With either, a node's metadata can diverge after an
-// election, and the node then ignores all later batches as stale.
+// Guards against faults in Raft 1.8's handling of a leader's requests, each of which can make a node's metadata diverge.
+// TestSeededFaults fails without limitCommitIndex or handleHeartbeat.
 
-import "github.com/hashicorp/raft"
+import (
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/planted"
+)
 
 // limitCommitIndex keeps a request from committing entries beyond those that it proves to match the leader's log.
 //
 // Raft limits the commit index only to the end of the follower's log, which may be an uncommitted entry of a deposed
 // leader. A new leader's first request can have no entries, and yet a commit index that covers that entry.
 func limitCommitIndex(rpc raft.RPC) {
-	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !planted.Is(planted.CommitIndexUnlimited) {
 		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 	}
 }
 
-// needsMainLoop reports whether a heartbeat would change the node's term or role. r is nil while Raft starts.
+// handleHeartbeat replaces Raft's fast path for heartbeats, which changes the term and role beside the main loop. A leader
+// could then append entries in its successor's term (github.com/hashicorp/raft/issues/695), and a candidate could return
+// to an earlier term. Here only the main loop changes Raft's state.
 //
-// Raft handles heartbeats beside its main loop, so that they do not wait for the disk. A leader could then append entries
-// in its successor's term (github.com/hashicorp/raft/issues/695). The check is not atomic with the handler, so a
-// heartbeat of the current term can still race with the start of a follower's election.
-func needsMainLoop(r *raft.Raft, heartbeat *raft.AppendEntriesRequest) bool {
-	if r == nil {
+// A follower must still respond while its main loop waits for the disk, or its leader would resign. For a heartbeat of
+// the current term, that takes no change of state: the response only says that the follower had no later term at that
+// moment. The main loop gets a copy, which resets its election timer.
+func (t *transport) handleHeartbeat(rpc raft.RPC) {
+	heartbeat := rpc.Command.(*raft.AppendEntriesRequest)
+	r := t.q.raft.Load() // nil while Raft starts
+	if r != nil {
+		if term := r.CurrentTerm(); heartbeat.Term < term || heartbeat.Term == term && r.State() == raft.Follower {
+			if heartbeat.Term == term {
+				t.queueHeartbeat(heartbeat)
+			}
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: t.header(), Term: term, LastLog: r.LastIndex(), Success: heartbeat.Term == term}, nil)
+			return
+		}
+	}
+	t.pendingTerm.Store(heartbeat.Term)
+	t.deliver(rpc)
+	t.pendingTerm.CompareAndSwap(heartbeat.Term, 0)
+}
+
+// queueHeartbeat passes an acknowledged heartbeat to the main loop, unless an earlier one is still waiting for it.
+func (t *transport) queueHeartbeat(heartbeat *raft.AppendEntriesRequest) {
+	now := time.Now()
+	t.lastHeartbeat.Store(&now)
+	if !t.heartbeatQueued.Swap(true) {
+		go func() {
+			defer t.heartbeatQueued.Store(false)
+			t.deliver(raft.RPC{Command: heartbeat, RespChan: make(chan raft.RPCResponse, 1)})
+		}()
+	}
+}
+
+// lastContact returns when a leader has last contacted this node. Unlike Raft's LastContact, it advances while the main
+// loop waits for the disk.
+func (t *transport) lastContact() time.Time {
+	contact := t.q.raft.Load().LastContact()
+	if heartbeat := t.lastHeartbeat.Load(); heartbeat != nil && heartbeat.After(contact) {
+		return *heartbeat
+	}
+	return contact
+}
+
+// admitSnapshot reports whether Raft may handle a request. Otherwise it has responded to it.
+//
+// Raft installs any snapshot of the current term, even a late or duplicate one that is older than the node's state. It
+// would return to that snapshot's members, and panic when it cannot read the entries after it.
+func (t *transport) admitSnapshot(rpc raft.RPC) bool {
+	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
+	if !ok {
 		return true
 	}
-	term := r.CurrentTerm()
-	return heartbeat.Term > term || heartbeat.Term == term && r.State() != raft.Follower
+	t.awaitMainLoop()
+	var err error
+	switch r := t.q.raft.Load(); {
+	case t.q.reloader.fetching.Load():
+		err = errFrozen
+	case r == nil || request.Term < r.CurrentTerm():
+		return true
+	case request.Term > r.CurrentTerm() || request.LastLogIndex > r.AppliedIndex() || t.q.divergence.found():
+		t.q.divergence.installed.Store(request.LastLogIndex)
+		return true
+	}
+	go func() { // the sender may be slow
+		_, _ = io.Copy(io.Discard, rpc.Reader) // after an error the response fails, too
+		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: t.header(), Term: request.Term, Success: err == nil}, err)
+	}()
+	return false
+}
+
+// awaitMainLoop returns when Raft has handled all earlier requests. It sends one of term 0, which has no effect.
+func (t *transport) awaitMainLoop() {
+	t.deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: t.header()}, RespChan: make(chan raft.RPCResponse, 1)})
 }
 
 // leadsIn reports whether this node is the leader in a term. A successor's heartbeat ends that at once, even while the

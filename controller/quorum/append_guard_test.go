@@ -67,7 +67,7 @@ func TestHeartbeatDoesNotChangeTheTermOfABusyLeader(t *testing.T) {
 		if r.CurrentTerm() != term {
 			t.Error("the leader could append an entry in its successor's term")
 		}
-		if leader.confirmLeadership() {
+		if leader.confirmations.confirmLeadership() {
 			t.Error("the leader has confirmed its leadership after its successor's heartbeat")
 		}
 		resume()
@@ -83,5 +83,32 @@ func TestBusyFollowerRespondsToHeartbeats(t *testing.T) {
 		leader, follower := idlePair(t)
 		defer blockMainLoop(follower)()
 		mustAppend(t, leader, follower, raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm()})
+	})
+}
+
+func TestLateSnapshotIsNotInstalled(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		r := leader.raft.Load()
+		if err := r.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		list, _ := leader.snapshots.List()
+		meta, data, err := leader.snapshots.Open(list[0].ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer data.Close()
+		register(t, leader, 1)
+		mustCreate(t, leader, "later")
+		awaitTopic(t, follower, "later")
+		var resp raft.InstallSnapshotResponse
+		err = leader.transport.InstallSnapshot(follower.id, raft.ServerAddress(follower.options.Advertise), &raft.InstallSnapshotRequest{
+			RPCHeader: leader.transport.header(), SnapshotVersion: 1, Term: r.CurrentTerm(), LastLogIndex: meta.Index, LastLogTerm: meta.Term,
+			Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
+		}, &resp, data)
+		if applied := follower.raft.Load().AppliedIndex(); err != nil || !resp.Success || applied <= meta.Index {
+			t.Errorf("%+v, error %v: the follower is at index %d after a snapshot of index %d", resp, err, applied, meta.Index)
+		}
 	})
 }

@@ -14,6 +14,8 @@ const (
 
 // confirmations lets concurrent callers share one confirmLeadership.
 type confirmations struct {
+	q *Quorum
+
 	mu   sync.Mutex
 	next *confirmation // the one that has not begun yet; nil if no caller is waiting
 }
@@ -25,12 +27,9 @@ type confirmation struct {
 
 // await returns the result of a confirmLeadership that began after the call. One that is already running would prove
 // nothing about the time of the call.
-func (c *confirmations) await(q *Quorum) bool {
-	q.mu.Lock()
-	many := len(q.inbound) > manyConnections
-	q.mu.Unlock()
-	if !many {
-		return q.confirmLeadership()
+func (c *confirmations) await() bool {
+	if c.q.inbound.count() <= manyConnections {
+		return c.confirmLeadership()
 	}
 	c.mu.Lock()
 	if shared := c.next; shared != nil {
@@ -42,11 +41,11 @@ func (c *confirmations) await(q *Quorum) bool {
 	c.next = own
 	c.mu.Unlock()
 	defer close(own.done)
-	q.stream.pause(confirmDelay)
+	c.q.stream.pause(confirmDelay)
 	c.mu.Lock()
 	c.next = nil
 	c.mu.Unlock()
-	own.leads = q.confirmLeadership()
+	own.leads = c.confirmLeadership()
 	return own.leads
 }
 
@@ -65,7 +64,8 @@ const verifyTries = 5
 // sends heartbeats and is then paused for ten seconds, during which the others elect a successor. When it resumes, it
 // finds the old responses in its sockets, and VerifyLeader succeeds. So confirmLeadership also requires that the
 // acknowledged requests were sent after the call.
-func (q *Quorum) confirmLeadership() bool {
+func (c *confirmations) confirmLeadership() bool {
+	q := c.q
 	began := q.options.Env.Clock.Now()
 	r := q.raft.Load()
 	term := r.CurrentTerm()
@@ -80,7 +80,7 @@ func (q *Quorum) confirmLeadership() bool {
 			if err != nil {
 				return false
 			}
-			if q.confirmedSince(term, began) {
+			if c.confirmedSince(term, began) {
 				return true
 			}
 			if tries < verifyTries {
@@ -88,7 +88,7 @@ func (q *Quorum) confirmLeadership() bool {
 				go verify()
 			}
 		case <-poll.C:
-			if q.confirmedSince(term, began) {
+			if c.confirmedSince(term, began) {
 				return true
 			}
 			if !q.transport.leadsIn(term) || q.fatal.failed() {
@@ -101,7 +101,8 @@ func (q *Quorum) confirmLeadership() bool {
 }
 
 // confirmedSince reports whether this node leads in term, and a majority of the voters has accepted a request sent at or after began.
-func (q *Quorum) confirmedSince(term uint64, began time.Time) bool {
+func (c *confirmations) confirmedSince(term uint64, began time.Time) bool {
+	q := c.q
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil || !q.transport.leadsIn(term) || q.fatal.failed() {
 		return false

@@ -174,7 +174,7 @@ func (c *lossyCluster) pick(ids []int32) int32 { return ids[c.rng.IntN(len(ids))
 func (c *lossyCluster) leader() (leader *Quorum) {
 	testwait.Until(c.t, "a leader", func() bool {
 		for _, n := range c.nodes {
-			if n.isActiveController() {
+			if n.leader.isActiveController() {
 				leader = n.Quorum
 			}
 		}

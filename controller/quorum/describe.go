@@ -22,7 +22,7 @@ func (q *Quorum) Describe() (controller.QuorumState, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout+2*q.RoundTrip())
 	defer cancel()
 	for attempt := 0; ; attempt++ {
-		leader, err := q.awaitLeader(ctx)
+		leader, err := q.leader.await(ctx)
 		if err != nil {
 			return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 		}
@@ -53,9 +53,7 @@ func (q *Quorum) describeVia(ctx context.Context, leader leadership) (controller
 
 // describe returns the state of the quorum if this node is the leader, and NOT_LEADER_OR_FOLLOWER otherwise.
 func (q *Quorum) describe() (controller.QuorumState, error) {
-	q.mu.Lock()
-	leader := q.leader
-	q.mu.Unlock()
+	leader, _ := q.leader.watch()
 	r := q.raft.Load()
 	if !leader.leading || r == nil {
 		return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower

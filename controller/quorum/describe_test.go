@@ -39,9 +39,9 @@ func TestOnlyTheLeaderDescribesTheQuorum(t *testing.T) {
 		if err := q.Close(); err != nil {
 			t.Fatal(err)
 		}
-		q.mu.Lock()
-		q.leader.leading = false
-		q.mu.Unlock()
+		q.leader.mu.Lock()
+		q.leader.current.leading = false
+		q.leader.mu.Unlock()
 		if _, err := q.Describe(); kafkaproto.Code(err) != kafkaproto.ErrNotLeaderOrFollower.Num {
 			t.Error(err)
 		}

@@ -20,7 +20,7 @@
 // # From a broker's crash to a new partition leader
 //
 //  1. The broker's heartbeat connection to the active controller closes (Quorum.serve).
-//  2. The controller reconnects. If the connection is refused, it submits controller.FenceBroker (Quorum.fenceIfDead).
+//  2. The controller reconnects. If the connection is refused, it submits controller.FenceBroker (failureDetector.fenceIfDead).
 //     If the broker is only silent, the state machine's session timer fences it instead (driver.timerFired).
 //  3. The state machine fences the broker and elects new leaders for its partitions (controller/elect.go). The driver
 //     proposes these events as one Raft entry (driver.startBatch).
@@ -28,17 +28,18 @@
 //     watchers (feed.go), which give the local replicas their new roles.
 //
 // If the crashed node was also the active controller, a controller election comes first. The other voters see their
-// connections to it close, and one of them starts an election (Quorum.replaceLeaderIfDead, with elections.go as the
+// connections to it close, and one of them starts an election (failureDetector.replaceLeaderIfDead, with elections.go as the
 // fallback). The winner applies the whole log and starts a state machine (driver.takeOver). It then probes the brokers
-// of all members (Quorum.probeMemberBrokers), which leads to step 2.
+// of all members (failureDetector.probeMemberBrokers), which leads to step 2.
 //
 // # Files
 //
 // Read quorum.go first, then driver.go (batching and proposing commands), fsm.go (applying committed batches) and
-// store.go (storage). The other files are grouped by subject:
+// store.go (storage). leader.go tracks the leader and the node's readiness. The other files are grouped by subject:
 //
 //   - Failure detection and controller elections: failure_detection.go, elections.go, vote_guard.go, standby.go,
-//     append_guard.go, timeouts.go.
+//     append_guard.go, timeouts.go, lease.go.
+//   - Diverged metadata: divergence.go, reload.go.
 //   - Bootstrap and node identity: initial_voters.go, claims.go, identity.go, restored.go.
 //   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.

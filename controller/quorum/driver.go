@@ -63,7 +63,7 @@ type callBatch struct {
 }
 
 // driver runs the controller's state machine while this node is the Raft leader, and proposes its events in batches.
-// All fields except the channels and confirmations belong to the goroutine of run.
+// All fields except the channels belong to the goroutine of run.
 //
 // A batch goes through these steps:
 //
@@ -100,8 +100,6 @@ type driver struct {
 	calls      chan *call            // commands
 	heartbeats chan *call            // broker heartbeats, which overtake other commands
 	observed   chan raft.Observation // the leader may have changed
-
-	confirmations confirmations
 }
 
 // slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
@@ -133,7 +131,7 @@ func (d *driver) run() {
 	poll := time.NewTicker(readyPoll)
 	defer poll.Stop()
 	for {
-		if d.q.isReady() {
+		if d.q.leader.isReady() {
 			poll.Stop()
 		}
 		calls := d.calls
@@ -166,17 +164,20 @@ func (d *driver) run() {
 		case <-d.q.closing:
 			return
 		}
+		if d.machine != nil && d.q.divergence.found() {
+			d.dropMachine()
+		}
 		if d.inFlight == nil && d.leading && len(d.firedTimers) > 0 {
 			d.decideTimer()
 		}
 		if d.inFlight == nil && len(d.calls) == 0 {
 			d.announceCommit()
 		}
-		d.q.updateLeader(d.leading, d.term)
+		d.q.leader.update(d.leading, d.term)
 		if d.mustProbeMembers && d.leading {
 			d.mustProbeMembers = false
-			// This must follow updateLeader, because the probes act only if this node is known to lead.
-			d.q.spawn(d.q.probeMemberBrokers)
+			// This must follow the update, because the probes act only if this node is known to lead.
+			d.q.spawn(d.q.failures.probeMemberBrokers)
 		}
 	}
 }
@@ -216,10 +217,18 @@ func (d *driver) leadershipChanged(leads bool) {
 
 // awaitBarrier waits until this node has applied every entry that earlier leaders committed, and then triggers
 // takeOver. A machine that started earlier would make decisions on outdated metadata.
+//
+// Raft rejects the barrier during a leadership transfer. If the transfer fails, this node stays the leader without
+// another notification, so the barrier must be repeated.
 func (d *driver) awaitBarrier() {
+	r := d.q.raft.Load()
+	err := awaitFuture(r.Barrier(0), d.q.closing)
+	for errors.Is(err, raft.ErrLeadershipTransferInProgress) && d.q.stream.pause(stepDownPoll) {
+		err = awaitFuture(r.Barrier(0), d.q.closing)
+	}
 	var term uint64
-	if awaitFuture(d.q.raft.Load().Barrier(0), d.q.closing) == nil && d.q.raft.Load().State() == raft.Leader {
-		term = d.q.raft.Load().CurrentTerm()
+	if err == nil && r.State() == raft.Leader {
+		term = r.CurrentTerm()
 	}
 	if !d.q.bootstrapper.mayLead(term) {
 		term = 0
@@ -243,7 +252,7 @@ func (d *driver) dropMachine() {
 // been lost again meanwhile, every node ignores the machine's batches (fsm.Apply). In a new cluster, the first batch
 // creates the cluster, and commands are accepted only after it is committed.
 func (d *driver) takeOver(term uint64) {
-	if term == 0 || d.inFlight != nil {
+	if term == 0 || d.inFlight != nil || d.q.divergence.found() {
 		return // for a batch in flight, finishBatch repeats the takeover
 	}
 	d.term = term
@@ -271,7 +280,7 @@ func (d *driver) decide(first *call) {
 		first.finish(nil, errRetry)
 		return
 	}
-	hasSpace := d.q.hasDiskSpace()
+	hasSpace := d.hasDiskSpace()
 	if !hasSpace && !changesNothing(first.command, d.machine.Image()) {
 		first.finish(nil, errDiskFull)
 		return
@@ -435,7 +444,7 @@ func (d *driver) finishBatch(b *callBatch) {
 		d.batchFailed(b, err)
 		return
 	}
-	d.q.reportCommit(b)
+	d.reportCommit(b)
 	d.unannounced = true
 	if d.machine == nil {
 		d.completeCalls(b, b.future.Index())
@@ -508,7 +517,7 @@ func (d *driver) failCalls(b *callBatch, err error) {
 // lease of a broker that its successor is about to fence.
 func (d *driver) completeCalls(b *callBatch, index uint64) {
 	d.q.spawn(func() {
-		if len(b.events) == 0 && !d.confirmations.await(d.q) {
+		if len(b.events) == 0 && !d.q.confirmations.await() {
 			d.failCalls(b, errRetry)
 			return
 		}
@@ -528,6 +537,23 @@ func (d *driver) completeCalls(b *callBatch, index uint64) {
 			}
 		}
 	})
+}
+
+// reportCommit reports a committed batch to Events.BatchCommitted.
+func (d *driver) reportCommit(b *callBatch) {
+	if f := d.q.options.Events.BatchCommitted; f != nil {
+		f(len(b.events), b.bytes, d.q.options.Env.Clock.Now().Sub(b.started))
+	}
+}
+
+// hasDiskSpace reports whether there is enough free space for another batch. The driver checks it before it accepts
+// commands, because Raft's writes block on a full disk, and the leader would then lose its leadership.
+func (d *driver) hasDiskSpace() bool {
+	if d.q.fs.full() {
+		return false
+	}
+	free, _, err := d.q.options.Env.FS.Usage(d.q.options.Dir)
+	return err != nil || free >= minFreeBytes
 }
 
 // errTimeout returns the error for a caller whose context has ended. Its command may still be executed.

@@ -74,7 +74,7 @@ func (e *elections) leaderLost() bool {
 	if r.State() == raft.Leader {
 		return false
 	}
-	contact := r.LastContact()
+	contact := e.q.transport.lastContact()
 	_, leader := r.LeaderWithID()
 	if dead := e.deadLeader.Load(); dead != nil && dead.id == leader && dead.at.After(contact) {
 		return true
@@ -158,7 +158,7 @@ func (e *elections) shouldCampaign(stable time.Duration) bool {
 		}
 	}
 	responding := len(statuses) + 1
-	if responding <= len(voters)/2 || responding < len(voters) && !q.isReady() && stable < absentVoterGrace {
+	if responding <= len(voters)/2 || responding < len(voters) && !q.leader.isReady() && stable < absentVoterGrace {
 		return false
 	}
 	return q.transport.votes.allows(q.id, own)

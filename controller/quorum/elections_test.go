@@ -177,7 +177,7 @@ func TestQuorumWorksAtARoundTripTimeOfOneSecond(t *testing.T) {
 		payload := quorumsExcept(quorums, first)
 		beat(t, payload[0], register(t, payload[0], 1))
 		crash(first)
-		testwait.Until(t, "a new leader", func() bool { return payload[0].isActiveController() || payload[1].isActiveController() })
+		testwait.Until(t, "a new leader", func() bool { return payload[0].leader.isActiveController() || payload[1].leader.isActiveController() })
 		if err := createTopic(payload[1], ctx, "t"); err != nil {
 			t.Fatal(err)
 		}

@@ -3,7 +3,9 @@ package quorum
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -16,7 +18,7 @@ import (
 //
 // Kafka detects a failed broker or controller only by a timeout. StreamBus detects a crash at once, because the kernel
 // closes the sockets of a dead process. A closed connection alone proves nothing, since a proxy or a firewall can close
-// one too. The rule is therefore: a process is dead if its connection breaks and a new connection is refused (isDead).
+// one too. The rule is therefore: a process counts as dead if its connection breaks and a new one is refused (isDead).
 //
 //   - The active controller applies the rule to each broker's heartbeat connection, and fences a dead broker
 //     (fenceIfDead).
@@ -25,8 +27,13 @@ import (
 //
 // A paused process, a network partition or a power failure does not refuse connections. A broker is then fenced by the
 // session timeout, and the active controller is replaced after the fetch timeout (controller.quorum.fetch.timeout.ms,
-// elections.go). A broker in that state may still be running, so it relies on a lease that ends before its session can
-// expire (Lease).
+// elections.go).
+//
+// Neither silence nor a refused connection proves that a process is dead: a proxy refuses connections while it restarts.
+// A fenced broker may therefore still be running, and its lease covers both cases (lease.go). That needs the broker to
+// see the break too. It does if a proxy closes the connection, but a firewall resets only the side that sends a packet.
+// So a broker whose connections were all reset keeps its session (onlyReset), as every broker does with
+// Options.NoFastFencing.
 //
 // For example, node 1 is both the active controller and a broker, and is killed. Voters 2 and 3 see their connections
 // to it close, and their probes are refused. Voter 2 is first in campaignOrder, and wins the election with the vote of
@@ -46,6 +53,52 @@ const (
 // campaignStagger, plus one round trip, is the time between the candidacies of two voters after their leader has died.
 const campaignStagger = 100 * time.Millisecond
 
+// failureDetector applies the rules above.
+type failureDetector struct {
+	q *Quorum
+
+	mu sync.Mutex
+	// endings holds, by node ID, how the connections from a node have ended since its last heartbeat or ping.
+	endings map[int32]ending
+}
+
+// ending is how a connection has ended. Among several connections, the highest value counts.
+type ending int
+
+const (
+	endedByReset ending = iota + 1
+	endedByClose
+)
+
+// connectionEnded records the error that has ended the reading of an inbound connection.
+func (d *failureDetector) connectionEnded(node int32, err error) {
+	e := endedByReset
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		e = endedByClose
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.endings[node] = max(d.endings[node], e)
+}
+
+// received records that a node is running.
+func (d *failureDetector) received(node int32) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.endings, node)
+}
+
+// onlyReset reports whether connections from a node have ended, and all of them by a reset. The kernel resets a dead
+// process's connection only if it has unread data, and closes the idle ones in the same moment.
+func (d *failureDetector) onlyReset(node int32) bool {
+	reset := func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return d.endings[node] == endedByReset
+	}
+	return reset() && (!d.q.stream.pause(probeBackoff) || reset())
+}
+
 // suspect is a node that may have crashed, usually because its connection broke.
 type suspect struct {
 	id      int32
@@ -59,10 +112,10 @@ type suspect struct {
 //
 // A dying process closes its sockets one by one, so its listener may still accept a probe and then reset it. isDead
 // therefore retries after inconclusive errors. A rejected handshake ends the probe, because some process has responded.
-func (q *Quorum) isDead(s suspect) bool {
+func (d *failureDetector) isDead(s suspect) bool {
 	end := time.Now().Add(2 * probeTimeout)
 	for range maxProbeAttempts {
-		c, _, err := q.stream.dialPeer(s.address, s.server, purposeProbe, probeTimeout)
+		c, _, err := d.q.stream.dialPeer(s.address, s.server, purposeProbe, probeTimeout)
 		if err == nil {
 			_ = c.Close()
 			return false
@@ -70,7 +123,7 @@ func (q *Quorum) isDead(s suspect) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		if errors.Is(err, errRejected) || time.Now().After(end) || !q.stream.pause(probeBackoff) {
+		if errors.Is(err, errRejected) || time.Now().After(end) || !d.q.stream.pause(probeBackoff) {
 			return false
 		}
 	}
@@ -81,11 +134,16 @@ func (q *Quorum) isDead(s suspect) bool {
 //
 // It skips a broker that has not sent its address, since that broker cannot be probed, and one that is unregistered or
 // already fenced. It also skips a broker whose epoch has changed: the broken connection then belonged to an earlier
-// process. The command carries the epoch too, because the broker may restart and register during the probe. If the
-// command fails, the session timeout fences the broker later.
-func (q *Quorum) fenceIfDead(s suspect) {
+// process. A broker that has another connection for its heartbeats is running, and still trusts its lease. The command
+// carries the epoch too, because the broker may restart and register during the probe. If the command fails, the
+// session timeout fences the broker later.
+func (d *failureDetector) fenceIfDead(s suspect) {
+	q := d.q
 	b, ok := q.fsm.image.Load().Broker(s.id)
-	if s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.isActiveController() || !q.isDead(s) {
+	if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
+		return
+	}
+	if !d.isDead(s) || d.onlyReset(s.id) || d.hasHeartbeatConn(s) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)
@@ -101,7 +159,8 @@ func (q *Quorum) fenceIfDead(s suspect) {
 // probeMemberBrokers probes the unfenced brokers of all other members, voters and observers alike. A new leader calls
 // it because the previous leader may have died together with its own broker. That broker has never sent a heartbeat to
 // this node, so no broken connection would reveal its death.
-func (q *Quorum) probeMemberBrokers() {
+func (d *failureDetector) probeMemberBrokers() {
+	q := d.q
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return
@@ -113,18 +172,19 @@ func (q *Quorum) probeMemberBrokers() {
 			continue
 		}
 		q.spawn(func() {
-			q.probeUntilHeartbeat(suspect{id: id, epoch: b.Epoch, server: string(server.ID), address: string(server.Address)})
+			d.probeUntilHeartbeat(suspect{id: id, epoch: b.Epoch, server: string(server.ID), address: string(server.Address)})
 		})
 	}
 }
 
 // probeUntilHeartbeat probes a member until its broker has sent a heartbeat to this node. From then on, a broken
 // connection reveals its death. The probes end after one session timeout, when the session timer takes over.
-func (q *Quorum) probeUntilHeartbeat(s suspect) {
+func (d *failureDetector) probeUntilHeartbeat(s suspect) {
+	q := d.q
 	for range q.options.Defaults.Session()/recheckInterval + 1 {
-		q.fenceIfDead(s)
+		d.fenceIfDead(s)
 		b, ok := q.fsm.image.Load().Broker(s.id)
-		if !ok || b.Fenced || b.Epoch != s.epoch || !q.isActiveController() || q.hasHeartbeatConn(s) || !q.stream.pause(recheckInterval) {
+		if !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() || d.hasHeartbeatConn(s) || !q.stream.pause(recheckInterval) {
 			return
 		}
 	}
@@ -132,10 +192,8 @@ func (q *Quorum) probeUntilHeartbeat(s suspect) {
 
 // hasHeartbeatConn reports whether a broker has sent a heartbeat with its current epoch over a connection that is still
 // open.
-func (q *Quorum) hasHeartbeatConn(broker suspect) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for s := range q.inbound {
+func (d *failureDetector) hasHeartbeatConn(broker suspect) bool {
+	for _, s := range d.q.inbound.list() {
 		s.mu.Lock()
 		found := s.hasBroker && s.id == broker.id && s.epoch == broker.epoch
 		s.mu.Unlock()
@@ -156,16 +214,17 @@ func (q *Quorum) hasHeartbeatConn(broker suspect) bool {
 //
 // This fast path does not compare logs, so the first voter may lose to one with a longer log. The election loop
 // (elections.go) then chooses the best candidate.
-func (q *Quorum) replaceLeaderIfDead(server, address string) {
+func (d *failureDetector) replaceLeaderIfDead(server, address string) {
+	q := d.q
 	r := q.raft.Load()
 	term := r.CurrentTerm()
-	position, isVoter := q.campaignOrder(server)
+	position, isVoter := d.campaignOrder(server)
 	isLeader := func() bool {
 		_, leader := r.LeaderWithID()
 		return string(leader) == server
 	}
 	// The leader is checked again after the probe, which can take long enough for another to be elected.
-	if !isLeader() || !q.isDead(suspect{server: server, address: address}) || !isLeader() {
+	if !isLeader() || !d.isDead(suspect{server: server, address: address}) || !isLeader() {
 		return
 	}
 	q.transport.elections.markLeaderDead(raft.ServerID(server))
@@ -181,8 +240,8 @@ func (q *Quorum) replaceLeaderIfDead(server, address string) {
 
 // campaignOrder returns this node's position among the voters other than the dead one, sorted by server ID. It returns
 // false if this node is not a voter.
-func (q *Quorum) campaignOrder(dead string) (int, bool) {
-	members := q.raft.Load().GetConfiguration()
+func (d *failureDetector) campaignOrder(dead string) (int, bool) {
+	members := d.q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return 0, false
 	}
@@ -193,58 +252,6 @@ func (q *Quorum) campaignOrder(dead string) (int, bool) {
 		}
 	}
 	slices.Sort(voters)
-	i := slices.Index(voters, q.id)
+	i := slices.Index(voters, d.q.id)
 	return i, i >= 0
-}
-
-// spawn runs f in a new goroutine, which Close waits for. It does nothing once Close has begun.
-func (q *Quorum) spawn(f func()) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.stopping {
-		return
-	}
-	q.running.Go(f)
-}
-
-// Lease returns the time until which this node's broker may accept writes without other evidence that it still leads
-// its partitions. That is one session timeout (standby.leaseDuration) after it sent the last heartbeat or registration
-// that the controller has acknowledged. The time is on the monotonic clock; the zero time means that there is no lease.
-//
-// The lease counts from when the request was sent, and the controller's session counts from when it arrived. The lease
-// therefore ends first, and until then no controller moves the broker's leaderships because of a missing heartbeat. For
-// example, with a session timeout of 6 s, a heartbeat that is sent at 0 s and arrives at 1 s gives a lease until 6 s
-// and a session until 7 s.
-func (q *Quorum) Lease() time.Time {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.lease
-}
-
-// renewLease extends the lease after a successful command, if it has renewed the session of this node's broker: a
-// registration, an unfencing, or a heartbeat that leaves the broker unfenced. sent is when the command was sent.
-func (q *Quorum) renewLease(c controller.Command, result any, sent time.Time) {
-	var id int32
-	switch c := c.(type) {
-	case controller.RegisterBroker:
-		id = c.ID
-	case controller.UnfenceBroker:
-		id = c.ID
-	case controller.BrokerHeartbeat:
-		id = c.ID
-		if a, ok := result.(controller.BrokerHeartbeatResult); !ok || a.Fenced {
-			return
-		}
-	default:
-		return
-	}
-	if id != q.options.NodeID {
-		return
-	}
-	end := sent.Add(q.stream.standby.leaseDuration())
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if end.After(q.lease) {
-		q.lease = end
-	}
 }

@@ -100,7 +100,7 @@ func TestBrokenConnectionDoesNotFenceListeningBroker(t *testing.T) {
 			t.Skip("the leader moved meanwhile")
 		}
 		l.close()
-		if leader.isDead(suspect{server: string(follower.id), address: follower.options.Advertise}) {
+		if leader.failures.isDead(suspect{server: string(follower.id), address: follower.options.Advertise}) {
 			t.Error("a node that listens was taken for dead")
 		}
 		if a := beat(t, follower, epoch); a.Fenced {

@@ -306,7 +306,7 @@ func TestDeposedControllerGrantsNoLeaseAndExecutesNothing(t *testing.T) {
 func awaitDeposed(t *testing.T, q *Quorum) {
 	t.Helper()
 	ctx := testContext(t)
-	for q.isActiveController() {
+	for q.leader.isActiveController() {
 		if !q.stream.pause(time.Millisecond) || ctx.Err() != nil {
 			t.Fatal("it leads for ever")
 		}

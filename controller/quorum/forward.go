@@ -90,9 +90,7 @@ func (q *Quorum) requestLeader(ctx context.Context, via *leaderLink, leader lead
 func (q *Quorum) cancelOnNewLeader(ctx context.Context, leader leadership, cancel func()) {
 	defer cancel()
 	for {
-		q.mu.Lock()
-		current, changed := q.leader, q.changed
-		q.mu.Unlock()
+		current, changed := q.leader.watch()
 		if current.known && current.server != leader.server {
 			return
 		}
@@ -121,9 +119,7 @@ func (q *Quorum) backOff(ctx context.Context, leader leadership, attempt int) er
 	wait := backoff.Delay(minRetryBackoff, maxRetryBackoff, attempt)
 	t := q.options.Env.Clock.NewTimer(wait)
 	defer t.Stop()
-	q.mu.Lock()
-	current, changed := q.leader, q.changed
-	q.mu.Unlock()
+	current, changed := q.leader.watch()
 	if current != leader {
 		return nil
 	}

@@ -23,6 +23,7 @@ const (
 	notifyIndex     byte = 6 // the frame's id is the index of a metadata follower's last batch
 	reqStatus       byte = 7 // one byte to request nodeStatus.CallerEpoch, otherwise empty
 	reqPing         byte = 8
+	reqChecksum     byte = 10 // an index; the response is the fingerprint after that entry (divergence.go)
 )
 
 // Kinds of responses. respValue and respFailure begin with the index of the batch that the caller must apply first (8

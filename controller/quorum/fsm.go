@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/streambus/streambus/controller"
 )
+
+// errFrozen is the error of a batch on a node that has diverged.
+var errFrozen = fmt.Errorf("%w: %w", controller.ErrDiverged, controller.ErrStale)
 
 // fsm is the raft.FSM, which applies committed batches to the metadata image on every node. The batches come from Raft,
 // from a metadata source (tree.go), or briefly from both.
@@ -21,9 +25,11 @@ type fsm struct {
 	fatal   *fatal
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
 	trigger snapshotTrigger
-	// diverged is set from a controller.ErrDiverged until the image changes again. It is not fatal, because a diverged
-	// controller would then stop all intact nodes.
-	diverged atomic.Bool
+	// missesBase is set from a batch whose base this node has not applied, until the image changes again. The batch's
+	// controller may be the node that has diverged, so only a comparison decides (divergence.go).
+	missesBase atomic.Bool
+	frozen     atomic.Bool // this node has diverged, and its image no longer changes
+	divergence *divergence // nil in a recovery
 
 	snapshotSenders chan struct{} // semaphore for the snapshots that are being sent to metadata followers
 }
@@ -44,6 +50,9 @@ func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm 
 func (m *fsm) Apply(l *raft.Log) any {
 	defer m.seen.Store(l.Index)
 	err := m.applyBatch(l.Index, l.Term, l.Data)
+	if errors.Is(err, errFrozen) {
+		return errUnknownOutcome // the other nodes may apply the batch
+	}
 	if err != nil && !errors.Is(err, controller.ErrStale) {
 		m.fatal.reportAndBlock(err)
 	}
@@ -56,24 +65,37 @@ func (m *fsm) Apply(l *raft.Log) any {
 func (m *fsm) applyBatch(index, term uint64, data []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.frozen.Load() {
+		return errFrozen
+	}
 	next, changes, err := m.image.Load().ApplyBatch(index, term, data)
-	if errors.Is(err, controller.ErrDiverged) && !m.diverged.Swap(true) {
-		m.fatal.log.Error("metadata differs from the active controller's, see `streambus cluster health`", "index", index, "error", err)
+	if errors.Is(err, controller.ErrDiverged) && !m.missesBase.Swap(true) {
+		m.fatal.log.Warn("ignoring a metadata batch of another history", "index", index, "error", err)
+	}
+	if errors.Is(err, controller.ErrMisfit) && m.divergence != nil && m.divergence.misfit(err) {
+		return errFrozen
 	}
 	if err != nil {
 		return err
 	}
-	m.diverged.Store(false)
+	m.missesBase.Store(false)
+	m.recent.add(fingerprintOf(next), term, data) // first, so that it has every image that position can return
 	m.image.Store(next)
 	m.publish(next, changes)
-	m.recent.add(index, term, data)
 	return nil
+}
+
+// position returns the index of the last batch that was applied or ignored, and the fingerprint of the image after it.
+func (m *fsm) position() (uint64, fingerprint) {
+	seen := m.seen.Load()
+	image := m.image.Load()
+	return max(seen, image.LastIndex()), fingerprintOf(image)
 }
 
 // Snapshot implements raft.FSM. The image is immutable, so it needs neither a copy nor a lock.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if m.diverged.Load() {
-		return nil, controller.ErrDiverged // keep the log, from which a restart rebuilds the image
+	if m.frozen.Load() || m.missesBase.Load() {
+		return nil, controller.ErrDiverged // the image is not the result of the log
 	}
 	return &fsmSnapshot{image: m.image.Load(), fsm: m}, nil
 }
@@ -86,13 +108,16 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.frozen.Load() {
+		return nil
+	}
 	if img.LastIndex() < m.image.Load().LastIndex() {
 		return nil // a metadata follower that becomes a member is ahead of Raft's snapshot
 	}
 	m.trigger.pending.Store(0)
-	m.diverged.Store(false)
+	m.missesBase.Store(false)
+	m.recent.reset(fingerprintOf(img))
 	m.image.Store(img)
-	m.recent.reset(img.LastIndex())
 	m.publish(img, controller.Changes{All: true})
 	return nil
 }

@@ -34,6 +34,7 @@ const (
 	purposeClient    byte = 5 // a client connection that the caller forwards to this node's broker (clients.go)
 	purposeFollow    byte = 6 // committed batches for a metadata follower (tree.go)
 	purposeCallback  byte = 7 // a broker verifies that this node has opened a Raft connection to it (callback.go)
+	purposeSnapshot  byte = 8 // the active controller sends its Raft snapshot to a node that has diverged (reload.go)
 )
 
 const (
@@ -135,7 +136,7 @@ func (h hello) rejection(caller hello) string {
 		return fmt.Sprintf("this is %s, not %s", h.serverID(), caller.Wanted)
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:
 		return fmt.Sprintf("node id %d is taken", h.NodeID)
-	case caller.Purpose < purposeRaft || caller.Purpose > purposeCallback:
+	case caller.Purpose < purposeRaft || caller.Purpose > purposeSnapshot:
 		return unknownPurpose(caller.Purpose)
 	}
 	return ""

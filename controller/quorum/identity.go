@@ -35,6 +35,9 @@ func errIdentityTaken(holder raft.Server) error {
 		"To add a node, use another node.id and an empty data directory", node, holder.ID, holder.Address)
 }
 
+// identities applies the rule above.
+type identities struct{ q *Quorum }
+
 // checkTakeover returns nil if successor may replace holder, the current owner of a node ID. Otherwise it returns
 // DUPLICATE_BROKER_REGISTRATION or errHolderUncertain. It probes the holder's address, and decides in this order:
 //
@@ -48,13 +51,14 @@ func errIdentityTaken(holder raft.Server) error {
 //  5. The holder responds, but the successor's address does not. The two cannot be compared yet.
 //  6. Both respond with the same server ID. Their process IDs show whether this is a copy, or one process with two
 //     addresses.
-func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
+func (i *identities) checkTakeover(holder, successor raft.Server) error {
+	q := i.q
 	if holder.Address == successor.Address || successor.ID == q.id && string(successor.Address) == q.options.Advertise {
 		// No probe is needed if the address is unchanged, or if the successor is this process. checkOwnIdentity covers
 		// both cases when the successor starts.
 		return nil
 	}
-	err := q.probeIdentity(holder)
+	err := i.probeIdentity(holder)
 	unresponsiveFor := q.stream.addresses.recordProbe(holder.ID, err, q.options.Env.Clock.Now())
 	switch {
 	case holder.ID == successor.ID && unresponsiveFor > movedAfter:
@@ -65,7 +69,7 @@ func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
 		return nil
 	case holder.ID != successor.ID:
 		return errIdentityTaken(holder)
-	case q.probeIdentity(successor) != nil:
+	case i.probeIdentity(successor) != nil:
 		return errHolderUncertain
 	}
 	// Both addresses may lead to one process that advertises a new name. Older releases report no process ID, and count
@@ -79,8 +83,8 @@ func (q *Quorum) checkTakeover(holder, successor raft.Server) error {
 }
 
 // probeIdentity returns nil if the server responds at exactly this address. It ignores discovered addresses.
-func (q *Quorum) probeIdentity(s raft.Server) error {
-	conn, _, err := q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+func (i *identities) probeIdentity(s raft.Server) error {
+	conn, _, err := i.q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -100,12 +104,12 @@ func isPaused(err error) bool {
 // There is no takeover if the broker is new, or if the same process repeats its registration. A registration without an
 // address cannot be checked. An uncertain result is decided by the holder's session: the successor is accepted once the
 // holder is fenced.
-func (q *Quorum) checkRegistration(c controller.RegisterBroker) error {
-	old, known := q.fsm.image.Load().Broker(c.ID)
+func (i *identities) checkRegistration(c controller.RegisterBroker) error {
+	old, known := i.q.fsm.image.Load().Broker(c.ID)
 	if !known || old.Incarnation == c.Incarnation || old.Site.Address == "" || c.Site.Address == "" {
 		return nil
 	}
-	err := q.checkTakeover(serverOf(old), serverOf(&controller.Broker{ID: c.ID, Site: c.Site}))
+	err := i.checkTakeover(serverOf(old), serverOf(&controller.Broker{ID: c.ID, Site: c.Site}))
 	switch {
 	case err != errHolderUncertain:
 		return err
@@ -118,7 +122,8 @@ func (q *Quorum) checkRegistration(c controller.RegisterBroker) error {
 // checkOwnIdentity returns an error if another process has this node's identity, at its stored or its advertised
 // address. It runs before Raft starts, so that a copy neither votes nor campaigns. The copy of a single-node cluster is
 // a separate cluster, and may start.
-func (q *Quorum) checkOwnIdentity() error {
+func (i *identities) checkOwnIdentity() error {
+	q := i.q
 	members, err := q.storedMembers()
 	if err != nil || len(members) <= 1 && len(q.follower.storedAddresses()) == 0 {
 		return err
@@ -143,7 +148,8 @@ func (q *Quorum) checkOwnIdentity() error {
 
 // findMemberWithWrongAddress returns the address of a member that has a leader and has stored another address for this
 // node, or "" if there is none.
-func (q *Quorum) findMemberWithWrongAddress() string {
+func (i *identities) findMemberWithWrongAddress() string {
+	q := i.q
 	for _, s := range q.servers() {
 		if s.ID == q.id {
 			continue

@@ -82,7 +82,7 @@ func TestMemberCorrectsItsStoredAddress(t *testing.T) {
 		clone := newTestNode(t, n.diskSnapshot())
 		clone.id = n.id
 		moved := ready(t, clone.open())
-		testwait.Until(t, "the copy has joined", moved.joined)
+		testwait.Until(t, "the copy has joined", moved.enrollment.joined)
 		_ = moved.Close()
 		back := ready(t, n.reopen(original))
 		testwait.Until(t, "the address is corrected", func() bool {

@@ -25,16 +25,20 @@ const (
 	catchUpPollInterval = 10 * time.Millisecond
 )
 
+// enrollment makes this node a member or a metadata follower, and keeps it one (rejoin.go).
+type enrollment struct{ q *Quorum }
+
 // join sends join requests until the Raft configuration has this node with its current address and server ID, or until
 // the leader directs it to be a metadata follower. It returns false if the cluster rejects the node, or if the quorum
 // closes.
-func (q *Quorum) join() bool {
-	for !q.joined() {
-		if q.isActiveController() {
-			q.stream.reportRetry("quorum_join", q.storeOwnAddress())
-		} else if err := q.requestJoin(q.knownAddresses()); err != nil && !q.joined() {
+func (e *enrollment) join() bool {
+	q := e.q
+	for !e.joined() {
+		if q.leader.isActiveController() {
+			q.stream.reportRetry("quorum_join", q.membership.storeOwnAddress())
+		} else if err := e.requestJoin(e.knownAddresses()); err != nil && !e.joined() {
 			q.options.Logger.Error("cannot join the cluster: request rejected", "error", err)
-			q.failJoin(err)
+			q.leader.failStart(err)
 			return false
 		}
 		if q.follower.view.Load() != nil {
@@ -47,17 +51,9 @@ func (q *Quorum) join() bool {
 	return true
 }
 
-// failJoin makes WaitReady return an error. The first error is kept.
-func (q *Quorum) failJoin(err error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.joinErr = cmp.Or(q.joinErr, err)
-	close(q.changed)
-	q.changed = make(chan struct{})
-}
-
 // joined reports whether the newest configuration in this node's log has this node with its current address.
-func (q *Quorum) joined() bool {
+func (e *enrollment) joined() bool {
+	q := e.q
 	members := q.raft.Load().GetConfiguration()
 	if members.Error() != nil {
 		return false
@@ -73,27 +69,28 @@ func (q *Quorum) joined() bool {
 // requestJoin sends a join request to each address in order, until a member accepts it. The request is idempotent
 // (roles.go), and only joined shows whether it has taken effect. requestJoin reports retriable errors itself. It
 // returns the first rejection if no member has accepted the request.
-func (q *Quorum) requestJoin(addresses []string) (rejection error) {
+func (e *enrollment) requestJoin(addresses []string) (rejection error) {
 	for _, address := range addresses {
-		if q.stream.isClosing() {
+		if e.q.stream.isClosing() {
 			return nil
 		}
-		switch err := q.sendJoin(address); {
+		switch err := e.sendJoin(address); {
 		case err == nil:
 			return nil
 		case errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration),
 			// Only a configured address counts, because a stored one may belong to another cluster by now.
-			errors.Is(err, errRejected) && slices.Contains(q.configuredAddresses(), address):
+			errors.Is(err, errRejected) && slices.Contains(e.configuredAddresses(), address):
 			rejection = cmp.Or(rejection, err)
 		default:
-			q.stream.reportRetry("quorum_join", err, "member", address)
+			e.q.stream.reportRetry("quorum_join", err, "member", address)
 		}
 	}
 	return rejection
 }
 
 // sendJoin sends the request to one member, which forwards it to the leader.
-func (q *Quorum) sendJoin(address string) error {
+func (e *enrollment) sendJoin(address string) error {
+	q := e.q
 	conn, _, err := q.stream.dialPeer(address, "", purposeRequest, dialTimeout)
 	if err != nil {
 		return err
@@ -103,16 +100,17 @@ func (q *Quorum) sendJoin(address string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	if q.options.MayFollow && !q.hasRaftState() {
-		if err := q.sendJoinFrame(ctx, l, reqJoinOrFollow); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
+		if err := e.sendJoinFrame(ctx, l, reqJoinOrFollow); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			return err
 		} // otherwise the member or the leader runs a release without metadata followers
 	}
-	return q.sendJoinFrame(ctx, l, reqJoin)
+	return e.sendJoinFrame(ctx, l, reqJoin)
 }
 
 // sendJoinFrame sends reqJoin or reqJoinOrFollow. If the response is a view, this node becomes a metadata follower.
-func (q *Quorum) sendJoinFrame(ctx context.Context, l *link, kind byte) error {
-	f, err := l.request(ctx, kind, q.joinRequest(), q.closing)
+func (e *enrollment) sendJoinFrame(ctx context.Context, l *link, kind byte) error {
+	q := e.q
+	f, err := l.request(ctx, kind, e.joinRequest(), q.closing)
 	if err != nil {
 		return err
 	}
@@ -133,7 +131,8 @@ func (q *Quorum) sendJoinFrame(ctx context.Context, l *link, kind byte) error {
 }
 
 // joinRequest returns the body of reqJoin: whether this node wants to be a voter, its server ID and its address.
-func (q *Quorum) joinRequest() []byte {
+func (e *enrollment) joinRequest() []byte {
+	q := e.q
 	vote := byte(1)
 	if q.options.Observer {
 		vote = 0
@@ -142,7 +141,8 @@ func (q *Quorum) joinRequest() []byte {
 }
 
 // serveJoin adds a node to the quorum, or forwards the request to the leader.
-func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
+func (m *membership) serveJoin(ctx context.Context, f frame, caller hello) frame {
+	q := m.q
 	if len(f.body) < 2 || len(f.body) < 2+int(f.body[1]) {
 		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
@@ -150,15 +150,13 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	if _, ok := nodeOf(id); !ok || len(address) > maxHelloText {
 		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
-	q.recordAddress(string(id), address)
+	m.recordAddress(string(id), address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	q.mu.Lock()
-	leader := q.leader
-	q.mu.Unlock()
+	leader, _ := q.leader.watch()
 	switch {
 	case leader.leading:
-		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == reqJoinOrFollow)
+		err := m.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == reqJoinOrFollow)
 		if err == errQuorumFull {
 			return responseFrame(f, q.fsm.image.Load().LastIndex(), q.currentView(leader).bytes(), nil)
 		}
@@ -187,8 +185,9 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 // A member with the same node ID and another directory ID has lost its disk, and is removed first. That needs more
 // evidence than a change of address: the old process must have stopped (checkStopped). In both cases an uncertain
 // checkTakeover is overruled once the member has not responded to this leader for silentAfter.
-func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
-	c, err := q.beginChange(ctx)
+func (m *membership) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
+	q := m.q
+	c, err := m.beginChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -196,8 +195,8 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	node, _ := nodeOf(id)
 	old, known := c.memberOf(node)
 	if known {
-		err := q.checkTakeover(old, raft.Server{ID: id, Address: address})
-		if err != nil && (err != errHolderUncertain || !q.isSilent(old.ID)) {
+		err := q.identities.checkTakeover(old, raft.Server{ID: id, Address: address})
+		if err != nil && (err != errHolderUncertain || !m.isSilent(old.ID)) {
 			return err
 		}
 	}
@@ -212,14 +211,14 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 		return errQuorumFull
 	}
 	if known {
-		if err := q.checkStopped(old); err != nil {
+		if err := m.checkStopped(old); err != nil {
 			return err
 		}
 	}
 	if !known && role == controller.ObserverRole && c.pending[node] == controller.NoRole {
 		return c.storeAddress(id, address) // a single Raft entry, which needs no pending role
 	}
-	defer q.changes.roleStored()
+	defer m.roleStored()
 	if err := c.setPending(node, role); err != nil {
 		return err
 	}
@@ -240,10 +239,9 @@ func sameNode(a, b raft.ServerID) bool {
 
 // isSilent reports whether a member has not responded to this leader for silentAfter. The time before this node became
 // the leader does not count.
-func (q *Quorum) isSilent(id raft.ServerID) bool {
-	q.mu.Lock()
-	last := q.leaderSince
-	q.mu.Unlock()
+func (m *membership) isSilent(id raft.ServerID) bool {
+	q := m.q
+	last := q.leader.leadingSince()
 	if p, ok := q.progress.get(id, q.raft.Load().CurrentTerm()); ok && p.lastResponse.After(last) {
 		last = p.lastResponse
 	}

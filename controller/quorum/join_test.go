@@ -105,7 +105,7 @@ func TestJoinWithNodeIDOfRunningMemberIsRejected(t *testing.T) {
 		twin := serverID(member.options.NodeID, [16]byte{99})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		err := leader.addMember(ctx, raft.ServerID(twin), "127.0.0.1:1", true, true)
+		err := leader.membership.addMember(ctx, raft.ServerID(twin), "127.0.0.1:1", true, true)
 		if !errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) {
 			t.Errorf("%v", err)
 		}

@@ -49,7 +49,8 @@ type stream struct {
 	standby        *standby // nil on a stream that only dials
 	spares         spares
 	roundTrips     roundTrips
-	session        time.Duration                                   // broker.session.timeout.ms
+	session        time.Duration // broker.session.timeout.ms
+	noFastFencing  bool
 	onRetry        func(operation string, err error, attrs ...any) // Events.Retrying
 
 	accepted      chan net.Conn
@@ -70,8 +71,11 @@ func newStream(q *Quorum) *stream {
 	o := q.options
 	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
-		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}, notListening: map[raft.ServerID]bool{}},
-		ctx:     ctx, cancel: cancel, session: o.Defaults.Session(),
+		standby: &standby{
+			q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{},
+			slowFencing: map[raft.ServerID]bool{}, notListening: map[raft.ServerID]bool{},
+		},
+		ctx: ctx, cancel: cancel, session: o.Defaults.Session(), noFastFencing: o.NoFastFencing,
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, bootstrapState: q.bootstrapper.state, serve: q.serve, fence: &voterFence{q: q, startedEmpty: !q.hasRaftState()}, claims: &claims{q: q},
@@ -211,6 +215,7 @@ func (s *stream) info(caller hello) nodeInfo {
 	case purposeHeartbeat:
 		n.session = s.session
 		n.hasSession = true
+		n.noFastFencing = s.noFastFencing
 	}
 	return n
 }

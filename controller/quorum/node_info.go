@@ -24,6 +24,8 @@ type nodeInfo struct {
 	// session is the node's broker.session.timeout.ms. It is sent in response to purposeHeartbeat.
 	session    time.Duration
 	hasSession bool
+	// noFastFencing is Options.NoFastFencing, and is sent with session.
+	noFastFencing bool
 
 	// challenge, unless empty, must be confirmed by the caller before its Raft connection is accepted (callback.go).
 	challenge string
@@ -39,6 +41,7 @@ type restoreInfo struct {
 const (
 	restoreLine   = "restore"
 	sessionLine   = "session"
+	fencingLine   = "fencing"
 	challengeLine = "challenge"
 )
 
@@ -58,6 +61,9 @@ func (n nodeInfo) encode() string {
 	}
 	if n.hasSession {
 		lines = append(lines, sessionLine+"="+strconv.FormatInt(n.session.Milliseconds(), 10))
+	}
+	if n.noFastFencing {
+		lines = append(lines, fencingLine+"=timeout")
 	}
 	if n.challenge != "" {
 		lines = append(lines, challengeLine+"="+n.challenge)
@@ -79,6 +85,8 @@ func parseNodeInfo(text string) nodeInfo {
 				n.session = time.Duration(millis) * time.Millisecond
 				n.hasSession = true
 			}
+		case name == fencingLine:
+			n.noFastFencing = value == "timeout"
 		case name == challengeLine:
 			n.challenge = value
 		case i == 0:

@@ -63,22 +63,12 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	}
 	q := &Quorum{
 		options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)),
-		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
-		inbound: map[*inboundConn]bool{}, changes: newChangeQueue(),
+		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}),
 	}
 	var process [8]byte
 	o.Env.Rand.Read(process[:])
 	q.options.process = binary.BigEndian.Uint64(process[:]) | 1
-	q.follower.q = q
-	q.bootstrapper = bootstrapper{q: q, selfInServers: slices.Contains(o.Servers, o.Advertise)}
-	q.commandLink = &leaderLink{q: q, purpose: purposeRequest}
-	q.heartbeatLink = &leaderLink{q: q, purpose: purposeHeartbeat, onBroken: func(server, address string) {
-		q.spawn(func() { q.replaceLeaderIfDead(server, address) })
-	}}
-	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
-	q.feed = newFeed()
-	q.fsm = newFSM(q.feed.publish, q.fatal)
-	q.driver = newDriver(q)
+	q.assemble()
 	if err := q.openDirectory(); err != nil {
 		return nil, errors.Join(err, q.abandon())
 	}
@@ -86,6 +76,33 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 		return nil, errors.Join(err, q.abandon())
 	}
 	return q, nil
+}
+
+// assemble creates the parts of the quorum that need neither the directory nor the network.
+func (q *Quorum) assemble() {
+	o := &q.options
+	q.leader = leaderTracker{q: q, changed: make(chan struct{})}
+	q.confirmations = confirmations{q: q}
+	q.inbound = inboundConns{conns: map[*inboundConn]bool{}}
+	q.failures = failureDetector{q: q, endings: map[int32]ending{}}
+	q.lease = lease{q: q, broken: map[raft.ServerID]uint64{}}
+	q.divergence = divergence{q: q, due: make(chan struct{}, 1)}
+	q.reloader = reloader{q: q}
+	q.identities = identities{q}
+	q.enrollment = enrollment{q}
+	q.membership = membership{q: q, slot: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	q.follower = follower{q: q}
+	q.bootstrapper = bootstrapper{q: q, selfInServers: slices.Contains(o.Servers, o.Advertise)}
+	q.commandLink = &leaderLink{q: q, purpose: purposeRequest}
+	q.heartbeatLink = &leaderLink{q: q, purpose: purposeHeartbeat, onBroken: func(server, address string) {
+		q.lease.disconnected(raft.ServerID(server))
+		q.spawn(func() { q.failures.replaceLeaderIfDead(server, address) })
+	}}
+	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
+	q.feed = newFeed()
+	q.fsm = newFSM(q.feed.publish, q.fatal)
+	q.fsm.divergence = &q.divergence
+	q.driver = newDriver(q)
 }
 
 // ErrNoState means that the directory must hold metadata (Options.MustExist), but is empty.
@@ -159,10 +176,18 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if reason, fenced, err := readMarker(&q.options, fencedFile); err != nil || fenced {
 		return cmp.Or(err, errors.New(reason))
 	}
+	mustReload, err := q.reloader.install()
+	if err != nil {
+		return fmt.Errorf("reload the metadata in %s: %w", q.options.Dir, err)
+	}
 	// The snapshot lists the fenced voters, so it must be loaded before the first connection.
-	if _, err := q.snapshots.restoreNewest(q.fsm); err != nil {
+	snapshot, err := q.snapshots.restoreNewest(q.fsm)
+	if err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
+	q.fsm.frozen.Store(mustReload)
+	q.divergence.installed.Store(snapshot.Index)
+	q.store.truncating = q.divergence.logTruncated
 	q.stream = newStream(q)
 	if err := q.stream.restores.load(); err != nil {
 		return err
@@ -183,10 +208,14 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if err := q.bootstrap(ctx); err != nil {
 		return err
 	}
-	if err := q.checkOwnIdentity(); err != nil {
+	if err := q.identities.checkOwnIdentity(); err != nil {
 		return err
 	}
-	r, err := raft.NewRaft(config, q.fsm, q.store, q.store, q.snapshots, q.transport)
+	var store raftStore = q.store
+	if q.options.wrapStore != nil {
+		store = q.options.wrapStore(store)
+	}
+	r, err := raft.NewRaft(config, q.fsm, store, store, q.snapshots, q.transport)
 	if err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
@@ -200,9 +229,13 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.spawn(q.stream.standby.run)
 	q.spawn(q.transport.elections.run)
 	q.spawn(q.stream.standby.resignIfUnreachable)
-	q.spawn(q.maintainMembership)
-	q.spawn(q.discoverAddresses)
-	q.spawn(q.finishRoleChanges)
+	q.spawn(q.enrollment.maintainMembership)
+	q.spawn(q.membership.discoverAddresses)
+	q.spawn(q.membership.finishRoleChanges)
+	q.spawn(q.divergence.run)
+	if mustReload {
+		q.spawn(q.reloader.run)
+	}
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)
@@ -307,7 +340,6 @@ func (q *Quorum) close() error {
 	q.feed.close()
 	q.running.Wait()
 	q.fs.close()
-	q.transport.drainHeartbeats()
 	return errors.Join(err, q.store.close())
 }
 

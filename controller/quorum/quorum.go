@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,6 +65,8 @@ type Options struct {
 	// default.
 	DefaultSession bool
 	Timeouts       Timeouts
+	// NoFastFencing makes this node, as the controller, wait for the session of a broker that refuses connections.
+	NoFastFencing bool
 	// ServeClient receives the connections that other nodes open with CallBroker, and must close them. It must not
 	// block. It is nil if the node has no broker.
 	ServeClient func(c net.Conn, client string)
@@ -77,14 +78,21 @@ type Options struct {
 	// FixedAddress means that Listener has a configured port, so an existing cluster may know this node by it
 	// (claims.go).
 	FixedAddress bool
-	// OnFenced is called once if this node must stop because its metadata is not the cluster's (voter_fence.go). It may
-	// be nil.
+	// OnFenced is called if this node must stop because its metadata is not the cluster's (voter_fence.go). If the error
+	// wraps controller.ErrDiverged, the node has to start again (reload.go). It may be nil.
 	OnFenced func(error)
 	// OnBootstrapWait is called periodically while Open waits for the other initial voters. It may be nil.
 	OnBootstrapWait func()
 
-	process       uint64             // nodeStatus.Process, which Open chooses
-	configureRaft func(*raft.Config) // lets a test disable a Raft timer, to show that nothing waits for it
+	process       uint64                    // nodeStatus.Process, which Open chooses
+	configureRaft func(*raft.Config)        // lets a test disable a Raft timer, to show that nothing waits for it
+	wrapStore     func(raftStore) raftStore // lets a test delay Raft's disk operations
+}
+
+// raftStore is Raft's view of the store.
+type raftStore interface {
+	raft.LogStore
+	raft.StableStore
 }
 
 // Events holds the callbacks for telemetry. Each may be nil, and none may block.
@@ -98,7 +106,8 @@ type Events struct {
 	Retrying func(operation string, err error, attrs ...any)
 }
 
-// Quorum is this node's part of the metadata quorum. All methods may be called from any goroutine.
+// Quorum is this node's part of the metadata quorum. All methods may be called from any goroutine. Each responsibility
+// has its own type with its own state, and reaches the others through the Quorum.
 type Quorum struct {
 	options       Options
 	id            raft.ServerID
@@ -115,7 +124,16 @@ type Quorum struct {
 	commandLink   *leaderLink // to the active controller, for commands
 	heartbeatLink *leaderLink // to the active controller, for heartbeats
 	progress      progress
-	changes       changeQueue
+	leader        leaderTracker
+	confirmations confirmations
+	inbound       inboundConns
+	failures      failureDetector
+	lease         lease
+	divergence    divergence
+	reloader      reloader
+	identities    identities
+	enrollment    enrollment
+	membership    membership
 	bootstrapper  bootstrapper
 	follower      follower
 
@@ -123,25 +141,8 @@ type Quorum struct {
 	once    sync.Once
 	running sync.WaitGroup
 
-	mu          sync.Mutex // lock order: Quorum.mu before inboundConn.mu, feed.mu and leaderLink.mu
-	leader      leadership
-	changed     chan struct{} // closed and replaced whenever leader, ready or joinErr changes
-	ready       bool
-	inbound     map[*inboundConn]bool // connections from other nodes
-	stopping    bool                  // Close has begun: no goroutine or connection may be added
-	joinErr     error                 // why the cluster has rejected this node
-	lease       time.Time
-	leaderSince time.Time // when this node became the leader
-}
-
-// leadership identifies the leader, as far as this node knows.
-type leadership struct {
-	id      int32
-	term    uint64
-	known   bool
-	leading bool // this node leads and accepts commands
-	server  string
-	address string // of its cluster listener
+	mu       sync.Mutex // guards stopping; no other lock is acquired under it
+	stopping bool       // Close has begun: no goroutine may be added
 }
 
 // Submit sends a command to the active controller, on this node or another, and returns its result, whose type package
@@ -162,14 +163,14 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 		c = r.Randomize(q.options.Env.Rand.Read)
 	}
 	for attempt := 0; ; attempt++ {
-		leader, err := q.awaitLeader(ctx)
+		leader, err := q.leader.await(ctx)
 		if err != nil {
 			return nil, err
 		}
-		sent := q.options.Env.Clock.Now()
+		renewal := q.lease.beginRenewal(leader)
 		value, err := q.submit(ctx, leader, c)
 		if err == nil {
-			q.renewLease(c, value, sent)
+			q.lease.renew(renewal, c, value)
 		}
 		if err != errRetry && !(err == errUnknownOutcome && controller.Repeatable(c)) {
 			return value, err
@@ -188,40 +189,15 @@ func (q *Quorum) submit(ctx context.Context, leader leadership, c controller.Com
 	return o.value, o.err
 }
 
-// awaitLeader waits until this node knows a leader that accepts commands.
-func (q *Quorum) awaitLeader(ctx context.Context) (leadership, error) {
-	for {
-		q.mu.Lock()
-		leader, changed := q.leader, q.changed
-		q.mu.Unlock()
-		switch {
-		case q.fatal.failed():
-			return leader, errStoreFailed
-		case leader.leading, leader.known && leader.id != q.options.NodeID:
-			return leader, nil
-		}
-		if err := q.awaitChange(ctx, changed); err != nil {
-			return leader, err
-		}
-	}
-}
-
-// isActiveController reports whether this node is the leader and accepts commands.
-func (q *Quorum) isActiveController() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.leader.leading
-}
-
 // executeLocal executes a command on this node, which should be the active controller. The state machine does no I/O
 // and does not know the Raft configuration, so executeLocal performs membership changes and probes itself, and passes
 // everything else to the machine.
 func (q *Quorum) executeLocal(ctx context.Context, c *call) outcome {
 	switch command := c.command.(type) {
 	case controller.AlterQuorum:
-		return outcome{err: q.alterMembership(ctx, command)}
+		return outcome{err: q.membership.alterMembership(ctx, command)}
 	case controller.RegisterBroker:
-		if err := q.checkRegistration(command); err != nil {
+		if err := q.identities.checkRegistration(command); err != nil {
 			return outcome{err: err}
 		}
 	case controller.UpdateFeatures:
@@ -229,7 +205,7 @@ func (q *Quorum) executeLocal(ctx context.Context, c *call) outcome {
 	}
 	o := q.submitToDriver(ctx, c)
 	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
-		o.err = q.removeUnregisteredBroker(ctx, u.ID)
+		o.err = q.membership.removeUnregisteredBroker(ctx, u.ID)
 	}
 	return o
 }
@@ -271,7 +247,7 @@ func (q *Quorum) Image() *controller.Image { return q.feed.image() }
 func (q *Quorum) LatestImage() *controller.Image { return q.fsm.image.Load() }
 
 // Diverged reports whether this node ignores the active controller's batches, because their metadata differs.
-func (q *Quorum) Diverged() bool { return q.fsm.diverged.Load() }
+func (q *Quorum) Diverged() bool { return q.fsm.frozen.Load() || q.fsm.missesBase.Load() }
 
 // Watch calls f with the current image and Changes.All as soon as the quorum is ready, and then with every later image,
 // in order, from one goroutine. Submit returns only after f has returned, so f must not call Submit.
@@ -279,127 +255,35 @@ func (q *Quorum) Watch(f func(next *controller.Image, c controller.Changes)) { q
 
 // Leader returns the active controller's node ID and epoch, as far as this node knows.
 func (q *Quorum) Leader() (id, epoch int32, ok bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.leader.id, int32(q.leader.term), q.leader.known
+	leader, _ := q.leader.watch()
+	return leader.id, int32(leader.term), leader.known
 }
 
 // WaitReady waits until a leader is known, this node has applied everything that was committed before, and every
 // watcher has received its first image. It returns an error if the cluster rejects this node.
 func (q *Quorum) WaitReady(ctx context.Context) error {
-	for {
-		q.mu.Lock()
-		ready, changed, joinErr := q.ready, q.changed, q.joinErr
-		q.mu.Unlock()
-		if joinErr != nil {
-			return joinErr
-		}
-		if ready {
-			if err := q.feed.wait(ctx, q.fsm.image.Load().LastIndex()); err != nil {
-				return errTimeout(err)
-			}
-			return q.stream.restores.admit()
-		}
-		if err := q.awaitChange(ctx, changed); err != nil {
-			return q.notReady(err)
-		}
+	if err := q.leader.awaitReady(ctx); err != nil {
+		return err
+	}
+	if err := q.feed.wait(ctx, q.fsm.image.Load().LastIndex()); err != nil {
+		return errTimeout(err)
+	}
+	return q.stream.restores.admit()
+}
+
+// stop fails the node's start or, later, makes it shut down, because its metadata is not the cluster's.
+func (q *Quorum) stop(reason error) {
+	q.leader.failStart(reason)
+	if f := q.options.OnFenced; f != nil {
+		f(reason)
 	}
 }
 
-func (q *Quorum) isReady() bool {
+// spawn runs f in a new goroutine, which Close waits for. It does nothing once Close has begun.
+func (q *Quorum) spawn(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.ready
-}
-
-// updateLeader updates leader and ready. The driver calls it after each step.
-//
-// A node becomes ready once it knows a leader, the cluster has been created, and its image is current. The image is
-// current on the active controller, which has passed its barrier, and on a follower that has caught up. It is not yet
-// current on a Raft leader that is still taking over. A node stays ready from then on, even without a leader.
-func (q *Quorum) updateLeader(leading bool, term uint64) {
-	next := leadership{leading: leading}
-	if leading {
-		next = leadership{id: q.options.NodeID, term: term, known: true, leading: true}
-	} else if v := q.follower.view.Load(); v != nil {
-		next = v.leader
-	} else if address, id := q.raft.Load().LeaderWithID(); id != "" && !q.transport.elections.leaderLost() {
-		next.id, next.known = nodeOf(id)
-		next.server, next.address = string(id), string(address)
-		next.term = q.raft.Load().CurrentTerm()
-	}
-	ready := next.known && q.fsm.image.Load().ClusterID() != "" && (leading || next.id != q.options.NodeID && !q.isReady() && q.caughtUp())
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if next == q.leader && (q.ready || !ready) {
-		return
-	}
-	if ready && !q.ready {
-		q.feed.open()
-	}
-	notify := next.known && (next.id != q.leader.id || next.term != q.leader.term)
-	if leading && !q.leader.leading {
-		q.leaderSince = q.options.Env.Clock.Now()
-	}
-	q.leader, q.ready = next, q.ready || ready
-	close(q.changed)
-	q.changed = make(chan struct{})
-	if f := q.options.Events.LeaderChanged; f != nil && notify {
-		f(next.id, int32(next.term))
-	}
-}
-
-// caughtUp reports whether this follower's image has every entry that the node knows to be committed. Raft's
-// AppliedIndex can be ahead of the FSM, so caughtUp looks up the newest committed command in the log.
-func (q *Quorum) caughtUp() bool {
-	if q.follower.view.Load() != nil {
-		return !q.follower.behind()
-	}
-	r := q.raft.Load()
-	snapshot, _ := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
-	commit := r.CommitIndex()
-	if commit == 0 {
-		return false
-	}
-	for i := commit; i > snapshot; i-- {
-		var entry raft.Log
-		if q.store.GetLog(i, &entry) != nil {
-			return false // removed by a snapshot meanwhile
-		}
-		if entry.Type == raft.LogCommand {
-			return q.fsm.seen.Load() >= i
-		}
-	}
-	return true
-}
-
-// reportCommit reports a committed batch to Events.BatchCommitted.
-func (q *Quorum) reportCommit(b *callBatch) {
-	if f := q.options.Events.BatchCommitted; f != nil {
-		f(len(b.events), b.bytes, q.options.Env.Clock.Now().Sub(b.started))
-	}
-}
-
-// hasDiskSpace reports whether there is enough free space for another batch. The driver checks it before it accepts
-// commands, because Raft's writes block on a full disk, and the leader would then lose its leadership.
-func (q *Quorum) hasDiskSpace() bool {
-	if q.fs.full() {
-		return false
-	}
-	free, _, err := q.options.Env.FS.Usage(q.options.Dir)
-	return err != nil || free >= minFreeBytes
-}
-
-// awaitChange waits until changed is closed. It returns an error if ctx ends, the quorum closes or the store has failed first.
-func (q *Quorum) awaitChange(ctx context.Context, changed <-chan struct{}) error {
-	select {
-	case <-changed:
-		return nil
-	case <-ctx.Done():
-		return errTimeout(ctx.Err())
-	case <-q.closing:
-		return errClosed
-	case <-q.fatal.done:
-		return errStoreFailed
+	if !q.stopping {
+		q.running.Go(f)
 	}
 }

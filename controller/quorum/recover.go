@@ -220,5 +220,5 @@ func (r *recovery) write(image *controller.Image, members raft.Configuration) er
 	if err := (&fsmSnapshot{image: image, fsm: q.fsm}).Persist(sink); err != nil {
 		return err
 	}
-	return errors.Join(q.store.DeleteRange(0, r.index), removeMarker(&q.options, fencedFile))
+	return errors.Join(q.store.DeleteRange(0, r.index), removeMarker(&q.options, fencedFile), removeMarker(&q.options, reloadFile))
 }

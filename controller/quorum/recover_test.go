@@ -49,7 +49,7 @@ func awaitStoredVoters(t *testing.T, all []*Quorum) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for _, q := range all {
-		for !q.joined() || len(votersOf(q.servers())) != len(all) {
+		for !q.enrollment.joined() || len(votersOf(q.servers())) != len(all) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s at %s has the members %v", q.id, q.options.Advertise, q.servers())
 			}

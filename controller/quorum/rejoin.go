@@ -11,41 +11,41 @@ import (
 const rejoinInterval = 3 * time.Second
 
 // maintainMembership makes this node a member or a metadata follower, and rejoins if the cluster later removes it.
-func (q *Quorum) maintainMembership() {
-	if !q.join() {
+func (e *enrollment) maintainMembership() {
+	if !e.join() {
 		return
 	}
-	if q.follower.view.Load() != nil {
-		q.follower.run()
+	if e.q.follower.view.Load() != nil {
+		e.q.follower.run()
 	}
-	q.rejoin()
+	e.rejoin()
 }
 
 // rejoin joins again if the cluster has removed this node, as it does with an unregistered broker that appeared to have
 // stopped (voters.go). The node cannot learn that from its log, because the leader no longer replicates to it. So it
 // probes the other members whenever it has had no contact with a leader for rejoinInterval. It also corrects its stored
 // address, which has the same symptom if it is wrong.
-func (q *Quorum) rejoin() {
+func (e *enrollment) rejoin() {
+	q := e.q
 	for q.stream.pause(rejoinInterval) {
-		r := q.raft.Load()
-		if r.State() == raft.Leader || time.Since(r.LastContact()) < rejoinInterval {
+		if q.raft.Load().State() == raft.Leader || time.Since(q.transport.lastContact()) < rejoinInterval {
 			continue
 		}
-		if address := q.findMemberWithoutSelf(); address != "" {
+		if address := e.findMemberWithoutSelf(); address != "" {
 			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
-			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
-		} else if address := q.findMemberWithWrongAddress(); address != "" {
+			q.stream.reportRetry("quorum_join", e.requestJoin([]string{address}), "member", address)
+		} else if address := q.identities.findMemberWithWrongAddress(); address != "" {
 			q.options.Logger.Warn("the quorum has another address for this node, requesting a correction", "member", address)
-			q.stream.reportRetry("quorum_join", q.requestJoin([]string{address}), "member", address)
+			q.stream.reportRetry("quorum_join", e.requestJoin([]string{address}), "member", address)
 		}
 	}
 }
 
 // findMemberWithoutSelf returns the address of a member whose Raft configuration lacks this node, or "" if there is
 // none. It continues past members that still list this node, because they may have been removed themselves.
-func (q *Quorum) findMemberWithoutSelf() string {
-	for _, address := range q.knownAddresses() {
-		c, resp, err := q.stream.dialPeer(address, "", purposeProbe, dialTimeout)
+func (e *enrollment) findMemberWithoutSelf() string {
+	for _, address := range e.knownAddresses() {
+		c, resp, err := e.q.stream.dialPeer(address, "", purposeProbe, dialTimeout)
 		if err != nil {
 			continue
 		}
@@ -59,16 +59,16 @@ func (q *Quorum) findMemberWithoutSelf() string {
 
 // configuredAddresses returns the seed addresses and, on a node that has been a metadata follower, the stored addresses
 // of the members.
-func (q *Quorum) configuredAddresses() []string {
-	return append(q.seedAddresses(), q.follower.storedAddresses()...)
+func (e *enrollment) configuredAddresses() []string {
+	return append(e.q.seedAddresses(), e.q.follower.storedAddresses()...)
 }
 
 // knownAddresses returns the configured addresses, and those of the other members in this node's log.
-func (q *Quorum) knownAddresses() []string {
-	addresses := q.configuredAddresses()
-	if members := q.raft.Load().GetConfiguration(); members.Error() == nil {
+func (e *enrollment) knownAddresses() []string {
+	addresses := e.configuredAddresses()
+	if members := e.q.raft.Load().GetConfiguration(); members.Error() == nil {
 		for _, s := range members.Configuration().Servers {
-			if s.ID != q.id && !slices.Contains(addresses, string(s.Address)) {
+			if s.ID != e.q.id && !slices.Contains(addresses, string(s.Address)) {
 				addresses = append(addresses, string(s.Address))
 			}
 		}

@@ -31,25 +31,22 @@ import (
 // long ago, plus the time for the network.
 const maxPromotionLag = time.Second
 
-// changeQueue serializes the membership changes of a leader.
-type changeQueue struct {
+// membership changes the Raft configuration on the leader, one change at a time.
+type membership struct {
+	q    *Quorum
 	slot chan struct{} // holds a token during a change
 	wake chan struct{} // notifies finishRoleChanges that a pending role was stored
 }
 
-func newChangeQueue() changeQueue {
-	return changeQueue{slot: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
-}
-
-func (c changeQueue) roleStored() {
+func (m *membership) roleStored() {
 	select {
-	case c.wake <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default: // an earlier signal is still pending
 	}
 }
 
-func (q *Quorum) pendingRoles() map[int32]controller.QuorumRole {
-	return controller.ParsePendingRoles(q.fsm.image.Load().Config(controller.PendingRolesConfig, ""))
+func (m *membership) pendingRoles() map[int32]controller.QuorumRole {
+	return controller.ParsePendingRoles(m.q.fsm.image.Load().Config(controller.PendingRolesConfig, ""))
 }
 
 // memberChange is the leader's exclusive right to change the membership, together with the state that the change is
@@ -63,18 +60,17 @@ type memberChange struct {
 
 // beginChange waits for the previous membership change and starts a new one. The caller must call end unless there is
 // an error. The error is errRetry if this node is not the leader.
-func (q *Quorum) beginChange(ctx context.Context) (*memberChange, error) {
+func (m *membership) beginChange(ctx context.Context) (*memberChange, error) {
+	q := m.q
 	select {
-	case q.changes.slot <- struct{}{}:
+	case m.slot <- struct{}{}:
 	case <-ctx.Done():
 		return nil, kafkaproto.ErrRequestTimedOut.With("Request timed out waiting for leader to handle previous voter change request")
 	case <-q.closing:
 		return nil, errClosed
 	}
-	q.mu.Lock()
-	leader := q.leader
-	q.mu.Unlock()
-	c := &memberChange{q: q, term: leader.term, members: q.servers(), pending: q.pendingRoles()}
+	leader, _ := q.leader.watch()
+	c := &memberChange{q: q, term: leader.term, members: q.servers(), pending: m.pendingRoles()}
 	if !leader.leading || c.checkTerm() != nil {
 		c.end()
 		return nil, errRetry
@@ -82,7 +78,7 @@ func (q *Quorum) beginChange(ctx context.Context) (*memberChange, error) {
 	return c, nil
 }
 
-func (c *memberChange) end() { <-c.q.changes.slot }
+func (c *memberChange) end() { <-c.q.membership.slot }
 
 func (c *memberChange) checkTerm() error {
 	if !c.q.transport.leadsIn(c.term) {
@@ -176,20 +172,20 @@ func (c *memberChange) roleOfNew(id raft.ServerID, wantsVote bool) controller.Qu
 // finishRoleChanges completes the pending role changes whenever this node leads, until the quorum closes. The index
 // that a new voter must reach is renewed only every maxPromotionLag, because a member might never catch up with a
 // commit index that keeps moving.
-func (q *Quorum) finishRoleChanges() {
+func (m *membership) finishRoleChanges() {
+	q := m.q
 	var minIndex uint64
 	var minIndexExpiry time.Time
 	polls := 0 // consecutive passes with pending roles
 	for {
-		q.mu.Lock()
-		leading, leaderChanged := q.leader.leading, q.changed
-		q.mu.Unlock()
-		if leading && len(q.pendingRoles()) > 0 {
+		leader, leaderChanged := q.leader.watch()
+		leading := leader.leading
+		if leading && len(m.pendingRoles()) > 0 {
 			if now := q.options.Env.Clock.Now(); now.After(minIndexExpiry) {
 				minIndex = q.raft.Load().CommitIndex()
 				minIndexExpiry = now.Add(maxPromotionLag + 2*q.RoundTrip())
 			}
-			done, err := q.applyPendingRoles(minIndex)
+			done, err := m.applyPendingRoles(minIndex)
 			pause := backoff.Delay(catchUpPollInterval, maxPromotionLag/4, polls/100) // a pending voter may be down for a long time
 			polls++
 			if err != nil && err != errRetry {
@@ -206,7 +202,7 @@ func (q *Quorum) finishRoleChanges() {
 		polls = 0
 		select {
 		case <-leaderChanged:
-		case <-q.changes.wake:
+		case <-m.wake:
 		case <-q.closing:
 			return
 		}
@@ -215,8 +211,8 @@ func (q *Quorum) finishRoleChanges() {
 
 // applyPendingRoles promotes the pending voters that are running and have replicated up to minIndex, and deletes the
 // pending roles that are no longer needed. It reports whether the leader has nothing left to do.
-func (q *Quorum) applyPendingRoles(minIndex uint64) (done bool, err error) {
-	c, err := q.beginChange(context.Background())
+func (m *membership) applyPendingRoles(minIndex uint64) (done bool, err error) {
+	c, err := m.beginChange(context.Background())
 	if err != nil {
 		return false, err
 	}
@@ -235,7 +231,7 @@ func (q *Quorum) applyPendingRoles(minIndex uint64) (done bool, err error) {
 			if err := c.configure(raft.AddVoter, s); err != nil {
 				return false, err
 			}
-			q.options.Logger.Info("voter added to the metadata quorum", "node", s.ID, "address", s.Address)
+			m.q.options.Logger.Info("voter added to the metadata quorum", "node", s.ID, "address", s.Address)
 		}
 		if err := c.setPending(node, controller.NoRole); err != nil {
 			return false, err

@@ -15,7 +15,7 @@ import (
 // awaitRoles waits until no stored role is left that could still change the members, and then checks who votes.
 func awaitRoles(t *testing.T, q *Quorum, want map[int32]bool) {
 	t.Helper()
-	testwait.Until(t, "all role changes are finished", func() bool { return len(q.pendingRoles()) == 0 })
+	testwait.Until(t, "all role changes are finished", func() bool { return len(q.membership.pendingRoles()) == 0 })
 	if got := q.Members(); !maps.Equal(got, want) {
 		t.Errorf("votes by node: got %v, want %v", got, want)
 	}
@@ -75,7 +75,7 @@ func TestDemotionDeletesTheRecordOfThePromotion(t *testing.T) {
 		second := ready(t, joiner(t, 2, leader, nil))
 		awaitRoles(t, leader, map[int32]bool{1: true, 2: true})
 		testwait.Until(t, "the voter is demoted while its record exists", func() bool {
-			c, err := leaderOf(t, []*Quorum{leader, second}).beginChange(testContext(t))
+			c, err := leaderOf(t, []*Quorum{leader, second}).membership.beginChange(testContext(t))
 			if err != nil {
 				return false
 			}
@@ -95,18 +95,18 @@ func TestStoppedPendingVoterIsNotPromoted(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
 		l := bubble.Listen(t)
 		defer l.Close()
-		if err := leader.addMember(testContext(t), raft.ServerID(serverID(2, [16]byte{2})), raft.ServerAddress(l.Addr().String()), true, false); err != nil {
+		if err := leader.membership.addMember(testContext(t), raft.ServerID(serverID(2, [16]byte{2})), raft.ServerAddress(l.Addr().String()), true, false); err != nil {
 			t.Fatal(err)
 		}
-		if done, err := leader.applyPendingRoles(0); done || err != nil || leader.Members()[2] {
+		if done, err := leader.membership.applyPendingRoles(0); done || err != nil || leader.Members()[2] {
 			t.Fatalf("done %v, error %v, votes %v", done, err, leader.Members())
 		}
 		ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
 		testwait.Until(t, "node 3 votes", func() bool { return leader.Members()[3] })
-		if err := leader.alterMembership(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
+		if err := leader.membership.alterMembership(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
 			t.Fatal(err)
 		}
-		if role := leader.pendingRoles()[2]; role != controller.NoRole {
+		if role := leader.membership.pendingRoles()[2]; role != controller.NoRole {
 			t.Errorf("node 2 still has the pending role %q after its removal as a voter", role)
 		}
 	})
@@ -115,7 +115,7 @@ func TestStoppedPendingVoterIsNotPromoted(t *testing.T) {
 func TestChangeEndsWithItsTerm(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leader := ready(t, newTestNode(t, env.NewMem()).open())
-		c, err := leader.beginChange(testContext(t))
+		c, err := leader.membership.beginChange(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}

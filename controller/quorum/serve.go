@@ -14,10 +14,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-const (
-	maxInboundConns    = 8192 // connections from other nodes, excluding Raft's: a voter has one per broker, the leader two
-	maxInboundRequests = 256  // concurrent requests per connection; further ones stay unread
-)
+// maxInboundRequests limits the concurrent requests of a connection. Further ones stay unread.
+const maxInboundRequests = 256
 
 // inboundConn is a connection from another node to this node's cluster listener, other than for Raft.
 type inboundConn struct {
@@ -43,25 +41,22 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 		return
 	}
 	s := &inboundConn{q: q, conn: conn, caller: caller}
-	q.mu.Lock()
-	if len(q.inbound) >= maxInboundConns || q.stopping {
-		q.mu.Unlock()
+	if !q.inbound.add(s) {
 		_ = conn.Close()
 		return
 	}
-	q.inbound[s] = true
-	q.mu.Unlock()
-	if caller.Purpose == purposeFollow {
+	switch caller.Purpose {
+	case purposeFollow:
 		serveFollower(s)
-	} else {
+	case purposeSnapshot:
+		q.stream.reportRetry("metadata_reload", q.reloader.serve(s), "node", caller.NodeID)
+	default:
 		s.read()
 	}
 	_ = conn.Close()
-	q.mu.Lock()
-	delete(q.inbound, s)
-	q.mu.Unlock()
+	q.inbound.remove(s)
 	if s.hasBroker {
-		q.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
+		q.failures.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
 	}
 }
 
@@ -76,8 +71,12 @@ func (s *inboundConn) read() {
 	for {
 		f, err := readFrame(in)
 		if err != nil {
+			s.q.failures.connectionEnded(s.caller.NodeID, err)
 			s.q.stream.closeWithLog(s.conn, "quorum member connection closed", err)
 			return
+		}
+		if s.caller.Purpose == purposeHeartbeat {
+			s.q.failures.received(s.caller.NodeID)
 		}
 		if f.kind == notifyAddress {
 			s.address = string(f.body)
@@ -125,8 +124,10 @@ func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 		return responseFrame(f, 0, nil, nil)
 	case reqStatus:
 		return s.status(f)
+	case reqChecksum:
+		return s.q.divergence.serve(f)
 	case reqJoin, reqJoinOrFollow:
-		return s.q.serveJoin(ctx, f, s.caller)
+		return s.q.membership.serveJoin(ctx, f, s.caller)
 	}
 	return responseFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not support request type %d", s.q.options.NodeID, f.kind))
 }
@@ -141,7 +142,7 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	if err != nil {
 		return responseFrame(f, 0, nil, err)
 	}
-	if !s.q.isActiveController() {
+	if !s.q.leader.isActiveController() {
 		return frame{id: f.id, kind: respNotLeader}
 	}
 	wait := min(time.Duration(binary.BigEndian.Uint32(f.body))*time.Millisecond, maxForwardTimeout)
@@ -180,11 +181,9 @@ func responseFrame(to frame, index uint64, value []byte, err error) frame {
 // closeMemberConns closes the connections from other nodes and those to the leader, and prevents new ones.
 func (q *Quorum) closeMemberConns() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
 	q.stopping = true
-	for s := range q.inbound {
-		_ = s.conn.Close()
-	}
+	q.mu.Unlock()
+	q.inbound.close()
 	q.commandLink.close()
 	q.heartbeatLink.close()
 }

@@ -54,6 +54,7 @@ type standby struct {
 	mu           sync.Mutex
 	links        map[raft.ServerID]*link
 	sessions     map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
+	slowFencing  map[raft.ServerID]bool          // the voter has disabled fast fencing, as of the same connection
 	notListening map[raft.ServerID]bool          // the last attempt to open the voter's link got ECONNREFUSED
 }
 
@@ -165,14 +166,17 @@ func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 	}
 	s.mu.Unlock()
 	l.close()
+	if ctx.Err() != nil {
+		return responded
+	}
+	q.lease.disconnected(t.id)
 	switch {
-	case ctx.Err() != nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		q.stream.spares.drop(string(t.id))
 		q.commandLink.drop(string(t.id))
 		q.heartbeatLink.drop(string(t.id))
 	default:
-		q.spawn(func() { q.replaceLeaderIfDead(string(t.id), string(t.address)) })
+		q.spawn(func() { q.failures.replaceLeaderIfDead(string(t.id), string(t.address)) })
 	}
 	return responded
 }
@@ -194,18 +198,21 @@ func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responde
 		}
 		responded = true
 		q.stream.roundTrips.record(id, time.Since(sent))
-		interval := pingInterval
-		if q.follower.view.Load() != nil {
-			interval = followerPingInterval
-		}
 		select {
-		case <-time.After(interval):
+		case <-time.After(s.pingInterval()):
 		case <-l.done:
 			return true, errUnknownOutcome
 		case <-ctx.Done():
 			return true, ctx.Err()
 		}
 	}
+}
+
+func (s *standby) pingInterval() time.Duration {
+	if s.q.follower.view.Load() != nil {
+		return followerPingInterval
+	}
+	return pingInterval
 }
 
 // link returns the open link to a voter, or nil.
@@ -253,6 +260,14 @@ func (s *standby) recordSession(id raft.ServerID, response hello) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sessions[id] = session
+	s.slowFencing[id] = response.Info.noFastFencing
+}
+
+// fencesFast reports whether a voter fences a broker that refuses connections without waiting for its session.
+func (s *standby) fencesFast(id raft.ServerID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.slowFencing[id]
 }
 
 // leaseDuration returns the shortest session timeout of this node and the voters.

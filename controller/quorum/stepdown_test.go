@@ -3,7 +3,10 @@ package quorum
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/internal/bubble"
 )
@@ -31,6 +34,24 @@ func TestControllerThatStepsDownHasASuccessorAtOnce(t *testing.T) {
 		t.Logf("three commands took %v", took)
 		if first.StepDown(); leaderOf(t, quorums) != second {
 			t.Error("one that does not lead has changed who does")
+		}
+	})
+}
+
+// A command fails during the transfer, which ends the state machine. A new one must start although Raft reports no change.
+func TestLeaderResumesAfterAFailedTransfer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		register(t, leader, 1)
+		if err := follower.Close(); err != nil {
+			t.Fatal(err)
+		}
+		mustCreate(t, leader, "missed")
+		transfer := leader.raft.Load().LeadershipTransferToServer(follower.id, raft.ServerAddress(follower.options.Advertise))
+		synctest.Wait()
+		mustCreate(t, leader, "during")
+		if transfer.Error() == nil {
+			t.Error("the transfer to a stopped node has succeeded")
 		}
 	})
 }

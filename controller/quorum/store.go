@@ -21,6 +21,8 @@ type store struct {
 	fatal *fatal
 	// synced receives the duration of each durable write. It may be nil.
 	synced func(time.Duration)
+	// truncating is called with the first index of a suffix that is about to be deleted. It may be nil.
+	truncating func(from uint64)
 
 	mu          sync.Mutex
 	first, last uint64 // indexes of the log; 0 if it is empty
@@ -214,11 +216,14 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 // DeleteRange implements raft.LogStore. Raft deletes a prefix after a snapshot, and truncates a suffix that conflicts
 // with a new leader's log.
 func (s *store) DeleteRange(low, high uint64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if last, _ := s.LastIndex(); high >= last && s.truncating != nil {
+		s.truncating(low)
+	}
 	b := pebbledb.DB(s.db).NewBatch()
 	s.must(b.DeleteRange(logKey(low), logKey(high+1), nil))
-	commitBatch(s, b)
+	commitBatch(s, b) // without the lock, so that a stalled disk does not block LastIndex
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.first, s.last = 0, 0
 	s.must(s.loadBounds())
 	return nil

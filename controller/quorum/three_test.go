@@ -116,10 +116,7 @@ func leaderOf(t *testing.T, quorums []*Quorum) *Quorum {
 	ctx := testContext(t)
 	for ctx.Err() == nil {
 		for _, q := range quorums {
-			q.mu.Lock()
-			leads := q.leader.leading
-			q.mu.Unlock()
-			if leads {
+			if q.leader.isActiveController() {
 				return q
 			}
 		}

@@ -9,13 +9,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // transport wraps Raft's network transport. It is where this package influences Raft without changing the library:
 //
 //   - It applies the voteGuard to vote requests and responses.
-//   - It keeps AppendEntries requests from making the logs or the metadata diverge (append_guard.go).
+//   - It keeps a leader's requests from making the logs or the metadata diverge (append_guard.go).
 //   - It passes the expected server ID to the stream with each address (addressFor).
 //   - It records how much of the log the other members have (progress.go).
 //   - It retries failed requests (redeliver.go).
@@ -35,9 +36,9 @@ type transport struct {
 	once            sync.Once
 	done            chan struct{}
 
-	heartbeats  sync.RWMutex // read-locked while Raft handles a heartbeat
-	drained     bool
-	pendingTerm atomic.Uint64 // of a heartbeat that waits for the main loop; 0 without one
+	pendingTerm     atomic.Uint64             // of a heartbeat that waits for the main loop; 0 without one
+	heartbeatQueued atomic.Bool               // the copy of an acknowledged heartbeat waits for the main loop
+	lastHeartbeat   atomic.Pointer[time.Time] // when the last one was acknowledged beside the main loop
 
 	votesMu      sync.Mutex
 	pendingVotes map[raft.ServerID]int // vote requests in flight, by voter
@@ -83,7 +84,9 @@ func (t *transport) forward() {
 		case m := <-t.NetworkTransport.Consumer():
 			t.votes.filter(m)
 			limitCommitIndex(m)
-			t.deliver(m)
+			if t.admitSnapshot(m) {
+				t.deliver(m)
+			}
 		case <-t.closing:
 			return
 		}
@@ -101,29 +104,12 @@ func (t *transport) deliver(rpc raft.RPC) {
 // Consumer implements raft.Transport.
 func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
 
-// SetHeartbeatHandler implements raft.Transport. The handler runs on a connection's goroutine, which Raft's Shutdown
-// does not wait for, so drainHeartbeats must be able to stop it.
+// SetHeartbeatHandler implements raft.Transport. Raft's handler is never used (append_guard.go).
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
-	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if heartbeat := rpc.Command.(*raft.AppendEntriesRequest); needsMainLoop(t.q.raft.Load(), heartbeat) {
-			t.pendingTerm.Store(heartbeat.Term)
-			t.deliver(rpc)
-			t.pendingTerm.CompareAndSwap(heartbeat.Term, 0)
-			return
-		}
-		t.heartbeats.RLock()
-		defer t.heartbeats.RUnlock()
-		if !t.drained {
-			handle(rpc)
-		}
-	})
-}
-
-// drainHeartbeats returns when no heartbeat can use the store any more.
-func (t *transport) drainHeartbeats() {
-	t.heartbeats.Lock()
-	defer t.heartbeats.Unlock()
-	t.drained = true
+	if !planted.Is(planted.RaftHeartbeatFastPath) {
+		handle = t.handleHeartbeat
+	}
+	t.NetworkTransport.SetHeartbeatHandler(handle)
 }
 
 // campaign makes this node start an election at once. Raft has no method for that, so the transport injects a
@@ -140,6 +126,8 @@ func (t *transport) adoptTerm(id raft.ServerID, term uint64) {
 	request := &raft.RequestVoteRequest{RPCHeader: t.timeoutNow(id).RPCHeader, Term: term}
 	t.deliver(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 }
+
+func (t *transport) header() raft.RPCHeader { return t.timeoutNow(t.q.id).RPCHeader }
 
 // timeoutNow returns a TimeoutNow request from this node, which makes its receiver start an election.
 func (t *transport) timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {

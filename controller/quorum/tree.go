@@ -180,15 +180,13 @@ func (c *memberChange) admitFollower(id raft.ServerID) error {
 // are batches, so one that has the last batch is reported at end.
 func (q *Quorum) describeFollowers(servers []raft.Server, end int64) (observers []controller.QuorumMember) {
 	reported := map[int32]memberProgress{}
-	q.mu.Lock()
-	for s := range q.inbound {
+	for _, s := range q.inbound.list() {
 		s.mu.Lock()
 		if s.progress.lastResponse.After(reported[s.caller.NodeID].lastResponse) {
 			reported[s.caller.NodeID] = s.progress
 		}
 		s.mu.Unlock()
 	}
-	q.mu.Unlock()
 	image := q.fsm.image.Load()
 	for _, b := range followersOf(image, servers) {
 		o, p := quorumMember(serverOf(b)), reported[b.ID]

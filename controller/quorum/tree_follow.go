@@ -86,7 +86,7 @@ func (f *follower) run() {
 	q := f.q
 	q.options.Logger.Info("metadata quorum has enough members, following it as an observer")
 	var failed []raft.Server // since a source last worked
-	for !q.joined() {
+	for !q.enrollment.joined() {
 		if q.stream.isClosing() || q.fatal.failed() {
 			return
 		}
@@ -112,7 +112,7 @@ func (f *follower) run() {
 func (f *follower) refreshMembers() {
 	q := f.q
 	q.stream.reportRetry("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.storedAddresses())
-	q.stream.reportRetry("quorum_join", q.requestJoin(q.seedAddresses()))
+	q.stream.reportRetry("quorum_join", q.enrollment.requestJoin(q.seedAddresses()))
 	q.stream.pause(joinBackoff)
 }
 
@@ -179,7 +179,7 @@ func (f *follower) knowsLeader(s raft.Server) bool {
 func (f *follower) receive(in io.Reader) error {
 	for lastProgress := time.Now(); time.Since(lastProgress) < sourceTimeout; {
 		next, err := readFrame(in)
-		if err != nil || f.q.joined() {
+		if err != nil || f.q.enrollment.joined() {
 			return err
 		}
 		if next.kind != frameView {

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+	"sort"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/controller"
 )
 
 // Kinds of frames that a source sends to a follower. docs/format/follow.md specifies the encoding.
@@ -31,39 +34,59 @@ type recentBatches struct {
 	mu      sync.Mutex
 	batches []recentBatch
 	bytes   int
+	first   fingerprint   // of the image before the first batch
 	last    uint64        // LastIndex of the image
 	grown   chan struct{} // closed when last changes; nil if no source is waiting
 }
 
 type recentBatch struct {
 	base, index uint64
+	checksum    uint64 // of the image after the batch
 	frame       []byte
 }
 
+func (b recentBatch) result() fingerprint { return fingerprint{b.index, b.checksum} }
+
 // add appends the batch that was just applied, and evicts the oldest ones beyond the limits.
-func (r *recentBatches) add(index, term uint64, data []byte) {
+func (r *recentBatches) add(result fingerprint, term uint64, data []byte) {
 	if len(data) > maxRecentBytes {
-		r.reset(index)
+		r.reset(result)
 		return
 	}
+	index := result.Index
 	f := frame{index, frameBatch, append(binary.BigEndian.AppendUint64(nil, term), data...)}.bytes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.batches, r.bytes = append(r.batches, recentBatch{r.last, index, f}), r.bytes+len(f)
+	r.batches, r.bytes = append(r.batches, recentBatch{r.last, index, result.Checksum, f}), r.bytes+len(f)
 	for r.bytes > maxRecentBytes || len(r.batches) > maxRecentBatches {
 		r.bytes -= len(r.batches[0].frame)
+		r.first = r.batches[0].result()
 		r.batches[0] = recentBatch{}
 		r.batches = r.batches[1:]
 	}
 	r.moveTo(index)
 }
 
-// reset discards all batches, because they do not lead to the image with the given index.
-func (r *recentBatches) reset(index uint64) {
+// reset discards all batches, because they do not lead to the given image.
+func (r *recentBatches) reset(image fingerprint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.batches, r.bytes = nil, 0
-	r.moveTo(index)
+	r.first = image
+	r.moveTo(image.Index)
+}
+
+// fingerprintAt returns the fingerprint of the last image up to an index. It is zero if that is no longer retained.
+func (r *recentBatches) fingerprintAt(index uint64) fingerprint {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n := sort.Search(len(r.batches), func(i int) bool { return r.batches[i].index > index }); n > 0 {
+		return r.batches[n-1].result()
+	}
+	if r.first.Index <= index {
+		return r.first
+	}
+	return fingerprint{}
 }
 
 func (r *recentBatches) moveTo(index uint64) {
@@ -118,6 +141,9 @@ func serveFollower(to *inboundConn) {
 // sendNext sends a view if one is due, and otherwise the follower's next batch or a snapshot. If there is nothing to
 // send, it waits.
 func (s *source) sendNext() error {
+	if s.q.divergence.found() {
+		return controller.ErrDiverged
+	}
 	select {
 	case <-s.ticks:
 		return s.sendView()
@@ -146,10 +172,8 @@ func (s *source) sendNext() error {
 // frame, so that its followers switch to another.
 func (s *source) sendView() error {
 	q := s.q
-	q.mu.Lock()
-	leader := q.leader
-	s.changed = q.changed
-	q.mu.Unlock()
+	leader, changed := q.leader.watch()
+	s.changed = changed
 	f := frame{kind: frameView}
 	if leader.known && !q.follower.sourceLost.Load() {
 		f.body = q.currentView(leader).bytes()

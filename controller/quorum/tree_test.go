@@ -58,7 +58,7 @@ func TestEachSourceHasAtMost32Followers(t *testing.T) {
 func TestRecentBatchesHaveNoGap(t *testing.T) {
 	var r recentBatches
 	for i := range uint64(5) {
-		r.add(2*i+2, 1, make([]byte, maxRecentBytes/4))
+		r.add(fingerprint{Index: 2*i + 2}, 1, make([]byte, maxRecentBytes/4))
 	}
 	for from, want := range map[uint64]uint64{0: 0, 2: 0, 4: 6, 5: 0, 8: 10} { // 0: a snapshot
 		if b, wait := r.after(from); b.index != want || wait != nil {
@@ -66,7 +66,7 @@ func TestRecentBatchesHaveNoGap(t *testing.T) {
 		}
 	}
 	_, wait := r.after(10)
-	r.add(12, 1, make([]byte, maxRecentBytes+1))
+	r.add(fingerprint{Index: 12}, 1, make([]byte, maxRecentBytes+1))
 	<-wait
 	if b, wait := r.after(10); b.frame != nil || wait != nil {
 		t.Error("a batch that is too large is not replaced by a snapshot")
@@ -104,13 +104,11 @@ func addObserverMembers(t *testing.T, via *Quorum) (observers []*Quorum) {
 // sourceOf returns the node that sends a follower its metadata, or nil if none of the given nodes does.
 func sourceOf(follower *Quorum, among ...*Quorum) (source *Quorum) {
 	for _, q := range among {
-		q.mu.Lock()
-		for s := range q.inbound {
+		for _, s := range q.inbound.list() {
 			if s.caller.Purpose == purposeFollow && s.caller.NodeID == follower.options.NodeID {
 				source = q
 			}
 		}
-		q.mu.Unlock()
 	}
 	return source
 }
@@ -130,7 +128,7 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 		mustCreate(t, leader, "before")
 		for _, q := range members {
 			awaitSameImage(t, q, leader)
-			q.fsm.recent.reset(q.Image().LastIndex()) // so followers begin with a snapshot
+			q.fsm.recent.reset(fingerprintOf(q.Image())) // so followers begin with a snapshot
 		}
 		n, first := addBroker(t, 20, leader)
 		_, second := addBroker(t, 21, first)
@@ -238,7 +236,7 @@ func TestRunningFollowerIsPromotedToVoter(t *testing.T) {
 		})
 		testwait.Until(t, "it leads", func() bool {
 			leader.StepDown()
-			return follower.isActiveController() && follower.follower.view.Load() == nil
+			return follower.leader.isActiveController() && follower.follower.view.Load() == nil
 		})
 		registerAs(t, follower, 30, 1)
 		awaitSameImage(t, follower, leader)

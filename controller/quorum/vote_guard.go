@@ -55,7 +55,7 @@ type voteGuard struct {
 	q      *Quorum
 	active bool // the node has started with Raft state
 
-	mu     sync.Mutex                   // locked before Quorum.mu
+	mu     sync.Mutex                   // locked before leaderTracker.mu
 	voters map[raft.ServerID]*voterPoll // the other voters; nil before the first poll
 	// rolledBack is set once rule 2 has detected a rollback.
 	rolledBack bool
@@ -92,7 +92,7 @@ type voterPoll struct {
 func (g *voteGuard) allows(peer raft.ServerID, log logPosition) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.active || g.q.isReady() {
+	if !g.active || g.q.leader.isReady() {
 		return true
 	}
 	allRespond := g.voters != nil
@@ -138,7 +138,7 @@ func (g *voteGuard) filter(rpc raft.RPC) {
 // run polls the voters until this node has caught up with a leader.
 func (g *voteGuard) run() {
 	q := g.q
-	for g.active && !q.isReady() {
+	for g.active && !q.leader.isReady() {
 		g.pollAll()
 		if !q.stream.pause(pollInterval) {
 			return

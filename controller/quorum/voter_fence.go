@@ -107,10 +107,7 @@ func (f *voterFence) stop(marker string, reason error) {
 	}
 	o := &f.q.options
 	f.reason = errors.Join(reason, env.WritePrivateFile(o.Env.FS, filepath.Join(o.Dir, marker), []byte(reason.Error())))
-	f.q.failJoin(f.reason)
-	if o.OnFenced != nil {
-		o.OnFenced(f.reason)
-	}
+	f.q.stop(f.reason)
 }
 
 // err returns why this node was stopped, or nil.

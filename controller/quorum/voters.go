@@ -30,10 +30,10 @@ const voterChangeTimeout = 2 * time.Second
 
 // alterMembership executes an operator's membership change on the leader. It returns errRetry if this node is not the
 // leader.
-func (q *Quorum) alterMembership(ctx context.Context, request controller.AlterQuorum) error {
+func (m *membership) alterMembership(ctx context.Context, request controller.AlterQuorum) error {
 	waiting, cancel := context.WithTimeout(ctx, voterChangeTimeout)
 	defer cancel()
-	c, err := q.beginChange(waiting)
+	c, err := m.beginChange(waiting)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 	case len(remaining) == 0:
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
 	}
-	if reachable, silent := c.q.probeMembers(remaining); reachable <= len(remaining)/2 {
+	if reachable, silent := c.q.membership.probeMembers(remaining); reachable <= len(remaining)/2 {
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d are reachable. Unreachable: %s",
 			replicaKey(id), reachable, len(remaining), replicaKeys(silent))
 	}
@@ -115,14 +115,15 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 		return err
 	}
 	if id == q.id {
-		q.spawn(func() { c.q.handOver(remaining) })
+		q.spawn(func() { c.q.membership.handOver(remaining) })
 	}
 	return nil
 }
 
 // handOver makes the voter with the highest match index campaign at once, instead of after the election timeout. It
 // waits briefly first, because callers abandon their pending requests to this node when they learn of another leader.
-func (q *Quorum) handOver(voters []raft.Server) {
+func (m *membership) handOver(voters []raft.Server) {
+	q := m.q
 	if !q.stream.pause(handOverDelay) {
 		return
 	}
@@ -151,7 +152,7 @@ func (c *memberChange) removeController(id int32) error {
 		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(s.ID))
 	case broker:
 		return nil
-	case c.q.responds(s):
+	case c.q.membership.responds(s):
 		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, s.Address)
 	}
 	return c.removeMember(s)
@@ -159,11 +160,11 @@ func (c *memberChange) removeController(id int32) error {
 
 // removeUnregisteredBroker removes the member of an unregistered broker, if it is neither a voter nor running. The
 // leader would otherwise try to replicate to it forever.
-func (q *Quorum) removeUnregisteredBroker(ctx context.Context, id int32) error {
-	c, err := q.beginChange(ctx)
+func (m *membership) removeUnregisteredBroker(ctx context.Context, id int32) error {
+	c, err := m.beginChange(ctx)
 	if err == nil {
 		defer c.end()
-		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && !c.q.responds(s) {
+		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && !m.responds(s) {
 			err = c.removeMember(s)
 		}
 	}
@@ -176,8 +177,8 @@ func (q *Quorum) removeUnregisteredBroker(ctx context.Context, id int32) error {
 // responds probes a non-voter that an operator wants to remove. Unlike checkStopped it needs no proof of death, which the
 // address of a deleted machine never gives. That is safe because no majority depends on the member, and it joins again
 // if it was only unreachable (rejoin.go).
-func (q *Quorum) responds(s raft.Server) bool {
-	c, _, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+func (m *membership) responds(s raft.Server) bool {
+	c, _, err := m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
 	if err == nil {
 		_ = c.Close()
 	}
@@ -197,26 +198,26 @@ func (c *memberChange) removeMember(s raft.Server) error {
 // checkStopped returns nil if a member's process has stopped: no process listens at its address, or another node does.
 // If the address is unreachable, the result is errHolderUncertain until the member has been silent for silentAfter. That
 // is the usual case for a replaced pod, whose name resolves to its previous IP address until DNS caches expire.
-func (q *Quorum) checkStopped(s raft.Server) error {
-	c, _, err := q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
+func (m *membership) checkStopped(s raft.Server) error {
+	c, _, err := m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
 	switch {
 	case err == nil:
 		_ = c.Close()
 		return errIdentityTaken(s)
-	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errRejected), q.isSilent(s.ID):
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errRejected), m.isSilent(s.ID):
 		return nil
 	}
 	return errHolderUncertain
 }
 
 // probeMembers probes the given members. It returns how many respond, and those that do not.
-func (q *Quorum) probeMembers(servers []raft.Server) (reachable int, silent []raft.Server) {
+func (m *membership) probeMembers(servers []raft.Server) (reachable int, silent []raft.Server) {
 	var nodes []probeTarget
 	for _, s := range servers {
 		id, _ := nodeOf(s.ID)
 		nodes = append(nodes, probeTarget{id, string(s.Address)})
 	}
-	for i, a := range q.bootstrapper.probe(nodes) {
+	for i, a := range m.q.bootstrapper.probe(nodes) {
 		if a.err == nil && a.serverID() == string(servers[i].ID) {
 			reachable++
 		} else {

@@ -76,9 +76,9 @@ func TestOneChangeOfTheQuorumAtATime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeNodes(t)
 		leader, member := leaderOf(t, quorums), followerOf(t, quorums)
-		leader.changes.slot <- struct{}{}
+		leader.membership.slot <- struct{}{}
 		mustReject(t, member, alter(controller.RemoveVoter, member), kafkaproto.ErrRequestTimedOut, "previous voter change request")
-		<-leader.changes.slot
+		<-leader.membership.slot
 		mustAlter(t, member, alter(controller.RemoveVoter, member))
 	})
 }

@@ -26,12 +26,16 @@ const (
 	reasonNotReached = "the active controller has not reached this node's advertised address"
 	reasonElecting   = "the voters are electing an active controller"
 	reasonNoMajority = "a majority of the voters must be running and connected"
+	reasonReloading  = "this node's metadata has diverged, and it is waiting for the active controller's"
 	reasonNotJoined  = "this node has not joined a cluster"
 )
 
 // ExplainWait probes the other nodes to determine why this node is waiting. A silent node delays it by a few seconds.
 func (q *Quorum) ExplainWait() Wait {
 	w := q.waitReason()
+	if q.divergence.found() {
+		w.Reason = reasonReloading
+	}
 	if q.transport.votes.isRolledBack() {
 		w.Detail = fmt.Errorf("%w; %s", w.Detail, rolledBackHint)
 	}

@@ -8,6 +8,10 @@ type Bug int
 // The bugs.
 const (
 	None Bug = iota
+	// CommitIndexUnlimited: a Raft follower commits entries that the leader's request does not prove to match its log.
+	CommitIndexUnlimited
+	// RaftHeartbeatFastPath: Raft handles heartbeats beside its main loop.
+	RaftHeartbeatFastPath
 	// AcksBeforeFlush: under `always`, acks=all is acknowledged at the queued position instead of the durable one.
 	AcksBeforeFlush
 	// HighFromWritten: under `always`, the high watermark follows the queued position instead of the durable one.
@@ -89,7 +93,8 @@ func All() (out []Bug) {
 }
 
 var names = [bugs]string{
-	"none", "acks before flush", "high watermark from written ends", "no truncation", "leader epoch reused", "joins the ISR behind",
+	"none", "raft commit index unlimited", "raft heartbeat fast path",
+	"acks before flush", "high watermark from written ends", "no truncation", "leader epoch reused", "joins the ISR behind",
 	"stale batch applied", "follower tells early", "ISR shrinks without the controller", "coordinator answers early",
 	"producers forgotten by followers", "sync counts too much", "latest too early", "markers before the decision", "no markers after a load",
 	"last stable offset too early", "aborted transactions forgotten", "batch behind its marker", "coordinator not asked", "epoch not raised",

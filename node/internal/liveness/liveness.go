@@ -33,6 +33,7 @@ type Options struct {
 	Image          func() *controller.Image
 	Peers          Peers
 	SessionTimeout time.Duration
+	FastFencing    bool         // the controller fences a dead broker at once, so AwaitFencing has something to wait for
 	Go             func(func()) // starts a goroutine that the node waits for when it stops
 }
 
@@ -72,6 +73,9 @@ const (
 // AwaitFencing waits until the controller has fenced every broker that this node suspects to be dead, for at most
 // fenceTimeout.
 func (m *Monitor) AwaitFencing(ctx context.Context) {
+	if !m.o.FastFencing {
+		return
+	}
 	clock := m.o.Clock
 	end := clock.Now().Add(fenceTimeout)
 	if len(m.o.Peers.Connected()) > 0 {

@@ -29,7 +29,7 @@ func (p failingPeer) Do(context.Context, int32, int, kmsg.Request) (kmsg.Respons
 
 func newMonitor(t *testing.T, peerErr error) (*Monitor, *quorumtest.Quorum) {
 	q := quorumtest.New(t)
-	return New(t.Context(), Options{
+	return New(t.Context(), Options{FastFencing: true,
 		Clock: env.System().Clock, Image: q.Image, Peers: failingPeer{peerErr}, SessionTimeout: sessionTimeout, Go: func(f func()) { go f() },
 	}), q
 }

@@ -1,0 +1,317 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "first seed of TestSeededFaults")
+	seedCount = flag.Uint64("n", 8, "number of seeds of TestSeededFaults")
+)
+
+// The real quorum, with hashicorp/raft and all guards, runs in virtual time while messages are lost, delayed, reordered
+// and duplicated, disks stall and nodes lose power. All nodes must commit and apply the same entries, and must keep every
+// acknowledged command. A seed fixes the faults, but not the order of goroutines.
+func TestSeededFaults(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
+		bubble.Run(t, fmt.Sprint(seed), func(t *testing.T) {
+			for _, finding := range runSeed(t, seed) {
+				t.Error(finding)
+			}
+		})
+	}
+}
+
+// faultRun is one run of TestSeededFaults.
+type faultRun struct {
+	t       *testing.T
+	rng     *rand.Rand
+	network *faultyNetwork
+	hosts   []*faultHost
+
+	mu        sync.Mutex
+	findings  []string
+	entries   map[logPosition]uint32 // checksum of each entry that any log has had
+	committed map[uint64]uint64      // term of each index that any node has committed
+	images    map[uint64]uint64      // checksum of each image that any node has published
+	acked     []string
+}
+
+type faultHost struct {
+	node    *testNode
+	address string
+	q       atomic.Pointer[Quorum] // nil while the host is down
+	stalled atomic.Int64           // until when, in Unix nanoseconds
+}
+
+func (r *faultRun) report(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.findings) < 5 {
+		r.findings = append(r.findings, fmt.Sprintf(format, args...))
+	}
+}
+
+func (r *faultRun) failed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.findings) > 0
+}
+
+// agree records the first value of a key, and reports whether this one equals it.
+func agree[K, V comparable](r *faultRun, seen map[K]V, key K, value V) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := seen[key]; !ok {
+		seen[key] = value
+	}
+	return seen[key] == value
+}
+
+func newFaultRun(t *testing.T, seed uint64) *faultRun {
+	rng := rand.New(rand.NewPCG(seed, 1))
+	r := &faultRun{t: t, rng: rng, entries: map[logPosition]uint32{}, committed: map[uint64]uint64{}, images: map[uint64]uint64{}}
+	r.network = &faultyNetwork{
+		inner: bubble.Net(t), done: make(chan struct{}), rng: rand.New(rand.NewPCG(seed, 2)), nodes: map[string]int32{},
+		faults: map[route]routeFault{}, changed: make(chan struct{}), relays: map[*relay]bool{},
+		maxDelay: []time.Duration{time.Millisecond, 10 * time.Millisecond, 60 * time.Millisecond}[rng.IntN(3)],
+	}
+	return r
+}
+
+func (r *faultRun) close() {
+	for _, h := range r.hosts {
+		r.powerOff(h)
+	}
+	close(r.network.done)
+}
+
+func runSeed(t *testing.T, seed uint64) (findings []string) {
+	r := newFaultRun(t, seed)
+	r.bootstrap([]int{3, 3, 3, 5}[r.rng.IntN(4)], func(o *Options) {
+		if seed%2 == 0 { // the logs are so short that a node that lags needs a snapshot
+			o.configureRaft = func(c *raft.Config) { c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = time.Second, 4, 4 }
+		}
+	})
+	registerAs(t, ready(t, r.hosts[0].q.Load()), 9, 1) // not a member, so it is never found dead
+
+	load, stop := context.WithCancel(t.Context())
+	var background sync.WaitGroup
+	for _, h := range r.hosts {
+		background.Go(func() { r.submit(load, h) })
+	}
+	r.network.setTurbulent(true)
+	for i := 0; i < 8 && !r.failed(); i++ {
+		r.injectFault()
+	}
+	r.network.setTurbulent(false)
+	stop()
+	background.Wait()
+	if !r.failed() {
+		r.checkConvergence()
+	}
+	r.close()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.findings
+}
+
+func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
+	var voters []Voter
+	listeners := make([]net.Listener, nodes)
+	for i := range listeners {
+		listeners[i] = bubble.Listen(r.t)
+		voters = append(voters, Voter{NodeID: int32(i + 1), Address: listeners[i].Addr().String()})
+		r.network.nodes[voters[i].Address] = voters[i].NodeID
+	}
+	var opening sync.WaitGroup
+	for i, v := range voters {
+		h := &faultHost{node: newTestNode(r.t, env.NewMem()), address: v.Address}
+		h.node.id, h.node.voters = v.NodeID, voters
+		h.node.change = func(o *Options) {
+			o.Env.Net = hostNetwork{o.Env.Net, r.network, v.NodeID}
+			o.Logger = o.Logger.With("host", v.NodeID)
+			o.OnFenced = func(err error) { r.report("node %d has stopped: %v", v.NodeID, err) }
+			o.OnFatal = o.OnFenced
+			o.wrapStore = func(s raftStore) raftStore {
+				return slowStore{s, r.network, func() time.Time { return time.Unix(0, h.stalled.Load()) }}
+			}
+			change(o)
+		}
+		r.hosts = append(r.hosts, h)
+		opening.Go(func() { r.open(h, listeners[i]) })
+	}
+	opening.Wait()
+}
+
+func (r *faultRun) open(h *faultHost, l net.Listener) {
+	q, err := Open(r.t.Context(), h.node.options(l))
+	if err != nil {
+		r.report("node %d does not start: %v", h.node.id, err)
+		return
+	}
+	q.Watch(func(img *controller.Image, _ controller.Changes) {
+		if !agree(r, r.images, img.LastIndex(), img.Checksum()) {
+			r.report("node %d has other metadata at index %d", h.node.id, img.LastIndex())
+		}
+	})
+	h.q.Store(q)
+}
+
+// powerOff leaves a host with some of the writes that were not synced. The process stops only after it was disconnected.
+func (r *faultRun) powerOff(h *faultHost) {
+	q := h.q.Swap(nil)
+	if q == nil {
+		return
+	}
+	r.network.set(routeRejecting, true, touching(h))
+	h.node.fs = h.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.rng.IntN(101), RNG: r.rng})
+	q.once.Do(func() { _ = q.close() })
+}
+
+func touching(h *faultHost) func(route) bool {
+	return func(r route) bool { return r.from == h.node.id || r.to == h.node.id }
+}
+
+// submit creates topics through a host until ctx ends.
+func (r *faultRun) submit(ctx context.Context, h *faultHost) {
+	for i := 0; env.Sleep(ctx, env.System().Clock, r.network.duration(600*time.Millisecond)); i++ {
+		q := h.q.Load()
+		if q == nil {
+			continue
+		}
+		name := fmt.Sprintf("t%d-%d", h.node.id, i)
+		attempt, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		err := createTopic(q, attempt, name)
+		cancel()
+		if errors.Is(err, kafkaproto.ErrTopicAlreadyExists) {
+			r.report("%s was created twice", name)
+		}
+		if err == nil {
+			r.mu.Lock()
+			r.acked = append(r.acked, name)
+			r.mu.Unlock()
+		}
+	}
+}
+
+// injectFault applies one or two faults for a while, mostly to the leader, and ends them.
+func (r *faultRun) injectFault() {
+	for range 1 + r.rng.IntN(2) {
+		h, other := r.hosts[r.rng.IntN(len(r.hosts))], r.hosts[r.rng.IntN(len(r.hosts))]
+		aimAtLeader := r.rng.IntN(3) > 0
+		for _, candidate := range r.hosts {
+			if q := candidate.q.Load(); aimAtLeader && q != nil && q.raft.Load().State() == raft.Leader {
+				h = candidate
+			}
+		}
+		match := []func(route) bool{
+			touching(h), touching(h),
+			func(r route) bool { return r.from == h.node.id },
+			func(r route) bool { return r.to == h.node.id },
+			func(r route) bool { return touching(h)(r) && touching(other)(r) },
+		}[r.rng.IntN(5)]
+		switch r.rng.IntN(7) {
+		case 0, 1:
+			r.network.set(routeHeld, false, match)
+		case 2, 3:
+			r.network.set(routeRejecting, true, match)
+		case 4:
+			h.stalled.Store(time.Now().Add(time.Duration(r.rng.IntN(4000)) * time.Millisecond).UnixNano())
+		case 5:
+			r.powerOff(h)
+			if r.rng.IntN(2) == 0 {
+				r.network.set(routeHeld, false, touching(h)) // a host without power refuses nothing
+			}
+		case 6:
+			if q := h.q.Load(); q != nil {
+				q.StepDown()
+			}
+		}
+		r.observe([]time.Duration{300, 1200, 3000}[r.rng.IntN(3)] * time.Millisecond)
+	}
+	r.network.set(routeOpen, r.rng.IntN(4) == 0, func(route) bool { return true })
+	for _, h := range r.hosts {
+		if h.q.Load() == nil {
+			r.open(h, listenAt(r.t, h.address))
+		}
+	}
+	r.observe(time.Duration(200+r.rng.IntN(1000)) * time.Millisecond)
+}
+
+// observe lets time pass, and checks the logs meanwhile.
+func (r *faultRun) observe(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		time.Sleep(100 * time.Millisecond)
+		for _, h := range r.hosts {
+			if q := h.q.Load(); q != nil {
+				r.checkLog(q)
+			}
+		}
+	}
+}
+
+// checkLog checks the end of a log for Raft's invariants: a term and an index identify one entry, and all nodes commit
+// the same entry at an index. Entries below a snapshot may be leftovers of a deposed leader.
+func (r *faultRun) checkLog(q *Quorum) {
+	committed := q.raft.Load().CommitIndex()
+	last, _ := q.store.LastIndex()
+	for index := last; index > q.divergence.installed.Load() && index+6 > last; index-- {
+		var entry raft.Log
+		if q.store.GetLog(index, &entry) != nil {
+			return
+		}
+		if !agree(r, r.entries, logPosition{entry.Term, index}, crc32.ChecksumIEEE(entry.Data)+uint32(entry.Type)) {
+			r.report("node %d has another entry %d of term %d", q.options.NodeID, index, entry.Term)
+		}
+		if index <= committed && !agree(r, r.committed, index, entry.Term) {
+			r.report("node %d has committed another entry %d, of term %d", q.options.NodeID, index, entry.Term)
+		}
+	}
+}
+
+// checkConvergence checks that every node executes a command once the faults have ended, and has all acknowledged ones.
+func (r *faultRun) checkConvergence() {
+	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+	defer cancel()
+	for _, h := range r.hosts {
+		q := h.q.Load()
+		err := q.WaitReady(ctx)
+		for i := 0; err == nil || errors.Is(err, kafkaproto.ErrNotController); i++ {
+			if err = createTopic(q, ctx, fmt.Sprintf("last%d-%d", h.node.id, i)); err == nil {
+				break
+			}
+		}
+		if err != nil {
+			r.report("node %d does not recover: %v", h.node.id, err)
+			for _, h := range r.hosts {
+				r.t.Log(h.node.id, h.q.Load().raft.Load().Stats())
+			}
+			return
+		}
+		r.checkLog(q)
+		for _, name := range r.acked {
+			if _, ok := q.Image().Topic(name); !ok {
+				r.report("node %d has lost %s, one of %d acknowledged topics", h.node.id, name, len(r.acked))
+			}
+		}
+	}
+}

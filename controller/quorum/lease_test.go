@@ -1,0 +1,108 @@
+package quorum
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
+)
+
+// leasedCluster is a quorum of three with a registered broker on each node, behind a network that a test can break.
+type leasedCluster struct {
+	*faultRun
+	leader, follower, other *faultHost
+	epochs                  map[*faultHost]int64
+}
+
+func openLeasedCluster(t *testing.T, noFastFencing bool) leasedCluster {
+	c := leasedCluster{faultRun: newFaultRun(t, 1), epochs: map[*faultHost]int64{}}
+	c.network.maxDelay = time.Millisecond
+	c.bootstrap(3, func(o *Options) { o.NoFastFencing = noFastFencing })
+	t.Cleanup(c.close)
+	for _, h := range c.hosts {
+		c.epochs[h] = register(t, ready(t, h.q.Load()), 1)
+		if h.q.Load().leader.isActiveController() {
+			c.leader = h
+		} else {
+			c.follower, c.other = h, c.follower
+		}
+	}
+	time.Sleep(time.Second) // for the standby connections
+	for _, h := range c.hosts {
+		c.heartbeat(h)
+	}
+	return c
+}
+
+func (c leasedCluster) heartbeat(h *faultHost) {
+	submit[any](c.t, h.q.Load(), controller.BrokerHeartbeat{ID: h.node.id, Epoch: c.epochs[h]})
+}
+
+func (c leasedCluster) expectLease(h *faultHost, valid bool) {
+	c.t.Helper()
+	if q := h.q.Load(); q.Lease().After(time.Now()) != valid || q.LeaseSuspended() == valid {
+		c.t.Fatalf("node %d: the lease ends at %v, suspended: %v, want valid: %v", h.node.id, q.Lease(), q.LeaseSuspended(), valid)
+	}
+}
+
+func TestLeaseIsSuspendedBeforeARejectingBrokerIsFenced(t *testing.T) {
+	for _, role := range []string{"follower", "controller"} {
+		bubble.Run(t, role, func(t *testing.T) {
+			c := openLeasedCluster(t, false)
+			cut := map[string]*faultHost{"follower": c.follower, "controller": c.leader}[role]
+			c.network.set(routeRejecting, true, touching(cut))
+			synctest.Wait()
+			c.expectLease(cut, false)
+			awaitImage(t, c.other.q.Load(), "fencing", func(img *controller.Image) bool { return !img.Active(cut.node.id) })
+			c.expectLease(cut, false)
+			c.expectLease(c.other, true)
+
+			c.network.set(routeOpen, false, touching(cut))
+			time.Sleep(time.Second)
+			c.heartbeat(cut)
+			c.expectLease(cut, true)
+		})
+	}
+}
+
+func TestLeaseIgnoresTheConnectionToAnotherFollower(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		c.powerOff(c.other)
+		synctest.Wait()
+		c.expectLease(c.follower, true)
+		c.expectLease(c.leader, true)
+	})
+}
+
+func TestWithoutFastFencingARejectingBrokerKeepsItsLease(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, true)
+		c.network.set(routeRejecting, true, touching(c.follower))
+		time.Sleep(3 * time.Second)
+		c.expectLease(c.follower, true)
+		if !c.leader.q.Load().Image().Active(c.follower.node.id) {
+			t.Error("the broker was fenced before its session has expired")
+		}
+	})
+}
+
+// A firewall resets only the controller's side, so the broker would keep writing while it is replaced.
+func TestBrokerWhoseConnectionsAreResetKeepsItsSession(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		leader := c.leader.q.Load()
+		c.network.set(routeRejecting, false, touching(c.follower))
+		for _, s := range leader.inbound.list() {
+			if s.caller.NodeID == c.follower.node.id {
+				_ = s.conn.SetReadDeadline(time.Now()) // like a reset, it ends the reading with another error than EOF
+			}
+		}
+		time.Sleep(3 * time.Second)
+		if !leader.Image().Active(c.follower.node.id) {
+			t.Error("the broker was fenced before its session has expired")
+		}
+	})
+}
