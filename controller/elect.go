@@ -248,7 +248,8 @@ func (e election) withoutLeaving(p *Partition, rules topicRules) (isr, elr, last
 //     the other replicas, so the ELR is empty.
 //   - Otherwise the high watermark cannot advance, so all previous members of the ISR and ELR stay eligible. The
 //     exception is a leaving broker that may have lost records.
-//   - If the ISR is empty, the last leader is remembered. It becomes the only candidate if the ELR is empty too.
+//   - If the ISR is empty, the last leader is remembered. It becomes the only candidate if the ELR is empty too. If
+//     there is no last leader, or its disk is lost, the last candidate takes its place.
 func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, minISR int) (_, elr, lastKnown []int32) {
 	if len(isr) >= min(minISR, len(p.Replicas)) {
 		return isr, nil, nil
@@ -265,8 +266,9 @@ func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, mi
 	if p.Leader != NoLeader {
 		return isr, elr, []int32{p.Leader}
 	}
-	if len(p.LastKnownELR) == 0 && slices.Contains(p.ISR, leaving) {
-		return isr, elr, []int32{leaving} // a restored or recovered partition has an ISR, but no leader yet
+	// A restored or recovered partition has an ISR, but no leader yet.
+	if len(p.LastKnownELR) == 0 && (slices.Contains(p.ISR, leaving) || len(elr) == 0 && slices.Contains(p.ELR, leaving)) {
+		return isr, elr, []int32{leaving}
 	}
 	return isr, elr, p.LastKnownELR
 }

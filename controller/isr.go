@@ -112,7 +112,8 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 }
 
 // replicasCorrupted removes a broker from the leadership, ISR and ELR of the partitions in which it has lost records,
-// provided that another active replica is in the ISR or ELR.
+// provided that another active replica is in the ISR or ELR. It leaves a leaderless partition to the log reports, which
+// describe corrupt and offline logs too.
 //
 // Each of these partitions gets a new leader epoch, even if its leader stays. The leader's record of that follower's
 // position is no longer true, and a fetch request that was sent before the loss and is still in flight must not count.
@@ -131,8 +132,11 @@ func (d *decision) replicasCorrupted(c ReplicasCorrupted) error {
 			continue
 		}
 		seen[id] = true
+		if p.Leader == NoLeader {
+			continue
+		}
 		next := e.nextState(p, rulesOf(d.img, d.defaults, t))
-		if next == nil && p.Leader != c.BrokerID && p.Leader != NoLeader {
+		if next == nil && p.Leader != c.BrokerID {
 			same := *p
 			same.PartitionEpoch++
 			next = &same

@@ -38,9 +38,10 @@ const MaxReportedEpochs = 16
 // coldStartWait is how long a new controller waits for stopped brokers to register before it trusts a single log.
 const coldStartWait = 3 * time.Second
 
-// ReportLogs describes a broker's replicas of leaderless partitions. The controller keeps the reports only in memory,
-// so the broker repeats them. A report also confirms that the broker is running, so brokers send an empty one when
-// another broker is fenced (silent_brokers.go). The result is nil.
+// ReportLogs describes a broker's replicas of leaderless partitions, and the offline replicas of those that it leads
+// (offline_replicas.go). The controller keeps the reports only in memory, so the broker repeats them. A report also
+// confirms that the broker is running, so brokers send an empty one when another broker is fenced (silent_brokers.go).
+// The result is nil.
 //
 // Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReportLogs struct {
@@ -54,10 +55,12 @@ func (ReportLogs) command() {}
 // LogReport describes the log of one replica. Start and End are its log start offset and log end offset.
 type LogReport struct {
 	ID          kafkaproto.TopicPartition
-	LeaderEpoch kafkaproto.LeaderEpoch // the partition's current epoch, in which it has no leader
-	Unusable    bool                   // the log is offline or corrupt; the remaining fields are not set
-	Start, End  kafkaproto.Offset
-	Epochs      []EpochEnd // newest first, starting with the epoch of the last record
+	LeaderEpoch kafkaproto.LeaderEpoch // the partition's current epoch
+	// Unusable is set if the log is offline or has corrupt ranges. The remaining fields are set only in the second case,
+	// and not by brokers of release 0.5.0 and earlier.
+	Unusable   bool
+	Start, End kafkaproto.Offset
+	Epochs     []EpochEnd // newest first, starting with the epoch of the last record
 
 	HighWatermark kafkaproto.Offset // may be far too low after a crash
 }
@@ -103,14 +106,33 @@ func (l reportedLog) current(p *Partition, b *Broker) bool {
 // logReports holds the latest report of each replica, by partition and broker ID.
 type logReports map[kafkaproto.TopicPartition]map[int32]reportedLog
 
+// currentReport returns the report of a broker's replica, if there is one that still describes its log.
+func (e election) currentReport(topic kafkaproto.TopicID, p *Partition, broker int32) (reportedLog, bool) {
+	l, reported := e.reports[kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}][broker]
+	if !reported || l.awaited {
+		return reportedLog{}, false
+	}
+	b, registered := e.img.Broker(broker)
+	return l, registered && l.current(p, b)
+}
+
 // compareLogs orders logs from the least to the most complete: by the leader epoch of the last record, then by log end
 // offset, then by log start offset. The start offset only moves forward, so the higher one belongs to the later state.
+// Among logs with the same offsets, an intact one is more complete than one with corrupt ranges.
 func compareLogs(a, b reportedLog) int {
 	byEpoch := 0
 	if len(a.Epochs) > 0 && len(b.Epochs) > 0 {
 		byEpoch = cmp.Compare(a.Epochs[0].Epoch, b.Epochs[0].Epoch)
 	}
-	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(a.Start, b.Start))
+	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(a.Start, b.Start), cmp.Compare(a.integrity(), b.integrity()))
+}
+
+// integrity is 1 for an intact log, and otherwise 0.
+func (l reportedLog) integrity() int {
+	if l.Unusable {
+		return 0
+	}
+	return 1
 }
 
 // contains reports whether l is a later state of the other log, which differs from it only by appends and by deletions
@@ -197,6 +219,9 @@ func (c ReportLogs) decide(d *decision) error {
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
+	if err := c.withdrawOffline(d); err != nil {
+		return err
+	}
 	e := d.election()
 	var waiting []kafkaproto.TopicPartition
 	seen := map[kafkaproto.TopicPartition]bool{}
@@ -268,43 +293,47 @@ type logComparison struct {
 	witnesses  []int32
 	stale      bool      // a usable candidate is marked as stale
 	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
-	unusable   []int32   // candidates whose logs are offline or corrupt
-	missing    []int32   // replicas on registered brokers that have no current report or are not running
+	missing    []int32   // replicas on registered brokers that have no current report, are offline or are not running
 	lastJoined time.Time // when the latest of the replicas sent its first report
 }
 
 // gatherReports classifies the replicas of a partition by their reports. It ignores the replicas of unregistered
-// brokers.
+// brokers. Logs with corrupt ranges count as usable only if no trusted candidate is intact: they may then have the most
+// records, which a shorter log must not replace.
 func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logComparison {
 	c := logComparison{topic: topic, partition: p}
-	reports := e.reports[kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}]
+	marks := UnprovenReplicas{e.img}
+	var corrupt []reportedLog
 	for _, r := range p.Replicas {
-		b, registered := e.img.Broker(r)
-		if !registered {
+		if _, registered := e.img.Broker(r); !registered {
 			continue
 		}
-		l, ok := reports[r]
-		if !ok || l.awaited || !l.current(p, b) || !e.running(r) {
+		l, ok := e.currentReport(topic, p, r)
+		if !ok || l.offline() || !e.running(r) {
 			c.missing = append(c.missing, r)
 			continue
 		}
 		if l.since.After(c.lastJoined) {
 			c.lastJoined = l.since
 		}
-		c.add(l, UnprovenReplicas{e.img}.mark(topic, p, r))
+		mark := marks.mark(topic, p, r)
+		c.proven = c.proven || c.isCandidate(r) && !mark.unproven()
+		if l.Unusable {
+			corrupt = append(corrupt, l)
+		} else {
+			c.add(l, mark)
+		}
+	}
+	if len(c.trusted) == 0 {
+		for _, l := range corrupt {
+			c.add(l, marks.mark(topic, p, l.broker))
+		}
 	}
 	return c
 }
 
 func (c *logComparison) add(l reportedLog, mark replicaMark) {
 	candidate := c.isCandidate(l.broker)
-	c.proven = c.proven || candidate && !mark.unproven()
-	if l.Unusable {
-		if candidate {
-			c.unusable = append(c.unusable, l.broker)
-		}
-		return
-	}
 	c.usable = append(c.usable, l)
 	switch {
 	case candidate && mark == markStale:
@@ -376,25 +405,25 @@ func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) boo
 //
 //   - The best log is not corroborated, and the controller has just become active. The whole cluster may be starting,
 //     so the missing brokers get coldStartWait to register.
-//   - A missing replica's broker is running, so its report should arrive soon. The wait ends after a session timeout,
+//   - A running broker has not reported yet, so its report should arrive soon. The wait ends after a session timeout,
 //     because brokers of older releases send no reports.
 func (c *logComparison) shouldWait(d *decision, e election) bool {
 	if len(c.missing) > 0 && !c.corroborated() && d.now.Sub(d.activeSince) < coldStartWait {
 		return true
 	}
-	return d.now.Sub(c.lastJoined) < d.sessionTimeout() && slices.ContainsFunc(c.missing, e.running)
+	expected := func(r int32) bool { return e.running(r) && !e.offline(c.topic, c.partition, r) }
+	return d.now.Sub(c.lastJoined) < d.sessionTimeout() && slices.ContainsFunc(c.missing, expected)
 }
 
 // bestReplicas returns the replicas with the most complete log: one or more candidates with equal logs, or else one
-// other replica.
+// other replica. It returns none if no candidate has a usable log: a candidate's disk may only be unmounted, so only an
+// unclean election can replace it.
 //
 // The reference is the best log among the trusted candidates. Another replica competes only if its log contains or
 // supersedes the reference. If all usable candidates are stale there is no reference, and all usable logs compete.
 func (c *logComparison) bestReplicas() (brokers []int32) {
 	if len(c.trusted) == 0 && !c.stale {
-		// No candidate has a usable log. Its disk may only be unmounted, so the candidate keeps its claim, and only an
-		// unclean election can replace it.
-		return c.unusable
+		return nil
 	}
 	contenders := c.usable
 	if len(c.trusted) > 0 {

@@ -79,7 +79,7 @@ func (o *outage) wait(d time.Duration) {
 	}
 }
 
-// report describes a log, or an unusable one if there are no epochs.
+// report describes a log, or an offline one if there are no epochs.
 func (o *outage) report(id int32, epochs ...EpochEnd) {
 	l := LogReport{ID: outagePartition, LeaderEpoch: o.state().LeaderEpoch, Epochs: epochs, Unusable: len(epochs) == 0}
 	if !l.Unusable {
@@ -185,11 +185,10 @@ func TestSoleCandidateYieldsOnlyToALogThatContainsItsOwn(t *testing.T) {
 		own, other []EpochEnd
 		leader     int32
 	}{
-		"equal":             {[]EpochEnd{shortLog}, []EpochEnd{shortLog}, 1},
-		"longer":            {[]EpochEnd{shortLog}, []EpochEnd{longLog}, 2},
-		"later epoch":       {[]EpochEnd{shortLog}, []EpochEnd{{1, 200}, shortLog}, 2},
-		"diverged":          {[]EpochEnd{shortLog}, []EpochEnd{{1, 200}, {0, 99}}, 1},
-		"offline directory": {nil, []EpochEnd{longLog}, 1},
+		"equal":       {[]EpochEnd{shortLog}, []EpochEnd{shortLog}, 1},
+		"longer":      {[]EpochEnd{shortLog}, []EpochEnd{longLog}, 2},
+		"later epoch": {[]EpochEnd{shortLog}, []EpochEnd{{1, 200}, shortLog}, 2},
+		"diverged":    {[]EpochEnd{shortLog}, []EpochEnd{{1, 200}, {0, 99}}, 1},
 	} {
 		for elr := range int16(2) {
 			t.Run(name, func(t *testing.T) {

@@ -25,10 +25,11 @@ var ErrElectionPending = kafkaproto.ErrLeaderNotAvailable.With("The election wai
 //   - the best replica is fenced or silent. Electing the second best instead would lose records needlessly.
 func (e election) uncleanLeader(p *Partition, topic kafkaproto.TopicID) (leader int32, pending bool) {
 	unproven := removeIf(p.candidates(), func(r int32) bool { return !e.unproven(topic, p, r) })
-	if !e.forced && slices.ContainsFunc(unproven, e.up) {
+	up := removeIf(p.Replicas, func(r int32) bool { return !e.up(r) || e.offline(topic, p, r) })
+	if !e.forced && slices.ContainsFunc(unproven, func(r int32) bool { return slices.Contains(up, r) }) {
 		return NoLeader, true // the log comparison will choose
 	}
-	contenders := e.contenders(topic, p)
+	contenders := e.contenders(topic, p, up)
 	if planted.Is(planted.UncleanElectionByOrder) {
 		contenders = removeIf(contenders, func(r int32) bool { return !e.active(r) })
 		contenders = contenders[:min(1, len(contenders))]
@@ -56,11 +57,15 @@ func (e election) up(id int32) bool {
 	return id == e.registering || e.active(id) || id != e.leaving && e.running(id)
 }
 
-// contenders returns the replicas that take part in an unclean election. Those on a new disk take part only if there
-// are no others.
-func (e election) contenders(topic kafkaproto.TopicID, p *Partition) []int32 {
-	up := removeIf(p.Replicas, func(r int32) bool { return !e.up(r) })
-	withRecords := removeIf(up, func(r int32) bool { return e.img.replicaEmpty(topic, p, r) || r == e.leaving && e.emptyDisk })
+// contenders returns those of the replicas that are up which take part in an unclean election. Those on a new disk take
+// part only if there are no others, or if they report records: one of several missing directories may have returned.
+func (e election) contenders(topic kafkaproto.TopicID, p *Partition, up []int32) []int32 {
+	withRecords := removeIf(up, func(r int32) bool {
+		if l, ok := e.currentReport(topic, p, r); ok && l.End > l.Start {
+			return false
+		}
+		return e.img.replicaEmpty(topic, p, r) || r == e.leaving && e.emptyDisk
+	})
 	if len(withRecords) > 0 {
 		return withRecords
 	}

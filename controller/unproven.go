@@ -22,6 +22,7 @@ import (
 //	crash, all records flushed        markUnclean  when a second candidate or a witness has reported its log
 //	crash, unflushed records at risk  (leaves ELR) when another candidate returns, or none is left
 //	older than its last registration  markStale    when the other candidates, or else all replicas, have reported
+//	corrupt records were discarded    markStale    likewise
 //
 // The third row is Kafka's rule for every unclean shutdown (see RegisterBroker.Clean). logComparison.hasEnoughReports
 // has the exceptions to the second.
@@ -33,9 +34,10 @@ type replicaMark string
 const (
 	unmarked replicaMark = ""
 	// markUnclean means that the broker crashed, or that its disk is a snapshot of the running broker. The controller
-	// cannot distinguish these cases.
+	// cannot distinguish these cases. An offline replica has this mark too (offline_replicas.go).
 	markUnclean replicaMark = "unclean"
-	// markStale means that a log directory has missed a broker epoch, so it is known to be an older copy.
+	// markStale means that a log directory has missed a broker epoch, so it is known to be an older copy, or that the
+	// operator has discarded its corrupt records.
 	markStale replicaMark = "stale"
 	// markWitness means that the replica is not a candidate, but left the ISR while no other member was known to be
 	// running, as after a power failure (silent_brokers.go). Its log is as good a reference as theirs, until a leader
@@ -47,12 +49,14 @@ func (m replicaMark) unproven() bool { return m == markUnclean || m == markStale
 
 // PreviousRun is what a broker's log directories record about the last process that used them.
 type PreviousRun struct {
-	Epoch         int64 // the lowest broker epoch in any directory; 0 if none has one
-	CleanShutdown bool  // every directory was closed cleanly in that epoch
+	// Epoch is the lowest broker epoch in any directory, or 0 if none has one. It is -1, older than any registration, if
+	// the operator has discarded corrupt records: like an old copy, the logs may then end before other replicas' do.
+	Epoch         int64
+	CleanShutdown bool // every directory was closed cleanly in that epoch
 }
 
 // Stale reports whether a log directory is older than the broker's latest registration.
-func (r PreviousRun) Stale(latest *Broker) bool { return r.Epoch > 0 && r.Epoch < latest.Epoch }
+func (r PreviousRun) Stale(latest *Broker) bool { return r.Epoch != 0 && r.Epoch < latest.Epoch }
 
 // mark returns the mark that a registration gives to the broker's candidate replicas. latest is nil for a new broker.
 func (c RegisterBroker) mark(latest *Broker) replicaMark {
@@ -60,13 +64,15 @@ func (c RegisterBroker) mark(latest *Broker) replicaMark {
 	// The broker or the controller runs an older release, which supplies no evidence.
 	case c.Previous == nil:
 		return unmarked
+	case c.Previous.Epoch < 0:
+		return markStale
 	case latest == nil || !shareDirectory(latest.Directories, c.Directories):
 		// The directories are not those of the latest registration. A disk that was unmounted for a while has missed
 		// broker epochs but no records, so it is not stale (lost_replicas.go).
 		return markUnclean
 	case c.Previous.Stale(latest):
 		return markStale
-	case c.Previous.Epoch == latest.Epoch && c.Previous.CleanShutdown:
+	case c.Previous.Epoch == latest.Epoch && c.Previous.CleanShutdown && c.Clean:
 		return unmarked
 	}
 	return markUnclean
