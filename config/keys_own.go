@@ -135,9 +135,9 @@ var ownKeys = []Key{
 	{Name: "trace.sample.ratio", Type: Double, Default: "0", Valid: between{0, 1}, Meaning: Own,
 		Doc: "Fraction of requests to trace. Spans are exported to the OTLP endpoint set by the OTEL_EXPORTER_OTLP_* environment variables."},
 	{Name: "unsafe.accept.corruption", Type: Boolean, Default: "false", Meaning: Own,
-		Doc: "Start even if durable records are corrupt. Consumers skip them in partitions that have one replica and are not tiered; all other records are served."},
+		Doc: "Start even if durable records are corrupt. Consumers skip them in partitions that have one replica and are not tiered; all other records are served. Partitions whose only replica was in a lost directory are recreated empty."},
 	{Name: "unsafe.allow.empty.metadata", Type: Boolean, Default: "false", Meaning: Own,
-		Doc: "Start even if the metadata is empty but the log has data. All existing partitions are quarantined."},
+		Doc: "Start even if the metadata is empty but the log has data. A node that joins its cluster keeps its records. In a new cluster, they are quarantined."},
 	{Name: ignoreProperty, Type: List, Valid: someOf{empty: true}, Meaning: Own,
 		Doc: "Unsupported protective settings to ignore, such as create.topic.policy.class.name. Each would otherwise prevent startup."},
 }

@@ -47,14 +47,15 @@ var (
 	metadataDiverged = &Check{"metadata_diverged", Critical, "The metadata of nodes differs from the active controller's",
 		"The node reloads its metadata by itself. If this lasts, make sure that another voter is the active controller", "MetadataDiverged"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
-		"Repair or replace the disk, then restart the node. Replacing it loses the partitions that have no other replica", "DiskFailed"}
+		"Repair or replace the disk, then restart the node. Replacing it loses the records that no other replica has; `partition_offline` has the steps that keep the rest", "DiskFailed"}
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
 		"Check the disk and its connection. The node resumes when the disk does", "DiskStalled"}
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
 		"Add space, or delete records by lowering retention or deleting topics. `streambus topic list` shows topic sizes", "DiskFull"}
 	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
 		"Start the brokers that hold their replicas, or repair their disks. Only if those are permanently lost, " +
-			"`streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
+			"`streambus partition elect TOPIC:PARTITION --type unclean` is the last resort: it elects the most complete running replica, " +
+			"so start all others first, and may lose records",
 		"PartitionsOffline"}
 	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restored disk snapshot",
 		"They serve no reads or writes. Start a broker that they wait for. If none can return and no disk was restored from a snapshot, " +

@@ -41,7 +41,7 @@ type Partition struct {
 	Replicas, ISR, Adding, Removing []int32
 	// Unproven are the replicas of a leaderless partition that may lead only after a comparison with other replicas.
 	Unproven []int32
-	// Stale are those of them that are known to be older copies, such as restored snapshots.
+	// Stale are those of them that are known to be older copies, such as restored snapshots, or have discarded corrupt records.
 	Stale []int32
 	// Awaited are the brokers that could lead a leaderless partition, but do not serve.
 	Awaited []int32
@@ -158,7 +158,7 @@ type ObjectStores struct {
 
 // ReplicaFaults says why clients cannot rely on replicas of a node, where the metadata does not show it.
 type ReplicaFaults struct {
-	// Unserved are the partitions that the node should lead and cannot serve.
+	// Unserved are the partitions that the node should lead, or that have no leader, and whose replicas it cannot serve.
 	Unserved []PartitionIssue `json:"unserved,omitempty"`
 	// Suspended are the partitions that the node leads without authority, because it reaches neither the controller nor their replicas.
 	Suspended []PartitionIssue `json:"suspended,omitempty"`

@@ -287,7 +287,7 @@ func (fs *findings) checkPartitions(c *Cluster) {
 	nodes := c.nodesByID()
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
-			fs.checkLeaderless(t, p)
+			fs.checkLeaderless(t, p, unserved)
 			continue
 		}
 		if reason, ok := unserved[replica{t.Name, p.ID, p.Leader}]; ok {

@@ -5,11 +5,24 @@ import (
 	"slices"
 )
 
-// checkLeaderless explains what a partition without a leader waits for.
-func (fs *findings) checkLeaderless(t *Topic, p *Partition) {
-	fs.add(partitionOffline, t.partitionObject(p), "%s", p.offlineDetail())
+// checkLeaderless explains what a partition without a leader waits for. unserved has the reasons why replicas are offline.
+// The controller waits for an offline candidate as for a stopped broker.
+func (fs *findings) checkLeaderless(t *Topic, p *Partition, unserved map[replica]string) {
+	waiting := *p
+	var faults string
+	for _, id := range p.Replicas {
+		reason, offline := unserved[replica{t.Name, p.ID, id}]
+		if !offline {
+			continue
+		}
+		faults += fmt.Sprintf("; broker %d cannot serve it: %s", id, reason)
+		if slices.Contains(p.Unproven, id) && !slices.Contains(p.Awaited, id) {
+			waiting.Awaited = append(slices.Clone(waiting.Awaited), id)
+		}
+	}
+	fs.add(partitionOffline, t.partitionObject(p), "%s%s", waiting.offlineDetail(), faults)
 	fs.outage.attribute(partitionOffline, p.Replicas...)
-	if detail := p.unprovenDetail(); detail != "" {
+	if detail := waiting.unprovenDetail(); detail != "" {
 		fs.add(replicaUnproven, t.partitionObject(p), "%s", detail)
 	}
 }
@@ -24,7 +37,7 @@ func (p *Partition) unprovenDetail() string {
 	crashed := slices.DeleteFunc(slices.Clone(running), func(id int32) bool { return slices.Contains(p.Stale, id) })
 	cause := brokerList(crashed) + " crashed while in sync, which looks the same as a restored snapshot"
 	if len(crashed) == 0 {
-		cause = brokerList(running) + " started from an older copy of the disk, which is never trusted"
+		cause = brokerList(running) + " started from an older copy of the disk or discarded corrupt records, and is never trusted"
 	}
 	awaited := "the logs of the other replicas"
 	if len(p.Awaited) > 0 {

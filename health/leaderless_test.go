@@ -13,7 +13,7 @@ func TestLeaderlessPartitionNamesWhatItWaitsFor(t *testing.T) {
 			"replicas [1 2 3], waits for broker 2", "waits for broker 2: broker 1 crashed while in sync, which looks the same as a restored snapshot"},
 		"crashed and down again": {Partition{Awaited: []int32{1, 2}, Unproven: []int32{1}}, "replicas [1 2 3], waits for brokers [1 2]", ""},
 		"snapshot": {Partition{Unproven: []int32{1}, Stale: []int32{1}},
-			"replicas [1 2 3]", "waits for the logs of the other replicas: broker 1 started from an older copy of the disk, which is never trusted"},
+			"replicas [1 2 3]", "waits for the logs of the other replicas: broker 1 started from an older copy of the disk or discarded corrupt records, and is never trusted"},
 	} {
 		c.partition.Replicas = []int32{1, 2, 3}
 		if offline, unproven := c.partition.offlineDetail(), c.partition.unprovenDetail(); offline != c.offline || unproven != c.unproven {

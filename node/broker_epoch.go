@@ -20,6 +20,9 @@ func (d *directory) mayHaveLostWrites() bool {
 // previousRun reads the broker epochs that are stored in the online directories, and returns the lowest. It logs a
 // warning for each directory whose epoch is older than the broker's last registration, as in a restored disk snapshot.
 // current is set if the epochs prove that every directory saw the clean shutdown of that registration.
+//
+// A directory whose corrupt records the operator has discarded counts as older than any registration, so that its logs
+// lead only if no other replica has more. A repair without the operator has other replicas to rely on (repairplan).
 func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool) {
 	n := s.node
 	latest, registered := n.quorum.Image().Broker(n.settings.nodeID)
@@ -44,6 +47,9 @@ func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool)
 			n.log.Warn("data directory has missed a run of this broker: if it is a restored snapshot, partitions without another replica have lost records",
 				"dir", d.path, "epoch", epoch, "registered", latest.Epoch)
 		}
+	}
+	if slices.ContainsFunc(n.dirs, func(d *directory) bool { return d.engine != nil && d.corruption == nil && d.dir.LostRecords() }) {
+		return controller.PreviousRun{Epoch: -1}, false
 	}
 	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
 }

@@ -27,7 +27,8 @@ import (
 // orders-0 is case 1, an unreadable range that may have held either is case 2, and a corrupt batch of audit-0 is case
 // 3.
 //
-// Records that exist nowhere else are discarded only if the operator sets unsafe.accept.corruption.
+// Records that exist nowhere else are discarded only if the operator sets unsafe.accept.corruption. The broker then registers
+// as stale (previousRun), so the controller elects another replica that has more records.
 func (n *Node) openCorruptDirectories(context.Context) error {
 	for _, d := range n.dirs {
 		if d.corruption == nil {
@@ -65,7 +66,7 @@ func (n *Node) openCorruptDirectory(d *directory) error {
 
 func withCorruptionRemedy(d *directory, err error, missing string) error {
 	return fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records "+
-		"and permanently discard the others, or restore %s", err, missing, d.path)
+		"and permanently discard the others, or restore %s. After such a start, an out-of-sync replica leads if it has more records", err, missing, d.path)
 }
 
 // acceptLostRecords lets consumers skip the corrupt offsets that have no other copy, if the operator accepts their loss.

@@ -57,9 +57,9 @@ func idOf(d *log.Directory) string { return kafkaproto.TopicID(d.ID()).String() 
 //   - /b does not exist, as when its disk is not mounted. It stays offline and is not created (openMissing). Its
 //     replicas are offline.
 //   - /b is empty, or was removed from log.dirs. B is then lost (checkDirectories). The broker registers as unclean and
-//     copies the replicas from other brokers. Partitions without another replica stay offline, unless
-//     unsafe.accept.corruption is set. B stays in the note until all replicas exist again, so a restart in between does
-//     not forget the loss.
+//     copies the replicas from other brokers. Partitions without another in-sync replica stay offline until an unclean
+//     election or, if they have no other replica at all, unsafe.accept.corruption. B stays in the note until all replicas
+//     exist again, so a restart in between does not forget the loss.
 //   - /c is added to log.dirs, and A and B are both present. It is a new directory, and is created.
 //   - /a is replaced, and the note with it. The note is rebuilt from the broker's last registration
 //     (rebuildReplicaDirsNote).
@@ -125,7 +125,7 @@ func (n *Node) openMissing(d *directory) error {
 		}
 	}
 	if len(unseen) > 0 {
-		return n.takeOffline(d, errors.New("the directory is missing and may have held replicas (create an empty directory there to continue without them, which gives up their records)"))
+		return n.takeOffline(d, errors.New("the directory is missing and may have held replicas (mount it or, if it is permanently lost, create an empty directory there)"))
 	}
 	return n.openDirectory(d)
 }
@@ -201,9 +201,10 @@ func (n *Node) checkDirectories() error {
 	missing := slices.ContainsFunc(known, func(id string) bool { return seen[id] == "" })
 	n.lost.directories = missing && !offline
 	if n.lost.directories {
-		n.log.Error("data directories are missing, re-replicating their replicas from other brokers. Partitions without another replica "+
-			"stay offline: mount the directories and restart. Only if they are permanently lost, start once with "+
-			"--set unsafe.accept.corruption=true to recreate them empty, which gives up their records", "known", strings.Join(known, ","))
+		n.log.Error("data directories are missing, re-replicating their replicas from other brokers. Partitions without another in-sync "+
+			"replica stay offline: mount the directories and restart. Only if they are permanently lost, keep the records of other replicas with "+
+			"`streambus partition elect TOPIC:PARTITION --type unclean`. To recreate partitions with a single replica empty, which gives up their "+
+			"records, start once with --set unsafe.accept.corruption=true", "known", strings.Join(known, ","))
 	}
 	n.lost.records = n.lost.records || n.lost.directories
 	return nil
@@ -377,7 +378,19 @@ func (n *Node) partitionDirs() (out []partition.Dir) {
 	return out
 }
 
-// directoryIDs returns the IDs of the open directories, for the broker registration.
+// onlineDirectoryIDs returns the directories for the broker registration. It omits offline ones: they do not store the new
+// broker epoch, and would look like an old disk snapshot after their repair. It always has the first one, which
+// rebuildReplicaDirsNote must find there.
+func onlineDirectoryIDs(dirs []*directory) (out [][16]byte) {
+	for i, d := range dirs {
+		if i == 0 || d.engine != nil && d.engine.Failed() == nil {
+			out = append(out, d.dir.ID())
+		}
+	}
+	return out
+}
+
+// directoryIDs returns the IDs of the open directories.
 func (n *Node) directoryIDs() (out [][16]byte) {
 	for _, d := range n.dirs {
 		if d.dir != nil {

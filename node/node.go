@@ -210,9 +210,9 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
-		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount it, or restore it on all nodes with streambus backup restore "+
-			"--metadata. If it is permanently lost, start once with "+
-			"--set unsafe.allow.empty.metadata=true, which starts with no topics and quarantines the records, to be deleted after 7 days", n.directoryWithRecords(), n.raftDir())
+		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount it. If other nodes have the metadata, name them in --join and "+
+			"start once with --set unsafe.allow.empty.metadata=true, which keeps the records. If none has, restore it on all nodes with streambus "+
+			"backup restore --metadata. Without other nodes, that property starts with no topics and quarantines the records, to be deleted after 7 days", n.directoryWithRecords(), n.raftDir())
 	}
 	if err != nil {
 		_ = l.Close()
@@ -309,7 +309,7 @@ func (n *Node) register(ctx context.Context) error {
 	previous, current := n.session.previousRun()
 	bypass := n.disks.NewSlowBypass()
 	options := partition.Options{
-		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
+		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories, Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
 		LeaseSuspended: n.quorum.LeaseSuspended, KeepStrays: n.quorum.Reloaded(), CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,

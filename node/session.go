@@ -34,7 +34,7 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 	n := s.node
 	image := n.quorum.Image()
 	cmd := controller.RegisterBroker{
-		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: n.directoryIDs(), Clean: clean, Features: image.FeaturesToRegister(),
+		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: onlineDirectoryIDs(n.dirs), Clean: clean, Features: image.FeaturesToRegister(),
 		Previous: &previous,
 	}
 	if image.KnowsSites() {

@@ -93,6 +93,6 @@ func logLostReplicas(log *slog.Logger, image *controller.Image, broker int32) {
 	if len(lost) > 0 {
 		log.Error("partitions are offline: their in-sync replica was in a data directory that this broker no longer has",
 			"count", len(lost), "partitions", lost[:min(len(lost), maxLoggedNames)],
-			"fix", "restart with the original disk. If it is permanently lost, accept the data loss: streambus partition elect TOPIC:PARTITION --type unclean")
+			"fix", "restart with the original disk. If it is permanently lost, start the other replicas and elect the most complete: streambus partition elect TOPIC:PARTITION --type unclean")
 	}
 }

@@ -66,8 +66,8 @@ func (s *corruptionChecker) startWorker() {
 	}
 }
 
-// reportOffline notifies the controller of replicas whose directory is offline, so that it elects other leaders. It
-// omits partitions that no other replica can lead.
+// reportOffline requests the controller to remove offline replicas from their ISRs and ELRs. It omits partitions that
+// no other replica can lead, which logReporter handles.
 func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 	if s.m.quorum == nil {
 		return
@@ -82,8 +82,8 @@ func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 	s.startWorker()
 }
 
-// replaceable returns those of the partitions for which this node is the leader or in the ISR, and which another active
-// broker could lead.
+// replaceable returns those of the partitions that have a leader, have this node in their ISR or ELR, and could be led
+// by another active broker.
 func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto.TopicPartition) {
 	m.mu.RLock()
 	image := m.image
@@ -93,7 +93,7 @@ func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto
 		return ok && b.Active() && id != m.nodeID
 	}
 	for _, id := range ids {
-		if p, ok := image.Partition(id); ok && (p.Leader == m.nodeID || slices.Contains(p.ISR, m.nodeID)) &&
+		if p, ok := image.Partition(id); ok && p.Leader != controller.NoLeader && isEligible(p, m.nodeID) &&
 			(slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other)) {
 			out = append(out, id)
 		}
@@ -182,6 +182,18 @@ func (m *Manager) inISR(id kafkaproto.TopicPartition) bool {
 	defer m.mu.RUnlock()
 	p, ok := m.image.Partition(id)
 	return ok && slices.Contains(p.ISR, m.nodeID)
+}
+
+// eligible reports whether this node is in the partition's ISR or ELR, according to the metadata.
+func (m *Manager) eligible(id kafkaproto.TopicPartition) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	p, ok := m.image.Partition(id)
+	return ok && isEligible(p, m.nodeID)
+}
+
+func isEligible(p *controller.Partition, node int32) bool {
+	return slices.Contains(p.ISR, node) || slices.Contains(p.ELR, node)
 }
 
 func (s *corruptionChecker) close() {

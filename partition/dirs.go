@@ -84,7 +84,7 @@ func (m *Manager) directoryOf(id kafkaproto.TopicPartition) (found *Dir) {
 //
 //   - The log is in doubt (doubt.go), or its directory has failed.
 //   - The log may exist in a directory that could not be opened.
-//   - The log is lost, and may have been the only one with all acknowledged records.
+//   - The log is lost, and an empty one must not replace it yet (mayRecreate).
 func (s *applyStep) chooseDir(id kafkaproto.TopicPartition) *Dir {
 	m := s.m
 	if s.isInDoubt(id) {
@@ -104,19 +104,23 @@ func (s *applyStep) chooseDir(id kafkaproto.TopicPartition) *Dir {
 		if m.offlineAtStart() {
 			return nil
 		}
-		if p, ok := s.next.Partition(id); ok && m.dirLost && mayBeLastCopy(p, m.nodeID) {
+		if p, ok := s.next.Partition(id); ok && m.dirLost && !m.mayRecreate(p) {
 			return nil
 		}
 	}
 	return s.dirForNewLog(id)
 }
 
-// mayBeLastCopy reports whether the given node may be the only one with all acknowledged records. An empty log must not
-// lead such a partition, because the other replicas would truncate their logs to match it.
-func mayBeLastCopy(p *controller.Partition, node int32) bool {
-	other := func(id int32) bool { return id != node }
-	return !slices.ContainsFunc(p.ISR, other) && !slices.ContainsFunc(p.ELR, other) &&
-		(p.Leader == node || slices.Contains(p.ISR, node) || slices.Contains(p.ELR, node) || slices.Contains(p.LastKnownELR, node))
+// mayRecreate reports whether an empty log may replace this node's lost replica. It must not while a clean election could
+// choose this node, because the other replicas would truncate their logs to match it. The replica therefore stays offline
+// until its directory returns or another replica leads, if necessary after an unclean election.
+//
+// unsafe.accept.corruption overrides this only for a partition without other replicas, where no log can be truncated.
+func (m *Manager) mayRecreate(p *controller.Partition) bool {
+	if len(p.Replicas) == 1 && m.config.Bool("unsafe.accept.corruption") {
+		return true
+	}
+	return !isEligible(p, m.nodeID) && !slices.Contains(p.LastKnownELR, m.nodeID)
 }
 
 // dirForNewLog returns the directory that a client has chosen for the replica (AlterReplicaLogDirs) or, as in Kafka,
@@ -161,8 +165,8 @@ func (m *Manager) Whole() bool {
 	return len(m.lostLogs) == 0
 }
 
-// DirFailed takes the replicas in failed directories offline and has them removed from their ISRs, so that other nodes
-// lead them. The owner of a directory's storage engine calls it once when that directory fails.
+// DirFailed takes the replicas in failed directories offline and reports them to the controller, which ends their
+// leaderships. The owner of a directory's storage engine calls it once when that directory fails.
 func (m *Manager) DirFailed() {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
@@ -196,7 +200,7 @@ func (s *applyStep) stopIfDirFailed(p *Partition, part *controller.Partition) bo
 	return true
 }
 
-// reportLost requests the controller to elect other leaders for the replicas that cannot be served.
+// reportLost reports the replicas that cannot be served to the controller.
 func (s *applyStep) reportLost() {
 	if len(s.lost) == 0 {
 		return
@@ -212,6 +216,7 @@ func (s *applyStep) reportLost() {
 		s.emitOffline(first, errDirOffline)
 	}
 	s.m.corruption.reportOffline(s.lost)
+	s.m.proposals.logs.replicasOffline()
 }
 
 var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data directory is offline, missing or corrupt")

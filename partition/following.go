@@ -116,7 +116,7 @@ func (f *followerState) nextFetch(now time.Time) (next replication.Fetch, report
 // offset would be wrong.
 //
 // If the log is corrupt, start truncates it at the first corrupt record, so that the remainder is fetched again. That
-// must wait until the replica has left the ISR, because a member of the ISR must have all committed records. It leaves
+// must wait until the replica has left the ISR and ELR, whose members must have all committed records. It leaves
 // when its broker registers, or through controller.ReplicasCorrupted. The leader must also forget the positions from
 // before the truncation: the first way gives the broker a new epoch (replication.Leader.Forget), and the second begins
 // a new leader epoch.
@@ -127,7 +127,7 @@ func (f *followerState) start() bool {
 		return false // onLogUpdate queues the partition again
 	}
 	if hole, truncated, ok := p.manager.corruption.firstCorrupt(p); ok {
-		if p.manager.inISR(p.id) {
+		if p.manager.eligible(p.id) {
 			p.manager.corruption.add(p, hole) // the controller will begin a new leader epoch
 			return false
 		}

@@ -19,8 +19,9 @@ const (
 	maxReportInterval = time.Second
 )
 
-// logReporter sends controller.ReportLogs while a replicated partition of this node has no leader, so that an election
-// can compare the logs of its replicas. Manager.applyMu guards its fields.
+// logReporter sends controller.ReportLogs while a partition of this node has no leader, so that an election can compare
+// the logs of its replicas. It also reports the offline replicas of partitions that this node leads, so that they lose
+// their leader. Manager.applyMu guards its fields.
 type logReporter struct {
 	m       *Manager
 	running bool
@@ -43,13 +44,23 @@ func (r *logReporter) metadataChanged(c controller.Changes) {
 		b, ok := image.Broker(id)
 		return ok && b.Fenced && id != r.m.nodeID
 	})
+	r.restart()
+}
+
+// replicasOffline starts a report, because this node may lead a partition that it cannot serve. Manager.applyMu is held.
+func (r *logReporter) replicasOffline() {
+	r.waiting = true
+	r.restart()
+}
+
+func (r *logReporter) restart() {
 	r.repeats = 0
 	r.changed = true
 	r.start()
 }
 
 func (r *logReporter) leaderless(p *controller.Partition) bool {
-	return p.Leader == controller.NoLeader && len(p.Replicas) > 1 && hasReplica(p, r.m.nodeID)
+	return p.Leader == controller.NoLeader && hasReplica(p, r.m.nodeID)
 }
 
 // close is called after Manager.ctx is cancelled.
@@ -127,11 +138,12 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	}
 	for t := range m.image.Topics() {
 		for _, p := range t.Partitions {
-			if !r.leaderless(p) {
+			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
+			if leadsOffline := p.Leader == m.nodeID && m.lostLogs[id]; !leadsOffline && !r.leaderless(p) {
 				continue
 			}
 			waiting = true
-			if report, ready := r.describe(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, p.LeaderEpoch); ready {
+			if report, ready := r.describe(id, p.LeaderEpoch); ready {
 				logs = append(logs, report)
 			}
 		}
@@ -147,14 +159,11 @@ func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkapr
 	if err != nil || p.Dir().Failed() != nil {
 		return report, true
 	}
-	if _, _, corrupt := r.m.corruption.firstCorrupt(p); corrupt {
-		return report, true
-	}
 	l := p.log()
 	ends := l.Ends()
 	positions, _ := l.Positions()
 	inFile := kafkaproto.Offset(positions.InFile)
-	report.Unusable = false
+	_, _, report.Unusable = r.m.corruption.firstCorrupt(p)
 	report.Start = ends.Start
 	report.End = max(ends.Start, inFile)
 	report.HighWatermark = min(l.HighWatermark(), report.End)

@@ -23,7 +23,7 @@ type Options struct {
 	// Dirs lists the log directories. At least one of them is open.
 	Dirs []Dir
 	// Lost is set if a directory with replicas has been lost. Replicas that no directory has are then recreated, except
-	// those that may have been the only ones with all acknowledged records.
+	// those that a clean election could choose.
 	Lost bool
 	// Unproven is set if the last process did not close a directory cleanly, so that it may have been restored from an
 	// older snapshot (rollback.go).

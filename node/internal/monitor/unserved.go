@@ -2,23 +2,28 @@ package monitor
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
 
-// addLeaderFaults checks the partitions that this node leads according to the metadata. It adds those whose requests
-// the node rejects, and those whose logs have holes. It omits followers, which repair themselves.
+// addLeaderFaults checks this node's replicas of the partitions that it leads according to the metadata, or that have no
+// leader. It adds those that are offline, and the leaders whose logs have holes. It omits followers, which repair themselves.
 func (s *Sources) addLeaderFaults(faults *health.ReplicaFaults) {
 	for t := range s.Image().Topics() {
 		for _, p := range t.Partitions {
-			if p.Leader != s.NodeID {
+			if leaderless := p.Leader == controller.NoLeader && slices.Contains(p.Replicas, s.NodeID); p.Leader != s.NodeID && !leaderless {
 				continue
 			}
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
-			if reason := s.whyUnserved(id); reason != "" {
+			if reason := s.whyUnserved(id, p); reason != "" {
 				faults.Unserved = append(faults.Unserved, health.PartitionIssue{Topic: t.Name, Partition: int32(p.ID), Detail: reason})
+			}
+			if p.Leader != s.NodeID {
+				continue
 			}
 			blocking, skipped := s.holeRanges(id, p.LeaderEpoch)
 			faults.Corrupt = appendRanges(faults.Corrupt, t.Name, p.ID, blocking)
@@ -48,19 +53,23 @@ func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
 	return issues
 }
 
-// whyUnserved returns the reason why a replica rejects requests, or "". It considers only storage errors. Other errors
-// mean that a metadata change is still being applied.
-func (s *Sources) whyUnserved(id kafkaproto.TopicPartition) string {
-	replica, err := s.Partitions.Partition(id)
-	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-		return "its log is missing or cannot be opened, or may have lost records to corruption. Mount, repair or restore the log directory and " +
-			"restart the node. Otherwise, starting once with unsafe.accept.corruption=true gives up the lost records"
-	}
-	if err != nil {
+// whyUnserved returns the reason why a replica is offline and the remedy, or "". It considers only storage errors. Other
+// errors mean that a metadata change is still being applied.
+func (s *Sources) whyUnserved(id kafkaproto.TopicPartition, p *controller.Partition) string {
+	var reason string
+	switch replica, err := s.Partitions.Partition(id); {
+	case errors.Is(err, kafkaproto.ErrKafkaStorageError):
+		reason = "its log is missing or cannot be opened, or may have lost records to corruption. Mount, repair or restore the log directory and restart the node"
+	case err == nil && replica.Dir().Failed() != nil:
+		reason = "its log directory has failed. Repair the disk and restart the node"
+	default:
 		return ""
 	}
-	if _, err := replica.Epoch(); errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-		return "its log directory has failed. Repair the disk and restart the node"
+	switch {
+	case len(p.Replicas) == 1:
+		return reason + ". Otherwise, starting once with unsafe.accept.corruption=true gives up the lost records"
+	case p.Leader == s.NodeID: // a controller of release 0.5.0 or earlier leaves it the leader
+		return reason + ". Otherwise stop the node, and keep the records of the other replicas with an unclean election"
 	}
-	return ""
+	return reason + ". Otherwise start the other replicas, and keep their records with an unclean election"
 }
