@@ -9,6 +9,8 @@ package broker
 //   - The response is sent when all markers are committed. Each partition has its own error.
 //   - Markers for __consumer_offsets go through the group coordinator, and the response waits until it has applied
 //     them.
+//   - Under transaction version 1, a coordinator's marker has a token in a tagged field, so that a delayed one cannot end the
+//     producer's next transaction. With the wrong token it gets CONCURRENT_TRANSACTIONS (partition/marker_tokens.go).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

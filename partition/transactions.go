@@ -32,6 +32,8 @@ type VerifyRequest struct {
 	// Gather allows the Verifier to batch this request with later ones for the same transaction, until its caller
 	// signals that no more follow.
 	Gather bool
+	// Token identifies the transaction in this partition, and returns in its marker (marker_tokens.go). The partition sets it.
+	Token uint64
 }
 
 // produceAddsPartitions is the first version of Produce with which the broker, instead of the client, adds the
@@ -47,6 +49,7 @@ type verifications struct {
 	p          *Partition
 	mu         sync.Mutex
 	byProducer map[kafkaproto.ProducerID]*verification // nil until a transaction needs verification
+	tokens     map[kafkaproto.ProducerID]uint64        // of the transactions that are open in the log and not in byProducer
 }
 
 // verification is a transaction that is being verified, with the requests that wait for the result. verifications.mu
@@ -60,6 +63,7 @@ type verifications struct {
 // as verified, until the marker arrives.
 type verification struct {
 	epoch     kafkaproto.ProducerEpoch
+	token     uint64
 	parked    []parked
 	callbacks []func(error) // the callbacks of Enter
 	verified  bool          // the coordinator has confirmed that the transaction includes the partition
@@ -156,6 +160,11 @@ func (v *verifications) verify(u *verification, r VerifyRequest) error {
 		v.mu.Unlock()
 		return kafkaproto.ErrProducerFenced // the coordinator would return this too, but may have expired the producer ID
 	}
+	var err error
+	if u.token, err = v.newToken(); err != nil {
+		v.mu.Unlock()
+		return err
+	}
 	if v.byProducer == nil {
 		v.byProducer = make(map[kafkaproto.ProducerID]*verification)
 	}
@@ -165,6 +174,7 @@ func (v *verifications) verify(u *verification, r VerifyRequest) error {
 		old.reject(kafkaproto.ErrProducerFenced)
 	}
 	r.Partition = v.p.id
+	r.Token = u.token
 	var result InlineResult
 	verifier.Verify(r, func(err error) {
 		if !result.Set(err) {
@@ -239,6 +249,10 @@ func (v *verifications) finishVerification(id kafkaproto.ProducerID, u *verifica
 			errs[i] = v.p.appendToLog(b.pd, b.a)
 		}
 	}
+	// Under version 2, the markers need no token.
+	if len(waiting) > 0 && waiting[0].a.TransactionVersion < 2 && err == nil && v.p.log().TransactionOpen(id, u.epoch) {
+		v.keepToken(id, u.token)
+	}
 	v.mu.Unlock()
 	for i, b := range waiting {
 		v.p.finishAppend(b.pd, errs[i])
@@ -264,11 +278,13 @@ func (u *verification) reject(err error) {
 	}
 }
 
-// rejectUnverified rejects all requests that wait for a verification in the partition.
+// rejectUnverified rejects all requests that wait for a verification in the partition, and forgets all tokens. It is called when
+// the replica stops leading.
 func (p *Partition) rejectUnverified(reason error) {
 	p.verifications.mu.Lock()
 	all := p.verifications.byProducer
 	p.verifications.byProducer = nil
+	p.verifications.tokens = nil
 	p.verifications.mu.Unlock()
 	for _, u := range all {
 		u.reject(reason)
@@ -284,6 +300,10 @@ type Marker struct {
 	// Version is the transaction protocol version. From version 2, ProducerEpoch is the epoch of the next transaction,
 	// not of the one that ends.
 	Version int16
+	// Conditional is set if the marker may end only the transaction with that Token (marker_tokens.go). It is not set by a
+	// coordinator of an earlier release, or by an operator who aborts a hanging transaction.
+	Conditional bool
+	Token       uint64 // 0 if the coordinator has none
 }
 
 // Batch encodes the marker.
@@ -310,7 +330,7 @@ type MarkerRequest struct {
 }
 
 // AppendMarker appends a commit or abort marker. It rejects the batches of that transaction that are waiting for
-// verification, because the transaction has ended.
+// verification, because the transaction has ended. A conditional marker may fail with a *MarkerRejectedError.
 func (p *Partition) AppendMarker(r MarkerRequest) {
 	pd := newPendingAppend(p, &AppendRequest{Acks: replication.AcksAll, Timeout: r.Timeout, Done: r.Done})
 	if err := p.admit(replication.AcksAll, kafkaproto.NoLeaderEpoch); err != nil {
@@ -320,6 +340,11 @@ func (p *Partition) AppendMarker(r MarkerRequest) {
 	now := kafkaproto.Timestamp(p.manager.now().UnixMilli())
 	a := log.Append{Data: r.Batch(now), Now: now, Origin: log.OriginCoordinator, TransactionVersion: r.Version, Inline: r.Inline, Done: pd.logDone}
 	p.verifications.mu.Lock()
+	if err := p.verifications.checkToken(&r.Marker); err != nil {
+		p.verifications.mu.Unlock()
+		pd.reject(err)
+		return
+	}
 	ended := p.verifications.takeEnded(&r.Marker)
 	err := p.appendToLog(pd, a)
 	p.verifications.mu.Unlock()
@@ -339,9 +364,12 @@ func (m *Marker) rejection(epoch kafkaproto.ProducerEpoch) error {
 
 // takeEnded removes and returns the verification of the transaction that a marker ends, or returns an empty one. The
 // caller must call reject on the result. v.mu is held.
+//
+// The token can differ only if the verification has begun since CheckMarker, and so may be the next transaction's.
 func (v *verifications) takeEnded(m *Marker) *verification {
+	v.forgetToken(m.ProducerID)
 	u := v.byProducer[m.ProducerID]
-	if u == nil || !m.ends(u.epoch) || planted.Is(planted.QuestionOutlivesMarker) {
+	if u == nil || !m.ends(u.epoch) || m.needsToken(u.epoch) && m.Token != u.token || planted.Is(planted.QuestionOutlivesMarker) {
 		return &verification{}
 	}
 	v.forget(m.ProducerID)

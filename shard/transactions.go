@@ -39,6 +39,10 @@ func (s *shard) appendMarker(now time.Time, t machine.Ticket, m *partition.Marke
 	if err := s.flush(); err != nil {
 		return err
 	}
+	if err := s.part.CheckMarker(m); err != nil {
+		s.addReply(t, nil, err)
+		return nil
+	}
 	at := s.logEnd
 	s.logEnd++
 	batch := m.Batch(kafkaproto.Timestamp(now.UnixMilli()))

@@ -48,8 +48,8 @@
 //
 // Under version 1, the client adds partitions with AddPartitionsToTxn, and a partition leader only verifies that it has
 // done so. The producer keeps its epoch from one transaction to the next. The epoch is bumped only by InitProducerID,
-// or when the coordinator aborts a transaction itself. A delayed request of one transaction can therefore be mistaken
-// for a request of the next.
+// or when the coordinator aborts a transaction itself. A client's delayed request of one transaction can therefore be
+// mistaken for a request of the next. A delayed marker cannot, because it carries a token (Marker.Token).
 //
 // Under version 2 (KIP-890), the partition leader adds its partition when the first batch arrives, and every commit or
 // abort bumps the epoch. For example, producer 1000 at epoch 4 commits a transaction:

@@ -43,6 +43,8 @@ type VerifyPartitions struct {
 	TransactionalID string
 	Producer        machine.Producer
 	Partitions      []machine.Place
+	// Tokens is empty, or has the Marker.Token of each partition.
+	Tokens []uint64
 }
 
 // EndTxn commits or aborts a transaction (API key 26). The reply is the machine.Producer to use for the next
@@ -88,14 +90,22 @@ type TimerFired struct{ Key string }
 
 // Marker is the message of a machine.Send. It requests a marker that ends the producer's transaction in the destination
 // partition. The outcome has no error once the marker is committed, and has ErrNoPartition if the sender is certain
-// that the partition does not exist.
+// that the partition does not exist. If its Answer is a MarkerRejected, the marker was not written.
 type Marker struct {
 	TransactionalID  string
 	Producer         machine.Producer
 	Commit           bool
 	CoordinatorEpoch int32
 	Version          int16
+	// Token is the partition leader's name for the transaction, or 0 if the coordinator does not know it. Under version 1, it
+	// keeps a delayed marker from ending the producer's next transaction (partition/marker_tokens.go).
+	Token uint64
+
+	decision uint64 // transaction.decision
 }
+
+// MarkerRejected is the response of a partition leader that needs another Marker.Token.
+type MarkerRejected struct{ Token uint64 }
 
 // Writes reports whether an input is of a kind that writes a record when it succeeds. It is meant for
 // shard.Options.Writes.

@@ -28,7 +28,8 @@ type Machine struct {
 	o            Options
 	epoch        int32 // the coordinator epoch, which is the leader epoch of its partition
 	transactions map[string]*transaction
-	loaded       bool // Loaded has been called
+	loaded       bool   // Loaded has been called
+	decisions    uint64 // counts the transactions whose markers this machine has sent
 
 	now     time.Time
 	spareID int64 // an unused producer ID left over from an input, or NoProducerID

@@ -25,6 +25,8 @@ const (
 // Kafka's TransactionMarkerChannelManager.
 func (m *Machine) sendMarkers(t *transaction) {
 	t.pendingMarkers, t.retries = make(map[machine.Place]markerState, len(t.partitions)), 0
+	m.decisions++
+	t.decision = m.decisions
 	for _, p := range t.partitions {
 		m.sendMarker(t, p)
 	}
@@ -35,25 +37,40 @@ func (m *Machine) sendMarker(t *transaction, to machine.Place) {
 	t.pendingMarkers[to] = markerInFlight
 	m.res.Sends = append(m.res.Sends, machine.Send{To: to, Message: Marker{
 		TransactionalID: t.id, Producer: t.producer, Commit: t.isCommit(), CoordinatorEpoch: m.epoch, Version: t.version,
+		Token: t.tokens[to], decision: t.decision,
 	}})
+}
+
+func (t *transaction) setToken(p machine.Place, token uint64) {
+	if t.tokens == nil {
+		t.tokens = map[machine.Place]uint64{}
+	}
+	t.tokens[p] = token
 }
 
 // handleMarkerOutcome processes the result of one attempt to write a marker, like Kafka's
 // TransactionMarkerRequestCompletionHandler. The partition is done if the marker was committed or is unnecessary. After
 // any other error, except for a fenced coordinator, the marker is resent. A failed attempt may still have written the
-// marker, but a duplicate has no effect while the producer has no open transaction in the partition. Under version 2,
-// the partition also rejects a duplicate that arrives during the next transaction, by its epoch.
+// marker, but a duplicate has no effect while the producer has no open transaction in the partition. The partition
+// rejects a duplicate that arrives during the next transaction: under version 2 by its epoch, and under version 1 by its
+// token. A marker that is rejected for its token is resent at once with the right one, which is safe only while its
+// transaction is still in the Prepare state.
 //
 // An outcome can be stale, because topicsDeleted stops waiting for markers that are still in flight. By the time it
 // arrives, the ID may have expired (t is nil), the transaction may be complete (not preparing), a later transaction may
-// be in its Prepare state (another producer epoch), or only the other partitions may be pending.
+// be in its Prepare state (another decision), or only the other partitions may be pending.
 func (m *Machine) handleMarkerOutcome(o machine.Outcome) {
 	marker := o.Send.Message.(Marker)
 	t := m.transactions[marker.TransactionalID]
-	if t == nil || !t.preparing() || t.producer != marker.Producer {
+	if t == nil || !t.preparing() || t.decision != marker.decision {
 		return // the marker's transaction is already complete
 	}
 	if _, pending := t.pendingMarkers[o.Send.To]; !pending {
+		return
+	}
+	if rejected, ok := o.Answer.(MarkerRejected); ok {
+		t.setToken(o.Send.To, rejected.Token)
+		m.sendMarker(t, o.Send.To)
 		return
 	}
 	if o.Err == nil || markerUnnecessary(o.Err) {
@@ -84,6 +101,7 @@ func (m *Machine) completeIfWritten(t *transaction) {
 		return
 	}
 	t.pendingMarkers = nil
+	t.tokens = nil
 	m.write(t, t.completed(m.timestamp()))
 	m.res.Unawaited = true
 	m.resumeDelayed(t)

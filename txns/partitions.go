@@ -37,8 +37,9 @@ func (m *Machine) addPartitions(req request, in *AddPartitions) {
 // transaction (KIP-890). Without the check, a batch that arrives after the marker would open a transaction in the
 // partition that the coordinator knows nothing about and never ends.
 //
-// It returns one error for each partition, or one for the whole request. It changes no state and never delays the
-// request, because the partition leader retries.
+// It returns one error for each partition, or one for the whole request. It writes no record and never delays the
+// request, because the partition leader retries. A delayed request may replace a token with that of an earlier transaction,
+// which only makes the leader reject the marker once.
 func (m *Machine) verifyPartitions(in *VerifyPartitions) ([]error, error) {
 	t := m.transactions[in.TransactionalID]
 	if in.TransactionalID == "" {
@@ -57,6 +58,8 @@ func (m *Machine) verifyPartitions(in *VerifyPartitions) ([]error, error) {
 	for i := range in.Partitions {
 		if !t.hasPartitions(in.Partitions[i : i+1]) {
 			errs[i] = kafkaproto.ErrTransactionAbortable
+		} else if i < len(in.Tokens) {
+			t.setToken(in.Partitions[i], in.Tokens[i])
 		}
 	}
 	return errs, nil

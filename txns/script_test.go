@@ -96,8 +96,12 @@ func (s *script) apply(r machine.Result[machine.Record]) {
 		if marker.Commit {
 			outcome = "commit"
 		}
-		fmt.Fprintf(&s.out, "send %s-%d %s %s coordinator=%d version=%d\n", send.To.Topic, send.To.Partition, outcome,
-			showProducer(marker.Producer), marker.CoordinatorEpoch, marker.Version)
+		token := ""
+		if marker.Token != 0 {
+			token = fmt.Sprint(" token=", marker.Token)
+		}
+		fmt.Fprintf(&s.out, "send %s-%d %s %s coordinator=%d version=%d%s\n", send.To.Topic, send.To.Partition, outcome,
+			showProducer(marker.Producer), marker.CoordinatorEpoch, marker.Version, token)
 		s.sends = append(s.sends, send)
 	}
 	for _, timer := range r.Timers {
@@ -144,7 +148,11 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "add":
 		s.step(name, AddPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.partitions("to"), Version: a.version()})
 	case "verify":
-		s.step(name, VerifyPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.partitions("in")})
+		in := VerifyPartitions{TransactionalID: id, Producer: a.producer(), Partitions: a.partitions("in")}
+		if token := a.text("token"); token != "" {
+			in.Tokens = []uint64{uint64(a.number(token))}
+		}
+		s.step(name, in)
 	case "commit", "abort":
 		in := EndTxn{TransactionalID: id, Producer: a.producer(), Commit: d.Cmd == "commit", Version: a.version(), NewID: NoProducerID}
 		if d.HasArg("with-id") {
@@ -217,14 +225,18 @@ func (s *script) marker(a args) {
 			a.d.Fatalf(a.t, "unknown error %s", code)
 		}
 	}
+	var response any
+	if token := a.text("rejected"); token != "" {
+		response = MarkerRejected{Token: uint64(a.number(token))}
+	}
 	all := s.sends
 	s.sends = nil
-	for _, send := range all {
-		if place != "all" && place != fmt.Sprintf("%s-%d", send.To.Topic, send.To.Partition) {
+	for i, send := range all {
+		if i > 0 && a.d.HasArg("oldest") || place != "all" && place != fmt.Sprintf("%s-%d", send.To.Topic, send.To.Partition) {
 			s.sends = append(s.sends, send)
 			continue
 		}
-		s.step("", machine.Outcome{Send: send, Err: err})
+		s.step("", machine.Outcome{Send: send, Answer: response, Err: err})
 	}
 }
 

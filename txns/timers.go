@@ -113,6 +113,7 @@ func (m *Machine) expire() {
 	for _, id := range expired {
 		delete(m.transactions, id)
 		m.res.Records = append(m.res.Records, machine.Record{Key: key(id)})
+		m.res.Notes = append(m.res.Notes, machine.Note{Text: "transactional id deleted", Attrs: []any{"resource", id, "reason", "expired"}})
 	}
 	m.res.Loose = len(m.res.Records) > 0
 	m.armExpiry()

@@ -46,6 +46,8 @@ type transaction struct {
 	// the bump (Kafka's lastProducerEpoch). It is -1 if no earlier epoch is accepted.
 	previousEpoch  int16
 	pendingMarkers map[machine.Place]markerState // in a Prepare state, the partitions that still lack their marker
+	tokens         map[machine.Place]uint64      // the Marker.Token of the current transaction's partitions, where known
+	decision       uint64                        // in a Prepare state, Machine.decisions when it began
 	retries        int                           // number of marker retries, for the backoff
 	retryArmed     bool                          // the retry timer is set
 	delayed        []request

@@ -32,8 +32,8 @@ var (
 	operationExceptions = map[string]int{
 		"admin/ui.console":       135,
 		"admin/ui.visit":         133,
-		"broker.Server":          181,
-		"broker.request":         186,
+		"broker.Server":          182,
+		"broker.request":         187,
 		"cli/kafkatools.Command": 128,
 		"cli/kafkatools.call":    128,
 		"cli/kafkatools.given":   139,
@@ -43,7 +43,7 @@ var (
 		"link.source":            121,
 		"log.Log":                144,
 		"node.Node":              135,
-		"partition.Partition":    141,
+		"partition.Partition":    142,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Options":            32,

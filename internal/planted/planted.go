@@ -81,6 +81,10 @@ const (
 	// LeaderCountsQueued: a leader counts its own records that are only in the ring, and relies on a change of the flush policy to wait for
 	// them.
 	LeaderCountsQueued
+	// LateMarkerAccepted: under transaction version 1, a marker ends the producer's open transaction whatever its token.
+	LateMarkerAccepted
+	// LateCommandAccepted: the controller executes a forwarded command whenever it arrives, and however often.
+	LateCommandAccepted
 	bugs
 )
 
@@ -101,7 +105,7 @@ var names = [bugs]string{
 	"outcome of a marker lost", "markers of deleted partitions awaited",
 	"partitions free too early", "owner by epoch", "acknowledgements answered early", "former leaders store deliveries", "objects named too early", "manifests without a counter",
 	"lease required for all writes", "unclean election by assignment order", "complete survivors ignored", "joins the ISR without a fetch",
-	"follower reports its ring", "leader counts its ring",
+	"follower reports its ring", "leader counts its ring", "late marker accepted", "late command accepted",
 }
 
 func (b Bug) String() string { return names[b] }

@@ -7,7 +7,7 @@
 // transaction, and package broker calls WriteMarkers and AddPartitions for requests from the network.
 //
 // Read courier.go for routing, then outbox.go for batching, markers.go and verification.go for the two kinds of
-// request, and serve.go for the receiving side.
+// request, serve.go for the receiving side, and tokens.go for the field that ties a marker to its transaction.
 package courier
 
 import (

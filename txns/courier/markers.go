@@ -1,6 +1,7 @@
 package courier
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/txns"
 )
@@ -37,6 +39,15 @@ const maxInlineMarkers = 3
 // failures, and each attempt looks up the leader again.
 func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, resp any, err error)) {
 	image := c.Image()
+	report := func(i int) func(error) {
+		return func(err error) {
+			if rejected, ok := errors.AsType[*partition.MarkerRejectedError](err); ok {
+				done(i, txns.MarkerRejected{Token: rejected.Token}, nil)
+				return
+			}
+			done(i, nil, err)
+		}
+	}
 	var local []int
 	remote := map[int32][]marker{}
 	for i, send := range sends {
@@ -49,7 +60,7 @@ func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, re
 		case node == c.NodeID:
 			local = append(local, i)
 		default:
-			remote[node] = append(remote[node], marker{send.Message.(txns.Marker), send.To, func(err error) { done(i, nil, err) }})
+			remote[node] = append(remote[node], marker{send.Message.(txns.Marker), send.To, report(i)})
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(remote)) {
@@ -57,7 +68,11 @@ func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, re
 	}
 	write := func() {
 		for _, i := range local {
-			c.writeMarker(sends[i].To, sends[i].Message.(txns.Marker), len(local) <= maxInlineMarkers, func(err error) { done(i, nil, err) })
+			m := sends[i].Message.(txns.Marker)
+			c.writeMarker(sends[i].To, partition.Marker{
+				ProducerID: kafkaproto.ProducerID(m.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(m.Producer.Epoch), Commit: m.Commit,
+				CoordinatorEpoch: m.CoordinatorEpoch, Version: m.Version, Conditional: true, Token: m.Token,
+			}, len(local) <= maxInlineMarkers, report(i))
 		}
 	}
 	switch {
@@ -87,32 +102,45 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 		}
 		return
 	}
-	codes := map[markerKey]int16{}
+	results := map[markerKey]error{}
 	for _, m := range resp.(*kmsg.WriteTxnMarkersResponse).Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				codes[markerKey{m.ProducerID, machine.Place{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
+				results[markerKey{m.ProducerID, machine.Place{Topic: t.Topic, Partition: p.Partition}}] = markerError(&p)
 			}
 		}
 	}
 	for _, m := range markers {
-		code, ok := codes[m.key()]
-		switch {
-		case !ok:
-			m.done(fmt.Errorf("node %d returned no result for the marker in %s-%d", node, m.at.Topic, m.at.Partition))
-		case code != 0:
-			m.done(kafkaproto.ErrorForCode(code))
-		default:
-			m.done(nil)
+		err, ok := results[m.key()]
+		if !ok {
+			err = fmt.Errorf("node %d returned no result for the marker in %s-%d", node, m.at.Topic, m.at.Partition)
 		}
+		m.done(err)
 	}
+}
+
+// markerError returns the error of one partition in a WriteTxnMarkers response.
+func markerError(p *kmsg.WriteTxnMarkersResponseMarkerTopicPartition) error {
+	if p.ErrorCode == 0 {
+		return nil
+	}
+	if token, ok := tokenAt(&p.UnknownTags, 0); ok {
+		return &partition.MarkerRejectedError{Token: token}
+	}
+	return kafkaproto.ErrorForCode(p.ErrorCode)
+}
+
+// sameTransaction reports whether two markers differ at most in their partition and its token.
+func sameTransaction(a, b txns.Marker) bool {
+	a.Token = b.Token
+	return a == b
 }
 
 // markersRequest builds a WriteTxnMarkers request. Consecutive markers of the same transaction share an entry.
 func markersRequest(markers []marker) *kmsg.WriteTxnMarkersRequest {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	for i, m := range markers {
-		if i == 0 || m.Marker != markers[i-1].Marker {
+		if i == 0 || !sameTransaction(m.Marker, markers[i-1].Marker) {
 			req.Markers = append(req.Markers, kmsg.WriteTxnMarkersRequestMarker{
 				ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Committed: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 				TransactionVersion: int8(m.Version),
@@ -124,6 +152,9 @@ func markersRequest(markers []marker) *kmsg.WriteTxnMarkersRequest {
 		}
 		topic := &entry.Topics[len(entry.Topics)-1]
 		topic.Partitions = append(topic.Partitions, m.at.Partition)
+		if m.Version < 2 {
+			appendToken(&topic.UnknownTags, m.Token)
+		}
 	}
 	return req
 }

@@ -2,6 +2,7 @@ package courier
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,8 +25,13 @@ func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg
 	for i := range req.Markers {
 		m := &req.Markers[i]
 		for _, t := range m.Topics {
-			for _, p := range t.Partitions {
-				results = append(results, &markerResult{request: m, at: machine.Place{Topic: t.Topic, Partition: p}})
+			for j, p := range t.Partitions {
+				marker := partition.Marker{
+					ProducerID: kafkaproto.ProducerID(m.ProducerID), ProducerEpoch: kafkaproto.ProducerEpoch(m.ProducerEpoch), Commit: m.Committed,
+					CoordinatorEpoch: m.CoordinatorEpoch, Version: int16(m.TransactionVersion),
+				}
+				marker.Token, marker.Conditional = tokenAt(&t.UnknownTags, j)
+				results = append(results, &markerResult{marker: marker, at: machine.Place{Topic: t.Topic, Partition: p}})
 			}
 		}
 	}
@@ -38,11 +44,8 @@ func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg
 	}
 	for _, w := range results {
 		pending.Add(1)
-		c.writeMarker(w.at, txns.Marker{
-			Producer: machine.Producer{ID: w.request.ProducerID, Epoch: w.request.ProducerEpoch}, Commit: w.request.Committed,
-			CoordinatorEpoch: w.request.CoordinatorEpoch, Version: int16(w.request.TransactionVersion),
-		}, false, func(err error) {
-			w.code = kafkaproto.Code(err)
+		c.writeMarker(w.at, w.marker, false, func(err error) {
+			w.err = err
 			completeOne()
 		})
 	}
@@ -51,21 +54,21 @@ func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg
 
 // markerResult is the result of writing one marker of a request to one partition.
 type markerResult struct {
-	request *kmsg.WriteTxnMarkersRequestMarker
-	at      machine.Place
-	code    int16
+	marker partition.Marker
+	at     machine.Place
+	err    error
 }
 
 // markersResponse builds a response that lists each producer, topic and partition once, as Kafka does. If the request
 // has several markers for the same producer and partition, the response has the result of the last one.
 func markersResponse(results []*markerResult) *kmsg.WriteTxnMarkersResponse {
 	slices.SortStableFunc(results, func(a, b *markerResult) int {
-		return cmp.Or(cmp.Compare(a.request.ProducerID, b.request.ProducerID), strings.Compare(a.at.Topic, b.at.Topic), cmp.Compare(a.at.Partition, b.at.Partition))
+		return cmp.Or(cmp.Compare(a.marker.ProducerID, b.marker.ProducerID), strings.Compare(a.at.Topic, b.at.Topic), cmp.Compare(a.at.Partition, b.at.Partition))
 	})
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	for _, w := range results {
-		if n := len(resp.Markers); n == 0 || resp.Markers[n-1].ProducerID != w.request.ProducerID {
-			resp.Markers = append(resp.Markers, kmsg.WriteTxnMarkersResponseMarker{ProducerID: w.request.ProducerID})
+		if n := len(resp.Markers); n == 0 || resp.Markers[n-1].ProducerID != int64(w.marker.ProducerID) {
+			resp.Markers = append(resp.Markers, kmsg.WriteTxnMarkersResponseMarker{ProducerID: int64(w.marker.ProducerID)})
 		}
 		m := &resp.Markers[len(resp.Markers)-1]
 		if n := len(m.Topics); n == 0 || m.Topics[n-1].Topic != w.at.Topic {
@@ -73,20 +76,20 @@ func markersResponse(results []*markerResult) *kmsg.WriteTxnMarkersResponse {
 		}
 		t := &m.Topics[len(m.Topics)-1]
 		if n := len(t.Partitions); n == 0 || t.Partitions[n-1].Partition != w.at.Partition {
-			t.Partitions = append(t.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: w.at.Partition})
+			t.Partitions = append(t.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{})
 		}
-		t.Partitions[len(t.Partitions)-1].ErrorCode = w.code
+		result := kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: w.at.Partition, ErrorCode: kafkaproto.Code(w.err)}
+		if rejected, ok := errors.AsType[*partition.MarkerRejectedError](w.err); ok {
+			appendToken(&result.UnknownTags, rejected.Token)
+		}
+		t.Partitions[len(t.Partitions)-1] = result
 	}
 	return resp
 }
 
 // writeMarker writes a marker to a partition that this node leads. If inline is true, the calling goroutine may do the
 // write. A marker for a coordinator topic goes through the partition's shard, which must be the only writer of its log.
-func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done func(error)) {
-	marker := partition.Marker{
-		ProducerID: kafkaproto.ProducerID(m.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(m.Producer.Epoch), Commit: m.Commit,
-		CoordinatorEpoch: m.CoordinatorEpoch, Version: m.Version,
-	}
+func (c *Courier) writeMarker(to machine.Place, marker partition.Marker, inline bool, done func(error)) {
 	id, ok := c.idOf(to)
 	if !ok {
 		done(kafkaproto.ErrUnknownTopicOrPartition)
@@ -101,7 +104,8 @@ func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done
 	}
 	if coordinators != nil {
 		coordinators.AppendMarker(to.Partition, marker, func(err error) {
-			if retriable(err) { // as in Kafka: the sender expects partition errors, not coordinator errors
+			// As in Kafka, the sender expects partition errors, not coordinator errors.
+			if _, rejected := errors.AsType[*partition.MarkerRejectedError](err); retriable(err) && !rejected {
 				err = kafkaproto.ErrNotLeaderOrFollower
 			}
 			done(err)
@@ -132,13 +136,16 @@ func (c *Courier) AddPartitions(t *kmsg.AddPartitionsToTxnRequestTransaction, ve
 	}
 	producer := machine.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}
 	partitions := []machine.Place{}
+	var tokens []uint64
 	for _, topic := range t.Topics {
-		for _, p := range topic.Partitions {
+		for i, p := range topic.Partitions {
 			partitions = append(partitions, machine.Place{Topic: topic.Topic, Partition: p})
+			token, _ := tokenAt(&topic.UnknownTags, i)
+			tokens = append(tokens, token)
 		}
 	}
 	if t.VerifyOnly {
-		c.Transactions.Submit(shard, txns.VerifyPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: partitions},
+		c.Transactions.Submit(shard, txns.VerifyPartitions{TransactionalID: t.TransactionalID, Producer: producer, Partitions: partitions, Tokens: tokens},
 			func(value any, err error) {
 				errs, _ := value.([]error)
 				done(errs, err)

@@ -41,8 +41,9 @@ type transaction struct {
 
 // pendingPartition is a partition that waits for the result of a verification.
 type pendingPartition struct {
-	at   machine.Place
-	done func(error)
+	at    machine.Place
+	token uint64
+	done  func(error)
 }
 
 // gathered holds the verifications that wait for SendGathered.
@@ -71,7 +72,7 @@ func (c *Courier) Verify(r partition.VerifyRequest, done func(error)) {
 		done(kafkaproto.ErrUnknownTopicOrPartition)
 		return
 	}
-	pending := pendingPartition{at: machine.Place{Topic: topic.Name, Partition: int32(r.Partition.Partition)}, done: done}
+	pending := pendingPartition{at: machine.Place{Topic: topic.Name, Partition: int32(r.Partition.Partition)}, token: r.Token, done: done}
 	txn := transaction{id: r.TransactionalID, producer: machine.Producer{ID: int64(r.ProducerID), Epoch: int16(r.ProducerEpoch)}, add: r.Add}
 	v := &verification{c: c, txn: txn, partitions: []pendingPartition{pending}, deadline: c.Clock.Now().Add(settings.RetryTime)}
 	if !r.Gather {
@@ -154,7 +155,11 @@ func (v *verification) input() any {
 	if v.txn.add {
 		return txns.AddPartitions{TransactionalID: v.txn.id, Producer: v.txn.producer, Partitions: partitions, Version: 2}
 	}
-	return txns.VerifyPartitions{TransactionalID: v.txn.id, Producer: v.txn.producer, Partitions: partitions}
+	tokens := make([]uint64, len(v.partitions))
+	for i := range v.partitions {
+		tokens[i] = v.partitions[i].token
+	}
+	return txns.VerifyPartitions{TransactionalID: v.txn.id, Producer: v.txn.producer, Partitions: partitions, Tokens: tokens}
 }
 
 func (v *verification) key() string { return v.txn.id }
@@ -237,6 +242,9 @@ func (v *verification) entry() kmsg.AddPartitionsToTxnRequestTransaction {
 		}
 		last := &t.Topics[len(t.Topics)-1]
 		last.Partitions = append(last.Partitions, p.at.Partition)
+		if t.VerifyOnly {
+			appendToken(&last.UnknownTags, p.token)
+		}
 	}
 	return t
 }
