@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -40,7 +41,16 @@ func (n *Node) dialAdmin(_ context.Context, client security.Client, address stri
 }
 
 func (n *Node) dialAdminBroker(id int32, client security.Client) (net.Conn, error) {
-	return n.dialBrokerAs(id, broker.AdminListener, "", client)
+	return resetOnClose(n.dialBrokerAs(id, broker.AdminListener, "", client))
+}
+
+// resetOnClose prepares a connection whose user closes it only when it is idle or has given up on a request. The kernel must not
+// deliver that request later.
+func resetOnClose(c net.Conn, err error) (net.Conn, error) {
+	if err == nil {
+		socket.ResetOnClose(c)
+	}
+	return c, err
 }
 
 // gatewayPrefix marks the identity of a gateway's client when its connection is forwarded to another node.
@@ -103,7 +113,7 @@ func inactiveBrokers(image *controller.Image) (ids []int32) {
 
 // dialAdminAPI implements rpc.Options.DialNode.
 func (n *Node) dialAdminAPI(id int32) (net.Conn, error) {
-	return n.quorum.CallBroker(id, extension.AdminAPI.Name, clusterDialTimeout)
+	return resetOnClose(n.quorum.CallBroker(id, extension.AdminAPI.Name, clusterDialTimeout))
 }
 
 // clientAddress implements rpc.Options.Address. It returns the address of a broker's first listener.

@@ -26,7 +26,7 @@ func (n *Node) startIceberg() *iceberg.Service {
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Partitions: n.manager, MemoryBytes: n.settings.budget.memory.Iceberg(),
 		Image: n.quorum.LatestImage, Submit: n.quorum.Submit, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
-			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, clusterDialTimeout)
+			return resetOnClose(n.quorum.CallBroker(id, extension.IcebergTasks.Name, clusterDialTimeout))
 		},
 		Warehouse: n.stores.warehouse.tables,
 	}

@@ -30,7 +30,7 @@ func (n *Node) startRegistry() topicconfig.Validator {
 		Enabled: n.http.registry.listener != nil, NodeID: n.settings.nodeID, Partitions: n.manager, Controller: n.quorum, Lease: n.quorum.Lease,
 		Clock: n.o.Env.Clock, Logger: n.log, Retrying: n.metrics.Retrying,
 		Dial: func(id int32) (net.Conn, error) {
-			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, clusterDialTimeout)
+			return resetOnClose(n.quorum.CallBroker(id, extension.SchemaRegistry.Name, clusterDialTimeout))
 		},
 		SyncMetadata: n.syncMetadata,
 		ReplicationFactor: func() int16 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/socket"
 )
 
 // readBuffer is the size of the buffer that small responses are read through. Larger ones are read directly into their
@@ -190,6 +191,7 @@ func (c *conn) expire(id int32, k *call) {
 	c.mu.Lock()
 	expired, notify := c.pending[id] == k, false
 	if expired {
+		socket.ResetOnClose(c.nc) // fail no longer finds this call
 		notify = c.finishLocked(id, k, nil, ErrTimeout)
 		c.queue = slices.DeleteFunc(c.queue, func(o *call) bool { return o == k })
 	}
@@ -217,7 +219,7 @@ func (c *conn) finishLocked(id int32, k *call, resp *Frame, err error) bool {
 }
 
 // fail closes the connection and fails every pending call with the given error. Only the first call of fail has an
-// effect.
+// effect. If a call is pending, it resets the connection, so that the kernel does not deliver the request after its retry.
 func (c *conn) fail(cause error) {
 	c.mu.Lock()
 	if c.err != nil {
@@ -226,6 +228,9 @@ func (c *conn) fail(cause error) {
 	}
 	c.err = cause
 	close(c.done)
+	if len(c.pending) > 0 {
+		socket.ResetOnClose(c.nc)
+	}
 	var finished []*call
 	for id, k := range c.pending {
 		if c.finishLocked(id, k, nil, cause) {

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 func TestLostConnectionFailsInFlightRequests(t *testing.T) {
@@ -319,4 +322,31 @@ func kindless(err error) bool {
 	}
 	var e *Error
 	return errors.As(err, &e) // a response whose name is corrupt is not the pool's fault
+}
+
+func TestConnectionWithAnAbandonedRequestIsReset(t *testing.T) {
+	for name, abandon := range map[string]func(*Pool, *env.FakeClock){
+		"timeout": func(_ *Pool, clock *env.FakeClock) { clock.Advance(time.Minute) },
+		"close":   func(p *Pool, _ *env.FakeClock) { p.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			received, ended := make(chan struct{}), make(chan error, 1)
+			network, address := loopback(t, func(n *nodeConn) {
+				n.greet()
+				n.next()
+				close(received)
+				_, err := n.r.ReadByte()
+				ended <- err
+			})
+			clock := env.NewFakeClock(time.Unix(0, 0))
+			p := NewPool(Options{Net: network, Clock: clock, Timeout: time.Second, Address: func(int32) (string, bool) { return address, true }})
+			defer p.Close()
+			go query(p, 1, 0, "a")
+			<-received
+			abandon(p, clock)
+			if err := <-ended; !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("the node read %v", err)
+			}
+		})
+	}
 }

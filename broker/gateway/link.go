@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -155,7 +156,12 @@ func (l *link) write() {
 		l.fail(err)
 		return
 	}
-	defer nc.Close()
+	defer func() {
+		l.mu.Lock()
+		l.resetIfAbandoned()
+		l.mu.Unlock()
+		_ = nc.Close()
+	}()
 	l.mu.Lock()
 	l.nc = nc
 	l.mu.Unlock()
@@ -174,6 +180,14 @@ func (l *link) write() {
 				next.done(outcome{err: err, maybeSent: true})
 			}
 		}
+	}
+}
+
+// resetIfAbandoned makes the closing of the connection discard the requests without a response, which the client may retry on another
+// link. A producer with acks=0 that disconnects right after its last request expects it to be delivered. l.mu is held.
+func (l *link) resetIfAbandoned() {
+	if l.nc != nil && len(l.inFlight) > 0 && !(l.closing && l.c.o.Clock.Now().Sub(l.lastAcksZero) < lingerTime) {
+		socket.ResetOnClose(l.nc)
 	}
 }
 
@@ -267,6 +281,7 @@ func (l *link) fail(err error) {
 		l.mu.Unlock()
 		return
 	}
+	l.resetIfAbandoned()
 	nc, unsent, inFlight := l.nc, l.unsent, l.inFlight
 	l.err, l.unsent, l.inFlight = err, nil, nil
 	recentAcksZero := l.c.o.Clock.Now().Sub(l.lastAcksZero) < lingerTime

@@ -1,4 +1,4 @@
-// Package socket lets a wrapper of a net.Conn expose the underlying socket, which sendfile and splice need. It never reads, writes or
+// Package socket lets a wrapper of a net.Conn expose the underlying socket, which sendfile, splice and socket options need. It never reads, writes or
 // closes a connection. The wrappers of the cluster listener, in controller/quorum and security/nodes, call RawConn from their SyscallConn
 // methods.
 package socket

@@ -24,6 +24,9 @@ type socket struct {
 	gathered []byte // nil unless Write gathers records
 }
 
+// NetConn returns the connection that socket wraps, as tls.Conn does.
+func (s *socket) NetConn() net.Conn { return s.Conn }
+
 // farewell is how long closing a connection may take.
 const farewell = 5 * time.Millisecond
 
