@@ -27,7 +27,8 @@ type call struct {
 	timer   string
 	// remote means that the caller does not wait for this node's watchers. A caller on another node waits for its own.
 	remote bool
-	done   chan outcome // buffered for one outcome; nil if there is no caller
+	done   chan outcome    // buffered for one outcome; nil if there is no caller
+	ctx    context.Context // once it has ended, the command is not executed; may be nil
 }
 
 // outcome is the result of a call.
@@ -373,6 +374,10 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 
 // addCall executes a call on the state machine, and adds its events and its reply to a batch.
 func (d *driver) addCall(b *callBatch, c *call) {
+	if c.ctx != nil && c.ctx.Err() != nil {
+		c.finish(nil, errTimeout(c.ctx.Err()))
+		return
+	}
 	result := d.step(controller.Input{Ticket: machine.Ticket(len(b.calls)), Command: c.command, Timer: c.timer})
 	if err := d.machine.Replay(result.Records); err != nil {
 		c.finish(nil, err) // events that do not fit the machine's own image are a bug, and are dropped
@@ -556,7 +561,8 @@ func (d *driver) hasDiskSpace() bool {
 	return err != nil || free >= minFreeBytes
 }
 
-// errTimeout returns the error for a caller whose context has ended. Its command may still be executed.
+// errTimeout returns the error for a caller whose context has ended. Its command may have been executed, and may still be
+// committed.
 func errTimeout(cause error) error {
 	return kafkaproto.ErrRequestTimedOut.With("timed out waiting for the controller: %w", cause)
 }

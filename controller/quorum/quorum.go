@@ -154,7 +154,8 @@ type Quorum struct {
 //
 // Besides the command's own errors, it returns:
 //
-//   - REQUEST_TIMED_OUT: the command may still be executed.
+//   - REQUEST_TIMED_OUT: the command may have been executed, and may still be committed, but not after a command that
+//     is submitted later (late_commands.go).
 //   - NOT_CONTROLLER: the command may have been executed.
 //   - KAFKA_STORAGE_ERROR: the metadata disk is full or has failed.
 //   - POLICY_VIOLATION: the command is too large to forward.
@@ -214,7 +215,9 @@ func (q *Quorum) executeLocal(ctx context.Context, c *call) outcome {
 func (q *Quorum) submitToDriver(ctx context.Context, c *call) outcome {
 	queue := q.driver.calls
 	if _, ok := c.command.(controller.BrokerHeartbeat); ok {
-		queue = q.driver.heartbeats
+		queue = q.driver.heartbeats // it shows that the broker is alive, however long it waits here
+	} else {
+		c.ctx = ctx
 	}
 	select {
 	case queue <- c:
