@@ -78,7 +78,7 @@ func (c *lossyConn) Write(p []byte) (int, error) {
 		return c.Conn.Write(p)
 	}
 	isJoin := p[frameHeader-1] == reqJoin
-	if !isJoin && p[frameHeader-1] != reqCommand {
+	if !isJoin && p[frameHeader-1] != reqTimedCommand {
 		return c.Conn.Write(p)
 	}
 	n := c.net

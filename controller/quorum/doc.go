@@ -44,6 +44,6 @@
 //   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.
 //   - Recovery after the loss of a majority: recover.go, voter_fence.go.
-//   - The cluster protocol: handshake.go, listener.go, frame.go, link.go, serve.go, transport.go. docs/format specifies
-//     the bytes.
+//   - The cluster protocol: handshake.go, listener.go, frame.go, link.go, serve.go, late_commands.go, transport.go.
+//     docs/format specifies the bytes.
 package quorum

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"context"
-	"encoding/binary"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -22,20 +21,26 @@ const maxForwardTimeout = 60 * time.Second
 // forward sends a command to the active controller on another node, and waits until the local watchers have seen its
 // effect. It returns errRetry if the command was certainly not executed, and errUnknownOutcome if it may have been.
 func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Command) (any, error) {
-	body := binary.BigEndian.AppendUint32(nil, millisLeft(ctx))
-	body, err := controller.EncodeCommand(body, c)
+	body, err := controller.EncodeCommand(nil, c)
 	if err != nil {
 		return nil, kafkaproto.ErrUnknownServerError.With("%w", err)
 	}
-	if len(body) > maxFrame-frameHeader {
+	if len(body) > maxFrame-frameHeader-maxCommandHeader {
 		return nil, errTooLarge
 	}
 	via := q.commandLink
 	if _, isHeartbeat := c.(controller.BrokerHeartbeat); isHeartbeat {
 		via = q.heartbeatLink
 	}
-	f, err := q.requestLeader(ctx, via, leader, reqCommand, body)
+	var mayArriveUntil time.Time
+	f, err := via.exchange(ctx, leader, func(l *link, abort <-chan struct{}) (f frame, err error) {
+		f, mayArriveUntil, err = l.command(ctx, body, abort)
+		return f, err
+	})
 	if err != nil {
+		if !changesNothing(c, q.LatestImage()) { // a routine heartbeat must be retried at once, to keep the lease
+			via.awaitArrivalWindow(leader, mayArriveUntil)
+		}
 		return nil, err
 	}
 	index, payload, ok := f.splitIndex()
@@ -63,6 +68,12 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 // requestLeader sends one request to the leader. It returns errRetry and errUnknownOutcome as forward does, or
 // REQUEST_TIMED_OUT.
 func (q *Quorum) requestLeader(ctx context.Context, via *leaderLink, leader leadership, kind byte, body []byte) (frame, error) {
+	return via.exchange(ctx, leader, func(l *link, abort <-chan struct{}) (frame, error) { return l.request(ctx, kind, body, abort) })
+}
+
+// exchange is requestLeader for a function that sends the request. abort is closed when another node becomes the leader.
+func (via *leaderLink) exchange(ctx context.Context, leader leadership, send func(l *link, abort <-chan struct{}) (frame, error)) (frame, error) {
+	q := via.q
 	leaderCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go q.cancelOnNewLeader(leaderCtx, leader, cancel)
@@ -73,7 +84,7 @@ func (q *Quorum) requestLeader(ctx context.Context, via *leaderLink, leader lead
 	if via == q.heartbeatLink {
 		q.follower.reportProgress(ctx, l)
 	}
-	f, err := l.request(ctx, kind, body, leaderCtx.Done())
+	f, err := send(l, leaderCtx.Done())
 	switch {
 	case err == errNotSent, err == nil && f.kind == respNotLeader:
 		return frame{}, errRetry
@@ -104,15 +115,16 @@ func (q *Quorum) cancelOnNewLeader(ctx context.Context, leader leadership, cance
 	}
 }
 
-// millisLeft returns the caller's remaining time in milliseconds, which a request sends to the controller. It is at
-// least 1.
-func millisLeft(ctx context.Context) uint32 {
-	left := maxForwardTimeout
+// timeout returns the caller's remaining time, at most maxForwardTimeout.
+func timeout(ctx context.Context) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
-		left = min(left, time.Until(end))
+		return min(maxForwardTimeout, time.Until(end))
 	}
-	return uint32(max(left.Milliseconds(), 1))
+	return maxForwardTimeout
 }
+
+// millisLeft returns the timeout of reqCommand. It is at least 1.
+func millisLeft(ctx context.Context) uint32 { return uint32(max(timeout(ctx).Milliseconds(), 1)) }
 
 // backOff waits before the next attempt, or until the leader changes.
 func (q *Quorum) backOff(ctx context.Context, leader leadership, attempt int) error {

@@ -15,14 +15,15 @@ type frame struct {
 
 // Kinds of requests. Those named notify have no response.
 const (
-	reqCommand      byte = 1 // the caller's timeout in milliseconds (4 bytes), then the command
+	reqCommand      byte = 1 // the caller's timeout in milliseconds (4 bytes), then the command; only with earlier releases
 	reqDescribe     byte = 2
-	reqJoin         byte = 3 // see joinRequest
-	notifyAddress   byte = 4 // the address of the caller's cluster listener
-	reqJoinOrFollow byte = 5 // like reqJoin, but a full quorum responds with a view to follow (tree.go)
-	notifyIndex     byte = 6 // the frame's id is the index of a metadata follower's last batch
-	reqStatus       byte = 7 // one byte to request nodeStatus.CallerEpoch, otherwise empty
-	reqPing         byte = 8
+	reqJoin         byte = 3  // see joinRequest
+	notifyAddress   byte = 4  // the address of the caller's cluster listener
+	reqJoinOrFollow byte = 5  // like reqJoin, but a full quorum responds with a view to follow (tree.go)
+	notifyIndex     byte = 6  // the frame's id is the index of a metadata follower's last batch
+	reqStatus       byte = 7  // one byte to request nodeStatus.CallerEpoch, otherwise empty
+	reqPing         byte = 8  // the response has a clockReading
+	reqTimedCommand byte = 9  // commandLimits, the client, then the command (late_commands.go)
 	reqChecksum     byte = 10 // an index; the response is the fingerprint after that entry (divergence.go)
 )
 
@@ -33,6 +34,7 @@ const (
 	respFailure        byte = 2 // the command's own error
 	respNotLeader      byte = 3 // the request had no effect, because this node is not the leader
 	respUnknownOutcome byte = 4 // the request may have had an effect, because this node was deposed meanwhile
+	respExpired        byte = 5 // the reqTimedCommand had no effect, because it arrived too late
 )
 
 const (

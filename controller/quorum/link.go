@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/socket"
 )
 
 // errNotSent means that the request certainly did not reach the other node.
@@ -29,6 +31,8 @@ type link struct {
 	done          chan struct{} // closed when the connection has ended
 	standby       bool          // the link belongs to standby, which closes it
 	reportedIndex atomic.Uint64 // see follower.reportProgress
+	outstanding   atomic.Int64  // requests without a response, including those whose callers have given up
+	clock         remoteClock
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -48,13 +52,14 @@ func newLink(c net.Conn) *link {
 // read dispatches responses to the pending requests, until the connection ends.
 func (l *link) read() {
 	defer close(l.done)
-	defer l.conn.Close()
+	defer l.close()
 	in := bufio.NewReader(l.conn)
 	for {
 		f, err := readFrame(in)
 		if err != nil {
 			return
 		}
+		l.outstanding.Add(-1)
 		l.mu.Lock()
 		resp := l.pending[f.id]
 		delete(l.pending, f.id)
@@ -65,7 +70,13 @@ func (l *link) read() {
 	}
 }
 
-func (l *link) close() { _ = l.conn.Close() }
+// close closes the connection. If a request has no response, it resets it, so that the kernel does not deliver the request later.
+func (l *link) close() {
+	if l.outstanding.Load() > 0 {
+		socket.ResetOnClose(l.conn)
+	}
+	_ = l.conn.Close()
+}
 
 // release closes the link, unless it belongs to standby.
 func (l *link) release() {
@@ -94,6 +105,9 @@ func (l *link) request(ctx context.Context, kind byte, body []byte, abort <-chan
 	case <-l.done:
 		return frame{}, errNotSent
 	}
+	if err := l.lockWrite(ctx); err != nil { // before the ID is chosen, because the IDs on a connection must increase
+		return frame{}, err
+	}
 	l.mu.Lock()
 	l.lastID++
 	id := l.lastID
@@ -105,11 +119,16 @@ func (l *link) request(ctx context.Context, kind byte, body []byte, abort <-chan
 		delete(l.pending, id)
 		l.mu.Unlock()
 	}()
-	if err := l.write(ctx, frame{id, kind, body}); err != nil {
+	sent := time.Now()
+	l.outstanding.Add(1)
+	if err := l.writeAndUnlock(frame{id, kind, body}); err != nil {
 		return frame{}, err
 	}
 	select {
 	case f := <-resp:
+		if kind == reqPing {
+			l.clock.record(f, sent)
+		}
 		return f, nil
 	case <-ctx.Done():
 		return frame{}, ctx.Err()
@@ -127,13 +146,24 @@ func (l *link) request(ctx context.Context, kind byte, body []byte, abort <-chan
 
 // write sends a frame. Its only error is errNotSent, because the other node ignores an incomplete frame.
 func (l *link) write(ctx context.Context, f frame) error {
+	if err := l.lockWrite(ctx); err != nil {
+		return err
+	}
+	return l.writeAndUnlock(f)
+}
+
+func (l *link) lockWrite(ctx context.Context) error {
 	select {
 	case <-l.writeToken:
+		return nil
 	case <-ctx.Done():
 		return errNotSent
 	case <-l.done:
 		return errNotSent
 	}
+}
+
+func (l *link) writeAndUnlock(f frame) error {
 	defer func() { l.writeToken <- struct{}{} }()
 	_ = l.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := l.conn.Write(f.bytes()); err != nil {

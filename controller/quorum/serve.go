@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/requester"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -23,6 +25,7 @@ type inboundConn struct {
 	conn    net.Conn
 	caller  hello
 	address string // of the caller's cluster listener, from notifyAddress
+	clock   inboundClock
 
 	writing sync.Mutex
 
@@ -40,7 +43,7 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 		q.serveClient(conn)
 		return
 	}
-	s := &inboundConn{q: q, conn: conn, caller: caller}
+	s := &inboundConn{q: q, conn: conn, caller: caller, clock: newInboundClock(q.options.process)}
 	if !q.inbound.add(s) {
 		_ = conn.Close()
 		return
@@ -68,6 +71,7 @@ func (s *inboundConn) read() {
 	defer cancel() // again, so that it runs before working.Wait
 	slots := make(chan struct{}, maxInboundRequests)
 	in := bufio.NewReader(s.conn)
+	var lastCommand uint64 // the ID of the last reqTimedCommand
 	for {
 		f, err := readFrame(in)
 		if err != nil {
@@ -87,6 +91,12 @@ func (s *inboundConn) read() {
 			s.progress.match = f.id
 			s.mu.Unlock()
 			continue
+		}
+		if f.kind == reqTimedCommand {
+			if f.id <= lastCommand && !planted.Is(planted.LateCommandAccepted) {
+				continue // a second copy; a response could be mistaken for that of the first
+			}
+			lastCommand = f.id
 		}
 		select {
 		case slots <- struct{}{}:
@@ -111,7 +121,7 @@ func (s *inboundConn) respond(f frame) {
 
 func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 	switch f.kind {
-	case reqCommand:
+	case reqCommand, reqTimedCommand:
 		return s.command(ctx, f)
 	case reqDescribe:
 		state, err := s.q.describe()
@@ -121,7 +131,7 @@ func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 		return responseFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
 	case reqPing:
 		s.q.stream.standby.reachability.pinged(raft.ServerID(s.caller.serverID()))
-		return responseFrame(f, 0, nil, nil)
+		return responseFrame(f, 0, s.readClock().append(nil), nil)
 	case reqStatus:
 		return s.status(f)
 	case reqChecksum:
@@ -135,18 +145,25 @@ func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 // command executes a forwarded command. If this node is not the active controller, the caller must find the leader and
 // retry. A successful heartbeat associates the connection with its broker, for failure detection.
 func (s *inboundConn) command(ctx context.Context, f frame) frame {
-	if len(f.body) < 4 {
+	client, encoded, ok := splitCommand(f)
+	if !ok {
 		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
-	c, err := controller.DecodeCommand(f.body[4:])
+	c, err := controller.DecodeCommand(encoded)
 	if err != nil {
 		return responseFrame(f, 0, nil, err)
 	}
 	if !s.q.leader.isActiveController() {
 		return frame{id: f.id, kind: respNotLeader}
 	}
-	wait := min(time.Duration(binary.BigEndian.Uint32(f.body))*time.Millisecond, maxForwardTimeout)
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	var wait time.Duration
+	if f.kind == reqCommand {
+		wait = time.Duration(binary.BigEndian.Uint32(f.body)) * time.Millisecond
+	} else if wait = s.timeLeft(parseCommandLimits(f.body), c); wait <= 0 {
+		return frame{id: f.id, kind: respExpired}
+	}
+	ctx = context.WithValue(requester.With(ctx, client), forwarderKey{}, s.caller.NodeID)
+	ctx, cancel := context.WithTimeout(ctx, min(wait, maxForwardTimeout))
 	defer cancel()
 	call := newCall(c)
 	call.remote = true
