@@ -93,7 +93,7 @@ func (s *Server) deleteTopics(r *request, req *kmsg.DeleteTopicsRequest, topics 
 	if len(allowed) == 0 {
 		return results, nil
 	}
-	decided, err := submit[[]controller.DeleteTopicResult](s, controller.DeleteTopics{Topics: allowed}, req.TimeoutMillis)
+	decided, err := submitFor[[]controller.DeleteTopicResult](s, r.requester(), controller.DeleteTopics{Topics: allowed}, req.TimeoutMillis)
 	if err == nil && len(decided) != len(allowed) {
 		err = kafkaproto.ErrUnknownServerError
 	}

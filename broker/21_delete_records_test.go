@@ -2,6 +2,8 @@ package broker
 
 import (
 	"encoding/binary"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -131,5 +133,18 @@ func TestDeleteRecordsWaitsForTheFollowersThatAreAlive(t *testing.T) {
 	must(t, err)
 	if got := c.receive(sent, req).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 || got.LowWatermark != 3 {
 		t.Errorf("once the follower is dead: %+v", got)
+	}
+}
+
+func TestDeletedRecordsAreLoggedWithTheClient(t *testing.T) {
+	b := startBroker(t, func(s *brokerSetup) { s.logLevel = slog.LevelInfo })
+	b.createTopic("topic", 1)
+	c := b.dial()
+	c.mustProduce("topic", 0, "value")
+	c.deleteUpTo(2, "topic", 0, 5) // out of range
+	c.deleteUpTo(2, "topic", 0, -1)
+	text := strings.Join(b.logged.lines(), "\n")
+	if strings.Count(text, "records deleted") != 1 || !strings.Contains(text, `resource=topic detail="partition 0 before offset 1" principal=User:ANONYMOUS`) {
+		t.Errorf("logged %s", text)
 	}
 }

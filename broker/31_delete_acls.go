@@ -51,5 +51,5 @@ func (r *request) deleteACLs(s *Server) ([]controller.DeleteACLsResult, error) {
 			Principal: f.Principal, Host: f.Host, Operation: f.Operation, Permission: f.PermissionType,
 		})
 	}
-	return submit[[]controller.DeleteACLsResult](s, command, 0)
+	return submitFor[[]controller.DeleteACLsResult](s, r.requester(), command, 0)
 }

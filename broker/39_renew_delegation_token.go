@@ -39,7 +39,7 @@ func (r *request) changeToken(s *Server, secret []byte, command func(id string) 
 	for t := range s.quorum.Image().Tokens() {
 		if hmac.Equal(security.TokenHMAC(s.tokenKey(), t.ID), secret) {
 			r.audit.tokenID = t.ID
-			if expiry, err = submit[int64](s, command(t.ID), 0); err != nil {
+			if expiry, err = submitFor[int64](s, r.requester(), command(t.ID), 0); err != nil {
 				return noTokenTime, err
 			}
 			return expiry, nil

@@ -83,7 +83,7 @@ func handleAlterClientQuotas(s *Server, r *request) {
 		}
 		command.Entities = append(command.Entities, change)
 	}
-	results, err := submit[[]controller.AlterQuotasResult](s, command, 0)
+	results, err := submitFor[[]controller.AlterQuotasResult](s, r.requester(), command, 0)
 	if err != nil {
 		r.fail(err)
 		return

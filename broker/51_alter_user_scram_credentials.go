@@ -37,7 +37,7 @@ func handleAlterUserSCRAMCredentials(s *Server, r *request) {
 	command.Remove = slices.DeleteFunc(command.Remove, func(u controller.ScramUser) bool { return results[u.Name] != nil })
 	command.Set = slices.DeleteFunc(command.Set, func(set controller.ScramSet) bool { return results[set.User.Name] != nil })
 	if len(command.Remove)+len(command.Set) > 0 {
-		decided, err := submit[[]controller.AlterScramResult](s, command, 0)
+		decided, err := submitFor[[]controller.AlterScramResult](s, r.requester(), command, 0)
 		for user, rejected := range results {
 			if rejected == nil {
 				results[user] = err

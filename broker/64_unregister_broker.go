@@ -19,7 +19,7 @@ import (
 
 func handleUnregisterBroker(s *Server, r *request) {
 	req := r.req.(*kmsg.UnregisterBrokerRequest)
-	if _, err := submit[any](s, controller.UnregisterBroker{ID: req.BrokerID}, 0); err != nil {
+	if _, err := submitFor[any](s, r.requester(), controller.UnregisterBroker{ID: req.BrokerID}, 0); err != nil {
 		r.fail(err)
 		return
 	}

@@ -62,7 +62,8 @@ func (r *request) noteDenied(need permission, resource string, err error) {
 // noteChange records each resource of a request that changes something, with its outcome.
 func (r *request) noteChange(resp kmsg.Response) {
 	s := r.conn.s
-	if !r.api.changes && !r.audit.administrative || s.audit == nil && changeMessages[kmsg.Key(r.api.key)] == "" {
+	key := kmsg.Key(r.api.key)
+	if !r.api.changes && !r.audit.administrative || s.audit == nil && changeMessages[key] == "" && deletionMessages[key] == "" {
 		return
 	}
 	if list := changes.Describe(r.req, resp, changes.Context{Image: s.quorum.Image(), TokenID: r.audit.tokenID}); list != nil {
@@ -86,6 +87,9 @@ func noteChanges(r *request, api string, list *changes.List) {
 	}
 	if message, ok := changeMessages[kmsg.Key(r.api.key)]; ok {
 		logChanges(s.log, message, events)
+	}
+	if message, ok := deletionMessages[kmsg.Key(r.api.key)]; ok {
+		logDeletions(s.log, message, events)
 	}
 	if s.audit != nil {
 		s.audit.NoteRequest(&r.audit.budget, events...)

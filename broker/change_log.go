@@ -1,24 +1,46 @@
 package broker
 
-// Changes to topics and configs are written to the node's log with their principal, whether or not an audit log is configured.
+// Changes to topics and configs, and deletions of records, groups and offsets, are written to the node's log with their principal,
+// whether or not an audit log is configured. The active controller logs deletions of metadata (controller/deletions.go).
 
 import (
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )
 
-// changeMessages has the log message of each API whose changes are logged. DeleteRecords is routine traffic of Kafka Streams.
+// changeMessages has the log message of each API whose changes are logged.
 var changeMessages = map[kmsg.Key]string{
 	kmsg.CreateTopics:              "topic created",
-	kmsg.DeleteTopics:              "topic deleted",
 	kmsg.CreatePartitions:          "partitions added",
 	kmsg.AlterConfigs:              "config changed",
 	kmsg.IncrementalAlterConfigs:   "config changed",
 	kmsg.AlterPartitionAssignments: "reassignment requested",
 	kmsg.UpdateFeatures:            "feature level changed",
+}
+
+// deletionMessages has the log message of each API with which a leader or a coordinator deletes something.
+var deletionMessages = map[kmsg.Key]string{
+	kmsg.DeleteRecords:           "records deleted",
+	kmsg.DeleteGroups:            "group deleted",
+	kmsg.OffsetDelete:            "offsets deleted",
+	kmsg.DeleteShareGroupOffsets: "offsets deleted",
+}
+
+// logDeletions logs all events of one request that succeeded, or whose replication timed out.
+func logDeletions(log *slog.Logger, message string, events []audit.Event) {
+	for _, e := range events {
+		attrs := []any{"resource", e.Resource, "detail", e.Detail, "principal", e.Principal, "host", e.Host}
+		switch e.Code {
+		case "":
+			log.Info(message, attrs...)
+		case kafkaproto.ErrRequestTimedOut.Name, kafkaproto.ErrCoordinatorNotAvailable.Name:
+			log.Warn("deletion may have taken effect", append([]any{"deletion", message, "error", e.Code}, attrs...)...)
+		}
+	}
 }
 
 const maxLoggedChanges = 100 // per request

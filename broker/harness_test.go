@@ -71,6 +71,7 @@ type brokerSetup struct {
 	login     []LoginMechanism
 	nodeLogin *LoginMechanism
 	audit     *audit.Log
+	logLevel  slog.Level
 
 	authorizer authorizer
 }
@@ -111,7 +112,7 @@ func (openTransactions) Verify(_ partition.VerifyRequest, done func(error)) { do
 // startBroker starts a broker (node id 1) that is stopped with the test.
 func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	t.Helper()
-	set := brokerSetup{clock: env.System().Clock}
+	set := brokerSetup{clock: env.System().Clock, logLevel: slog.LevelWarn}
 	for _, o := range options {
 		o(&set)
 	}
@@ -164,7 +165,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	b.server = NewServer(Options{
 		Env: b.env, Config: cfg, NodeID: 1, ClusterID: func() string { return b.quorum.Image().ClusterID() },
 		Quorum: b.quorum, Partitions: b.manager, Groups: b.groups, Transactions: b.txns, Courier: messenger, ShareState: b.state, Deliveries: deliveries, Events: set.events, authorizer: set.authorizer, NodeLogin: set.nodeLogin, Audit: set.audit,
-		Logger: slog.New(slog.NewTextHandler(b.logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger: slog.New(slog.NewTextHandler(b.logged, &slog.HandlerOptions{Level: set.logLevel})),
 	})
 	go b.server.Serve(l, "PLAINTEXT")
 	t.Cleanup(func() {

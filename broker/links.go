@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/changes"
+	"github.com/streambus/streambus/internal/requester"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -26,7 +27,7 @@ type Links interface {
 // serveLinks is the callHandler of extension.Link.
 func serveLinks(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
 	changed := ""
-	result, err := s.links.Serve(s.ctx, body, func(need kmsg.ACLOperation, what string) error {
+	result, err := s.links.Serve(requester.With(s.ctx, r.requester()), body, func(need kmsg.ACLOperation, what string) error {
 		err := authorize(need)
 		if err == nil && need == kmsg.ACLOperationAlter {
 			changed = what

@@ -39,7 +39,7 @@ func NewMachine(img *Image, d Defaults) *Machine {
 func (m *Machine) Image() *Image { return m.img }
 
 // Step handles one input. It returns the events to replicate, the timers to set, and the reply to the command, which is
-// valid once the events are committed. A command that fails produces no events.
+// valid once the events are committed. A command that fails produces no events. The notes describe what the events delete.
 //
 // Step does not change the image. The caller must pass the events to Replay before the next Step, or discard the
 // machine.
@@ -62,7 +62,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 			d.events = nil
 		}
 		d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
-		return machine.Result[Event]{Records: d.events, Timers: d.timers}
+		return machine.Result[Event]{Records: d.events, Timers: d.timers, Notes: deletions(m.img, d.events)}
 	}
 	value, err := d.decide(in.Command)
 	if err == nil {
@@ -76,7 +76,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	}
 	d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
 	reply := machine.Reply{Ticket: in.Ticket, Value: value, Err: err}
-	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers}
+	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers, Notes: deletions(m.img, d.events)}
 }
 
 // Replay applies the events of the last Step to the machine's image, before they are committed.

@@ -58,7 +58,11 @@ func (m *Machine) topicsDeleted(in TopicsDeleted) {
 	}
 	sortGroups(affected)
 	for _, g := range affected {
+		before := len(m.step.Result.Records)
 		m.deleteTopicOffsets(g, deleted)
+		if n := len(m.step.Result.Records) - before; n > 0 {
+			m.step.Note("offsets deleted", "resource", g.id, "offsets", n, "reason", "their topic was deleted")
+		}
 		if shareGroup, ok := g.kind.(*share.Group); ok {
 			shareGroup.TopicsDeleted(&m.step, in.IDs)
 		}

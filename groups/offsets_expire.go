@@ -70,6 +70,7 @@ func (m *Machine) canBeDeleted(g *group) bool {
 // returns false if it reached the tombstone limit, so that another step must continue.
 func (m *Machine) expireGroup(g *group) bool {
 	kept, full := false, false
+	before := len(m.step.Result.Records)
 	g.eachOffset(func(topic string, p kafkaproto.PartitionID, c committedOffset) bool {
 		if !m.isExpired(g, topic, p, c) {
 			kept = true
@@ -81,6 +82,9 @@ func (m *Machine) expireGroup(g *group) bool {
 		m.step.Record(offsetTombstone(g.id, topic, p))
 		return true
 	})
+	if n := len(m.step.Result.Records) - before; n > 0 {
+		m.step.Note("offsets deleted", "resource", g.id, "offsets", n, "reason", "expired")
+	}
 	if full {
 		return false
 	}
@@ -89,6 +93,7 @@ func (m *Machine) expireGroup(g *group) bool {
 			return false
 		}
 		g.kind.Delete(&m.step)
+		m.step.Note("group deleted", "resource", g.id, "reason", "expired")
 	}
 	return true
 }

@@ -100,6 +100,7 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 	}
 	var body []byte
 	var dying []*Log
+	var offsets [][2]offset // the start and end of each
 	for _, id := range ids {
 		l := e.lookup(id)
 		if l == nil {
@@ -109,6 +110,7 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 		if l.dead == nil && !l.deleting {
 			l.deleting = true
 			dying = append(dying, l)
+			offsets = append(offsets, [2]offset{l.start, l.next})
 			body = appendControl(body, ctlDelete, id, nil)
 		}
 		l.mu.Unlock()
@@ -117,6 +119,11 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 	if err != nil && !errors.Is(err, ErrFailed) {
 		for _, l := range dying {
 			l.cancelDeletion()
+		}
+	}
+	if report := e.opts.Events.Deleted; report != nil && err == nil {
+		for i, l := range dying {
+			report(l.id, offsets[i][0], offsets[i][1])
 		}
 	}
 	return err

@@ -33,6 +33,7 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 func (t *Truncation) write() error {
 	l, to := t.log, t.to
 	removed := false
+	var newEnd, oldEnd offset
 	err := l.writeControl(func() bool { return true }, func() ([]byte, error) {
 		if to > l.next {
 			return nil, nil
@@ -52,11 +53,15 @@ func (t *Truncation) write() error {
 		}
 		// If the log start offset is inside the batch, the result would be below it.
 		end = max(end, l.start)
+		newEnd, oldEnd = end, l.next
 		l.next = end
 		removed = true
 		return appendTruncate(nil, l.id, end, t.reopenedBelow(end)), nil
 	})
 	if err == nil && removed {
+		if report := l.e.opts.Events.Truncated; report != nil {
+			report(l.id, newEnd, oldEnd)
+		}
 		if err := l.repairOpen(t.lastBatches); err != nil { // the truncation has succeeded, and the next startup repeats the repair
 			l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 		}

@@ -130,6 +130,10 @@ type Events struct {
 	IndexRebuilt func(reason error)
 	Quarantined  func(id kafkaproto.TopicPartition)
 	Retained     func(id kafkaproto.TopicPartition, start kafkaproto.Offset)
+	// Deleted is called for each log that DeleteLogs has deleted, with its offsets.
+	Deleted func(id kafkaproto.TopicPartition, start, end kafkaproto.Offset)
+	// Truncated is called when the records from end to oldEnd have been removed.
+	Truncated func(id kafkaproto.TopicPartition, end, oldEnd kafkaproto.Offset)
 	// Trouble is called for a retriable error, such as a failed seal or a file that cannot be removed. The engine
 	// retries later.
 	Trouble func(what string, err error)

@@ -56,7 +56,13 @@ func (m *Metrics) LogEvents() log.Events {
 				"kept_for", "log.quarantine.ms")
 		},
 		Retained: func(id kafkaproto.TopicPartition, start kafkaproto.Offset) {
-			l.Debug("retention advanced the log start offset", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start))
+			l.Info("retention advanced the log start offset", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start))
+		},
+		Deleted: func(id kafkaproto.TopicPartition, start, end kafkaproto.Offset) {
+			l.Info("replica deleted", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start), "end", int64(end))
+		},
+		Truncated: func(id kafkaproto.TopicPartition, end, oldEnd kafkaproto.Offset) {
+			l.Info("replica truncated", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "end", int64(end), "old_end", int64(oldEnd))
 		},
 		Trouble: func(what string, err error) {
 			e.troubles.Inc()

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"log/slog"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,4 +84,15 @@ func (a *access) auditChange(resource, detail string, err error) {
 		e.Code = strconv.Itoa(int(errorOf(err).Code))
 	}
 	a.log.Note(e)
+}
+
+// logDeletion writes the deletion of a subject or a version to the node's log, whether or not an audit log is configured.
+func (a *access) logDeletion(log *slog.Logger, subject state.Subject, request string, err error) {
+	const message = "schema deleted"
+	attrs := []any{"resource", string(subject), "detail", request, "principal", a.who.Principal.String(), "host", a.who.Address.String()}
+	if err != nil {
+		log.Warn("deletion may have taken effect", append([]any{"deletion", message, "error", err}, attrs...)...)
+		return
+	}
+	log.Info(message, attrs...)
 }

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/registry/internal/state"
@@ -81,6 +82,9 @@ func (c *call) commit(decide func(state.View) (change, error)) (any, error) {
 	})
 	if attempted || err != nil && c.access.denial == nil {
 		c.access.auditChange("SUBJECT:"+string(last.subject), last.detail, err)
+	}
+	if attempted && strings.HasPrefix(c.access.api, "DELETE /subjects/") {
+		c.access.logDeletion(c.o.Store.Logger(), last.subject, c.request.URL.RequestURI(), err)
 	}
 	return last.body, err
 }

@@ -234,3 +234,6 @@ func (s *Store) replay(image *state.Image, batches []byte, from kafkaproto.Offse
 	}
 	return nil
 }
+
+// Logger returns Options.Logger.
+func (s *Store) Logger() *slog.Logger { return s.o.Logger }
