@@ -123,7 +123,7 @@ func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command co
 		c.remote = true // does not wait for the watchers
 		return q.submitToDriver(ctx, c).err
 	}
-	body, err := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), command)
+	body, err := controller.EncodeCommand(nil, command)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command co
 			return fmt.Errorf("voter %s is unreachable", voter.ID)
 		}
 	}
-	f, err := l.request(ctx, reqCommand, body, q.closing)
+	f, _, err := l.command(ctx, body, q.closing)
 	if err != nil {
 		return fmt.Errorf("voter %s: %w", voter.ID, err)
 	}

@@ -57,6 +57,7 @@ type callBatch struct {
 	calls   []*call
 	replies []machine.Reply
 	events  []controller.Event
+	deleted deletionLog
 	future  raft.ApplyFuture
 	started time.Time
 	bytes   int
@@ -386,6 +387,7 @@ func (d *driver) addCall(b *callBatch, c *call) {
 	}
 	b.calls = append(b.calls, c)
 	b.events = append(b.events, result.Records...)
+	b.deleted.add(result.Notes, c, d.q.options.NodeID)
 	if len(result.Replies) == 0 {
 		result.Replies = make([]machine.Reply, 1)
 	}
@@ -450,6 +452,7 @@ func (d *driver) finishBatch(b *callBatch) {
 		return
 	}
 	d.reportCommit(b)
+	b.deleted.write(d.q.options.Logger, nil)
 	d.unannounced = true
 	if d.machine == nil {
 		d.completeCalls(b, b.future.Index())
@@ -509,6 +512,7 @@ func errorForCallers(err error) error {
 }
 
 func (d *driver) failCalls(b *callBatch, err error) {
+	b.deleted.write(d.q.options.Logger, err)
 	for _, c := range b.calls {
 		c.finish(nil, err)
 	}
