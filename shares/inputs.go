@@ -30,8 +30,9 @@ func (k Key) Compare(other Key) int {
 // nil.
 type Initialize struct {
 	Key
-	StateEpoch int32
-	Start      kafkaproto.Offset // with NoOffset, the partition leader chooses the start offset
+	StateEpoch       int32
+	Start            kafkaproto.Offset // with NoOffset, the partition leader chooses the start offset
+	IfUnchangedSince kafkaproto.Offset // a Summary.Position, or 0 for no condition
 }
 
 // Read requests the state, and fences leaders with lower epochs (ReadShareGroupState, API key 84). The response is a
@@ -57,7 +58,10 @@ type Change struct {
 }
 
 // Delete deletes the state (DeleteShareGroupState, API key 86). The response is nil, even if there was no state.
-type Delete struct{ Key }
+type Delete struct {
+	Key
+	IfUnchangedSince kafkaproto.Offset // as in Initialize
+}
 
 // Summarize requests the state without its batches (ReadShareGroupStateSummary, API key 87). The response is a Summary.
 type Summarize struct{ Key }
@@ -92,12 +96,15 @@ const (
 // Done reports whether the state is terminal.
 func (s DeliveryState) Done() bool { return s == Acknowledged || s == Archived }
 
-// Summary is the progress of a share partition. If it has no state, the epochs are 0 and the other fields are -1.
+// Summary is the progress of a share partition. If it has no state, the epochs are 0 and Start and CompleteCount are -1.
 type Summary struct {
 	StateEpoch    int32
 	LeaderEpoch   int32
 	Start         kafkaproto.Offset
 	CompleteCount int32
+	// Position is the coordinator's log end offset plus one, so never 0. A request with it in IfUnchangedSince fails with
+	// COORDINATOR_NOT_AVAILABLE, which senders retry, if the share partition may have changed after this summary.
+	Position kafkaproto.Offset
 }
 
 // TopicsDeleted notifies the machine that topics were deleted. It has no response.

@@ -21,6 +21,9 @@ type Machine struct {
 	// partitions.
 	written bool
 	pruned  kafkaproto.Offset // records below this offset were deleted
+	// absentSince is the position from which no share partition has been deleted. It stands in for partition.changedAt of
+	// those without state.
+	absentSince kafkaproto.Offset
 
 	step machine.Step
 }
@@ -32,6 +35,7 @@ type partition struct {
 	batches        batchList
 	updates        int               // number of updates since the latest snapshot
 	snapshotOffset kafkaproto.Offset // log offset of the latest snapshot
+	changedAt      kafkaproto.Offset // the position after its latest record
 }
 
 // New returns an empty machine for partition index of __share_group_state.
@@ -54,7 +58,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 	case Initialize:
 		m.step.Reply(t, nil, m.initialize(&in))
 	case Delete:
-		m.step.Reply(t, nil, m.delete(in.Key))
+		m.step.Reply(t, nil, m.delete(&in))
 	case Summarize:
 		summary, err := m.summarize(in.Key)
 		m.respond(t, summary, err)
@@ -84,6 +88,7 @@ func (m *Machine) respond(t machine.Ticket, value any, err error) {
 // Loaded is called when the whole log has been replayed and this node leads the partition.
 func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 	m.live, m.written = true, true
+	m.absentSince = m.position() // earlier tombstones may have been pruned
 	m.step.Begin(now)
 	m.setTimer(snapshotTimer, m.o.SnapshotInterval)
 	m.setTimer(pruneTimer, m.o.PruneInterval)
@@ -101,6 +106,21 @@ func (m *Machine) checkExists(k *Key) error {
 	return nil
 }
 
+// position returns the current Summary.Position.
+func (m *Machine) position() kafkaproto.Offset { return m.logEndOffset + 1 }
+
+// checkUnchanged returns an error if the share partition may have changed since a position, unless that is 0.
+func (m *Machine) checkUnchanged(k Key, since kafkaproto.Offset) error {
+	changedAt := m.absentSince
+	if p := m.partitions[k]; p != nil {
+		changedAt = p.changedAt
+	}
+	if since != 0 && changedAt > since {
+		return kafkaproto.ErrCoordinatorNotAvailable.With("the share partition has changed since the request was sent")
+	}
+	return nil
+}
+
 // initialize creates or resets the state of a share partition. Kafka: ShareCoordinatorShard.initializeState.
 func (m *Machine) initialize(in *Initialize) error {
 	p := m.partitions[in.Key]
@@ -108,6 +128,9 @@ func (m *Machine) initialize(in *Initialize) error {
 		return kafkaproto.ErrFencedStateEpoch
 	}
 	if err := m.checkExists(&in.Key); err != nil {
+		return err
+	}
+	if err := m.checkUnchanged(in.Key, in.IfUnchangedSince); err != nil {
 		return err
 	}
 	now := m.step.Now.UnixMilli()
@@ -230,11 +253,15 @@ func (m *Machine) read(in *Read) (State, error) {
 }
 
 // delete deletes the state of a share partition. Kafka: ShareCoordinatorShard.deleteState.
-func (m *Machine) delete(k Key) error {
-	if err := m.checkExists(&k); err != nil {
+func (m *Machine) delete(in *Delete) error {
+	p := m.partitions[in.Key]
+	if err := m.checkExists(&in.Key); err != nil || p == nil {
 		return err
 	}
-	m.writeTombstone(m.partitions[k])
+	if err := m.checkUnchanged(in.Key, in.IfUnchangedSince); err != nil {
+		return err
+	}
+	m.writeTombstone(p)
 	return nil
 }
 
@@ -252,9 +279,9 @@ func (m *Machine) summarize(k Key) (Summary, error) {
 		return Summary{}, err
 	}
 	if p := m.partitions[k]; p != nil {
-		return Summary{StateEpoch: p.stateEpoch, LeaderEpoch: p.leaderEpoch, Start: p.Start, CompleteCount: p.CompleteCount}, nil
+		return Summary{StateEpoch: p.stateEpoch, LeaderEpoch: p.leaderEpoch, Start: p.Start, CompleteCount: p.CompleteCount, Position: m.position()}, nil
 	}
-	return Summary{Start: kafkaproto.NoOffset, CompleteCount: -1}, nil
+	return Summary{Start: kafkaproto.NoOffset, CompleteCount: -1, Position: m.position()}, nil
 }
 
 // sorted returns the share partitions that match a filter, sorted by key, so that steps are deterministic.

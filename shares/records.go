@@ -102,7 +102,12 @@ func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) err
 			return fmt.Errorf("shares: value of record %d: %w", offset, err)
 		}
 	}
-	if p != nil && version == snapshotKey {
+	if p == nil {
+		m.absentSince = m.position()
+		return nil
+	}
+	p.changedAt = m.position()
+	if version == snapshotKey {
 		p.snapshotOffset = kafkaproto.Offset(offset)
 	}
 	return nil

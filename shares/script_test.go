@@ -122,7 +122,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 			Start: kafkaproto.Offset(number("start", -1)), CompleteCount: int32(number("complete", -1)), Batches: parseBatches(arg("batches", "")),
 		}}
 	case "delete":
-		in = Delete{key}
+		in = Delete{Key: key}
 	case "summary":
 		in = Summarize{key}
 	case "topics-deleted":

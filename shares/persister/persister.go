@@ -115,6 +115,18 @@ func isRetriable(err error) bool {
 
 // sendRemote sends a request to another node, and waits for the response.
 func (p *Persister) sendRemote(node int32, k shares.Key, input any) (any, error) {
+	var err error
+	switch in := input.(type) {
+	case shares.Initialize:
+		in.IfUnchangedSince, err = p.positionAt(node, k)
+		input = in
+	case shares.Delete:
+		in.IfUnchangedSince, err = p.positionAt(node, k)
+		input = in
+	}
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer p.Clock.AfterFunc(requestTimeout, cancel).Stop()
@@ -123,4 +135,11 @@ func (p *Persister) sendRemote(node int32, k shares.Key, input any) (any, error)
 		return nil, kafkaproto.ErrCoordinatorNotAvailable.With("the share coordinator is unreachable: %w", err)
 	}
 	return resultOf(resp)
+}
+
+// positionAt returns the position on which a request to another node is conditional (condition.go), or 0 for an earlier release.
+func (p *Persister) positionAt(node int32, k shares.Key) (kafkaproto.Offset, error) {
+	value, err := p.sendRemote(node, k, shares.Summarize{Key: k})
+	summary, _ := value.(shares.Summary)
+	return summary.Position, err
 }

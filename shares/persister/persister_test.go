@@ -77,7 +77,7 @@ func TestRemoteRequestsMatchLocalOnes(t *testing.T) {
 		{shares.Read{Key: k, LeaderEpoch: 5}, shares.State{StateEpoch: 4, Start: 9, Batches: batches}, nil},
 		{shares.Write{Key: k, StateEpoch: 4, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: 6, Batches: batches}}, nil, nil},
 		{shares.Write{Key: k, StateEpoch: 3, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: -1}}, nil, fenced},
-		{shares.Summarize{Key: k}, shares.Summary{StateEpoch: 4, LeaderEpoch: 5, Start: 10, CompleteCount: 6}, nil},
+		{shares.Summarize{Key: k}, shares.Summary{StateEpoch: 4, LeaderEpoch: 5, Start: 10, CompleteCount: 6, Position: 8}, nil},
 		{shares.Delete{Key: k}, nil, nil},
 	} {
 		there.requests, there.result = nil, func(any) (any, error) { return test.value, test.err }
@@ -88,7 +88,12 @@ func TestRemoteRequestsMatchLocalOnes(t *testing.T) {
 			results <- err
 		})
 		err := <-results
-		if len(there.requests) != 1 || !reflect.DeepEqual(there.requests[0], test.input) {
+		want := []any{test.input}
+		switch test.input.(type) {
+		case shares.Initialize, shares.Delete:
+			want = []any{shares.Summarize{Key: k}, test.input}
+		}
+		if !reflect.DeepEqual(there.requests, want) {
 			t.Errorf("sent %+v, arrived as %+v", test.input, there.requests)
 		}
 		if kafkaproto.Code(err) != kafkaproto.Code(test.err) || test.err == nil && !reflect.DeepEqual(value, test.value) {

@@ -67,7 +67,8 @@ func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 			for j, p := range t.Partitions {
 				to, key := &out.Topics[i].Partitions[j], shares.Key{Group: r.GroupID, Topic: t.TopicID, Partition: p.Partition}
 				to.Partition = p.Partition
-				add(part{key, shares.Initialize{Key: key, StateEpoch: p.StateEpoch, Start: kafkaproto.Offset(p.StartOffset)}, func(_ any, err error) {
+				in := shares.Initialize{Key: key, StateEpoch: p.StateEpoch, Start: kafkaproto.Offset(p.StartOffset), IfUnchangedSince: positionIn(&p.UnknownTags)}
+				add(part{key, in, func(_ any, err error) {
 					to.ErrorCode, to.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 				}})
 			}
@@ -108,7 +109,7 @@ func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 			for j, p := range t.Partitions {
 				to, key := &out.Topics[i].Partitions[j], shares.Key{Group: r.GroupID, Topic: t.TopicID, Partition: p.Partition}
 				to.Partition = p.Partition
-				add(part{key, shares.Delete{Key: key}, func(_ any, err error) {
+				add(part{key, shares.Delete{Key: key, IfUnchangedSince: positionIn(&p.UnknownTags)}, func(_ any, err error) {
 					to.ErrorCode, to.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 				}})
 			}
@@ -126,6 +127,7 @@ func partsOf(req kmsg.Request, resp kmsg.Response) (parts []part, ok bool) {
 					s, _ := value.(shares.Summary)
 					to.ErrorCode, to.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 					to.StateEpoch, to.LeaderEpoch, to.StartOffset, to.DeliveryCompleteCount = s.StateEpoch, s.LeaderEpoch, int64(s.Start), s.CompleteCount
+					to.UnknownTags = positionTags(s.Position)
 				}})
 			}
 		}

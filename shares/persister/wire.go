@@ -15,7 +15,7 @@ func request(k shares.Key, input any) kmsg.Request {
 	case shares.Initialize:
 		return &kmsg.InitializeShareGroupStateRequest{GroupID: k.Group, Topics: []kmsg.InitializeShareGroupStateRequestTopic{{
 			TopicID: k.Topic, Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{{
-				Partition: k.Partition, StateEpoch: in.StateEpoch, StartOffset: int64(in.Start),
+				Partition: k.Partition, StateEpoch: in.StateEpoch, StartOffset: int64(in.Start), UnknownTags: positionTags(in.IfUnchangedSince),
 			}},
 		}}}
 	case shares.Read:
@@ -36,7 +36,7 @@ func request(k shares.Key, input any) kmsg.Request {
 		}}}
 	case shares.Delete:
 		return &kmsg.DeleteShareGroupStateRequest{GroupID: k.Group, Topics: []kmsg.DeleteShareGroupStateRequestTopic{{
-			TopicID: k.Topic, Partitions: []kmsg.DeleteShareGroupStateRequestTopicPartition{{Partition: k.Partition}},
+			TopicID: k.Topic, Partitions: []kmsg.DeleteShareGroupStateRequestTopicPartition{{Partition: k.Partition, UnknownTags: positionTags(in.IfUnchangedSince)}},
 		}}}
 	default:
 		return &kmsg.ReadShareGroupStateSummaryRequest{GroupID: k.Group, Topics: []kmsg.ReadShareGroupStateSummaryRequestTopic{{
@@ -76,6 +76,7 @@ func resultOf(resp kmsg.Response) (any, error) {
 			p := &r.Topics[0].Partitions[0]
 			return shares.Summary{
 				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, Start: kafkaproto.Offset(p.StartOffset), CompleteCount: p.DeliveryCompleteCount,
+				Position: positionIn(&p.UnknownTags),
 			}, errorOf(p.ErrorCode, p.ErrorMessage)
 		}
 	}
