@@ -414,7 +414,8 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 		v, err = p.call(ctx, to, "questions", func(at *process, reply func(any)) {
 			at.addPartitions(req, at.slowly((dice{at.s, streamNet, at.n.id}).between(0, at.s.armed.maxVerificationDelay), reply))
 		})
-	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest:
+	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
+		*kmsg.ReadShareGroupStateSummaryRequest:
 		v, err = p.call(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
 	case *kmsg.DescribeClusterRequest:
 		v, err = p.call(ctx, to, "sync latency", func(at *process, reply func(any)) {

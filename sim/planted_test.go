@@ -20,6 +20,9 @@ var livenessBugs = []planted.Bug{planted.LeaseForAllWrites, planted.UncleanElect
 func TestPlantedBugsAreFound(t *testing.T) {
 	others := slices.DeleteFunc(planted.All(), func(b planted.Bug) bool { return slices.Contains(livenessBugs, b) })
 	for _, b := range slices.Concat(livenessBugs, others) {
+		if b == planted.LateCommandAccepted {
+			continue // it is in the real quorum, which the simulator replaces
+		}
 		if b == planted.NoCounter {
 			continue // it takes elections at the worst moments, which package tier's own model has more of
 		}
