@@ -28,6 +28,7 @@ type request struct {
 
 	Index   uint64              `json:"index,omitempty"`   // the caller's metadata index, which the receiver waits for
 	Offsets map[string][]offset `json:"offsets,omitempty"` // by group
+	Order   *commitOrder        `json:"order,omitempty"`   // with Offsets, except in a switchover
 	Ends    []offset            `json:"ends,omitempty"`
 	Lost    *lostBatches        `json:"lost,omitempty"`
 	Confirm bool                `json:"confirm,omitempty"` // for opReport: see fetcher.recompare

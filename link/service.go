@@ -51,6 +51,7 @@ type Service struct {
 	index   atomic.Uint64 // Raft index of the latest change
 	ended   atomic.Bool   // Run has ended
 	lostMu  sync.Mutex    // makes appendLost's duplicate check and append atomic
+	commits commitOrders
 
 	mu    sync.Mutex
 	links map[string]*runningLink

@@ -152,7 +152,11 @@ func (o *offsetSync) commit(ctx context.Context, image *controller.Image, op str
 }
 
 func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op string, node int32, offsets map[string][]offset) error {
-	rejected, err := callNode[map[string]string](ctx, o.source, node, op, request{Offsets: offsets})
+	r := request{Offsets: offsets}
+	if !o.final {
+		r.Order = &commitOrder{Node: o.NodeID, Sequence: o.commits.sent.Add(1)}
+	}
+	rejected, err := callNode[map[string]string](ctx, o.source, node, op, r)
 	if err != nil {
 		return err
 	}
@@ -182,6 +186,12 @@ func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
 // commitGroups calls write with each group's offsets in the link's mirrors, and returns the errors by group.
 func (s *Service) commitGroups(r *request, write func(group string, rows []groups.CommitOffset) error) map[string]string {
 	image, rejected := s.Quorum.Image(), map[string]string{}
+	if !s.commits.admit(r) {
+		for group := range r.Offsets {
+			rejected[group] = "a later request has overtaken this one"
+		}
+		return rejected
+	}
 	var mu sync.Mutex
 	inParallel(slices.Collect(maps.Keys(r.Offsets)), maxGroupsPerRequest, func(group string) {
 		var rows []groups.CommitOffset
