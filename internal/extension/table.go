@@ -6,7 +6,7 @@
 //   - A Service is a connection through the cluster listener, which only authenticated nodes can open. node/cluster_server.go serves them.
 //
 // Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
-// docs/HACKING.md explains how to add a call.
+// late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 package extension
 
 import (
@@ -32,6 +32,8 @@ type Call struct {
 	TopicACLs bool
 	// ErrUnsupported is returned for a broker that ignores the tag: Apache Kafka, or an older release.
 	ErrUnsupported error
+	// Late says what a late or repeated copy of the request can do (late.go).
+	Late string
 }
 
 // Calls lists every call.
@@ -47,69 +49,81 @@ var (
 		Name: "link", API: kmsg.DescribeCluster, Tag: 10030, MaxRequestBytes: 100 << 20,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("this cluster does not support links: it is Apache Kafka, or an older release of StreamBus"),
+		Late:           "See [link operations](#link-operations).",
 	}
 	// Health carries a health.Request. A node's own status is not filtered by ACLs, so it needs CLUSTER_ACTION.
 	Health = &Call{
 		Name: "health", API: kmsg.DescribeCluster, Tag: 10060, MaxRequestBytes: 4096,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the broker reports no health status: it is Apache Kafka or an older release"),
+		Late:           readOnly,
 	}
 	// ImportBack carries one word (cli/import_back_wire.go). Its results name topics, ACLs and users.
 	ImportBack = &Call{
 		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},
 		ErrUnsupported: errors.New("not a StreamBus node that supports import back"),
+		Late:           fromClient,
 	}
 	// ForkTimeline carries cli.ForkTimelineOptions.
 	ForkTimeline = &Call{
 		Name: "fork timeline", API: kmsg.DescribeCluster, Tag: 10117, MaxRequestBytes: 256,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter},
 		ErrUnsupported: errors.New("the broker cannot fork a timeline: it is Apache Kafka or an older release"),
+		Late:           fromClient,
 	}
 	// ExplainACL carries an aclexplain.Request. It needs the same ACL as DescribeAcls.
 	ExplainACL = &Call{
 		Name: "explain ACL", API: kmsg.DescribeCluster, Tag: 10120, MaxRequestBytes: 64 << 10,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe},
 		ErrUnsupported: errors.New("the broker cannot explain ACLs: it is Apache Kafka or an older release"),
+		Late:           readOnly,
 	}
 	// RefreshKeys carries a keyrefresh.Request. A local one comes from another broker, and needs CLUSTER_ACTION.
 	RefreshKeys = &Call{
 		Name: "refresh keys", API: kmsg.DescribeCluster, Tag: 10177, MaxRequestBytes: 256,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the broker cannot refresh signing keys on request: it is Apache Kafka or an older release"),
+		Late:           refreshesKeys,
 	}
 	// IcebergStatus carries an icebergstatus.Request. It needs DESCRIBE on the topics.
 	IcebergStatus = &Call{
 		Name: "Iceberg status", API: kmsg.DescribeCluster, Tag: 10125, MaxRequestBytes: 256 << 10, TopicACLs: true,
 		ErrUnsupported: errors.New("the broker does not support Iceberg topics: it is Apache Kafka or an older release"),
+		Late:           readOnly,
 	}
 	// IcebergAlter carries an icebergstatus.AlterRequest. It needs ALTER_CONFIGS on the topic, which can also change iceberg.mode.
 	IcebergAlter = &Call{
 		Name: "alter Iceberg table", API: kmsg.DescribeCluster, Tag: 10176, MaxRequestBytes: 256 << 10, TopicACLs: true,
 		ErrUnsupported: errors.New("the broker cannot alter Iceberg tables: it is Apache Kafka or an older release"),
+		Late:           fromClient,
 	}
 	// IcebergTakeOver carries an icebergstatus.TakeOverRequest. Like ForkTimeline, it affects another cluster.
 	IcebergTakeOver = &Call{
 		Name: "take over Iceberg table", API: kmsg.DescribeCluster, Tag: 10175, MaxRequestBytes: 1024,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter},
 		ErrUnsupported: errors.New("the broker cannot take over Iceberg tables: it is Apache Kafka or an older release"),
+		Late:           fromClient,
 	}
 	// ElectionPreview carries an electionpreview.Request. It needs DESCRIBE on the topics.
 	ElectionPreview = &Call{
 		Name: "election preview", API: kmsg.DescribeCluster, Tag: 10143, MaxRequestBytes: 320 << 10, TopicACLs: true,
 		ErrUnsupported: errors.New("the broker cannot preview elections: it is Apache Kafka or an older release"),
+		Late:           readOnly,
 	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
 	Verify = &Call{
 		Name: "verify", API: kmsg.DescribeCluster, Tag: 10070, MaxRequestBytes: 4096,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
 		ErrUnsupported: errors.New("the broker cannot verify replicas: it is Apache Kafka or an older release"),
+		Late:           fromClient,
 	}
 	// SyncLatency carries an empty request from a broker that compares a slow disk with others (partition/sync_latency.go).
 	SyncLatency = &Call{
 		Name: "sync latency", API: kmsg.DescribeCluster, Tag: 10135, MaxRequestBytes: 256,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("it runs an older release"),
+		Late:           readOnly,
 	}
 	// VerifyReplica carries the requests of the broker that checks a partition to its replicas (node/internal/replicacheck/replica.go).
 	// Its result is Binary.
@@ -117,6 +131,8 @@ var (
 		Name: "verify replica", API: kmsg.DescribeCluster, Tag: 10071, MaxRequestBytes: 16 << 10,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("it runs an older release"),
+		Late: "A repair needs the leader epoch and another replica in sync, and only fetches the records again. A late health finding " +
+			"stays until the next check.",
 	}
 )
 
@@ -126,6 +142,8 @@ type Service struct {
 	Name string
 	// BeforeReady is set if the service is available while the node starts.
 	BeforeReady bool
+	// Late is as in Call.
+	Late string
 }
 
 // Services lists every service.
@@ -133,19 +151,19 @@ var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, No
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
-	NodeStatus = &Service{Name: "health", BeforeReady: true}
+	NodeStatus = &Service{Name: "health", BeforeReady: true, Late: readOnly}
 	// SchemaRegistry carries reads and appends to the leader of _schemas (registry/internal/store/transport.go).
-	SchemaRegistry = &Service{Name: "schema registry"}
+	SchemaRegistry = &Service{Name: "schema registry", Late: "An append needs the log end offset and leader epoch that its sender has read."}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
-	AdminAPI = &Service{Name: "node"}
+	AdminAPI = &Service{Name: "node", Late: fromClient}
 	// IcebergTasks carries one task or status request (iceberg/transport.go).
-	IcebergTasks = &Service{Name: "iceberg"}
+	IcebergTasks = &Service{Name: "iceberg", Late: "Writes files that become part of a table only through the response."}
 	// NodeKeys refreshes the node's signing keys, and responds with one keyrefresh.Node as JSON. It reads no request.
-	NodeKeys = &Service{Name: "refresh keys"}
+	NodeKeys = &Service{Name: "refresh keys", Late: refreshesKeys}
 	// DisklessReport responds with the oldest WAL objects that a broker needs (diskless/gc/report.go). It reads no request.
-	DisklessReport = &Service{Name: "diskless report"}
+	DisklessReport = &Service{Name: "diskless report", Late: readOnly}
 	// DisklessLookup reports whether a broker's store has a WAL object (diskless/shared_store.go).
-	DisklessLookup = &Service{Name: "diskless lookup"}
+	DisklessLookup = &Service{Name: "diskless lookup", Late: readOnly}
 )
 
 // ServiceNamed returns the service with a name, or nil.
