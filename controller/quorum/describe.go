@@ -30,7 +30,7 @@ func (q *Quorum) Describe() (controller.QuorumState, error) {
 		if err == nil {
 			return state, nil
 		}
-		if err := q.backOff(ctx, leader, attempt); err != nil {
+		if err := q.forwarder.backOff(ctx, leader, attempt); err != nil {
 			return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 		}
 	}
@@ -40,7 +40,7 @@ func (q *Quorum) describeVia(ctx context.Context, leader leadership) (controller
 	if leader.leading {
 		return q.describe()
 	}
-	f, err := q.requestLeader(ctx, q.commandLink, leader, reqDescribe, nil)
+	f, err := q.forwarder.request(ctx, leader, reqDescribe, nil)
 	if err != nil {
 		return controller.QuorumState{}, err
 	}

@@ -113,7 +113,7 @@ func (d *divergence) compare(leader leadership) (decided bool) {
 	index, own := q.fsm.position()
 	expected := own
 	if !leader.leading {
-		if l, err := q.heartbeatLink.get(ctx, leader); err == nil {
+		if l, err := q.forwarder.heartbeats.get(ctx, leader); err == nil {
 			expected, _ = requestFingerprint(ctx, l, index)
 		}
 		if expected == own || expected == (fingerprint{}) {

@@ -93,9 +93,9 @@ func TestBrokenConnectionDoesNotFenceListeningBroker(t *testing.T) {
 		leader, follower := leaderOf(t, quorums), followerOf(t, quorums)
 		epoch := register(t, follower, 1)
 		beat(t, follower, epoch)
-		follower.heartbeatLink.mu.Lock()
-		l := follower.heartbeatLink.current
-		follower.heartbeatLink.mu.Unlock()
+		follower.forwarder.heartbeats.mu.Lock()
+		l := follower.forwarder.heartbeats.current
+		follower.forwarder.heartbeats.mu.Unlock()
 		if l == nil {
 			t.Skip("the leader moved meanwhile")
 		}

@@ -18,9 +18,18 @@ const (
 // maxForwardTimeout limits how long the controller works on a forwarded command that has no earlier deadline.
 const maxForwardTimeout = 60 * time.Second
 
+// forwarder sends requests to the active controller on another node. Heartbeats have their own connection, so that
+// commands cannot delay them.
+type forwarder struct {
+	q          *Quorum
+	commands   *leaderLink
+	heartbeats *leaderLink
+}
+
 // forward sends a command to the active controller on another node, and waits until the local watchers have seen its
 // effect. It returns errRetry if the command was certainly not executed, and errUnknownOutcome if it may have been.
-func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Command) (any, error) {
+func (w *forwarder) forward(ctx context.Context, leader leadership, c controller.Command) (any, error) {
+	q := w.q
 	body, err := controller.EncodeCommand(nil, c)
 	if err != nil {
 		return nil, kafkaproto.ErrUnknownServerError.With("%w", err)
@@ -28,9 +37,9 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 	if len(body) > maxFrame-frameHeader-maxCommandHeader {
 		return nil, errTooLarge
 	}
-	via := q.commandLink
+	via := w.commands
 	if _, isHeartbeat := c.(controller.BrokerHeartbeat); isHeartbeat {
-		via = q.heartbeatLink
+		via = w.heartbeats
 	}
 	var mayArriveUntil time.Time
 	f, err := via.exchange(ctx, leader, func(l *link, abort <-chan struct{}) (f frame, err error) {
@@ -65,23 +74,23 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 	return value, nil
 }
 
-// requestLeader sends one request to the leader. It returns errRetry and errUnknownOutcome as forward does, or
+// request sends one request other than a command to the leader. It returns errRetry and errUnknownOutcome as forward does, or
 // REQUEST_TIMED_OUT.
-func (q *Quorum) requestLeader(ctx context.Context, via *leaderLink, leader leadership, kind byte, body []byte) (frame, error) {
-	return via.exchange(ctx, leader, func(l *link, abort <-chan struct{}) (frame, error) { return l.request(ctx, kind, body, abort) })
+func (w *forwarder) request(ctx context.Context, leader leadership, kind byte, body []byte) (frame, error) {
+	return w.commands.exchange(ctx, leader, func(l *link, abort <-chan struct{}) (frame, error) { return l.request(ctx, kind, body, abort) })
 }
 
-// exchange is requestLeader for a function that sends the request. abort is closed when another node becomes the leader.
+// exchange is forwarder.request for a function that sends the request. abort is closed when another node becomes the leader.
 func (via *leaderLink) exchange(ctx context.Context, leader leadership, send func(l *link, abort <-chan struct{}) (frame, error)) (frame, error) {
 	q := via.q
 	leaderCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go q.cancelOnNewLeader(leaderCtx, leader, cancel)
+	go q.leader.cancelOnNewLeader(leaderCtx, leader, cancel)
 	l, err := via.get(leaderCtx, leader)
 	if err != nil {
 		return frame{}, errRetry
 	}
-	if via == q.heartbeatLink {
+	if via == q.forwarder.heartbeats {
 		q.follower.reportProgress(ctx, l)
 	}
 	f, err := send(l, leaderCtx.Done())
@@ -98,10 +107,10 @@ func (via *leaderLink) exchange(ctx context.Context, leader leadership, send fun
 
 // cancelOnNewLeader calls cancel when another node becomes the leader, so that callers do not wait for a leader that
 // hangs. It also returns, and calls cancel, when ctx ends or the quorum closes.
-func (q *Quorum) cancelOnNewLeader(ctx context.Context, leader leadership, cancel func()) {
+func (t *leaderTracker) cancelOnNewLeader(ctx context.Context, leader leadership, cancel func()) {
 	defer cancel()
 	for {
-		current, changed := q.leader.watch()
+		current, changed := t.watch()
 		if current.known && current.server != leader.server {
 			return
 		}
@@ -109,7 +118,7 @@ func (q *Quorum) cancelOnNewLeader(ctx context.Context, leader leadership, cance
 		case <-changed:
 		case <-ctx.Done():
 			return
-		case <-q.closing:
+		case <-t.q.closing:
 			return
 		}
 	}
@@ -127,7 +136,8 @@ func timeout(ctx context.Context) time.Duration {
 func millisLeft(ctx context.Context) uint32 { return uint32(max(timeout(ctx).Milliseconds(), 1)) }
 
 // backOff waits before the next attempt, or until the leader changes.
-func (q *Quorum) backOff(ctx context.Context, leader leadership, attempt int) error {
+func (w *forwarder) backOff(ctx context.Context, leader leadership, attempt int) error {
+	q := w.q
 	wait := backoff.Delay(minRetryBackoff, maxRetryBackoff, attempt)
 	t := q.options.Env.Clock.NewTimer(wait)
 	defer t.Stop()

@@ -170,7 +170,7 @@ func (m *membership) serveJoin(ctx context.Context, f frame, caller hello) frame
 		return responseFrame(f, 0, nil, nil)
 	// Only a request that comes from the joining node itself is forwarded, so that it cannot loop.
 	case leader.known && leader.server != string(q.id) && caller.serverID() == string(id):
-		resp, err := q.requestLeader(ctx, q.commandLink, leader, f.kind, f.body)
+		resp, err := q.forwarder.request(ctx, leader, f.kind, f.body)
 		if err == nil {
 			resp.id = f.id
 			return resp

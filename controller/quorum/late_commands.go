@@ -204,6 +204,6 @@ func (l *link) command(ctx context.Context, command []byte, abort <-chan struct{
 func (via *leaderLink) awaitArrivalWindow(leader leadership, end time.Time) {
 	if time.Now().Before(end) {
 		ctx, cancel := context.WithDeadline(context.Background(), end)
-		via.q.cancelOnNewLeader(ctx, leader, cancel)
+		via.q.leader.cancelOnNewLeader(ctx, leader, cancel)
 	}
 }

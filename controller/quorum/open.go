@@ -93,8 +93,8 @@ func (q *Quorum) assemble() {
 	q.membership = membership{q: q, slot: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	q.follower = follower{q: q}
 	q.bootstrapper = bootstrapper{q: q, selfInServers: slices.Contains(o.Servers, o.Advertise)}
-	q.commandLink = &leaderLink{q: q, purpose: purposeRequest}
-	q.heartbeatLink = &leaderLink{q: q, purpose: purposeHeartbeat, onBroken: func(server, address string) {
+	q.forwarder = forwarder{q: q, commands: &leaderLink{q: q, purpose: purposeRequest}}
+	q.forwarder.heartbeats = &leaderLink{q: q, purpose: purposeHeartbeat, onBroken: func(server, address string) {
 		q.lease.disconnected(raft.ServerID(server))
 		q.spawn(func() { q.failures.replaceLeaderIfDead(server, address) })
 	}}

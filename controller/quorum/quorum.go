@@ -121,8 +121,7 @@ type Quorum struct {
 	feed          *feed
 	raft          atomic.Pointer[raft.Raft]
 	driver        *driver
-	commandLink   *leaderLink // to the active controller, for commands
-	heartbeatLink *leaderLink // to the active controller, for heartbeats
+	forwarder     forwarder
 	progress      progress
 	leader        leaderTracker
 	confirmations confirmations
@@ -176,7 +175,7 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 		if err != errRetry && !(err == errUnknownOutcome && controller.Repeatable(c)) {
 			return value, err
 		}
-		if err := q.backOff(ctx, leader, attempt); err != nil {
+		if err := q.forwarder.backOff(ctx, leader, attempt); err != nil {
 			return nil, err
 		}
 	}
@@ -184,7 +183,7 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 
 func (q *Quorum) submit(ctx context.Context, leader leadership, c controller.Command) (any, error) {
 	if !leader.leading {
-		return q.forward(ctx, leader, c)
+		return q.forwarder.forward(ctx, leader, c)
 	}
 	o := q.executeLocal(ctx, newCall(c))
 	return o.value, o.err

@@ -201,6 +201,6 @@ func (q *Quorum) closeMemberConns() {
 	q.stopping = true
 	q.mu.Unlock()
 	q.inbound.close()
-	q.commandLink.close()
-	q.heartbeatLink.close()
+	q.forwarder.commands.close()
+	q.forwarder.heartbeats.close()
 }

@@ -173,8 +173,8 @@ func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		q.stream.spares.drop(string(t.id))
-		q.commandLink.drop(string(t.id))
-		q.heartbeatLink.drop(string(t.id))
+		q.forwarder.commands.drop(string(t.id))
+		q.forwarder.heartbeats.drop(string(t.id))
 	default:
 		q.spawn(func() { q.failures.replaceLeaderIfDead(string(t.id), string(t.address)) })
 	}

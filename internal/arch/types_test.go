@@ -50,6 +50,7 @@ var (
 		"broker.Server":             47,
 		"broker.conn":               55,
 		"controller/quorum.Options": 32,
+		"controller/quorum.Quorum":  31,
 		"health.NodeStatus":         32,
 		"log.Engine":                31,
 		"log.Log":                   38,

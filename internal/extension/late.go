@@ -129,7 +129,7 @@ var QuorumRules = []Rule[string]{
 		"Changes no member's role, and replaces no address or directory whose holder responds. It can add a removed node again.",
 	},
 	{[]string{"notifyAddress", "notifyIndex"}, "Describes only its own connection."},
-	{[]string{"reqDescribe", "reqStatus", "reqPing"}, readOnly},
+	{[]string{"reqDescribe", "reqStatus", "reqPing", "reqChecksum"}, readOnly},
 }
 
 // LinkRules covers the operations of the call Link, by their names in link/requests.go.
