@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,7 +31,7 @@ const minHeaderBytes = 8
 func (c *conn) dispatch(f *frame) bool {
 	now := c.s.env.Clock.Now()
 	nanos := now.UnixNano()
-	c.lastActive.Store(nanos)
+	idle := time.Duration(nanos - c.lastActive.Swap(nanos))
 	if nanos > c.authCheckAfter { // not authenticated yet, or the SASL session has expired (sasl.go)
 		if pass, keepOpen := c.checkAuthenticated(f); !pass {
 			return keepOpen
@@ -62,6 +63,11 @@ func (c *conn) dispatch(f *frame) bool {
 	r.api = entry
 	if !served {
 		return c.unsupported(r, body)
+	}
+	if idle > maxRelayDelay && c.relaysChange(entry) {
+		r.releaseFrame()
+		c.reject(errIdle) // the relaying node retries, if its client still waits
+		return false
 	}
 	var handling fairshare.Lease // memory that an expensive request holds until its handler returns
 	defer handling.Release()

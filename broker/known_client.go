@@ -3,6 +3,9 @@ package broker
 import (
 	"fmt"
 	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/security"
@@ -20,6 +23,17 @@ func (s *Server) ServeKnown(nc net.Conn, listener string, who security.Client) {
 	c.preauthenticated, c.principal, c.remote = true, &who.Principal, who.Address.String()
 	c.groups = who.Groups
 	c.start()
+}
+
+// maxRelayDelay limits how late a change that another node's admin API has relayed can take effect. A proxy between the
+// nodes may deliver it long after its caller has given up. The request has no timestamp, but its connection has been idle
+// for at least as long as it was delayed, so a change is not accepted on a connection that has been idle for longer.
+const maxRelayDelay = 3 * time.Second
+
+// relaysChange reports whether maxRelayDelay applies to a request. AlterReplicaLogDirs is exempt: it deletes nothing, and
+// its sender does not retry.
+func (c *conn) relaysChange(a *api) bool {
+	return a.changes && c.preauthenticated && !c.forwarded && a.key != kmsg.AlterReplicaLogDirs.Int16() && c.nc.LocalAddr().Network() != "pipe"
 }
 
 const nodeName = "node-"

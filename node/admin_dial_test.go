@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,6 +16,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/security"
 )
 
@@ -82,5 +84,31 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 		if _, err := nodes[1].dialAdminBroker(9, security.Client{Principal: security.User("alice")}); err == nil || !strings.Contains(err.Error(), "node 9") {
 			t.Errorf("a node that is not there: %v", err)
 		}
+	})
+}
+
+func TestRelayedAdminChangeDoesNotTakeEffectLate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t)
+		admin := adminTarget(t, nodes[2], "admin", "10.0.0.1")
+		create := func(name string) {
+			t.Helper()
+			if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: name, Partitions: 1, ReplicationFactor: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create("orders")
+		conn, err := nodes[2].dialAdminBroker(1, security.Client{Principal: security.User("admin"), Address: netip.MustParseAddr("10.0.0.1")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		time.Sleep(10 * time.Second) // a proxy holds the request
+		request := &kmsg.DeleteTopicsRequest{TopicNames: []string{"orders"}, TimeoutMillis: 1000}
+		err = rawconn.New(conn, conn, rawconn.Options{MaxResponseBytes: 1 << 20}).RoundTrip(request, request.ResponseKind())
+		if _, exists := nodes[1].quorum.Image().Topic("orders"); err == nil || !exists {
+			t.Errorf("the late request returns %v, and the topic exists: %v", err, exists)
+		}
+		create("next") // a caller that still waits is served, although its connection has been idle too
 	})
 }
