@@ -112,9 +112,11 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 		return replication.Confirmed // the suspension has just ended
 	}
 	since := a.m.now().Add(-a.contactTimeout)
-	return s.isr.AuthorityWithoutLease(func(replica int32) replication.Contact {
+	followed := false
+	authority := s.isr.AuthorityWithoutLease(func(replica int32) replication.Contact {
 		switch {
 		case s.sessions.followedAfter(replica, since):
+			followed = true
 			return replication.Following
 		case suspended, a.stopped != nil && a.stopped(replica):
 			return replication.Stopped
@@ -122,6 +124,11 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 			return replication.Silent
 		}
 	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
+	if authority == replication.Confirmed && !followed && p.topic.Load().rules.MinInSync > 1 {
+		// The leader is alone in its ISR and below the minimum, so an eligible leader replica can have replaced it cleanly.
+		return replication.Unconfirmed
+	}
+	return authority
 }
 
 // lacksAuthority reports whether the leader lacks authority, and is cheaper than evaluate. It detects the expiry of
