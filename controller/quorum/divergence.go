@@ -10,7 +10,7 @@ package quorum
 //   - Raft truncates entries that the node has applied (logTruncated). It would not apply their replacements.
 //   - A committed batch does not fit its image (misfit).
 //   - Its checksum differs from that of the cluster at the same index (compare). Each node checks that before it
-//     becomes ready, after each election, and periodically.
+//     becomes ready or the controller, after each election, and periodically.
 //
 // The cluster's checksum is the one that a majority of the voters has, or else the active controller's. So a diverged
 // controller is outvoted instead of spreading its metadata, and the nodes converge even if no majority agrees.
@@ -19,6 +19,7 @@ package quorum
 // its metadata during the next start (reload.go).
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,6 +49,8 @@ type fingerprint struct {
 func fingerprintOf(img *controller.Image) fingerprint {
 	return fingerprint{img.LastIndex(), img.Checksum()}
 }
+
+func (f fingerprint) known() bool { return f != fingerprint{} }
 
 func (f fingerprint) String() string { return fmt.Sprintf("%d-%016x", f.Index, f.Checksum) }
 
@@ -79,6 +82,26 @@ func (d *divergence) allowsReady() bool {
 		d.compareSoon()
 	}
 	return d.compared.Load()
+}
+
+// allowsTakeover is called before this node becomes the active controller. A node that wins the first election after its
+// start has not been compared with any other yet, and must be before its first batch: that batch might not fit the
+// metadata of the intact voters.
+func (d *divergence) allowsTakeover() bool {
+	q := d.q
+	for end := time.Now().Add(majorityTimeout + 2*q.RoundTrip()); !d.compared.Load() && !d.found() && q.LatestImage().ClusterID() != ""; {
+		ctx, cancel := context.WithDeadline(q.stream.lifetime(), end)
+		index, own := q.fsm.position()
+		majority, lagging := d.poll(ctx, index, own)
+		cancel()
+		if majority.known() {
+			d.conclude(index, own, majority)
+		}
+		if !lagging || time.Now().After(end) || !q.stream.pause(readyPoll) {
+			d.compared.Store(true)
+		}
+	}
+	return !d.found()
 }
 
 // run compares checksums until the metadata has diverged or the quorum closes.
@@ -113,40 +136,42 @@ func (d *divergence) compare(leader leadership) (decided bool) {
 	index, own := q.fsm.position()
 	expected := own
 	if !leader.leading {
+		expected = fingerprint{}
 		if l, err := q.forwarder.heartbeats.get(ctx, leader); err == nil {
 			expected, _ = requestFingerprint(ctx, l, index)
 		}
-		if expected == own || expected == (fingerprint{}) {
-			d.differsSince = time.Time{}
-			return true
-		}
 	}
-	voters := votersOf(q.servers())
-	counts := d.poll(ctx, voters, index, own)
-	lagging := counts[fingerprint{}] > 0
-	for f, n := range counts {
-		if f != (fingerprint{}) && n > len(voters)/2 {
-			expected = f
-			lagging = false
-		}
-	}
-	if expected != own && lagging {
-		if d.differsSince.IsZero() {
-			d.differsSince = time.Now()
-		}
-		if time.Since(d.differsSince) < majorityTimeout+2*q.RoundTrip() {
-			return false
+	if leader.leading || expected.known() && expected != own {
+		majority, lagging := d.poll(ctx, index, own)
+		expected = cmp.Or(majority, expected)
+		if expected != own && lagging {
+			d.differsSince = cmp.Or(d.differsSince, time.Now())
+			if time.Since(d.differsSince) < majorityTimeout+2*q.RoundTrip() {
+				return false
+			}
 		}
 	}
 	d.differsSince = time.Time{}
-	if expected != own {
-		d.declare(fmt.Errorf("after entry %d, this node has index and checksum %v, and the cluster has %v", index, own, expected))
+	if expected.known() {
+		d.conclude(index, own, expected)
 	}
 	return true
 }
 
-// poll counts the fingerprints that the reachable voters had after an entry.
-func (d *divergence) poll(ctx context.Context, voters []raft.Server, index uint64, own fingerprint) map[fingerprint]int {
+// conclude acts on the cluster's fingerprint after an entry. If it is this node's, the cluster has ignored the same
+// batches.
+func (d *divergence) conclude(index uint64, own, expected fingerprint) {
+	if expected != own {
+		d.declare(fmt.Errorf("after entry %d, this node has index and checksum %v, and the cluster has %v", index, own, expected))
+	} else if now, _ := d.q.fsm.position(); now == index {
+		d.q.fsm.missesBase.Store(false)
+	}
+}
+
+// poll returns the fingerprint that a majority of the voters had after an entry. If there is none, it reports whether a
+// reachable voter has not got to that entry yet.
+func (d *divergence) poll(ctx context.Context, index uint64, own fingerprint) (majority fingerprint, lagging bool) {
+	voters := votersOf(d.q.servers())
 	var (
 		mu       sync.Mutex
 		requests sync.WaitGroup
@@ -157,7 +182,8 @@ func (d *divergence) poll(ctx context.Context, voters []raft.Server, index uint6
 	count := func(f fingerprint) {
 		mu.Lock()
 		defer mu.Unlock()
-		if counts[f]++; f != (fingerprint{}) && counts[f] > len(voters)/2 {
+		if counts[f]++; f.known() && counts[f] > len(voters)/2 {
+			majority = f
 			cancel() // a silent voter must not delay the result
 		}
 	}
@@ -173,7 +199,7 @@ func (d *divergence) poll(ctx context.Context, voters []raft.Server, index uint6
 		}
 	}
 	requests.Wait()
-	return counts
+	return majority, !majority.known() && counts[fingerprint{}] > 0
 }
 
 // requestFingerprint returns a node's fingerprint after an entry. It returns false if the node does not respond, has
@@ -214,6 +240,9 @@ func (d *divergence) fingerprintAt(index uint64) fingerprint {
 	return q.fsm.recent.fingerprintAt(index)
 }
 
+// entriesReplaced begins the reason for a divergence that the node's own log can repair.
+const entriesReplaced = "the cluster has replaced entries that this node has applied"
+
 // logTruncated is called before Raft truncates the log from an index on. Entries below an installed snapshot may be
 // leftovers that were never applied, so only a comparison can tell.
 func (d *divergence) logTruncated(from uint64) {
@@ -221,7 +250,7 @@ func (d *divergence) logTruncated(from uint64) {
 	switch {
 	case r == nil || from > r.AppliedIndex():
 	case from > d.installed.Load():
-		d.declare(fmt.Errorf("the cluster has replaced entries %d to %d, which this node has applied", from, r.AppliedIndex()))
+		d.declare(fmt.Errorf("%s: %d to %d", entriesReplaced, from, r.AppliedIndex()))
 	default:
 		d.compareSoon()
 	}

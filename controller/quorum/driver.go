@@ -232,7 +232,7 @@ func (d *driver) awaitBarrier() {
 	if err == nil && r.State() == raft.Leader {
 		term = r.CurrentTerm()
 	}
-	if !d.q.bootstrapper.mayLead(term) {
+	if !d.q.bootstrapper.mayLead(term) || term != 0 && !d.q.divergence.allowsTakeover() {
 		term = 0
 	}
 	select {

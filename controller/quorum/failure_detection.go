@@ -32,7 +32,7 @@ import (
 // Neither silence nor a refused connection proves that a process is dead: a proxy refuses connections while it restarts.
 // A fenced broker may therefore still be running, and its lease covers both cases (lease.go). That needs the broker to
 // see the break too. It does if a proxy closes the connection, but a firewall resets only the side that sends a packet.
-// So a broker whose connections were all reset keeps its session (onlyReset), as every broker does with
+// So a broker whose connections were all reset keeps its session (sawBreak), as every broker does with
 // Options.NoFastFencing.
 //
 // For example, node 1 is both the active controller and a broker, and is killed. Voters 2 and 3 see their connections
@@ -62,23 +62,17 @@ type failureDetector struct {
 	endings map[int32]ending
 }
 
-// ending is how a connection has ended. Among several connections, the highest value counts.
-type ending int
-
-const (
-	endedByReset ending = iota + 1
-	endedByClose
-)
+// ending describes the connections from a node that have ended.
+type ending struct {
+	closed bool // at least one was closed, and not reset
+	at     time.Time
+}
 
 // connectionEnded records the error that has ended the reading of an inbound connection.
 func (d *failureDetector) connectionEnded(node int32, err error) {
-	e := endedByReset
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		e = endedByClose
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.endings[node] = max(d.endings[node], e)
+	d.endings[node] = ending{d.endings[node].closed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), time.Now()}
 }
 
 // received records that a node is running.
@@ -88,15 +82,22 @@ func (d *failureDetector) received(node int32) {
 	delete(d.endings, node)
 }
 
-// onlyReset reports whether connections from a node have ended, and all of them by a reset. The kernel resets a dead
-// process's connection only if it has unread data, and closes the idle ones in the same moment.
-func (d *failureDetector) onlyReset(node int32) bool {
-	reset := func() bool {
+// sawBreak reports whether a broker that refuses connections, if it is running, knows that it may be fenced. It does not
+// in two cases:
+//
+//   - Its connections were only reset. The kernel resets a dead process's connection only if that has unread data, and
+//     closes the idle ones in the same moment.
+//   - It had lost its connection to this node well before the previous controller's last heartbeat. That controller did
+//     not find it dead, and the broker may still take that node for the leader.
+func (d *failureDetector) sawBreak(node int32) bool {
+	check := func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return d.endings[node] == endedByReset
+		e, ended := d.endings[node]
+		previous := d.q.transport.lastHeartbeat.Load()
+		return (e.closed || !ended) && (previous == nil || e.at.After(previous.Add(-time.Second)))
 	}
-	return reset() && (!d.q.stream.pause(probeBackoff) || reset())
+	return check() || d.q.stream.pause(probeBackoff) && check()
 }
 
 // suspect is a node that may have crashed, usually because its connection broke.
@@ -143,7 +144,7 @@ func (d *failureDetector) fenceIfDead(s suspect) {
 	if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
 		return
 	}
-	if !d.isDead(s) || d.onlyReset(s.id) || d.hasHeartbeatConn(s) {
+	if !d.isDead(s) || !d.sawBreak(s.id) || d.hasHeartbeatConn(s) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)

@@ -25,7 +25,7 @@ type fsm struct {
 	fatal   *fatal
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
 	trigger snapshotTrigger
-	// missesBase is set from a batch whose base this node has not applied, until the image changes again. The batch's
+	// missesBase is set from a batch whose base this node has not applied, until the image changes or is confirmed. The batch's
 	// controller may be the node that has diverged, so only a comparison decides (divergence.go).
 	missesBase atomic.Bool
 	frozen     atomic.Bool // this node has diverged, and its image no longer changes

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/bubble"
 )
@@ -103,6 +105,24 @@ func TestBrokerWhoseConnectionsAreResetKeepsItsSession(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if !leader.Image().Active(c.follower.node.id) {
 			t.Error("the broker was fenced before its session has expired")
+		}
+	})
+}
+
+func TestNewControllerWaitsForTheSessionOfABrokerThatItCouldNotReach(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		b, next := c.follower, c.other
+		c.network.set(routeRejecting, true, func(r route) bool { return touching(b)(r) && touching(next)(r) })
+		time.Sleep(3 * time.Second)
+		c.heartbeat(b)
+		nq := next.q.Load()
+		if err := c.leader.q.Load().raft.Load().LeadershipTransferToServer(nq.id, raft.ServerAddress(nq.options.Advertise)).Error(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if !nq.leader.isActiveController() || !nq.Image().Active(b.node.id) {
+			t.Error("the broker was fenced while it took the previous controller for the leader")
 		}
 	})
 }

@@ -17,12 +17,14 @@ package quorum
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -85,8 +87,8 @@ func (q *Quorum) Reloaded() bool {
 
 // run is step 2. If this node wins an election meanwhile, it hands the leadership over, with its log.
 //
-// During a rolling upgrade the controller may be unable to send a snapshot. The node then rebuilds the metadata from its
-// own snapshot and log, which Raft has corrected.
+// During a rolling upgrade the controller may be unable to send a snapshot. If Raft has corrected the node's log, the node
+// then rebuilds the metadata from that. Otherwise it waits for an upgraded controller.
 func (r *reloader) run() {
 	q := r.q
 	for q.stream.pause(reloadPoll) {
@@ -97,7 +99,7 @@ func (r *reloader) run() {
 		}
 		r.fetching.Store(true)
 		err := r.fetch(leader)
-		if errors.Is(err, errNoSnapshotService) {
+		if reason, _, _ := readMarker(&q.options, reloadFile); errors.Is(err, errNoSnapshotService) && strings.HasPrefix(reason, entriesReplaced) {
 			err = removeMarker(&q.options, reloadFile)
 		}
 		if err == nil {
@@ -119,8 +121,10 @@ func (r *reloader) fetch(leader leadership) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(reloadTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), reloadTimeout)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	go q.leader.cancelOnNewLeader(ctx, leader, cancel) // the new leader may be this node, which must then hand over
 	in := bufio.NewReader(conn)
 	var meta raft.SnapshotMeta
 	header, err := readFrame(in)
@@ -176,6 +180,7 @@ func (r *reloader) serve(to *inboundConn) error {
 		return nil
 	}
 	if err := awaitFuture(q.raft.Load().Snapshot(), q.closing); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		q.raft.Load().Barrier(0) // for the next attempt: Raft takes no snapshot directly after a change of the members
 		return err
 	}
 	list, err := q.snapshots.List()
@@ -195,7 +200,7 @@ func (r *reloader) serve(to *inboundConn) error {
 
 // install is step 3, and runs before Raft starts. It reports whether the node still has to fetch a replacement.
 //
-// As in Raft's InstallSnapshot, the entries after the snapshot are kept if the log has the snapshot's last entry.
+// As in Raft's InstallSnapshot, the entries after the snapshot are kept if the log continues the snapshot.
 // Otherwise the log has nothing of the cluster's history beyond the snapshot, and is deleted.
 func (r *reloader) install() (pending bool, err error) {
 	q := r.q
@@ -229,9 +234,8 @@ func (r *reloader) install() (pending bool, err error) {
 	if err := sink.Close(); err != nil { // removes the old snapshot, even if that has a higher index
 		return false, err
 	}
-	var entry raft.Log
 	obsolete, _ := q.store.LastIndex() // never fails
-	if q.store.GetLog(meta.Index, &entry) == nil && entry.Term == meta.Term {
+	if q.store.continues(logPosition{meta.Term, meta.Index}) {
 		obsolete = meta.Index - 1
 	}
 	if err := errors.Join(q.store.DeleteRange(0, obsolete), syncDir(vfs, q.snapshots.dir)); err != nil {
@@ -242,4 +246,14 @@ func (r *reloader) install() (pending bool, err error) {
 	}
 	q.options.Logger.Info("metadata reloaded from the active controller", "index", meta.Index)
 	return false, vfs.RemoveAll(replacement.dir)
+}
+
+// continues reports whether the log has a snapshot's last entry or, as after Raft has installed that snapshot, begins right
+// after it.
+func (s *store) continues(snapshot logPosition) bool {
+	var entry raft.Log
+	if s.GetLog(snapshot.Index, &entry) == nil {
+		return entry.Term == snapshot.Term
+	}
+	return s.GetLog(snapshot.Index+1, &entry) == nil && entry.Term >= snapshot.Term
 }
