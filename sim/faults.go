@@ -42,6 +42,9 @@ var faultNames = [faultKinds]string{
 type faultMix struct {
 	weight [faultKinds]int
 	count  int
+
+	// The faults with random streams of their own (featureDice).
+	lateRequests int // periods in which requests between nodes arrive late
 }
 
 func (m faultMix) String() string {
@@ -97,6 +100,9 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 	}
 	for range s.plan.moves {
 		s.later((dice{s, streamMoves, 0}).between(from, until)-s.now(), "move a partition", s.movePartition)
+	}
+	for range s.plan.faults.lateRequests {
+		s.later((dice{s, streamProxy, 0}).between(from, until)-s.now(), "fault", s.net.proxy.begin)
 	}
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
@@ -338,6 +344,7 @@ func (s *Sim) endFaults() {
 	clear(s.net.cut)
 	clear(s.net.slow)
 	s.net.drop = 0
+	s.net.proxy.end()
 	s.net.heal()
 	if s.store != nil {
 		s.store.calm.Store(true)

@@ -180,13 +180,32 @@ func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, do
 		lane = laneAlive
 	}
 	l.submits = append(slices.DeleteFunc(l.submits, func(c *submitted) bool { return c.over }), c)
-	l.s.call(l.n.id, l.leader, lane, func(at *process, reply func(any)) { l.s.quorum.receive(at, cmd, reply) }, func(result any, err error) {
+	expired := false // the command has arrived before, or its connection has broken
+	receive := func(at *process, reply func(any)) {
+		if !expired || toleratesDelay(cmd) {
+			l.s.quorum.receive(at, cmd, reply)
+		}
+		expired = true
+	}
+	l.s.call(l.n.id, l.leader, lane, receive, func(result any, err error) {
+		expired = true
 		if err != nil {
 			c.finish(outcome{err: errUnknown})
 			return
 		}
 		c.finish(result.(outcome))
 	})
+}
+
+// toleratesDelay reports whether a command names the epochs that it was meant for, so that the controller itself must recognize a late copy.
+// Registrations and admin commands do not. Package quorum drops their late copies, which the model-based test checks.
+func toleratesDelay(cmd controller.Command) bool {
+	switch cmd.(type) {
+	case controller.BrokerHeartbeat, controller.UnfenceBroker, controller.AlterPartition, controller.ReplicasCorrupted, controller.ReportLogs,
+		controller.ReportSlowReplicas:
+		return true
+	}
+	return false
 }
 
 // receive handles a command at the node that the sender regards as the leader. A deposed leader that does not know it

@@ -17,6 +17,7 @@ type network struct {
 	drop     int                        // of ten thousand messages, how many break their connection
 	conns    map[conn]*pipe
 	requests uint64 // counts requests
+	proxy    proxy
 
 	// The faults of an outage (outage.go), which outlast the timers that end other faults.
 	severed map[[2]int32]bool // like cut
@@ -66,6 +67,7 @@ const (
 
 func (n *network) init(s *Sim) {
 	n.s = s
+	n.proxy.s = s
 	n.cut, n.slow, n.conns = map[[2]int32]int{}, map[[2]int32]time.Duration{}, map[conn]*pipe{}
 	n.severed, n.blocked = map[[2]int32]bool{}, map[[2]int32]bool{}
 }
@@ -243,7 +245,9 @@ func (s *Sim) call(from, to int32, lane string, handle func(l *process, reply fu
 			s.later(dice{s, streamNet, to}.between(breakMin, breakMax), "no response", lost)
 			return
 		}
-		s.deliver(n.process, r, handle)
+		if !s.net.proxy.intercept(r, n.process, handle) {
+			s.deliver(n.process, r, handle)
+		}
 	}, lost)
 	return r
 }
@@ -254,10 +258,13 @@ func (l *process) listens(lane string) bool {
 	return l.serving || l.opened && (lane == laneQuorum || lane == laneAlive)
 }
 
-// The lanes of commands to the controller.
+// The lanes of commands to the controller, and of requests to and from coordinators.
 const (
-	laneQuorum = "quorum"
-	laneAlive  = "alive"
+	laneQuorum       = "quorum"
+	laneAlive        = "alive"
+	laneMarkers      = "markers"
+	laneVerification = "verification"
+	laneShares       = "shares"
 )
 
 // deliver gives a request to a process, as soon as that is not paused.

@@ -391,6 +391,9 @@ func (p peers) fetch(ctx context.Context, to int32, lane int, req *kmsg.FetchReq
 	if p.l.s.node(to) == nil {
 		return partition.Fetched{Err: errNet}
 	}
+	if p.l.s.plan.faults.lateRequests > 0 {
+		req = copyFetch(req)
+	}
 	v, err := p.call(ctx, to, lanes[lane-partition.FetchLane], func(at *process, reply func(any)) { at.fetches.serve(req, reply) })
 	if err != nil {
 		return partition.Fetched{Err: err}
@@ -409,14 +412,14 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 	var err error
 	switch req := req.(type) {
 	case *kmsg.WriteTxnMarkersRequest:
-		v, err = p.callAndNotify(ctx, to, "markers", func(at *process, reply func(any)) { at.writeMarkers(req, reply) }, func() { p.l.markersLeft(to, req) })
+		v, err = p.callAndNotify(ctx, to, laneMarkers, func(at *process, reply func(any)) { at.writeMarkers(req, reply) }, func() { p.l.markersLeft(to, req) })
 	case *kmsg.AddPartitionsToTxnRequest:
-		v, err = p.call(ctx, to, "questions", func(at *process, reply func(any)) {
+		v, err = p.call(ctx, to, laneVerification, func(at *process, reply func(any)) {
 			at.addPartitions(req, at.slowly((dice{at.s, streamNet, at.n.id}).between(0, at.s.armed.maxVerificationDelay), reply))
 		})
 	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
 		*kmsg.ReadShareGroupStateSummaryRequest:
-		v, err = p.call(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
+		v, err = p.call(ctx, to, laneShares, func(at *process, reply func(any)) { at.serveShareState(req, reply) })
 	case *kmsg.DescribeClusterRequest:
 		v, err = p.call(ctx, to, "sync latency", func(at *process, reply func(any)) {
 			resp := req.ResponseKind()

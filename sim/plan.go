@@ -152,6 +152,9 @@ func makePlan(o Options) plan {
 	if o.Liveness {
 		p.addOutage(d)
 	}
+	if d := featureDice(o.Seed, streamProxy); d.percent(35) {
+		p.faults.lateRequests = 1 + d.below(3)
+	}
 	return p
 }
 
@@ -239,7 +242,7 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their acknowledgements is replaced\n", p.sharers, p.shareShards, p.successions)
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
-	fmt.Fprintf(&b, "faults: %s\n", p.faults)
+	fmt.Fprintf(&b, "faults: %s; %d periods with late requests\n", p.faults, p.faults.lateRequests)
 	if p.outage != nil {
 		fmt.Fprintf(&b, "outage: %s\n", p.outage)
 	}
@@ -248,6 +251,9 @@ func (p *plan) text() string {
 
 // planDice makes the random choices of a plan, before there is a Sim.
 type planDice struct{ seed, n uint64 }
+
+// featureDice makes the choices of one feature, so that adding it leaves the rest of each seed's plan unchanged.
+func featureDice(seed uint64, st stream) *planDice { return &planDice{seed: seed ^ uint64(st)<<56} }
 
 func (d *planDice) next() uint64 {
 	d.n++

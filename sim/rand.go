@@ -23,6 +23,7 @@ const (
 	streamMoves
 	streamOperator
 	streamOutage
+	streamProxy
 )
 
 type streamKey struct {

@@ -6,14 +6,26 @@ import (
 )
 
 // scripted is a run on three nodes with one topic of one partition, whose faults a test chooses.
-func scripted(seed uint64, broker policy, t topicPlan, script func(*Sim)) Result {
+func scripted(seed uint64, broker policy, t topicPlan, script func(*Sim), changes ...func(*plan)) Result {
 	o := Options{Seed: seed, Length: 20 * time.Second}
 	p := makePlan(o)
 	p.policy, p.powered, p.nodes = broker, false, 3
 	p.config = makeConfig(&planDice{seed: seed}, broker)
 	t.name, t.partitions, t.replicas = "t0", 1, 3
 	p.topics, p.script = []topicPlan{t}, script
+	for _, change := range changes {
+		change(&p)
+	}
 	return runPlan(o, p)
+}
+
+// mustHold fails the test if a scripted run has broken a guarantee.
+func mustHold(t *testing.T, r Result) {
+	t.Helper()
+	collect()
+	if len(r.Findings) > 0 {
+		t.Fatalf("seed %d: %v\n%s%s", r.Seed, r.Findings, r.Plan, r.Log)
+	}
 }
 
 // A topic that is flushed now and then, on brokers that flush always. The power of a follower fails while the leader is cut off:
@@ -40,10 +52,7 @@ func TestBrokerThatLostUnflushedRecordsIsNotElected(t *testing.T) {
 				}
 			})
 		})
-		if len(r.Findings) > 0 {
-			t.Fatalf("seed %d: %v\n%s%s", r.Seed, r.Findings, r.Plan, r.Log)
-		}
-		collect()
+		mustHold(t, r)
 	}
 }
 
@@ -67,10 +76,34 @@ func TestDiskSnapshotDoesNotTruncateIntactReplicas(t *testing.T) {
 				s.later(2*time.Second, "restart", restored.start)
 			})
 		})
-		if len(r.Findings) > 0 {
-			t.Fatalf("seed %d: %v\n%s%s", r.Seed, r.Findings, r.Plan, r.Log)
+		mustHold(t, r)
+	}
+}
+
+// lateRequests is a run in which a third of the requests on the given lanes arrive late, under transaction version 1.
+func lateRequests(seed uint64, lanes ...string) Result {
+	script := func(s *Sim) { s.net.proxy.keep(lanes, 33, s.plan.length) }
+	return scripted(seed, always, topicPlan{rules: topicRules{minISR: 2}}, script, func(p *plan) {
+		p.faults.lateRequests = 1
+		p.movers, p.movedPartitions = 2, maxMovedPartitions
+		p.transactionVersion, p.transactionTimeout = 1, 20*time.Second
+	})
+}
+
+// Under transaction version 1, the marker of a transaction has the same producer epoch as the next transaction.
+func TestLateMarkerDoesNotEndLaterTransaction(t *testing.T) {
+	for seed := range uint64(few(4)) {
+		r := lateRequests(3200+seed, laneMarkers)
+		mustHold(t, r)
+		if r.late < 10 {
+			t.Errorf("seed %d: only %d markers were late", r.Seed, r.late)
 		}
-		collect()
+	}
+}
+
+func TestEveryRequestBetweenNodesMayBeLate(t *testing.T) {
+	for seed := range uint64(few(4)) {
+		mustHold(t, lateRequests(3300+seed, nodeLanes...))
 	}
 }
 

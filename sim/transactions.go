@@ -134,7 +134,10 @@ func (l *process) produceInTransaction(id kafkaproto.TopicPartition, records []b
 		Done: func(r partition.AppendResult) {
 			reply(callResult{err: r.Err})
 			if r.Err == nil {
-				l.s.after(0, &event{owner: l.n, process: l, what: "acknowledged", do: func() { l.s.acknowledged(l, id, r.BaseOffset) }})
+				l.s.after(0, &event{owner: l.n, process: l, what: "acknowledged", do: func() {
+					l.s.net.proxy.transactionWritten(l)
+					l.s.acknowledged(l, id, r.BaseOffset)
+				}})
 			}
 		},
 	})
