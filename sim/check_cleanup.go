@@ -25,7 +25,7 @@ func (w *cleanupWriter) checkReplicas(final bool) {
 
 func (w *cleanupWriter) checkReplica(l *process, final bool) error {
 	p, err := l.manager.Partition(w.id)
-	log, ok := l.engine.Log(w.id)
+	log, ok := l.engineOf(w.id).Log(w.id)
 	if err != nil || !ok {
 		return nil // not a replica
 	}
@@ -40,7 +40,7 @@ func (w *cleanupWriter) checkReplica(l *process, final bool) error {
 	}
 	var f fetchedCommitted
 	if f.aborted, err = log.Aborted(start, stable); err == nil {
-		err = readBatches(l.engine, w.id, start, stable, func(b kafkaproto.Batch) error {
+		err = readBatches(l.engineOf(w.id), w.id, start, stable, func(b kafkaproto.Batch) error {
 			f.records = append(f.records, b...)
 			return nil
 		})

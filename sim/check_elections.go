@@ -96,12 +96,12 @@ func (v *liveness) checkUncleanElection(h *partHistory, p *controller.Partition)
 
 // promisedRecords returns the acknowledged or committed records in a replica's local log, and where that log starts.
 func promisedRecords(h *partHistory, l *process) (records []record, start kafkaproto.Offset) {
-	log, ok := l.engine.Log(h.id)
+	log, ok := l.engineOf(h.id).Log(h.id)
 	if !ok {
 		return nil, 0
 	}
 	start = log.Ends().Local
-	err := readLog(l.engine, h.id, start, math.MaxInt64, func(r record) {
+	err := readLog(l.engineOf(h.id), h.id, start, math.MaxInt64, func(r record) {
 		a, acked := h.acked[r.offset]
 		if acked && a.acks != 1 && a.value == r.value || int(r.offset) < len(h.committed) && h.committed[r.offset] == r {
 			records = append(records, r)

@@ -40,13 +40,13 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 		return
 	}
 	at := h.compared[l]
-	if log, ok := l.engine.Log(id); ok && (id.Topic == c.s.shared || c.s.store != nil) {
+	if log, ok := l.engineOf(id).Log(id); ok && (id.Topic == c.s.shared || c.s.store != nil) {
 		at = max(at, log.Ends().Local) // its coordinators delete what they don't need, or the store has it
 	}
 	if high <= at {
 		return
 	}
-	err := readLog(l.engine, id, at, high, func(r record) {
+	err := readLog(l.engineOf(id), id, at, high, func(r record) {
 		if r.offset != at && h.waived == "" && !c.failed() {
 			c.fail("%s: node %d has nothing at offset %d, below its high watermark %d", c.s.name(id), l.n.id, at, high)
 		}
@@ -67,7 +67,7 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 // compareEpoch checks that a replica's leader epoch cache agrees with the epoch in a record's batch. Followers,
 // consumers and tiered storage truncate by that cache.
 func (c *checks) compareEpoch(id kafkaproto.TopicPartition, r record, l *process) {
-	log, ok := l.engine.Log(id)
+	log, ok := l.engineOf(id).Log(id)
 	if !ok || c.failed() {
 		return
 	}
@@ -128,26 +128,33 @@ func (c *checks) compareDisks(highs map[kafkaproto.TopicPartition]kafkaproto.Off
 }
 
 func (c *checks) compareDisk(n *node, highs map[kafkaproto.TopicPartition]kafkaproto.Offset) {
+	if n.lostDirectory && !n.running() {
+		return // the controller cannot know it yet
+	}
 	d := n.disk.clone(true, 0, dice{c.s, streamCheck, n.id})
 	d.abandoned, d.full = true, false // operations take no time
-	e, done, err := openAside(d)
-	if err != nil {
-		if n.starts > 0 && n.process != nil && n.process.serving {
-			c.fail("node %d: what a power cut would leave can't be opened: %v", n.id, err)
+	ends := map[kafkaproto.TopicPartition]kafkaproto.Offset{}
+	for _, path := range c.s.plan.logDirs() {
+		e, done, err := openAside(d, path)
+		if err != nil {
+			if n.starts > 0 && n.process != nil && n.process.serving {
+				c.fail("node %d: what a power cut would leave can't be opened: %v", n.id, err)
+			}
+			return
 		}
-		return
+		for id := range highs {
+			if l, ok := e.Log(id); ok {
+				ends[id] = max(ends[id], l.Ends().Written)
+			}
+		}
+		done()
 	}
-	defer done()
 	for _, id := range c.all() {
 		high, ok := highs[id]
 		if !ok || !slices.Contains(c.s.known(id).ISR, n.id) {
 			continue
 		}
-		end := kafkaproto.Offset(0)
-		if l, ok := e.Log(id); ok {
-			end = l.Ends().Written
-		}
-		if end < high && c.part(id).waived == "" {
+		if end := ends[id]; end < high && c.part(id).waived == "" {
 			c.fail("%s: the high watermark, or what was acknowledged, is %d, but node %d of the ISR %v has only %d on its disk", c.s.name(id), high, n.id, c.s.known(id).ISR, end)
 		}
 	}
@@ -167,9 +174,9 @@ func (stoppedTimer) Stop() bool               { return false }
 func (stoppedTimer) Reset(time.Duration) bool { return false }
 
 // openAside opens an engine on a copy of a disk.
-func openAside(d *disk) (*log.Engine, func(), error) {
+func openAside(d *disk, path string) (*log.Engine, func(), error) {
 	e := env.Env{Clock: stoppedClock{makeTime(startOfTime*1e9, 1)}, Rand: nodeRand{dice{d.s, streamCheck, d.n.id}}, FS: d}
-	dir, err := log.OpenDirectory(e, "data", d.n.id)
+	dir, err := log.OpenDirectory(e, path, d.n.id)
 	if err != nil {
 		return nil, nil, err
 	}

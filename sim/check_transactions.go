@@ -127,9 +127,9 @@ func (c *transactionChecks) waived() bool {
 }
 
 // mayHang reports whether a mover's transactions may stay open forever, because their coordinator may have lost their
-// state.
+// state, or because the unclean election after a directory failure may have lost their markers.
 func (c *transactionChecks) mayHang(m *mover) bool {
-	return c.s.check.part(m.coordinator()).waived != ""
+	return c.s.check.part(m.coordinator()).waived != "" || c.s.plan.faults.directories != nil && c.waived()
 }
 
 // stillOpen names a partition with a transaction that has not ended; empty if there is none.
@@ -201,7 +201,7 @@ func (c *transactionChecks) checkEnd() {
 func (c *transactionChecks) readLog(id kafkaproto.TopicPartition) {
 	open, visible := map[kafkaproto.ProducerID][]placed{}, map[kafkaproto.Offset]string{}
 	n := c.s.node(c.s.known(id).Leader)
-	err := readBatches(n.process.engine, id, 0, math.MaxInt64, func(b kafkaproto.Batch) error {
+	err := readBatches(n.process.engineOf(id), id, 0, math.MaxInt64, func(b kafkaproto.Batch) error {
 		if !b.IsControl() {
 			return kafkaproto.Records(b, func(r kafkaproto.Record) error {
 				p := c.partOf(id, string(r.Value))

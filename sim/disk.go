@@ -23,14 +23,15 @@ type disk struct {
 	s          *Sim
 	n          *node
 
-	mu        sync.Mutex
-	files     map[string]*inode // names as the kernel has them
-	synced    map[string]*inode // names that survive a power cut
-	locks     map[string]bool
-	ops       map[*diskOp]bool // under way
-	slow      time.Duration    // how much longer than usual an operation takes, at most
-	full      bool
-	abandoned bool // the process that uses it is dead: its operations take no time and have no effect
+	mu              sync.Mutex
+	files           map[string]*inode // names as the kernel has them
+	synced          map[string]*inode // names that survive a power cut
+	locks           map[string]bool
+	ops             map[*diskOp]bool // under way
+	slow            time.Duration    // how much longer than usual an operation takes, at most
+	full            bool
+	secondDirFailed bool
+	abandoned       bool // the process that uses it is dead: its operations take no time and have no effect
 }
 
 // inode is a file.

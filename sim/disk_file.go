@@ -26,6 +26,9 @@ func (f *diskFile) Name() string { return f.name }
 // WriteVAt implements env.File. If the process dies meanwhile, or the disk is full, only a prefix is written.
 func (f *diskFile) WriteVAt(bufs [][]byte, off int64) (n int, err error) {
 	d := f.d
+	if d.fails(f.name) {
+		return 0, errIO
+	}
 	total := 0
 	for _, b := range bufs {
 		total += len(b)
@@ -94,6 +97,9 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 // meanwhile may be.
 func (f *diskFile) SyncData() error {
 	d := f.d
+	if d.fails(f.name) {
+		return errIO
+	}
 	d.mu.Lock()
 	from, bytes := f.f.beginSync()
 	d.mu.Unlock()

@@ -44,7 +44,8 @@ type faultMix struct {
 	count  int
 
 	// The faults with random streams of their own (featureDice).
-	lateRequests int // periods in which requests between nodes arrive late
+	lateRequests int              // periods in which requests between nodes arrive late
+	directories  *directoryFaults // nil: each broker has one log directory, which does not fail
 }
 
 func (m faultMix) String() string {
@@ -103,6 +104,9 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 	}
 	for range s.plan.faults.lateRequests {
 		s.later((dice{s, streamProxy, 0}).between(from, until)-s.now(), "fault", s.net.proxy.begin)
+	}
+	for i := 0; s.plan.faults.directories != nil && i < s.plan.faults.directories.random; i++ {
+		s.later((dice{s, streamDirectories, 0}).between(from, until)-s.now(), "fault", s.failRandomDirectory)
 	}
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
@@ -355,6 +359,10 @@ func (s *Sim) endFaults() {
 		n.disk.setFull(false)
 		if n.paused {
 			n.resume()
+		}
+		if n.disk.fails(secondDir + "/") {
+			s.check.crashed(false)
+			n.kill(false)
 		}
 		if n.process == nil {
 			n.start()

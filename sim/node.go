@@ -16,7 +16,6 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/shard"
 	"github.com/streambus/streambus/tier/carrier"
@@ -42,6 +41,9 @@ type node struct {
 	startCrashes []startCrash    // of its next starts
 	endTimes     []time.Duration // of its earlier processes
 
+	lostDirectory bool // one was replaced, and not all of its replicas exist again
+	acceptsLoss   bool // unsafe.accept.corruption
+
 	// The faults of an outage (outage.go), which outlast the timers that end other faults.
 	lost      bool         // nothing starts it
 	frozen    bool         // nothing resumes it
@@ -57,8 +59,7 @@ type process struct {
 	older bool // of the release before
 	clock *nodeClock
 
-	dir     *log.Directory
-	engine  *log.Engine
+	dirs    []*logDir
 	carrier *carrier.Carrier // nil: there is no object store
 	manager *partition.Manager
 	host    *shard.Host // coordinators of groups
@@ -67,7 +68,6 @@ type process struct {
 	topics  *cluster.Topics // as the coordinators of groups know them
 	fetches *fetchServer
 	sharing
-	clean   bool
 	epoch   int64
 	opened  bool          // the directory is open
 	serving bool          // registered and unfenced once
@@ -168,12 +168,7 @@ func (l *process) run(d *disk) {
 	if l.carrier != nil {
 		l.carrier.Close()
 	}
-	if l.engine != nil && l.engine.Close() == nil && l.epoch > 0 {
-		l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, true))
-	}
-	if l.dir != nil {
-		_ = l.dir.Close()
-	}
+	l.closeDirectories()
 	l.s.after(0, &event{process: l, what: "stopped", do: l.stopped})
 }
 
@@ -209,29 +204,11 @@ func (l *process) startFailed(err error) {
 	l.s.later(time.Second, "restart", l.n.start)
 }
 
-func (l *process) open(e env.Env) (err error) {
-	s := l.s
-	if l.dir, err = log.OpenDirectory(e, "data", l.n.id); err != nil {
-		return err
-	}
-	l.engine, err = log.Open(log.Options{
-		Directory: l.dir, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
-		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
-		CPUBusy:      func() bool { return true },
-		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
-			Recovered:  func(r log.Recovery) { l.clean = r.Clean },
-			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },
-			Trouble: func(what string, err error) {
-				s.note(l.n.name(), "retriable error: %s: %v", what, err)
-				if errors.Is(err, log.ErrCorrupt) {
-					s.fromInside("%s: %s: %v", l.n.name(), what, err)
-				}
-			},
-		},
-		OnFailed: func(err error) { s.fromInside("%s: the directory failed: %v", l.n.name(), err) },
-	})
-	if err != nil {
-		return err
+func (l *process) open(e env.Env) error {
+	for _, path := range l.s.plan.logDirs() {
+		if err := l.openDirectory(e, path); err != nil {
+			return err
+		}
 	}
 	return l.openTieredStorage(e)
 }
@@ -242,9 +219,9 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.fetches = newFetchServer(l)
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: (&stoppedBrokers{l: l}).stopped,
+		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory && !l.n.acceptsLoss, Stopped: (&stoppedBrokers{l: l}).stopped,
 		CPUBusy: func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
-		Env:     e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
+		Env:     e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)

@@ -193,8 +193,7 @@ func (o *outage) String() string {
 // run is the liveness phase. The workload and all other checks continue during it.
 func (o *outage) run(s *Sim) {
 	d := dice{s, streamOutage, 0}
-	if o.recovered && !s.runUntil(s.now()+settleTime, s.nowAndThen(func() bool { return s.allServe() && allInSync(s.quorum.image) })) {
-		s.failNotRecovered()
+	if o.recovered && !s.awaitAllInSync() {
 		return
 	}
 	live := &liveness{s: s}

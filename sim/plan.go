@@ -155,7 +155,21 @@ func makePlan(o Options) plan {
 	if d := featureDice(o.Seed, streamProxy); d.percent(35) {
 		p.faults.lateRequests = 1 + d.below(3)
 	}
+	if d := featureDice(o.Seed, streamDirectories); d.percent(25) && p.outage == nil && !p.elastic {
+		p.addDirectoryFaults(d)
+	}
 	return p
+}
+
+// dedicatedControllers returns their number, or 0 if the brokers vote.
+func (p *plan) dedicatedControllers() int {
+	switch {
+	case p.outage != nil:
+		return p.outage.controllers
+	case p.faults.directories != nil:
+		return 3
+	}
+	return 0
 }
 
 // operated reports whether there is an operator, and an additional non-voting node for it to add.
@@ -245,6 +259,9 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "faults: %s; %d periods with late requests\n", p.faults, p.faults.lateRequests)
 	if p.outage != nil {
 		fmt.Fprintf(&b, "outage: %s\n", p.outage)
+	}
+	if p.faults.directories != nil {
+		fmt.Fprintf(&b, "directory failures: %s\n", p.faults.directories)
 	}
 	return b.String()
 }

@@ -83,7 +83,7 @@ func (q *quorum) init(s *Sim) {
 	q.s, q.image = s, controller.NewImage()
 	q.timers, q.deadFor = map[string]*event{}, map[int32]int64{}
 	q.voters, q.members = s.nodes[1:1+s.plan.nodes], slices.Clone(s.nodes[1:])
-	for i := 0; s.plan.outage != nil && i < s.plan.outage.controllers; i++ {
+	for i := range s.plan.dedicatedControllers() {
 		n := &node{id: firstControllerID + int32(i), dedicated: true}
 		n.init(s)
 		q.members = append(q.members, n)

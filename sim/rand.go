@@ -24,6 +24,7 @@ const (
 	streamOperator
 	streamOutage
 	streamProxy
+	streamDirectories
 )
 
 type streamKey struct {

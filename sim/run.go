@@ -25,6 +25,7 @@ type Result struct {
 	Progress int // records that members of consumer groups (KIP-848) have committed
 	Served   int // probes of the liveness phase that had to succeed, and did
 	late     int // requests that arrived after their sender had given up, or again
+	survived int // committed records that running replicas had when an operator dealt with a failed directory
 	Stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
@@ -81,7 +82,7 @@ func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
-		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, Disturbed: s.slowest >= slice,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, survived: s.check.survived, Disturbed: s.slowest >= slice,
 	}
 }
 
@@ -120,9 +121,12 @@ func (s *Sim) run() {
 	s.endFaults()
 	if s.plan.outage != nil {
 		s.plan.outage.run(s)
-		if s.check.failed() {
-			return
-		}
+	}
+	if s.plan.faults.directories != nil {
+		s.plan.faults.directories.run(s)
+	}
+	if s.check.failed() {
+		return
 	}
 	s.stopping = true
 	if !s.runUntil(s.now()+settleTime, s.hasRecovered) {
@@ -175,6 +179,14 @@ func (s *Sim) allServe() bool {
 		}
 	}
 	return true
+}
+
+// awaitAllInSync fails the run unless all brokers come to serve, and all ISRs to be full.
+func (s *Sim) awaitAllInSync() bool {
+	if !s.runUntil(s.now()+settleTime, s.nowAndThen(func() bool { return s.allServe() && allInSync(s.quorum.image) })) {
+		s.failNotRecovered()
+	}
+	return !s.check.failed()
 }
 
 // createTopics has the controller make the topics of the plan.

@@ -13,6 +13,7 @@ func scripted(seed uint64, broker policy, t topicPlan, script func(*Sim), change
 	p.config = makeConfig(&planDice{seed: seed}, broker)
 	t.name, t.partitions, t.replicas = "t0", 1, 3
 	p.topics, p.script = []topicPlan{t}, script
+	p.faults.directories = nil
 	for _, change := range changes {
 		change(&p)
 	}
@@ -105,6 +106,33 @@ func TestEveryRequestBetweenNodesMayBeLate(t *testing.T) {
 	for seed := range uint64(few(4)) {
 		mustHold(t, lateRequests(3300+seed, nodeLanes...))
 	}
+}
+
+// failedDirectory is a run in which a directory of node 1 fails while the other brokers are stopped.
+func failedDirectory(t *testing.T, seed uint64, f directoryFaults) {
+	f.node, f.laggards = 1, []int32{2, 3}
+	r := scripted(seed, always, topicPlan{rules: topicRules{minISR: 1}}, func(*Sim) {}, func(p *plan) {
+		p.length, p.faults.directories = 5*time.Second, &f
+		p.topics[0].partitions = 3
+	})
+	mustHold(t, r)
+	if r.survived == 0 {
+		t.Errorf("seed %d: the failed directory had no committed records", seed)
+	}
+}
+
+func TestUncleanElectionReplacesLeaderWithFailedDirectory(t *testing.T) {
+	failedDirectory(t, 3400, directoryFaults{elect: true})
+}
+
+func TestEmptyDirectoryDoesNotTruncateRunningReplicas(t *testing.T) {
+	failedDirectory(t, 3401, directoryFaults{empty: true, accept: true})
+	failedDirectory(t, 3402, directoryFaults{empty: true, kill: true})
+}
+
+func TestRepairedDirectoryLosesNothing(t *testing.T) {
+	failedDirectory(t, 3403, directoryFaults{})
+	failedDirectory(t, 3404, directoryFaults{kill: true})
 }
 
 // cut cuts a link in both directions, until the end of all faults.

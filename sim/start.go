@@ -2,10 +2,11 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/brokerepoch"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -86,41 +87,57 @@ func (l *process) awaitMetadata(loaded chan<- struct{}) {
 	l.s.after(0, &event{owner: l.n, process: l, what: "metadata", do: func() { close(loaded) }})
 }
 
-func (l *process) epochNotes() brokerepoch.Notes {
-	return brokerepoch.Notes{Dir: l.dir, Clean: l.clean}
-}
-
 func (l *process) noteIfNotStored(err error) {
 	if err != nil {
 		l.s.note(l.n.name(), "cannot store the broker epoch: %v", err)
 	}
 }
 
-// previousRun reads the directory's notes. current is set if they prove that the directory is no older copy.
+// previousRun reads the directories' notes. current is set if they prove that no directory is an older copy.
 func (l *process) previousRun() (run controller.PreviousRun, current bool) {
 	latest, registered := l.newest().Broker(l.n.id)
-	if registered {
-		l.noteIfNotStored(l.epochNotes().CompleteRegistration(latest.Epoch, latest.Incarnation))
+	run.CleanShutdown = true
+	for _, d := range l.dirs {
+		if registered && !slices.Contains(latest.Directories, d.Directory.ID()) {
+			run.CleanShutdown = false
+			continue
+		}
+		if registered {
+			l.noteIfNotStored(d.epochNotes().CompleteRegistration(latest.Epoch, latest.Incarnation))
+		}
+		epoch, clean := d.epochNotes().Epoch()
+		run.CleanShutdown = run.CleanShutdown && clean && (run.Epoch == 0 || run.Epoch == epoch)
+		if epoch > 0 && (run.Epoch == 0 || epoch < run.Epoch) {
+			run.Epoch = epoch
+		}
 	}
-	run.Epoch, run.CleanShutdown = l.epochNotes().Epoch()
 	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
 }
 
 func (l *process) register(previous controller.PreviousRun) {
 	c := controller.RegisterBroker{
-		ID: l.n.id, Clean: !l.epochNotes().MayHaveLostWrites(),
-		Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(), Directories: [][16]byte{l.dir.ID()},
+		ID: l.n.id, Clean: true, Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(),
 		Listeners: []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}},
 	}
-	if l.older {
-		c.Clean = c.Clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id)
-	} else {
-		c.Previous = &previous
-		if !c.Clean {
-			c.Unflushed, c.Clean = partition.UnflushedBeforeCrash(l.s.plan.config, l.newest(), l.n.id, l.dir)
-		}
+	var dirs []*log.Directory
+	for _, d := range l.dirs {
+		dirs = append(dirs, d.Directory)
+		c.Directories = append(c.Directories, d.Directory.ID())
+		c.Clean = c.Clean && !d.epochNotes().MayHaveLostWrites()
+		l.noteIfNotStored(d.epochNotes().StoreIncarnation(c.Incarnation))
 	}
-	l.noteIfNotStored(l.epochNotes().StoreIncarnation(c.Incarnation))
+	if !l.older {
+		c.Previous = &previous
+	}
+	switch {
+	case l.n.lostDirectory:
+		c.Clean = false
+	case c.Clean:
+	case l.older:
+		c.Clean = partition.Flushes(l.s.plan.config, l.newest(), l.n.id)
+	default:
+		c.Unflushed, c.Clean = partition.UnflushedBeforeCrash(l.s.plan.config, l.newest(), l.n.id, dirs...)
+	}
 	l.step(stepIncarnationStored, 0, func() { l.sendRegistration(c) })
 }
 
@@ -132,7 +149,9 @@ func (l *process) sendRegistration(c controller.RegisterBroker) {
 		}
 		l.step(stepRegistered, 0, func() {
 			l.epoch = v.(controller.RegisterBrokerResult).Epoch
-			l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, false))
+			for _, d := range l.dirs {
+				l.noteIfNotStored(d.epochNotes().StoreEpoch(l.epoch, false))
+			}
 			l.step(stepEpochStored, 0, l.watch)
 		})
 	})
@@ -155,6 +174,9 @@ func (l *process) watch() {
 }
 
 func (l *process) unfence() {
+	if l.n.lostDirectory && l.manager.Whole() {
+		l.n.lostDirectory = false
+	}
 	l.submit(controller.UnfenceBroker{ID: l.n.id, Epoch: l.epoch}, func(_ any, err error) {
 		l.s.note(l.n.name(), "serves, epoch %d: %v", l.epoch, err)
 		l.serving = true

@@ -152,7 +152,7 @@ func (p *plan) retentionInterval() time.Duration {
 // allRecords returns the records of a leader's log: those that have left its disk from the store, the others from the disk. stored is how many the first are.
 func (l *process) allRecords(id kafkaproto.TopicPartition, high kafkaproto.Offset) (all []record, stored int, err error) {
 	keep := func(r record) { all = append(all, r) }
-	if lg, ok := l.engine.Log(id); ok && lg.Ends().Local > lg.Ends().Start {
+	if lg, ok := l.engineOf(id).Log(id); ok && lg.Ends().Local > lg.Ends().Start {
 		local := lg.Ends().Local
 		end, err := l.s.store.stored(id, func(r record) {
 			if r.offset < local {
@@ -167,6 +167,6 @@ func (l *process) allRecords(id kafkaproto.TopicPartition, high kafkaproto.Offse
 		}
 	}
 	stored = len(all)
-	err = readLog(l.engine, id, 0, high, keep)
+	err = readLog(l.engineOf(id), id, 0, high, keep)
 	return all, stored, err
 }

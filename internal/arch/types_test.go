@@ -59,7 +59,7 @@ var (
 		"log.writer":                31,
 		"partition.Manager":         36,
 		"sim.Sim":                   35,
-		"sim.process":               43,
+		"sim.process":               41,
 	}
 )
 
