@@ -24,6 +24,7 @@ type checks struct {
 	served   int // probes that had to succeed, and did
 	late     int // requests that arrived after their sender had given up, or again
 	survived int // committed records that running replicas had when an operator dealt with a failed directory
+	rejected int // probes that a replaced leader had to reject
 	stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	deleted, compacted int

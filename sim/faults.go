@@ -45,6 +45,7 @@ type faultMix struct {
 
 	// The faults with random streams of their own (featureDice).
 	lateRequests int              // periods in which requests between nodes arrive late
+	rejections   int              // periods in which a running node's connections are refused
 	directories  *directoryFaults // nil: each broker has one log directory, which does not fail
 }
 
@@ -107,6 +108,9 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 	}
 	for i := 0; s.plan.faults.directories != nil && i < s.plan.faults.directories.random; i++ {
 		s.later((dice{s, streamDirectories, 0}).between(from, until)-s.now(), "fault", s.failRandomDirectory)
+	}
+	for range s.plan.faults.rejections {
+		s.later((dice{s, streamRejections, 0}).between(from, until)-s.now(), "fault", s.rejectRandomNode)
 	}
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
@@ -347,6 +351,7 @@ func (s *Sim) endFaults() {
 	s.armed = armed{}
 	clear(s.net.cut)
 	clear(s.net.slow)
+	clear(s.net.rejections)
 	s.net.drop = 0
 	s.net.proxy.end()
 	s.net.heal()

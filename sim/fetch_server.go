@@ -11,12 +11,13 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// fetchServer serves followers' fetches. It has fetch sessions like those of package broker, but no connections.
+// fetchServer serves followers' fetches. It has fetch sessions like those of package broker.
 // Everything except the waiters' functions runs on the goroutine of Run.
 type fetchServer struct {
 	l        *process
 	last     int32
 	sessions map[int32]*session
+	closed   map[int32]chan struct{} // by follower; closed when its connections are reset
 }
 
 type session struct {
@@ -54,7 +55,22 @@ type pendingFetch struct {
 }
 
 func newFetchServer(l *process) *fetchServer {
-	return &fetchServer{l: l, sessions: map[int32]*session{}}
+	return &fetchServer{l: l, sessions: map[int32]*session{}, closed: map[int32]chan struct{}{}}
+}
+
+// connection returns a channel that is closed with a follower's current connections.
+func (f *fetchServer) connection(follower int32) <-chan struct{} {
+	if f.closed[follower] == nil {
+		f.closed[follower] = make(chan struct{})
+	}
+	return f.closed[follower]
+}
+
+func (f *fetchServer) disconnect(follower int32) {
+	if closed := f.closed[follower]; closed != nil {
+		close(closed)
+		delete(f.closed, follower)
+	}
 }
 
 // serve responds to a fetch, possibly after a delay.
@@ -66,7 +82,7 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		reply(resp)
 		return
 	}
-	p.session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), nil)
+	p.session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), f.connection(req.ReplicaState.ID))
 	p.session.update(req, f.l.manager)
 	p.reportOnly = p.session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	newWaiter := partition.NewReplicaWaiter

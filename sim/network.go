@@ -11,13 +11,14 @@ import (
 // network carries messages between hosts: the nodes by their ids, and host 0 with all clients. Messages of one connection arrive in order;
 // between connections there is no order. While a link is cut its messages wait, as in TCP, until it heals or the connection breaks.
 type network struct {
-	s        *Sim
-	cut      map[[2]int32]int           // from, to: how many faults cut it
-	slow     map[[2]int32]time.Duration // added at most
-	drop     int                        // of ten thousand messages, how many break their connection
-	conns    map[conn]*pipe
-	requests uint64 // counts requests
-	proxy    proxy
+	s          *Sim
+	cut        map[[2]int32]int           // from, to: how many faults cut it
+	slow       map[[2]int32]time.Duration // added at most
+	drop       int                        // of ten thousand messages, how many break their connection
+	conns      map[conn]*pipe
+	requests   uint64 // counts requests
+	proxy      proxy
+	rejections map[int32]*rejection // by node
 
 	// The faults of an outage (outage.go), which outlast the timers that end other faults.
 	severed map[[2]int32]bool // like cut
@@ -68,6 +69,7 @@ const (
 func (n *network) init(s *Sim) {
 	n.s = s
 	n.proxy.s = s
+	n.rejections = map[int32]*rejection{}
 	n.cut, n.slow, n.conns = map[[2]int32]int{}, map[[2]int32]time.Duration{}, map[conn]*pipe{}
 	n.severed, n.blocked = map[[2]int32]bool{}, map[[2]int32]bool{}
 }
@@ -81,15 +83,15 @@ func (n *network) pipe(c conn) *pipe {
 	return p
 }
 
-// isCut reports whether messages from one host to another are held back. A host always reaches itself.
+// isCut reports whether messages from one host to another are held back. A host always reaches itself, and a rejection is immediate.
 func (n *network) isCut(from, to int32) bool {
 	link := [2]int32{from, to}
-	return from != to && (n.cut[link] > 0 || n.severed[link])
+	return from != to && (n.cut[link] > 0 || n.severed[link]) && !n.rejects(from, to)
 }
 
 // delivers reports whether requests from one host reach another.
 func (n *network) delivers(from, to int32) bool {
-	return !n.isCut(from, to) && !n.blocked[[2]int32{from, to}]
+	return !n.isCut(from, to) && !n.blocked[[2]int32{from, to}] && !n.rejects(from, to)
 }
 
 // connects reports whether a host gets responses to its requests.
@@ -232,7 +234,7 @@ func (s *Sim) call(from, to int32, lane string, handle func(l *process, reply fu
 	attempt := p.attempt
 	s.net.send(r.c, func() {
 		closed := attempt < p.failed || n.process == nil || n.process != target || !n.process.listens(lane)
-		if n.powered && closed { // the port is closed, or the connection belonged to an earlier process
+		if n.powered && closed || s.net.rejects(from, to) { // the port is closed, or the connection belonged to an earlier process
 			p.failed = max(p.failed, attempt+1)
 			fail := func(err error) {
 				p.attempt = max(p.attempt, attempt+1)
@@ -277,7 +279,13 @@ func (s *Sim) deliver(l *process, r *rpc, handle func(l *process, reply func(any
 			s.after(0, &event{owner: l.n, process: l, what: "response", do: func() {
 				delete(l.pending, r)
 				lost := func() { r.finish(nil, errNet) }
-				s.net.send(conn{r.c.to, r.c.from, r.c.lane}, func() { r.finish(response, nil) }, lost)
+				s.net.send(conn{r.c.to, r.c.from, r.c.lane}, func() {
+					if s.net.rejects(r.c.from, r.c.to) {
+						lost()
+					} else {
+						r.finish(response, nil)
+					}
+				}, lost)
 			}})
 		})
 	}})

@@ -155,6 +155,9 @@ func makePlan(o Options) plan {
 	if d := featureDice(o.Seed, streamProxy); d.percent(35) {
 		p.faults.lateRequests = 1 + d.below(3)
 	}
+	if d := featureDice(o.Seed, streamRejections); d.percent(30) {
+		p.faults.rejections = 1 + d.below(3)
+	}
 	if d := featureDice(o.Seed, streamDirectories); d.percent(25) && p.outage == nil && !p.elastic {
 		p.addDirectoryFaults(d)
 	}
@@ -256,7 +259,7 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their acknowledgements is replaced\n", p.sharers, p.shareShards, p.successions)
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
-	fmt.Fprintf(&b, "faults: %s; %d periods with late requests\n", p.faults, p.faults.lateRequests)
+	fmt.Fprintf(&b, "faults: %s; %d periods with late requests, %d with refused connections\n", p.faults, p.faults.lateRequests, p.faults.rejections)
 	if p.outage != nil {
 		fmt.Fprintf(&b, "outage: %s\n", p.outage)
 	}

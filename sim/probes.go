@@ -20,6 +20,7 @@ type service uint8
 
 const (
 	serviceFetch        service = iota
+	serviceOffsetFetch          // of __consumer_offsets
 	serviceProduceOne           // acks=1
 	serviceProduceAll           // acks=all, and a fetch of the record
 	serviceOffsetCommit         // of __consumer_offsets
@@ -27,7 +28,7 @@ const (
 )
 
 func (v service) String() string {
-	return [...]string{"fetch", "produce with acks=1", "produce with acks=all", "OffsetCommit", "InitProducerId"}[v]
+	return [...]string{"fetch", "OffsetFetch", "produce with acks=1", "produce with acks=all", "OffsetCommit", "InitProducerId"}[v]
 }
 
 // replicated reports whether the response waits for the ISR.
@@ -36,7 +37,7 @@ func (v service) replicated() bool { return v >= serviceProduceAll }
 // probeTimeout is longer than the liveness phase, so that no timeout rescues a request that hangs.
 const probeTimeout = 10 * time.Minute
 
-// probe is a request of the liveness phase. Unlike a client's, it goes to every broker that takes itself for the leader, and has no retries.
+// probe is a request of the liveness phase or of a rejection. Unlike a client's, it goes to every broker that takes itself for the leader, and has no retries.
 type probe struct {
 	id      kafkaproto.TopicPartition
 	service service
@@ -104,6 +105,9 @@ func (r *prober) send(p *probe) {
 	switch p.service {
 	case serviceFetch:
 		r.fetch(p, kafkaproto.NoOffset, done)
+	case serviceOffsetFetch:
+		in := groups.OffsetFetch{Group: keyOf(shard, r.s.plan.groupShards), Topics: []groups.OffsetFetchTopic{{Topic: inputTopic, Partitions: []kafkaproto.PartitionID{0}}}}
+		r.request(p, func(l *process, reply func(any, error)) { l.host.Submit(shard, in, reply) }, done)
 	case serviceProduceOne:
 		r.produce(p, r.oneAck, done)
 	case serviceProduceAll:

@@ -353,19 +353,20 @@ func (q *quorum) commit(r *proposal) {
 	q.decide()
 }
 
-// lookForDead fences brokers whose process is dead: its connections broke, and new ones get "connection refused".
+// lookForDead fences brokers whose process looks dead: its connections broke, and new ones get "connection refused".
 func (q *quorum) lookForDead() {
 	if !q.ready {
 		return
 	}
 	for b := range q.image.Brokers() {
 		n := q.s.node(b.ID)
-		if b.Fenced || n.process != nil || !n.powered || !q.s.net.joined(q.leader.n.id, b.ID) || !up(q.leader.n) || q.deadFor[b.ID] == b.Epoch {
+		portClosed := n.process == nil && n.powered && q.s.net.joined(q.leader.n.id, b.ID)
+		if b.Fenced || !portClosed && q.s.net.rejections[b.ID] == nil || !up(q.leader.n) || q.deadFor[b.ID] == b.Epoch {
 			continue
 		}
 		q.deadFor[b.ID] = b.Epoch
 		q.push(&command{cmd: controller.FenceBroker{ID: b.ID, Epoch: b.Epoch}, reply: func(o outcome) {
-			if o.err != nil {
+			if o.err != nil || n.process != nil { // a running broker is unfenced again in the same epoch
 				delete(q.deadFor, b.ID)
 			}
 		}})

@@ -25,6 +25,7 @@ const (
 	streamOutage
 	streamProxy
 	streamDirectories
+	streamRejections
 )
 
 type streamKey struct {

@@ -26,6 +26,7 @@ type Result struct {
 	Served   int // probes of the liveness phase that had to succeed, and did
 	late     int // requests that arrived after their sender had given up, or again
 	survived int // committed records that running replicas had when an operator dealt with a failed directory
+	rejected int // probes that a replaced leader had to reject
 	Stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
@@ -82,7 +83,7 @@ func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
-		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, survived: s.check.survived, Disturbed: s.slowest >= slice,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived, Disturbed: s.slowest >= slice,
 	}
 }
 

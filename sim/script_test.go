@@ -135,6 +135,21 @@ func TestRepairedDirectoryLosesNothing(t *testing.T) {
 	failedDirectory(t, 3404, directoryFaults{kill: true})
 }
 
+// Each node in turn has its connections refused, for less than a lease or for more. One of them is the active controller.
+func TestReplacedLeaderStopsServingAfterConnectionReset(t *testing.T) {
+	for i, last := range []time.Duration{sessionTime / 2, sessionTime * 3 / 2} {
+		r := scripted(3500+uint64(i), always, topicPlan{rules: topicRules{minISR: 1}}, func(s *Sim) {
+			for i, n := range s.nodes[1:4] {
+				s.later(time.Second+time.Duration(i)*s.plan.length/3, "fault", func() { s.reject(n, last) })
+			}
+		}, func(p *plan) { p.topics[0].partitions = 3 })
+		mustHold(t, r)
+		if r.rejected == 0 {
+			t.Errorf("seed %d: no leader was replaced", r.Seed)
+		}
+	}
+}
+
 // cut cuts a link in both directions, until the end of all faults.
 func cut(s *Sim, a, b int32) {
 	s.net.setCut(a, b, true)
