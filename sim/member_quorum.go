@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -233,9 +234,42 @@ func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
 	default:
 		return
 	}
-	if end := sent.Add(l.s.plan.session()); end.After(*l.lease.Load()) {
-		l.lease.Store(&end)
+	l.lease.renew(sent, l.s.plan.session())
+}
+
+// lease is a broker's lease, as quorum.Lease has it. The product's goroutines read it.
+type lease struct {
+	mu        sync.Mutex
+	end       time.Time
+	brokenAt  time.Time // when the connection to the active controller last broke
+	suspended bool      // no heartbeat that was sent since then has been acknowledged
+}
+
+// until returns the zero time if there is no lease.
+func (l *lease) until() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.suspended {
+		return time.Time{}
 	}
+	return l.end
+}
+
+func (l *lease) renew(sent time.Time, session time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if end := sent.Add(session); end.After(l.end) {
+		l.end = end
+	}
+	l.suspended = l.suspended && sent.Before(l.brokenAt)
+}
+
+// suspend is called when the process sees its connection to the active controller break. The controller may fence the broker at once.
+func (l *lease) suspend(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.brokenAt = now
+	l.suspended = true
 }
 
 // Submit implements partition.Quorum.

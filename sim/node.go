@@ -86,7 +86,7 @@ type quorumMember struct {
 	image      *controller.Image // at seen
 	watching   bool
 	first      bool
-	lease      atomic.Pointer[time.Time]
+	lease      lease
 	submits    []*submitted
 	waitSeen   []indexWait
 	waitFed    []indexWait
@@ -141,7 +141,6 @@ func (n *node) start() {
 	l.clock.jump.Store(int64(n.jump))
 	l.image = controller.NewImage()
 	l.received = l.image
-	l.lease.Store(&time.Time{})
 	n.process = l
 	n.s.note(n.name(), "starts, process %d", l.no)
 	if n.dedicated {
@@ -221,12 +220,12 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory && !l.n.acceptsLoss, Stopped: (&stoppedBrokers{l: l}).stopped,
 		CPUBusy: func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
-		Env:     e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
+		Env:     e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: l.lease.until,
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)
 	l.host = shard.NewHost(shard.Options{
-		Env: e, NodeID: l.n.id, Topic: kafkaproto.OffsetsTopic, Partitions: l.manager, Lease: func() time.Time { return *l.lease.Load() },
+		Env: e, NodeID: l.n.id, Topic: kafkaproto.OffsetsTopic, Partitions: l.manager, Lease: l.lease.until,
 		New:   func(int32, kafkaproto.LeaderEpoch) shard.Machine { return groups.New(s.plan.groupOptions()) },
 		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: l.state,
 	})

@@ -79,6 +79,9 @@ func (n *network) resetConnections(host *node) {
 
 // connectionsReset is called when all connections of a host, which may be the process's own, have been reset.
 func (l *process) connectionsReset(host *node) {
+	if host == l.n || host.id == l.leader {
+		l.lease.suspend(l.clock.Now())
+	}
 	if l.fetches == nil {
 		return
 	}
