@@ -67,11 +67,8 @@ func (op *powerOffCluster) isPlain() bool { return op.MinISR == 0 && op.Late == 
 
 // seed returns the first matching seed whose other operations are quick.
 func (s livenessSample) seed(t *testing.T) uint64 {
-	const (
-		maxSeed       = 100_000
-		maxOperations = 35
-	)
-	for seed := range uint64(maxSeed) {
+	const maxOperations = 35
+	for seed := range uint64(sampleSeeds) {
 		if !hasLiveness(seed) || hasIceberg(seed) || hasDelays(seed) {
 			continue
 		}
@@ -79,7 +76,7 @@ func (s livenessSample) seed(t *testing.T) uint64 {
 			return seed
 		}
 	}
-	t.Fatalf("no seed below %d matches %q", maxSeed, s.name)
+	t.Fatalf("no seed below %d matches %q", sampleSeeds, s.name)
 	return 0
 }
 

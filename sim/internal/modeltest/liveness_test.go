@@ -37,12 +37,13 @@ const (
 type livenessSetup struct {
 	dedicatedControllers bool
 	shortLag             bool
+	noFastFencing        bool
 	session              time.Duration // the default of broker.session.timeout.ms
 }
 
 func (r *run) newLivenessSetup(p plan) *livenessSetup {
 	dedicated := p.has(&dedicateControllers{})
-	if p.count(livenessOperations) == 0 && !dedicated {
+	if p.count(hostOperations) == 0 && !dedicated {
 		return nil
 	}
 	defaults, _, err := config.Load(config.Sources{})
@@ -51,12 +52,19 @@ func (r *run) newLivenessSetup(p plan) *livenessSetup {
 		cut, ok := op.(*cutLinks)
 		return ok && cut.Listeners == "broker"
 	})
-	return &livenessSetup{dedicated, shortLag, defaults.Duration("broker.session.timeout.ms")}
+	noFastFencing := slices.ContainsFunc(p, func(op operation) bool {
+		rejection, ok := op.(*rejectConnections)
+		return ok && rejection.NoFastFencing
+	})
+	return &livenessSetup{dedicated, shortLag, noFastFencing, defaults.Duration("broker.session.timeout.ms")}
 }
 
 func (s *livenessSetup) configure(properties map[string]string) {
 	delete(properties, "broker.session.timeout.ms")
 	delete(properties, "broker.heartbeat.interval.ms")
+	if s.noFastFencing {
+		properties["broker.fast.fencing.enable"] = "false"
+	}
 	if s.shortLag {
 		properties["replica.lag.time.max.ms"] = fmt.Sprint(livenessLag.Milliseconds())
 	}
@@ -109,20 +117,26 @@ func (r *run) beginPhase(c conditions) *phase {
 		r.writePlain(p, "+", nil)
 	}
 	ph := &phase{run: r, conditions: c, before: map[topicPartition]partitionState{}}
-	for _, tp := range r.allPartitions() {
+	ph.noteStates()
+	r.hosts.setRoundTrip(time.Duration(c.RoundTripMs) * time.Millisecond)
+	r.log.Info("liveness phase begins")
+	return ph
+}
+
+// noteStates fills ph.before.
+func (ph *phase) noteStates() {
+	for _, tp := range ph.allPartitions() {
 		ph.before[tp] = ph.awaitState("every replica joins the ISR", tp, func(s partitionState) bool {
 			return s.Leader >= 0 && len(s.ISR) == len(s.Replicas)
 		})
 	}
-	r.hosts.setRoundTrip(time.Duration(c.RoundTripMs) * time.Millisecond)
-	r.log.Info("liveness phase begins")
-	return ph
 }
 
 // end lifts all faults.
 func (ph *phase) end() {
 	ph.log.Info("liveness phase ends")
 	ph.hosts.cut(nil)
+	ph.hosts.reject(0)
 	ph.hosts.setRoundTrip(0)
 	for _, id := range ph.hosts.all() {
 		ph.disks[id].Load().Set(env.FaultHooks{})

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -14,7 +15,7 @@ import (
 //
 // A cut link behaves like one that drops packets. Nothing is refused or reset: a dial times out, and both data and the closing of a socket
 // arrive only when the link is restored, as TCP retransmits them. The relay owns the sockets that face each node, so a peer does not notice
-// when a node behind a cut link is killed.
+// when a node behind a cut link is killed. proxy_test.go has the faults that do reset and refuse connections.
 type network struct {
 	relay   net.Listener
 	pairing sync.Mutex // held from a dial to relay until its accept
@@ -27,6 +28,8 @@ type network struct {
 	off         [maxNodeID + 1]bool
 	drops       func(flow) bool // nil: no link is cut
 	delay       time.Duration   // in each direction
+	connections map[*connection]bool
+	rejected    int32 // the node whose connections are refused, or 0
 }
 
 // flow is one direction of a connection.
@@ -48,7 +51,7 @@ type process struct {
 
 func newNetwork() (*network, error) {
 	relay, err := net.Listen("tcp", "127.0.0.1:0")
-	return &network{relay: relay, changed: make(chan struct{}), listeners: map[string]int32{}}, err
+	return &network{relay: relay, changed: make(chan struct{}), listeners: map[string]int32{}, connections: map[*connection]bool{}}, err
 }
 
 func (n *network) change(do func()) {
@@ -103,7 +106,7 @@ func (n *network) silence(nodes ...int32) {
 
 // passes and isOpen require the lock.
 func (n *network) passes(f flow) bool {
-	return !n.off[f.from] && !n.off[f.to] && (f.from == f.to || n.drops == nil || !n.drops(f))
+	return !n.off[f.from] && !n.off[f.to] && !n.rejects(f.from, f.to) && (f.from == f.to || n.drops == nil || !n.drops(f))
 }
 
 func (n *network) isOpen(dialer, listener int32, replication bool) bool {
@@ -158,7 +161,11 @@ func (p *process) Dial(protocol, address string, timeout time.Duration) (net.Con
 			err = net.ErrClosed
 			return true
 		}
-		if node = n.listeners[address]; !n.isOpen(p.node, node, slices.Contains(n.brokerAddrs, address)) {
+		if node = n.listeners[address]; n.rejects(p.node, node) {
+			err = &net.OpError{Op: "dial", Net: protocol, Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+			return true
+		}
+		if !n.isOpen(p.node, node, slices.Contains(n.brokerAddrs, address)) {
 			return false
 		}
 		peer = n.processes[node]
@@ -175,8 +182,13 @@ func (p *process) Dial(protocol, address string, timeout time.Duration) (net.Con
 		far.Close()
 		return nil, err
 	}
-	go n.forward(near, far, p, peer, p.node, address)
-	go n.forward(far, near, peer, p, p.node, address)
+	c := &connection{near: near, far: far, dialer: p.node, listener: node, address: address}
+	n.change(func() {
+		n.connections[c] = true
+		n.resetRejected() // a rejection may have begun during the dial
+	})
+	go n.forward(c, near, far, p, peer)
+	go n.forward(c, far, near, peer, p)
 	return conn, nil
 }
 
@@ -205,27 +217,39 @@ type segment struct {
 	due  time.Time
 }
 
-// forward copies one direction of a connection to address, and then closes dst.
-func (n *network) forward(src, dst net.Conn, from, to *process, dialer int32, address string) {
+// flowOf requires the lock.
+func (n *network) flowOf(c *connection, from, to int32) flow {
+	return flow{from, to, c.dialer, slices.Contains(n.brokerAddrs, c.address)}
+}
+
+// forward copies one direction of a connection, and then closes dst.
+func (n *network) forward(c *connection, src, dst net.Conn, from, to *process) {
 	segments := make(chan segment, 256)
 	go func() {
 		defer close(segments)
 		buf := make([]byte, 32<<10)
 		for size := 1; size > 0; {
 			size, _ = src.Read(buf) // any error ends the stream
-			_, delay := n.lookUp(address)
+			_, delay := n.lookUp(c.address)
 			segments <- segment{slices.Clone(buf[:size]), time.Now().Add(delay)}
 		}
 	}()
 	for s := range segments {
 		time.Sleep(time.Until(s.due))
-		var dead bool
+		var dead, buffering bool
 		n.waitUntil(nil, func() bool {
-			dead = from.dead || to.dead
-			return to.dead || n.passes(flow{from.node, to.node, dialer, slices.Contains(n.brokerAddrs, address)})
+			dead, buffering = from.dead || to.dead || c.reset, c.buffering
+			return to.dead || c.reset || n.passes(n.flowOf(c, from.node, to.node))
 		})
+		if buffering {
+			n.change(func() { c.record(src, s.data) })
+			if src == c.near {
+				continue
+			}
+		}
 		if dead || len(s.data) == 0 {
 			dst.Close()
+			n.change(func() { delete(n.connections, c) })
 			continue
 		}
 		_, _ = dst.Write(s.data) // the opposite direction reports a broken connection

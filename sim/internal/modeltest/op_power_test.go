@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // powerOffNode cuts the power of one node. After the core has taken over, the node returns through a crash loop.
@@ -130,16 +129,12 @@ func (op *powerOffCluster) powerOn(ph *phase) {
 
 // electUnclean requests an unclean election, as an operator would, until the partition has a leader in the core.
 func (ph *phase) electUnclean(tp topicPartition) {
-	const unclean = 1
 	ph.await("unclean election gives a leader", func() error {
 		s, err := ph.partitionMetadata(anyBroker{}, tp)
 		if err != nil || s.Leader > 0 && ph.hasSession(s.Leader) {
 			return err
 		}
-		resp, err := send[*kmsg.ElectLeadersResponse](ph.client, anyBroker{}, &kmsg.ElectLeadersRequest{
-			Version: 2, ElectionType: unclean, TimeoutMillis: requestTimeoutMillis,
-			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: tp.name, Partitions: []int32{tp.index}}},
-		})
+		resp, err := ph.sendUncleanElection(anyBroker{}, tp)
 		if err := cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode)); err != nil {
 			return err
 		}

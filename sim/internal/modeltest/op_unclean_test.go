@@ -105,17 +105,21 @@ func (op *loseMarkers) apply(r *run) {
 	(&deleteTopic{uncleanTopic}).apply(r)
 }
 
-func (r *run) electUncleanly(tp topicPartition, node int32) {
+func (r *run) sendUncleanElection(to destination, tp topicPartition) (*kmsg.ElectLeadersResponse, error) {
 	const unclean = 1
+	return send[*kmsg.ElectLeadersResponse](r.client, to, &kmsg.ElectLeadersRequest{
+		Version: 2, ElectionType: unclean, TimeoutMillis: requestTimeoutMillis,
+		Topics: []kmsg.ElectLeadersRequestTopic{{Topic: tp.name, Partitions: []int32{tp.index}}},
+	})
+}
+
+func (r *run) electUncleanly(tp topicPartition, node int32) {
 	r.await("unclean election gives a leader", func() error {
 		state, err := r.partitionMetadata(broker(node), tp)
 		if err != nil || state.Leader == node {
 			return err
 		}
-		_, err = send[*kmsg.ElectLeadersResponse](r.client, broker(node), &kmsg.ElectLeadersRequest{
-			Version: 2, ElectionType: unclean, TimeoutMillis: requestTimeoutMillis,
-			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: tp.name, Partitions: []int32{tp.index}}},
-		})
+		_, err = r.sendUncleanElection(broker(node), tp)
 		return cmp.Or(err, fmt.Errorf("%v has leader %d, want %d: ISR %v", tp, state.Leader, node, state.ISR))
 	})
 }

@@ -109,8 +109,23 @@ var livenessOperations = []operationKind{
 	{prototype: &powerOffCluster{}, enabled: 1, weight: 5},
 }
 
+// lateOperations deliver requests between nodes after their senders have given up.
+var lateOperations = []operationKind{
+	{prototype: &delayRequests{}, enabled: 0.8, weight: 4},
+	{prototype: &delayMarker{}, enabled: 0.6, weight: 1},
+	{prototype: &delayCommand{}, enabled: 0.5, weight: 1},
+}
+
+var (
+	rejectionOperations = []operationKind{{prototype: &rejectConnections{}, enabled: 1, weight: 1}}
+	directoryOperations = []operationKind{{prototype: &failDirectory{}, enabled: 1, weight: 1}}
+)
+
+// hostOperations need the relay between the nodes, and access to their disks.
+var hostOperations = slices.Concat(livenessOperations, lateOperations, rejectionOperations, directoryOperations)
+
 var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
-	flushOperations, uncleanOperations, disklessOperations, livenessOperations,
+	flushOperations, uncleanOperations, disklessOperations, hostOperations,
 	[]operationKind{{prototype: &dedicateControllers{}}, {prototype: &useDiskless{}}})
 
 type operationKind struct {

@@ -190,10 +190,44 @@ func generatePlan(seed uint64) plan {
 		p = g.addDiskless(p)
 	}
 	if hasLiveness(seed) {
+		for _, f := range hostFeatures {
+			p = f.addTo(p, seed, *g)
+		}
 		if g.oneIn(2) {
 			p = append(p, &dedicateControllers{})
 		}
 		p = append(p, g.operation(g.enable(livenessOperations)))
+	}
+	return p
+}
+
+// feature is a group of operations with its own random stream, so that adding it changes no other operation of a seed.
+type feature struct {
+	stream   uint64 // unique, and not 0
+	kinds    []operationKind
+	oneIn    int // seeds
+	maxCount int // operations in a plan
+}
+
+// hostFeatures are for the seeds with a liveness phase, whose clusters have what they need.
+var hostFeatures = []feature{
+	{stream: 1, kinds: lateOperations, oneIn: 2, maxCount: 6},
+	{stream: 2, kinds: rejectionOperations, oneIn: 3, maxCount: 1},
+	{stream: 3, kinds: directoryOperations, oneIn: 3, maxCount: 1},
+}
+
+// sampleSeeds is the number of seeds from which TestLivenessSeeds takes its samples. They get no features, and so stay quick.
+const sampleSeeds = 100_000
+
+// addTo takes a copy of the seed's generator, for its ranges.
+func (f feature) addTo(p plan, seed uint64, g generator) plan {
+	g.Rand = rand.New(rand.NewPCG(seed, f.stream))
+	if seed < sampleSeeds || !g.oneIn(f.oneIn) {
+		return p
+	}
+	kinds := g.enable(f.kinds)
+	for range min(1+g.IntN(f.maxCount), len(kinds)) {
+		p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(kinds))
 	}
 	return p
 }
@@ -233,7 +267,8 @@ func (g *generator) batches() []string {
 
 func TestSeedsAndPlanFilesAreReproducible(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(50) {
+	for i := range uint64(100) {
+		seed := i/2 + i%2*sampleSeeds
 		parsed, err := parsePlan(generatePlan(seed).String())
 		if err != nil || !reflect.DeepEqual(parsed, generatePlan(seed)) {
 			t.Fatalf("seed %d: error %v, plan:\n%s", seed, err, parsed)

@@ -107,7 +107,7 @@ func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 		all = append(all, readPlan(t, file)...)
 	}
 	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations, uncleanOperations,
-		flushOperations, disklessOperations) {
+		flushOperations, disklessOperations, lateOperations, rejectionOperations, directoryOperations) {
 		if all.count([]operationKind{k}) == 0 {
 			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
 		}
@@ -180,7 +180,7 @@ func testPlan(t *testing.T, p plan, memory bool) {
 	t.Errorf("check %q failed:\n%s", first.check, first.output)
 	deadline := time.Now().Add(*minimiseTime)
 	wait := min(*waitTimeout, 10*time.Second)
-	if p[:first.steps].count(livenessOperations) > 0 {
+	if p[:first.steps].count(hostOperations) > 0 {
 		wait = *waitTimeout // a liveness phase waits for several of the cluster's timeouts
 	}
 	shortest := minimise(p[:first.steps], deadline, func(p plan) bool {
@@ -207,7 +207,7 @@ func execute(t *testing.T, p plan, wait time.Duration, memory bool, flags ...str
 	if err := os.WriteFile(path, []byte(p.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	timeout := 2*time.Minute + 3*wait + time.Duration(p.count(recoveryOperations)+2*p.count(livenessOperations))*time.Minute
+	timeout := 2*time.Minute + 3*wait + time.Duration(p.count(recoveryOperations)+2*p.count(hostOperations))*time.Minute
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPlan$", "-test.timeout="+timeout.String(),
 		"-plan="+path, "-wait="+wait.String(), fmt.Sprint("-memory=", memory))
 	child.Args = append(child.Args, flags...)
