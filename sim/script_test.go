@@ -150,6 +150,20 @@ func TestReplacedLeaderStopsServingAfterConnectionReset(t *testing.T) {
 	}
 }
 
+// Below min.insync.replicas, a leader that is alone in the ISR can be replaced cleanly, by an eligible replica.
+func TestLeaderReplacedByEligibleReplicaStopsServing(t *testing.T) {
+	r := scripted(3510, always, topicPlan{rules: topicRules{minISR: 2}}, func(s *Sim) {
+		replicas := s.known(s.topics[0].partition(0)).Replicas
+		s.later(1*time.Second, "fault", func() { s.reject(s.node(replicas[2]), 4*time.Second) })
+		s.later(3*time.Second, "fault", func() { s.reject(s.node(replicas[1]), 2*time.Second) })
+		s.later(5*time.Second, "fault", func() { s.reject(s.node(replicas[0]), 2*sessionTime) })
+	}, func(p *plan) { p.nodes, p.length = 5, 12*time.Second })
+	mustHold(t, r)
+	if r.rejected == 0 {
+		t.Error("no leader was replaced")
+	}
+}
+
 // cut cuts a link in both directions, until the end of all faults.
 func cut(s *Sim, a, b int32) {
 	s.net.setCut(a, b, true)
