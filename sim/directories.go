@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/brokerepoch"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -26,6 +27,24 @@ func (p *plan) logDirs() []string {
 		return []string{firstDir}
 	}
 	return []string{firstDir, secondDir}
+}
+
+// config returns the properties with which the node starts.
+func (n *node) config() *config.Config {
+	if !n.acceptsLoss {
+		return n.s.plan.config
+	}
+	set := []string{"unsafe.accept.corruption=true"}
+	for _, e := range n.s.plan.config.Entries() {
+		if e.Origin != config.OriginDefault {
+			set = append(set, e.Name+"="+e.Value)
+		}
+	}
+	c, _, err := config.Load(config.Sources{Set: set})
+	if err != nil {
+		panic(err) // they were loaded before
+	}
+	return c
 }
 
 // logDir is a log directory of a process.
