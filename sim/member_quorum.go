@@ -255,6 +255,13 @@ func (l *lease) until() time.Time {
 	return l.end
 }
 
+// isSuspended reports whether the lease is missing only because of a broken connection.
+func (l *lease) isSuspended(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.suspended && now.Before(l.end)
+}
+
 func (l *lease) renew(sent time.Time, session time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -219,8 +219,9 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory, Stopped: (&stoppedBrokers{l: l}).stopped,
-		CPUBusy: func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
-		Env:     e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.lease.until,
+		LeaseSuspended: func() bool { return l.lease.isSuspended(l.clock.Now()) },
+		CPUBusy:        func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
+		Env:            e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.lease.until,
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)
