@@ -22,8 +22,8 @@ func (op *slowDisk) apply(r *run) {
 	ph := r.beginPhase(op.conditions)
 	r.disks[op.Node].Load().Set(beforeSyncs(func(string) { time.Sleep(time.Duration(op.SyncMs) * time.Millisecond) }))
 	for _, p := range r.partitions() {
-		if len(ph.before[p.topicPartition].Replicas) <= ph.minISR(p.topicPartition) {
-			continue
+		if len(ph.before[p.topicPartition].Replicas) <= max(ph.minISR(p.topicPartition), 2) {
+			continue // speed is not worth being left with a single copy
 		}
 		r.await("slow disk leaves the ISRs that can spare it", func() error {
 			r.writeAs(serviceCheck, p, "+", nil)
