@@ -224,7 +224,7 @@ ci: ## Run what continuous integration runs: check, test, test-gate and race; a 
 
 .PHONY: nightly
 nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, all client matrices, full sizes, chaos and soak
-	$(MAKE) -k check-slow fuzz sim sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
+	$(MAKE) -k check-slow fuzz sim sim-quorum sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
 	$(MAKE) -k model chaos soak DURATION=30m
 
 .PHONY: slowest

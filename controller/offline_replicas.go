@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -36,7 +37,7 @@ func (l LogReport) offline() bool { return l.Unusable && l.End == 0 }
 // withdrawOffline removes the broker from the leadership of the partitions whose replicas it reports as offline, and
 // marks those that remain candidates. It ignores a report from an earlier leader epoch.
 func (c ReportLogs) withdrawOffline(d *decision) error {
-	if !slices.ContainsFunc(c.Logs, LogReport.offline) {
+	if !slices.ContainsFunc(c.Logs, LogReport.offline) || planted.Is(planted.OfflineLeaderKept) {
 		return nil
 	}
 	broker := c.BrokerID

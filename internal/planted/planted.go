@@ -85,6 +85,10 @@ const (
 	LateMarkerAccepted
 	// LateCommandAccepted: the controller executes a forwarded command whenever it arrives, and however often.
 	LateCommandAccepted
+	// OfflineLeaderKept: a replica in a failed directory stays the leader if no other is eligible.
+	OfflineLeaderKept
+	// SuspendedLeaseTrusted: a leader keeps its lease although its connection to the controller has broken.
+	SuspendedLeaseTrusted
 	bugs
 )
 
@@ -106,6 +110,7 @@ var names = [bugs]string{
 	"partitions free too early", "owner by epoch", "acknowledgements answered early", "former leaders store deliveries", "objects named too early", "manifests without a counter",
 	"lease required for all writes", "unclean election by assignment order", "complete survivors ignored", "joins the ISR without a fetch",
 	"follower reports its ring", "leader counts its ring", "late marker accepted", "late command accepted",
+	"offline leader kept", "suspended lease trusted",
 }
 
 func (b Bug) String() string { return names[b] }
