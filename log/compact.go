@@ -169,6 +169,8 @@ func (c *compactor) step(background bool) (more bool, err error) {
 		c.report("reclaim space or sort records", err) // a later step plans again
 	} else if err != nil {
 		return false, err
+	} else if s.kind == jobSort {
+		c.e.counts.sorts.Add(1)
 	}
 	c.postponeUnchanged(s.files)
 	return true, nil

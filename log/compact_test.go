@@ -127,7 +127,7 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 		files := e.Stats().WALFiles
 		mustCompact(t, e)
 		s := e.Stats()
-		if after := runsOf(t, e, topic(1, 0)); after*2 > before || s.SortedFiles == 0 || s.WALFiles >= files || s.Compacted == 0 {
+		if after := runsOf(t, e, topic(1, 0)); after*2 > before || s.SortedFiles == 0 || s.WALFiles >= files || s.Compacted == 0 || s.Sorts == 0 {
 			t.Errorf("runs of a log: %d, before %d; files %d, before %d; %+v", after, before, s.WALFiles, files, s)
 		}
 		mustEqual(t, "compacted", contents(t, e), want)

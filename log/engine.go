@@ -61,7 +61,7 @@ type Engine struct {
 }
 
 type counters struct {
-	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, compacted, cleaned, cleanedAway, recycled atomic.Int64
+	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, compacted, sorts, cleaned, cleanedAway, recycled atomic.Int64
 }
 
 func (o *Options) setDefaults() error {
@@ -390,6 +390,7 @@ func (e *Engine) Stats() Stats {
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
+	s.Sorts = c.sorts.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
 	s.BackgroundPaused = e.background.scheduler.Paused()

@@ -326,6 +326,7 @@ type Stats struct {
 	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	Compacted                                    int64 // bytes of batches that compaction copied
+	Sorts                                        int64 // completed steps of the sorting job
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
 	Backlog                                      Backlog
 	BackgroundPaused                             time.Duration // total pauses of background work in favour of producers
@@ -365,6 +366,7 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.Clean += o.Backlog.Clean
 	s.Backlog.DeadBytes += o.Backlog.DeadBytes
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
+	s.Sorts += o.Sorts
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway
 	s.Quarantined, s.Full = append(s.Quarantined, o.Quarantined...), s.Full || o.Full

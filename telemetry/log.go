@@ -111,6 +111,7 @@ var engineRows = []struct {
 	row("streambus_log_cleaner_backlog_bytes", "Dirty bytes of the logs that are due for compaction by key.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.Clean) }),
 	row("streambus_log_deletion_overdue_files", "Files that hold deleted records beyond log.deletion.deadline.ms.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.OverdueFiles) }),
 	row("streambus_log_compacted_bytes_total", "Bytes of record batches that compaction has copied.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Compacted) }),
+	row("streambus_log_sorts_total", "Sorting steps, each of which rewrites WAL files with small writes.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Sorts) }),
 	row("streambus_log_cleaned_bytes_total", "Bytes of record batches read by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),
 	row("streambus_log_cleaned_away_bytes_total", "Bytes of record batches removed by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.CleanedAway) }),
 	row("streambus_log_background_paused_seconds_total", "Time that background tasks have paused in favour of producers.", prometheus.CounterValue, func(s log.Stats) float64 { return s.BackgroundPaused.Seconds() }),

@@ -55,7 +55,7 @@ var (
 		"log.Engine":                31,
 		"log.Log":                   38,
 		"log.Options":               34,
-		"log.Stats":                 31,
+		"log.Stats":                 32,
 		"log.writer":                31,
 		"partition.Manager":         36,
 		"sim.Sim":                   35,

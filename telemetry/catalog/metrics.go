@@ -288,6 +288,8 @@ var Sections = []Section{
 			Meaning: "Files that hold deleted records beyond log.deletion.deadline.ms"},
 		{Name: "streambus_log_compacted_bytes_total", Kind: counter,
 			Meaning: "Bytes of record batches that were copied to sorted files"},
+		{Name: "streambus_log_sorts_total", Kind: counter,
+			Meaning: "Sorting steps, each of which rewrites WAL files with small writes"},
 		{Name: "streambus_log_cleaned_bytes_total", Kind: counter,
 			Meaning: "Bytes of record batches read by log compaction"},
 		{Name: "streambus_log_cleaned_away_bytes_total", Kind: counter,
