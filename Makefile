@@ -362,6 +362,11 @@ rehearse: build ## Rehearse disaster recovery from the loss of a disk, all disks
 chaos: build setup ## Run three nodes under fault injection (DURATION=1h, SEED=n, CHAOS_FAULTS=name fragments)
 	cd compat-tests && DURATION=$(or $(DURATION),1h) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestChaos' .
 
+.PHONY: chaos-power
+chaos-power: build ## Cut the power of three nodes on disks with a volatile cache (Linux, root, FUSE; DURATION=30m, SEED=n, CHAOS_FAULTS=name fragments)
+	@[ "$$(uname)" = Linux ] || { echo 'make chaos-power needs Linux' >&2; exit 1; }
+	cd compat-tests && POWER=1 DURATION=$(or $(DURATION),30m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestPowerChaos' .
+
 .PHONY: soak
 soak: build ## Soak-test the storage of one node with repeated kills and restarts (DURATION=10m, SEED=n)
 	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestSoak(OnASmallDisk)?$$' .

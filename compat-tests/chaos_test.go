@@ -57,8 +57,8 @@ func TestChaos(t *testing.T) {
 	r.finish()
 }
 
-// startChaos starts nodes and clients. founder is the program that the nodes begin with; empty: this release.
-func startChaos(t *testing.T, founder string, namespaces bool) *chaos {
+// newChaos returns a run with a seed and a directory.
+func newChaos(t *testing.T) *chaos {
 	seed := runSeed(t, chaosSeed)
 	r := &chaos{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), counts: map[string]int{}}
 	dir, err := os.MkdirTemp("", "streambus-chaos")
@@ -67,6 +67,12 @@ func startChaos(t *testing.T, founder string, namespaces bool) *chaos {
 	}
 	r.dir = dir
 	t.Cleanup(r.tidy)
+	return r
+}
+
+// startChaos starts nodes and clients. founder is the program that the nodes begin with; empty: this release.
+func startChaos(t *testing.T, founder string, namespaces bool) *chaos {
+	r := newChaos(t)
 	if why := noNamespaces(); namespaces && (why == "" || inCI) {
 		r.net = newNetwork(t)
 	} else if namespaces {
@@ -145,7 +151,7 @@ func runTime(t testing.TB, short time.Duration) time.Duration {
 func (r *chaos) run() {
 	length := runTime(r.t, chaosTime)
 	r.recovered("the start")
-	faults := r.chosen()
+	faults := chooseFaults(r.t, append(r.faults(), r.changes...))
 	for end := time.Now().Add(length); time.Now().Before(end) && !r.t.Failed(); {
 		r.cause(faults[r.rand.IntN(len(faults))])
 		time.Sleep(r.between(500, 2500))
@@ -160,9 +166,8 @@ func (r *chaos) cause(f fault) {
 	r.recovered(f.name)
 }
 
-// chosen are the faults whose names have one of the words of CHAOS_FAULTS, or all.
-func (r *chaos) chosen() []fault {
-	all := append(r.faults(), r.changes...)
+// chooseFaults returns the faults whose names have one of the words of CHAOS_FAULTS, or all.
+func chooseFaults(t testing.TB, all []fault) []fault {
 	words := os.Getenv("CHAOS_FAULTS")
 	if words == "" {
 		return all
@@ -171,7 +176,7 @@ func (r *chaos) chosen() []fault {
 		return !slices.ContainsFunc(strings.Split(words, ","), func(word string) bool { return strings.Contains(f.name, word) })
 	})
 	if len(chosen) == 0 {
-		r.t.Fatalf("no fault has a name with %s", words)
+		t.Fatalf("no fault has a name with %s", words)
 	}
 	return chosen
 }

@@ -190,6 +190,8 @@ func (f *findings) add(format string, args ...any) {
 }
 
 func (f *findings) String() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	return fmt.Sprintf("%d findings, of which the first are\n%s", f.count, strings.Join(f.words, "\n"))
 }
 
