@@ -50,8 +50,12 @@ func TestPowerChaos(t *testing.T) {
 		{"power cuts in turn", r.cutInTurn},
 		{"power cut of all, and two return", r.recoverWithTwo},
 	})
-	for end := time.Now().Add(runTime(t, 5*time.Minute)); time.Now().Before(end) && r.found.none() && !t.Failed(); {
-		r.cause(faults[r.rand.IntN(len(faults))])
+	var order []int // every fault occurs once before any is repeated
+	for end := time.Now().Add(runTime(t, 5*time.Minute)); time.Now().Before(end) && r.found.none() && !t.Failed(); order = order[1:] {
+		if len(order) == 0 {
+			order = r.rand.Perm(len(faults))
+		}
+		r.cause(faults[order[0]])
 	}
 	if r.found.none() {
 		r.finish()
@@ -330,10 +334,22 @@ func (r *powerChaos) cut(resume func(), ids ...int32) {
 	resume()
 	for _, id := range ids {
 		r.c.node(id).alive()
-		r.c.signal(id, syscall.SIGSTOP)
+		stopThreads(r.t, r.c.node(id).pid())
 	}
 	r.cuts += len(ids)
 	r.seen.note("    power off: %v", ids)
+}
+
+// stopThreads sends SIGSTOP to each thread of a process. The kernel gives a signal for the whole process to one thread, and the others keep
+// running if that one waits for the disk.
+func stopThreads(t testing.TB, pid int) {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	noError(t, err)
+	for _, thread := range threads {
+		tid, err := strconv.Atoi(thread.Name())
+		noError(t, err)
+		_ = syscall.Tgkill(pid, tid, syscall.SIGSTOP) // the thread may have exited
+	}
 }
 
 // halt ends the process of a node without power.

@@ -99,7 +99,10 @@ func newVolatileDisk(t testing.TB, ns *mountNamespace, dir string) *volatileDisk
 	noError(t, err)
 	server, err := fuse.NewServer(d.volatileDevice, fmt.Sprint("/dev/fd/", fd), &fuse.MountOptions{MaxWrite: 1 << 20, DisableSplice: true})
 	noError(t, err)
-	go server.Serve()
+	go func() {
+		server.Serve() // until the namespace ends
+		d.medium.Close()
+	}()
 	ns.run("mkfs.ext4", "-qF", "-b4096", "-N16384", "-Jsize=16", "-Enodiscard,lazy_itable_init=1", d.image)
 	d.mount()
 	return d
