@@ -30,7 +30,10 @@ type CreateCluster struct {
 
 // TakeOver is the first command that a newly elected controller submits to its machine. It restarts the sessions of all
 // unfenced brokers. The result is nil.
-type TakeOver struct{}
+type TakeOver struct {
+	// SkipEpochs is set if the voters may have lost committed metadata (lost_history.go). Otherwise there are no events.
+	SkipEpochs bool
+}
 
 // RegisterBroker registers a broker as fenced, with a new broker epoch. In the same batch, every partition that it
 // leads gets a new leader epoch. If the same incarnation registers again, it gets the same broker epoch. The result is

@@ -203,7 +203,8 @@ func (l reportedLog) supersedes(other reportedLog, witness bool) bool {
 	if i := slices.IndexFunc(l.Epochs, func(e EpochEnd) bool { return e.Epoch <= other.Epochs[0].Epoch }); i >= 0 {
 		laterEpochsStart = l.Epochs[i].End
 	}
-	fromLastLeader := l.Epochs[0].Epoch == l.LeaderEpoch-1
+	gap := l.LeaderEpoch - 1 - l.Epochs[0].Epoch
+	fromLastLeader := gap >= 0 && gap%skippedEpochs == 0 // skipped epochs have had no other leader (lost_history.go)
 	return witness || fromLastLeader || l.HighWatermark > laterEpochsStart
 }
 

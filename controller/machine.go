@@ -145,6 +145,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case CreateCluster:
 		return d.createCluster(c)
 	case TakeOver:
+		if c.SkipEpochs {
+			d.skipEpochs()
+		}
 		return nil, d.takeOver()
 	case RegisterBroker:
 		return d.registerBroker(c)

@@ -17,7 +17,7 @@ import (
 )
 
 // A voter returns from a disk snapshot and forms a majority with a lagging one. The third has created a topic and has
-// received a partition in the history that this loses.
+// received and given away a partition in the history that this loses.
 func TestDivergedNodeRestartsAndQuarantinesTheLogsOfItsHistory(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -63,13 +63,16 @@ func TestDivergedNodeRestartsAndQuarantinesTheLogsOfItsHistory(t *testing.T) {
 		}
 		startAll(diverged, restored, lagging)
 		moved := create("moved", restored)
+		create("given", diverged)
 		stopNode(t, nodes[lagging])
 		time.Sleep(time.Second)
 		snapshot := disks[restored].CrashClone(vfs.CrashCloneCfg{})
 		lost := create("lost", diverged)
-		submit(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "moved", Replicas: []int32{diverged}}}})
+		submit(controller.AlterReassignments{Partitions: []controller.Reassignment{
+			{Topic: "moved", Replicas: []int32{diverged}}, {Topic: "given", Replicas: []int32{restored}},
+		}})
 		await(t, "the move", nodes[1:2], func(img *controller.Image) bool {
-			return slices.Equal(partitionOf(img, "moved").Replicas, []int32{diverged})
+			return slices.Equal(partitionOf(img, "moved").Replicas, []int32{diverged}) && slices.Equal(partitionOf(img, "given").Replicas, []int32{restored})
 		})
 
 		lan.isolate(diverged)
@@ -87,6 +90,9 @@ func TestDivergedNodeRestartsAndQuarantinesTheLogsOfItsHistory(t *testing.T) {
 		if _, ok := nodes[diverged].quorum.Image().Topic("lost"); ok {
 			t.Error("the node still has its own history")
 		}
+		await(t, "the replica that it has deleted is offline, and not empty", nodes[1:2], func(img *controller.Image) bool {
+			return partitionOf(img, "given").Leader == controller.NoLeader
+		})
 		quarantined := nodes[diverged].dirs[0].engine.Stats().Quarantined
 		if !slices.Contains(quarantined, lost) || !slices.Contains(quarantined, moved) {
 			t.Errorf("quarantined are %v, want %v and %v", quarantined, lost, moved)

@@ -312,7 +312,7 @@ func (n *Node) register(ctx context.Context) error {
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories, Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
-		LeaseSuspended: n.quorum.LeaseSuspended, KeepStrays: n.quorum.Reloaded(), CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
+		LeaseSuspended: n.quorum.LeaseSuspended, Diverged: n.quorum.DivergedImages(), CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
 	}
 	if n.settings.fastFencing { // otherwise a refused connection does not show that a process has stopped
 		options.Stopped = n.liveness.Stopped

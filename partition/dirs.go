@@ -104,11 +104,19 @@ func (s *applyStep) chooseDir(id kafkaproto.TopicPartition) *Dir {
 		if m.offlineAtStart() {
 			return nil
 		}
-		if p, ok := s.next.Partition(id); ok && m.dirLost && !m.mayRecreate(p) {
+		if p, ok := s.next.Partition(id); ok && (m.dirLost || m.movedInLostHistory(id)) && !m.mayRecreate(p) {
 			return nil
 		}
 	}
 	return s.dirForNewLog(id)
+}
+
+// movedInLostHistory reports whether diverged metadata had moved a replica away from this node, which has then deleted it.
+func (m *Manager) movedInLostHistory(id kafkaproto.TopicPartition) bool {
+	return slices.ContainsFunc(m.diverged, func(image *controller.Image) bool {
+		p, ok := image.Partition(id)
+		return ok && !hasReplica(p, m.nodeID)
+	})
 }
 
 // mayRecreate reports whether an empty log may replace this node's lost replica. It must not while a clean election could

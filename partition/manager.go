@@ -57,9 +57,9 @@ type Options struct {
 	Stopped func(broker int32) bool
 	// QuorumStopped is like Stopped, for a majority of the metadata quorum.
 	QuorumStopped func() bool
-	// KeepStrays means that the node has had metadata of another history (quorum.Reloaded). The log of a partition that is
-	// assigned to other brokers may then be the only copy of some records, so it is quarantined instead of deleted.
-	KeepStrays bool
+	// Diverged holds the metadata of other histories that this node has had (quorum.DivergedImages). A reassignment in one
+	// of them may have left this node with the only copy of a partition, or deleted a log that it should have.
+	Diverged []*controller.Image
 	// CPUBusy reports whether the processors are near their limit. Followers then send fewer fetches. It must be cheap, and may be nil.
 	CPUBusy func() bool
 }
@@ -94,7 +94,7 @@ type Manager struct {
 	nodeID       int32
 	dirs         []*Dir
 	dirLost      bool
-	keepStrays   bool
+	diverged     []*controller.Image
 	config       *config.Config
 	events       Events
 	verifier     Verifier
@@ -152,7 +152,7 @@ func NewManager(o Options) *Manager {
 		m.dirs = append(m.dirs, &d)
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
-	m.keepStrays = o.KeepStrays
+	m.diverged = o.Diverged
 	m.carrier = o.Carrier
 	m.diskless = o.Diskless
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)

@@ -25,7 +25,7 @@ func (s *applyStep) removeStrays() {
 			part, known := s.next.Partition(id)
 			switch {
 			case known && hasReplica(part, s.m.nodeID):
-			case deleted[id.Topic], known && !s.m.keepStrays && s.reassigned(id, part):
+			case deleted[id.Topic], known && len(s.m.diverged) == 0 && s.reassigned(id, part):
 				obsolete = append(obsolete, id)
 			default:
 				s.quarantine(d, id)

@@ -246,6 +246,8 @@ func (q *quorum) takeOver() {
 	q.ready = true
 	if q.image.ClusterID() == "" {
 		q.waiting = append([]*command{{cmd: q.s.plan.bootstrapCommand()}}, q.waiting...)
+	} else if q.term%3 == 0 { // as after a restart without some voter
+		q.waiting = append([]*command{{cmd: controller.TakeOver{SkipEpochs: true}}}, q.waiting...)
 	}
 	q.decide()
 }

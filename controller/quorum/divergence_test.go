@@ -108,7 +108,7 @@ func (n *restartingNode) reload(intact *Quorum) {
 	if image, readErr := controller.ReadSnapshot(bytes.NewReader(kept)); err != nil || readErr != nil || fingerprintOf(image) != old {
 		t.Errorf("the old metadata was not kept: %v, %v", err, readErr)
 	}
-	if !n.q.Reloaded() || intact.Reloaded() {
+	if len(n.q.DivergedImages()) != 1 || len(intact.DivergedImages()) != 0 {
 		t.Error("the wrong node reports a reload")
 	}
 }
@@ -231,6 +231,11 @@ func TestNodeWithEntriesThatTheMajorityHasLostReloads(t *testing.T) {
 			restored.restart()
 			lagging.restart()
 			mustCreate(t, ready(t, restored.q), "new")
+			was, _ := leader.q.Image().Topic("before")
+			now, _ := restored.q.Image().Topic("before")
+			if now.Partitions[0].LeaderEpoch < was.Partitions[0].LeaderEpoch+100 || restored.q.Image().NextProducerID() < leader.q.Image().NextProducerID()+100_000 {
+				t.Error("the new history can reuse leader epochs or producer IDs of the lost one")
+			}
 			cut.set(false)
 			leader.reload(restored.q)
 			if _, ok := leader.q.Image().Topic("lost1"); ok {

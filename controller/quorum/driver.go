@@ -252,7 +252,7 @@ func (d *driver) dropMachine() {
 
 // takeOver makes this node the active controller by starting a state machine on the committed image. If the term has
 // been lost again meanwhile, every node ignores the machine's batches (fsm.Apply). In a new cluster, the first batch
-// creates the cluster, and commands are accepted only after it is committed.
+// creates the cluster, and after a jump of the term it skips epochs. Commands are accepted only after it is committed.
 func (d *driver) takeOver(term uint64) {
 	if term == 0 || d.inFlight != nil || d.q.divergence.found() {
 		return // for a batch in flight, finishBatch repeats the takeover
@@ -261,11 +261,14 @@ func (d *driver) takeOver(term uint64) {
 	d.machine = controller.NewMachine(d.q.fsm.image.Load(), d.q.options.Defaults)
 	d.step(controller.Input{Command: controller.TakeOver{}})
 	d.mustProbeMembers = true
-	if d.machine.Image().ClusterID() != "" {
+	switch image := d.machine.Image(); {
+	case image.ClusterID() == "":
+		d.startBatch([]*call{{command: d.q.options.createCluster()}}, false)
+	case d.q.store.termJumpsAfter(image.LastIndex()):
+		d.startBatch([]*call{{command: controller.TakeOver{SkipEpochs: true}}}, false)
+	default:
 		d.leading = true
-		return
 	}
-	d.startBatch([]*call{{command: d.q.options.createCluster()}}, false)
 }
 
 // createCluster returns the command that creates the cluster, with the cluster ID that the operator has set, if any.
@@ -460,7 +463,7 @@ func (d *driver) finishBatch(b *callBatch) {
 		return
 	}
 	d.machine.Committed(d.q.fsm.image.Load())
-	d.leading = true // already set, unless this batch has created the cluster (takeOver)
+	d.leading = true // already set, unless this was the batch of takeOver
 	d.completeCalls(b, b.future.Index())
 }
 

@@ -33,7 +33,7 @@ import (
 // A fenced broker may therefore still be running, and its lease covers both cases (lease.go). That needs the broker to
 // see the break too. It does if a proxy closes the connection, but a firewall resets only the side that sends a packet.
 // So a broker whose connections were all reset keeps its session (sawBreak), as every broker does with
-// Options.NoFastFencing.
+// Options.NoFastFencing. That option also leaves the controller's replacement to the fetch timeout.
 //
 // For example, node 1 is both the active controller and a broker, and is killed. Voters 2 and 3 see their connections
 // to it close, and their probes are refused. Voter 2 is first in campaignOrder, and wins the election with the vote of
@@ -225,7 +225,7 @@ func (d *failureDetector) replaceLeaderIfDead(server, address string) {
 		return string(leader) == server
 	}
 	// The leader is checked again after the probe, which can take long enough for another to be elected.
-	if !isLeader() || !d.isDead(suspect{server: server, address: address}) || !isLeader() {
+	if q.options.NoFastFencing || !isLeader() || !d.isDead(suspect{server: server, address: address}) || !isLeader() {
 		return
 	}
 	q.transport.elections.markLeaderDead(raft.ServerID(server))

@@ -65,7 +65,7 @@ type Options struct {
 	// default.
 	DefaultSession bool
 	Timeouts       Timeouts
-	// NoFastFencing makes this node, as the controller, wait for the session of a broker that refuses connections.
+	// NoFastFencing makes this node wait for the timeouts even if a broker or the controller refuses connections.
 	NoFastFencing bool
 	// ServeClient receives the connections that other nodes open with CallBroker, and must close them. It must not
 	// block. It is nil if the node has no broker.

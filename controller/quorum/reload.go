@@ -78,11 +78,21 @@ func (r *reloader) schedule(cause error) error {
 	return env.WritePrivateFile(o.Env.FS, r.path(reloadFile), []byte(cause.Error()))
 }
 
-// Reloaded reports whether this node keeps a copy of metadata that had diverged. Its broker may then have logs of which
-// the cluster's metadata has never known.
-func (q *Quorum) Reloaded() bool {
-	names, _ := q.options.Env.FS.List(q.reloader.path(divergedDir))
-	return len(names) > 0
+// DivergedImages returns the metadata that this node has set aside because it had diverged, until an operator deletes it.
+// The node's logs may still reflect that history. An unreadable copy is returned as an empty image.
+func (q *Quorum) DivergedImages() (images []*controller.Image) {
+	fs := q.options.Env.FS
+	names, _ := fs.List(q.reloader.path(divergedDir)) // usually there is no such directory
+	for _, name := range names {
+		contents, _ := fs.ReadFile(q.reloader.path(divergedDir, name))
+		image, err := controller.ReadSnapshot(bytes.NewReader(contents))
+		if err != nil {
+			q.options.Logger.Warn("cannot read the diverged metadata", "file", q.reloader.path(divergedDir, name), "error", err)
+			image = controller.NewImage()
+		}
+		images = append(images, image)
+	}
+	return images
 }
 
 // run is step 2. If this node wins an election meanwhile, it hands the leadership over, with its log.
@@ -153,21 +163,13 @@ func (r *reloader) fetch(leader leadership) error {
 	return nil
 }
 
-// logLostTopics names the topics that only the images in divergedDir have. An unreadable image is skipped, since the
-// reload does not depend on it.
+// logLostTopics names the topics that only the diverged images have.
 func (r *reloader) logLostTopics(current *controller.Image) {
-	o := &r.q.options
-	names, _ := o.Env.FS.List(r.path(divergedDir))
 	deleted := controller.DeletedTopics(current)
-	for _, name := range names {
-		contents, _ := o.Env.FS.ReadFile(r.path(divergedDir, name))
-		old, err := controller.ReadSnapshot(bytes.NewReader(contents))
-		if err != nil {
-			continue
-		}
+	for _, old := range r.q.DivergedImages() {
 		for t := range old.Topics() {
 			if _, exists := current.TopicByID(t.ID); !exists && !deleted[t.ID] {
-				o.Logger.Warn("topic exists only in the diverged metadata", "topic", t.Name, "id", t.ID, "old_metadata", r.path(divergedDir, name))
+				r.q.options.Logger.Warn("topic exists only in the diverged metadata", "topic", t.Name, "id", t.ID)
 			}
 		}
 	}

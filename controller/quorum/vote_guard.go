@@ -34,7 +34,8 @@ import (
 //     entries are then lost. The logs must still converge when that voter returns. If A has also forgotten a term 6 in
 //     which B got entries, A and C could use term 6 again for different entries. Raft treats entries with the same term
 //     and index as equal, so the nodes' metadata would diverge. Before an election without some voter, the term
-//     therefore jumps to one derived from the clock (clockTerm), which the absent voter cannot have used.
+//     therefore jumps to one derived from the clock (clockTerm), which the absent voter cannot have used. For the
+//     same reason the new controller skips leader epochs and producer IDs (termJumpsAfter).
 //
 // Rule 3 needs correct clocks. It has no effect for about 12 days after a quorum recovery, which moves the term
 // recoveredTerms ahead of the clock.
@@ -231,6 +232,23 @@ func (g *voteGuard) electionLacksVoter() bool {
 // it exceeds every term that earlier elections have reached.
 func clockTerm(now time.Time) uint64 {
 	return uint64(min(max(now.Unix()-termOrigin, 0), maxClockTerm))
+}
+
+// minTermJump tells a term of rule 3 from one after a few failed elections.
+const minTermJump = 10
+
+// termJumpsAfter reports whether the term has jumped since the entry with the given index, which is the last batch. The
+// log shows that to any later leader too, in case the first one fails before it commits a batch.
+func (s *store) termJumpsAfter(index uint64) bool {
+	var entry raft.Log
+	var later uint64
+	for i, _ := s.LastIndex(); i >= index && s.GetLog(i, &entry) == nil; i-- {
+		if later > entry.Term+minTermJump {
+			return true
+		}
+		later = entry.Term
+	}
+	return false
 }
 
 // raiseTerm implements rule 3, if this node is a voter and Raft knows no leader.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// rejectConnections resets and refuses all connections between a running node and the other nodes, as when its sidecar restarts. Clients
+// rejectConnections closes and refuses all connections between a running node and the other nodes, as when its sidecar restarts. Clients
 // still reach it. If it is a broker, it first becomes the group coordinator and the leader of a partition.
 type rejectConnections struct {
 	conditions

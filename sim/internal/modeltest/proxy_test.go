@@ -46,7 +46,7 @@ func (n *network) rejects(a, b int32) bool {
 	return a != b && n.rejected != 0 && (a == n.rejected || b == n.rejected)
 }
 
-// reject resets all connections between a node and the other nodes, and refuses new ones. 0 ends that.
+// reject closes all connections between a node and the other nodes, and refuses new ones. 0 ends that.
 func (n *network) reject(node int32) {
 	n.change(func() {
 		n.rejected = node
@@ -59,10 +59,16 @@ func (n *network) resetRejected() {
 	for c := range n.connections {
 		if n.rejects(c.dialer, c.listener) {
 			c.reset = true
-			abort(c.near)
-			abort(c.far)
+			disconnect(c.near)
+			disconnect(c.far)
 		}
 	}
+}
+
+// disconnect closes a connection as a proxy does that exits. After a mere reset, the controller would wait for the session.
+func disconnect(c net.Conn) {
+	_ = c.(*net.TCPConn).CloseWrite() // it may be closed already
+	c.Close()
 }
 
 // lateRequests are the requests that the proxy has kept from some connections.

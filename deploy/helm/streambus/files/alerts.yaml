@@ -192,7 +192,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The metadata of nodes differs from the active controller's. Restart the node that is named. If most voters are named, restart the active controller instead"
+          summary: "The metadata of nodes differs from the active controller's. The node reloads its metadata by itself. If this lasts, make sure that another voter is the active controller"
       - alert: StreambusQuorumDegraded
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m
