@@ -112,3 +112,21 @@ func TestLateSnapshotIsNotInstalled(t *testing.T) {
 		}
 	})
 }
+
+// Raft ignores the term in the response to a heartbeat, so it learns of a higher one only from its next snapshot.
+func TestFailedSnapshotIsRetriedForAMemberWithAHigherTerm(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		term := leader.raft.Load().CurrentTerm()
+		p := &progress{now: time.Now, lastIndex: leader.progress.lastIndex}
+		heartbeat := &raft.AppendEntriesRequest{Term: term}
+		p.record(follower.id, time.Now(), heartbeat, &raft.AppendEntriesResponse{Term: term, Success: true})
+		accepted := time.Now()
+		p.recordFailure(follower.id)
+		time.Sleep(time.Second)
+		p.record(follower.id, time.Now(), heartbeat, &raft.AppendEntriesResponse{Term: term + 1})
+		if m, ok := p.get(follower.id, term); !ok || m.failed || m.ackedSendTime.After(accepted) {
+			t.Errorf("the member must count as reachable, but not as accepting the leader: %+v", m)
+		}
+	})
+}

@@ -25,12 +25,10 @@ type memberProgress struct {
 	failed        bool      // a request has failed since the last response
 }
 
-// record records a member's response. sent is when the request was sent. A response with a higher term is ignored,
-// because that member no longer accepts this leader.
+// record records a member's response. sent is when the request was sent. A member that responds with a higher term no
+// longer accepts this leader. Its response only shows that it is reachable, so that Raft is allowed to learn that term
+// (awaitHeartbeat).
 func (p *progress) record(id raft.ServerID, sent time.Time, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if resp.Term > req.Term {
-		return
-	}
 	now, end := p.now(), p.lastIndex()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,8 +36,15 @@ func (p *progress) record(id raft.ServerID, sent time.Time, req *raft.AppendEntr
 	if m.term != req.Term {
 		m = memberProgress{term: req.Term}
 	}
-	m.lastResponse = now
+	if p.members == nil {
+		p.members = map[raft.ServerID]memberProgress{}
+	}
 	m.failed = false
+	if resp.Term > req.Term {
+		p.members[id] = m
+		return
+	}
+	m.lastResponse = now
 	if sent.After(m.ackedSendTime) {
 		m.ackedSendTime = sent
 	}
@@ -48,9 +53,6 @@ func (p *progress) record(id raft.ServerID, sent time.Time, req *raft.AppendEntr
 	}
 	if m.match >= end {
 		m.caughtUp = now
-	}
-	if p.members == nil {
-		p.members = map[raft.ServerID]memberProgress{}
 	}
 	p.members[id] = m
 }
