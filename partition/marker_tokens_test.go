@@ -46,8 +46,10 @@ func TestLateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, p, v := startVerifying(t)
 				first := n.beginTransaction(p, v, 0)
-				if n.conditionalMarker(p, first) != 0 || n.conditionalMarker(p, first) != 0 {
-					t.Fatal("the marker with the verified token, or its retry, is rejected")
+				for attempt := range 2 {
+					if n.conditionalMarker(p, first) != 0 {
+						t.Fatalf("attempt %d of the marker with the verified token is rejected", attempt)
+					}
 				}
 				n.beginTransaction(p, v, 1)
 				event(n)
