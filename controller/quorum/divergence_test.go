@@ -300,3 +300,21 @@ func TestRecoveryPlanReportsDivergedMetadata(t *testing.T) {
 		}
 	})
 }
+
+func TestTermJumpIsFoundAcrossASnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := ready(t, newTestNode(t, env.NewMem()).open())
+		r, batch := q.raft.Load(), q.LatestImage().LastIndex()
+		if err := errors.Join(r.Snapshot().Error(), r.Barrier(0).Error()); err != nil {
+			t.Fatal(err)
+		}
+		last := q.store.lastPosition()
+		if err := q.store.DeleteRange(0, last.Index-1); err != nil || q.transport.votes.termJumpsAfter(batch) {
+			t.Fatalf("a jump without a new term, or error %v", err)
+		}
+		err := errors.Join(q.store.StoreLog(&raft.Log{Index: last.Index + 1, Term: last.Term + 1000, Type: raft.LogNoop}), q.store.DeleteRange(0, last.Index))
+		if err != nil || !q.transport.votes.termJumpsAfter(batch) {
+			t.Errorf("no jump after the snapshot, or error %v", err)
+		}
+	})
+}

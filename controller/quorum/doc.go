@@ -20,8 +20,9 @@
 // # From a broker's crash to a new partition leader
 //
 //  1. The broker's heartbeat connection to the active controller closes (Quorum.serve).
-//  2. The controller reconnects. If the connection is refused, it submits controller.FenceBroker (failureDetector.fenceIfDead).
-//     If the broker is only silent, the state machine's session timer fences it instead (driver.timerFired).
+//  2. The controller reconnects. If the connection is refused, it submits controller.FenceBroker
+//     (failureDetector.fenceIfDead). If the broker is only silent, the state machine's session timer fences it instead
+//     (driver.timerFired).
 //  3. The state machine fences the broker and elects new leaders for its partitions (controller/elect.go). The driver
 //     proposes these events as one Raft entry (driver.startBatch).
 //  4. Once the entry is committed, every node applies it to its image (fsm.applyBatch) and passes the image to its

@@ -264,7 +264,7 @@ func (d *driver) takeOver(term uint64) {
 	switch image := d.machine.Image(); {
 	case image.ClusterID() == "":
 		d.startBatch([]*call{{command: d.q.options.createCluster()}}, false)
-	case d.q.store.termJumpsAfter(image.LastIndex()):
+	case d.q.transport.votes.termJumpsAfter(image.LastIndex()):
 		d.startBatch([]*call{{command: controller.TakeOver{SkipEpochs: true}}}, false)
 	default:
 		d.leading = true

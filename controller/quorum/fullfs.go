@@ -15,7 +15,7 @@ import (
 
 // fullFS is the file system under the Raft store, which makes writes wait while the disk is full. Pebble cannot
 // continue after a failed write, so it must not see ENOSPC. Waiting is rare, because the driver rejects commands before
-// the disk is full (Quorum.hasDiskSpace).
+// the disk is full (driver.hasDiskSpace).
 //
 // A failed sync is never retried: the kernel has already marked the pages clean, so a second sync would report success
 // for data that was not written.

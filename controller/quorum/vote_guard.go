@@ -239,10 +239,14 @@ const minTermJump = 10
 
 // termJumpsAfter reports whether the term has jumped since the entry with the given index, which is the last batch. The
 // log shows that to any later leader too, in case the first one fails before it commits a batch.
-func (s *store) termJumpsAfter(index uint64) bool {
+func (g *voteGuard) termJumpsAfter(index uint64) bool {
 	var entry raft.Log
 	var later uint64
-	for i, _ := s.LastIndex(); i >= index && s.GetLog(i, &entry) == nil; i-- {
+	for i, _ := g.q.store.LastIndex(); i >= max(index, 1); i-- {
+		if g.q.store.GetLog(i, &entry) != nil { // the rest is in the snapshot
+			list, _ := g.q.snapshots.List()
+			return len(list) > 0 && later > list[0].Term+minTermJump
+		}
 		if later > entry.Term+minTermJump {
 			return true
 		}

@@ -38,7 +38,7 @@ var (
 		"cli/kafkatools.call":    128,
 		"cli/kafkatools.given":   139,
 		"cmd/streambus.app":      183,
-		"controller.Machine":     101,
+		"controller.Machine":     102,
 		"link.Service":           161,
 		"link.source":            121,
 		"log.Log":                144,
