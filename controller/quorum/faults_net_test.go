@@ -208,6 +208,21 @@ func (n *faultyNetwork) setTurbulent(on bool) {
 	n.turbulent = on
 }
 
+// preemptedTransport pauses Raft's goroutines at random, as a busy scheduler does. In virtual time they would otherwise never
+// be overtaken between two reads of Raft's state.
+type preemptedTransport struct {
+	*transport
+	network *faultyNetwork
+}
+
+// EncodePeer is called while Raft builds each request and response.
+func (p preemptedTransport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
+	if p.network.chance(0.03) {
+		time.Sleep(p.network.duration(300 * time.Millisecond))
+	}
+	return p.transport.EncodePeer(id, address)
+}
+
 // slowStore delays Raft's disk operations: writes take a moment, reads sometimes do, and the disk can stall.
 type slowStore struct {
 	raftStore

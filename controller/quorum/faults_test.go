@@ -154,6 +154,7 @@ func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
 			o.wrapStore = func(s raftStore) raftStore {
 				return slowStore{s, r.network, func() time.Time { return time.Unix(0, h.stalled.Load()) }}
 			}
+			o.wrapTransport = func(t *transport) raft.Transport { return preemptedTransport{t, r.network} }
 			change(o)
 		}
 		r.hosts = append(r.hosts, h)

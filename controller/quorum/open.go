@@ -215,7 +215,11 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if q.options.wrapStore != nil {
 		store = q.options.wrapStore(store)
 	}
-	r, err := raft.NewRaft(config, q.fsm, store, store, q.snapshots, q.transport)
+	var transport raft.Transport = q.transport
+	if q.options.wrapTransport != nil {
+		transport = q.options.wrapTransport(q.transport)
+	}
+	r, err := raft.NewRaft(config, q.fsm, store, store, q.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}

@@ -84,9 +84,10 @@ type Options struct {
 	// OnBootstrapWait is called periodically while Open waits for the other initial voters. It may be nil.
 	OnBootstrapWait func()
 
-	process       uint64                    // nodeStatus.Process, which Open chooses
-	configureRaft func(*raft.Config)        // lets a test disable a Raft timer, to show that nothing waits for it
-	wrapStore     func(raftStore) raftStore // lets a test delay Raft's disk operations
+	process       uint64                          // nodeStatus.Process, which Open chooses
+	configureRaft func(*raft.Config)              // lets a test disable a Raft timer, to show that nothing waits for it
+	wrapStore     func(raftStore) raftStore       // lets a test delay Raft's disk operations
+	wrapTransport func(*transport) raft.Transport // and pause its goroutines
 }
 
 // raftStore is Raft's view of the store.

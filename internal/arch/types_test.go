@@ -49,7 +49,7 @@ var (
 		"broker.Options":            32,
 		"broker.Server":             47,
 		"broker.conn":               55,
-		"controller/quorum.Options": 32,
+		"controller/quorum.Options": 33,
 		"controller/quorum.Quorum":  31,
 		"health.NodeStatus":         32,
 		"log.Engine":                31,
