@@ -63,7 +63,7 @@ func openRestartingNodes(t *testing.T, change func(*Options)) (nodes []*restarti
 	leader = nodes[leaderOf(t, quorums).options.NodeID-1]
 	registerAs(t, leader.q, 9, 1)
 	mustCreate(t, leader.q, "before")
-	time.Sleep(time.Second)
+	time.Sleep(pingInterval * 4 / 3) // ends between two comparisons, so that none races with the test's next step
 	return slices.DeleteFunc(nodes, func(n *restartingNode) bool { return n == leader }), leader
 }
 

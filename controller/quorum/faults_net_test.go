@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -95,6 +96,7 @@ func (n *faultyNetwork) awaitRoute(r route, timeout <-chan time.Time) bool {
 		}
 		select {
 		case <-changed:
+			time.Sleep(n.duration(500 * time.Millisecond)) // each connection has its own retransmission timer
 		case <-timeout:
 			return false
 		case <-n.done:
@@ -228,6 +230,7 @@ type slowStore struct {
 	raftStore
 	network      *faultyNetwork
 	stalledUntil func() time.Time
+	off          *atomic.Bool // the host has lost power
 }
 
 func (s slowStore) sync() {
@@ -252,6 +255,8 @@ func (s slowStore) DeleteRange(low, high uint64) error {
 }
 
 func (s slowStore) SetUint64(key []byte, value uint64) error {
-	s.sync()
+	if s.sync(); s.off.Load() {
+		return nil // Raft does not wait for its fast path, which a planted bug enables, before the store is closed
+	}
 	return s.raftStore.SetUint64(key, value)
 }

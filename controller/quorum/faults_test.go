@@ -60,6 +60,7 @@ type faultHost struct {
 	address string
 	q       atomic.Pointer[Quorum] // nil while the host is down
 	stalled atomic.Int64           // until when, in Unix nanoseconds
+	off     *atomic.Bool           // of the current process
 }
 
 func (r *faultRun) report(format string, args ...any) {
@@ -151,8 +152,10 @@ func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
 			o.Logger = o.Logger.With("host", v.NodeID)
 			o.OnFenced = func(err error) { r.report("node %d has stopped: %v", v.NodeID, err) }
 			o.OnFatal = o.OnFenced
+			off := new(atomic.Bool)
+			h.off = off
 			o.wrapStore = func(s raftStore) raftStore {
-				return slowStore{s, r.network, func() time.Time { return time.Unix(0, h.stalled.Load()) }}
+				return slowStore{s, r.network, func() time.Time { return time.Unix(0, h.stalled.Load()) }, off}
 			}
 			o.wrapTransport = func(t *transport) raft.Transport { return preemptedTransport{t, r.network} }
 			change(o)
@@ -185,6 +188,7 @@ func (r *faultRun) powerOff(h *faultHost) {
 	}
 	r.network.set(routeRejecting, true, touching(h))
 	h.node.fs = h.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.rng.IntN(101), RNG: r.rng})
+	h.off.Store(true)
 	q.once.Do(func() { _ = q.close() })
 }
 
@@ -230,7 +234,7 @@ func (r *faultRun) injectFault() {
 			func(r route) bool { return r.to == h.node.id },
 			func(r route) bool { return touching(h)(r) && touching(other)(r) },
 		}[r.rng.IntN(5)]
-		switch r.rng.IntN(7) {
+		switch r.rng.IntN(9) {
 		case 0, 1:
 			r.network.set(routeHeld, false, match)
 		case 2, 3:
@@ -245,6 +249,15 @@ func (r *faultRun) injectFault() {
 		case 6:
 			if q := h.q.Load(); q != nil {
 				q.StepDown()
+			}
+		default: // a voter takes the leader for dead, which learns of its successor late
+			r.network.set(routeHeld, false, touching(h))
+			if q := other.q.Load(); q != nil {
+				q.transport.campaign(q.id)
+			}
+			r.observe(300 * time.Millisecond)
+			if h.q.Load() != nil {
+				r.network.set(routeOpen, false, touching(h))
 			}
 		}
 		r.observe([]time.Duration{300, 1200, 3000}[r.rng.IntN(3)] * time.Millisecond)
