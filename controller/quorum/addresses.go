@@ -134,7 +134,7 @@ func (m *membership) discoverAddresses() {
 	for _, address := range q.seedAddresses() {
 		configured = append(configured, probeTarget{-1, address})
 	}
-	for len(configured) > 0 && q.stream.pause(discoveryInterval) {
+	for len(configured) > 0 && q.leader.sleepWhile(func(l leadership) bool { return l.known }) && q.stream.pause(discoveryInterval) {
 		if _, _, known := q.Leader(); known || !q.hasRaftState() {
 			continue
 		}

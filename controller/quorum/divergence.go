@@ -234,7 +234,7 @@ func (d *divergence) fingerprintAt(index uint64) fingerprint {
 		var entry raft.Log
 		return q.store.GetLog(index, &entry) == nil && entry.Type == raft.LogCommand
 	}
-	if reached, _ := q.fsm.position(); index > reached && (!q.leader.isActiveController() || isBatch() || !q.confirmations.await()) {
+	if reached, _ := q.fsm.position(); index > reached && (!q.leader.isActiveController() || isBatch() || !q.confirmations.confirmLeadership()) {
 		return fingerprint{}
 	}
 	return q.fsm.recent.fingerprintAt(index)

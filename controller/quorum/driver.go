@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"errors"
+	"slices"
 	"syscall"
 	"time"
 
@@ -528,8 +529,12 @@ func (d *driver) failCalls(b *callBatch, err error) {
 // that first: an acknowledged heartbeat gives the broker a lease, and a deposed controller could otherwise renew the
 // lease of a broker that its successor is about to fence.
 func (d *driver) completeCalls(b *callBatch, index uint64) {
+	confirm := d.q.confirmations.awaitShared
+	if image := d.q.fsm.image.Load(); slices.ContainsFunc(b.calls, func(c *call) bool { return !changesNothing(c.command, image) }) {
+		confirm = d.q.confirmations.confirmLeadership // a client may be waiting
+	}
 	d.q.spawn(func() {
-		if len(b.events) == 0 && !d.q.confirmations.await() {
+		if len(b.events) == 0 && !confirm() {
 			d.failCalls(b, errRetry)
 			return
 		}

@@ -100,7 +100,7 @@ func (e *elections) run() {
 		stableSince time.Time
 		attempts    int
 	)
-	for q.stream.pause(electionPoll) {
+	for e.pause() {
 		hasLeader := e.hasLeader()
 		if _, _, known := q.Leader(); known != hasLeader && q.follower.view.Load() == nil {
 			q.driver.wake() // Raft sends no observation when a leader falls silent or resumes
@@ -127,6 +127,33 @@ func (e *elections) run() {
 		stableSince = time.Time{}
 		attempts++
 	}
+}
+
+// pause waits until the rules may have to be applied again, and returns false if the quorum closes first.
+//
+// It polls only while a member has no leader. A known leader is lost either when it has been silent for the fetch
+// timeout, which is a known time, or through an event that the driver passes to the leaderTracker. In case the driver is
+// blocked, a pause lasts at most a quarter of the fetch timeout.
+func (e *elections) pause() bool {
+	q := e.q
+	leader, changed := q.leader.watch()
+	fetch := q.options.Timeouts.withDefaults().Fetch
+	wait := fetch / 4
+	switch {
+	case q.follower.view.Load() != nil: // a metadata follower takes no part in elections
+	case !leader.known || !e.hasLeader():
+		return q.stream.pause(electionPoll)
+	case !leader.leading:
+		wait = min(wait, fetch-time.Since(q.transport.lastContact()))
+	}
+	timer := time.NewTimer(max(wait, electionPoll))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-changed:
+	case <-q.closing:
+	}
+	return !q.stream.isClosing()
 }
 
 // shouldCampaign implements rules 2 and 3. stable is how long the term has not changed. A voter does not campaign if

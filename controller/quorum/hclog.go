@@ -34,6 +34,10 @@ var peerFailures = map[string]bool{
 	"peer has newer term, stopping replication": true,
 }
 
+// noMembers is Raft's warning on a node that is not a member. That is the normal state of a metadata follower, and a
+// node that cannot join reports why.
+const noMembers = "no known peers, aborting election"
+
 func newRaftLogger(l *slog.Logger, repeats *repeatLimiter, stopping func() bool) hclog.Logger {
 	return &raftLogger{slog: l.With("component", "raft"), repeats: repeats, stopping: stopping}
 }
@@ -54,7 +58,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if peerFailures[msg] {
 		to = min(to, slog.LevelWarn)
 	}
-	if l.stopping() {
+	if l.stopping() || msg == noMembers {
 		to = slog.LevelDebug
 	}
 	if !l.slog.Enabled(context.Background(), to) {

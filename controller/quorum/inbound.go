@@ -33,12 +33,6 @@ func (i *inboundConns) remove(c *inboundConn) {
 	delete(i.conns, c)
 }
 
-func (i *inboundConns) count() int {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return len(i.conns)
-}
-
 func (i *inboundConns) list() []*inboundConn {
 	i.mu.Lock()
 	defer i.mu.Unlock()

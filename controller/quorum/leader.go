@@ -88,6 +88,21 @@ func (t *leaderTracker) awaitReady(ctx context.Context) error {
 	}
 }
 
+// sleepWhile waits for as long as idle holds for the leader. It returns false if the quorum closes first.
+func (t *leaderTracker) sleepWhile(idle func(leadership) bool) bool {
+	for {
+		leader, changed := t.watch()
+		if !idle(leader) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-t.q.closing:
+			return false
+		}
+	}
+}
+
 // awaitChange waits until changed is closed. It returns an error if ctx ends, the quorum closes or the store has failed first.
 func (t *leaderTracker) awaitChange(ctx context.Context, changed <-chan struct{}) error {
 	select {

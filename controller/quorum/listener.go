@@ -72,7 +72,8 @@ func newStream(q *Quorum) *stream {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
 		standby: &standby{
-			q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{},
+			changed: make(chan struct{}, 1),
+			q:       q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{},
 			slowFencing: map[raft.ServerID]bool{}, notListening: map[raft.ServerID]bool{},
 		},
 		ctx: ctx, cancel: cancel, session: o.Defaults.Session(), noFastFencing: o.NoFastFencing,

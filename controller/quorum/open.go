@@ -21,8 +21,8 @@ import (
 
 // Raft's settings, which are the same for a quorum of one and of five.
 const (
-	// commitTimeout is also how often an idle leader writes to each follower: 5 ms would cost a tenth of a core for two
-	// followers. driver.announceCommit notifies them of commits sooner.
+	// commitTimeout is also how often an idle leader prepares a request for each follower, which idlePipeline usually
+	// drops. driver.announceCommit notifies them of commits sooner.
 	commitTimeout = 50 * time.Millisecond
 
 	snapshotInterval  = 30 * time.Second
@@ -202,6 +202,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	votes := &voteGuard{q: q, active: q.hasRaftState()}
 	q.transport = newTransport(q.stream, q, votes, config.Logger)
 	q.store.synced = q.transport.electionTimeout.observeSync
+	q.store.configured = q.stream.standby.membersChanged
 	if err := errors.Join(q.bootstrapper.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
 	}

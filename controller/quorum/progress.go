@@ -14,6 +14,7 @@ type progress struct {
 	now       func() time.Time
 	lastIndex func() uint64 // index of this node's last entry
 	members   map[raft.ServerID]memberProgress
+	responded chan struct{} // closed by the next response; nil if no confirmation is waiting
 }
 
 type memberProgress struct {
@@ -23,6 +24,7 @@ type memberProgress struct {
 	caughtUp      time.Time // when it last had the leader's whole log
 	ackedSendTime time.Time // when the newest request that it has responded to was sent
 	failed        bool      // a request has failed since the last response
+	lastFailure   time.Time
 }
 
 // record records a member's response. sent is when the request was sent. A member that responds with a higher term no
@@ -55,6 +57,20 @@ func (p *progress) record(id raft.ServerID, sent time.Time, req *raft.AppendEntr
 		m.caughtUp = now
 	}
 	p.members[id] = m
+	if p.responded != nil {
+		close(p.responded)
+		p.responded = nil
+	}
+}
+
+// nextResponse returns a channel that is closed when a member has next accepted a request.
+func (p *progress) nextResponse() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.responded == nil {
+		p.responded = make(chan struct{})
+	}
+	return p.responded
 }
 
 func (p *progress) recordFailure(id raft.ServerID) {
@@ -62,6 +78,7 @@ func (p *progress) recordFailure(id raft.ServerID) {
 	defer p.mu.Unlock()
 	if m, ok := p.members[id]; ok {
 		m.failed = true
+		m.lastFailure = p.now()
 		p.members[id] = m
 	}
 }

@@ -31,7 +31,8 @@ import (
 )
 
 const (
-	membershipPoll = 100 * time.Millisecond
+	membershipPoll     = 100 * time.Millisecond
+	idleMembershipPoll = 2 * time.Second
 
 	pingInterval = time.Second
 	// followerPingInterval is for brokers that are not members (tree.go), of which there may be thousands.
@@ -50,6 +51,7 @@ const (
 type standby struct {
 	q            *Quorum
 	reachability reachability
+	changed      chan struct{} // signalled by membersChanged
 
 	mu           sync.Mutex
 	links        map[raft.ServerID]*link
@@ -105,9 +107,36 @@ func (s *standby) run() {
 				q.spawn(func() { s.maintain(ctx, t) })
 			}
 		}
-		if !q.stream.pause(membershipPoll) {
+		if !s.awaitMembers() {
 			return
 		}
+	}
+}
+
+// awaitMembers waits until the members may have changed, and returns false if the quorum closes first. Raft has no
+// event for that. So a node polls while it has no leader, and otherwise waits for membersChanged. That precedes
+// Raft's adoption of the change, hence the pause after it, and the rare poll in case the pause was too short.
+func (s *standby) awaitMembers() bool {
+	q := s.q
+	if leader, changed := q.leader.watch(); leader.known {
+		timer := time.NewTimer(idleMembershipPoll)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+			return true
+		case <-s.changed:
+		case <-changed:
+		case <-q.closing:
+		}
+	}
+	return q.stream.pause(membershipPoll)
+}
+
+// membersChanged is called when this node has received a list of members that may be new.
+func (s *standby) membersChanged() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ type store struct {
 	synced func(time.Duration)
 	// truncating is called with the first index of a suffix that is about to be deleted. It may be nil.
 	truncating func(from uint64)
+	// configured is called after an entry with a Raft configuration was stored. It may be nil.
+	configured func()
 
 	mu          sync.Mutex
 	first, last uint64 // indexes of the log; 0 if it is empty
@@ -204,6 +207,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 		s.must(b.Set(logKey(l.Index), buf, nil))
 	}
 	commitBatch(s, b)
+	if s.configured != nil && slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
+		s.configured()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.first == 0 {

@@ -157,7 +157,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	return gatedPipeline{t.progress.pipeline(id, p), &t.gate, id, target}, nil
+	return gatedPipeline{t.withoutRepeats(id, t.progress.pipeline(id, p)), &t.gate, id, target}, nil
 }
 
 // AppendEntries implements raft.Transport.

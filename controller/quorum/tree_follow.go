@@ -68,9 +68,15 @@ func (f *follower) acceptView(body []byte) bool {
 }
 
 func (f *follower) setView(v *view) {
-	f.view.Store(v)
+	old := f.view.Swap(v)
 	f.sourceLost.Store(false)
-	f.q.driver.wake()
+	same := old != nil && v != nil && old.rolesKnown == v.rolesKnown && slices.Equal(old.members, v.members)
+	if !same {
+		f.q.stream.standby.membersChanged()
+	}
+	if !same || old.leader != v.leader || !f.q.leader.isReady() {
+		f.q.driver.wake()
+	}
 }
 
 // behind reports whether this node lacks a batch that it knows to be committed.

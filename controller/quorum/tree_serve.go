@@ -19,7 +19,8 @@ const (
 )
 
 const (
-	viewInterval = 250 * time.Millisecond
+	// viewInterval is how often a source repeats its view, to show that it works. It sends a new leader at once.
+	viewInterval = sourceTimeout / 4
 	// Limits of recentBatches. A follower that is further behind gets a snapshot.
 	maxRecentBytes   = 8 << 20
 	maxRecentBatches = 4096

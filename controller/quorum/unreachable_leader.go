@@ -62,11 +62,19 @@ func (r *reachability) poll(responds func(raft.ServerID) bool, limit int) (cutOf
 	return cutOff
 }
 
+func (r *reachability) reset() { r.poll(func(raft.ServerID) bool { return false }, 0) }
+
 // resignIfUnreachable transfers the leadership whenever a majority cannot connect to this node, until the quorum
 // closes.
 func (s *standby) resignIfUnreachable() {
 	q := s.q
+	follows := func(l leadership) bool { return l.known && l.id != q.options.NodeID }
 	for q.stream.pause(reachabilityPoll) {
+		if leader, _ := q.leader.watch(); follows(leader) {
+			s.reachability.reset()
+			q.leader.sleepWhile(follows)
+			continue
+		}
 		responding := map[raft.ServerID]bool{}
 		voters := votersOf(q.servers())
 		if q.raft.Load().State() == raft.Leader {
@@ -79,8 +87,7 @@ func (s *standby) resignIfUnreachable() {
 		if cutOff > len(voters)/2 {
 			q.options.Logger.Warn("other voters cannot connect to the active controller, transferring leadership", "address", q.options.Advertise)
 			q.StepDown()
-			// Reset the counts, so that a failed transfer is retried only after the same wait.
-			s.reachability.poll(func(raft.ServerID) bool { return false }, 0)
+			s.reachability.reset() // so that a failed transfer is retried only after the same wait
 		}
 	}
 }
