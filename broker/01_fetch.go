@@ -57,6 +57,7 @@ func handleFetch(s *Server, r *request) {
 	}
 	if contact := f.session.followerSession; contact != nil {
 		contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), r.conn.ctx.Done())
+		f.idleFollower = len(req.Topics) == 0 && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagIdle)
 	}
 	r.releaseFrame()
 	f.respondOrWait()

@@ -19,10 +19,19 @@ type parkedFollower struct {
 }
 
 func openParkedFollower(t *testing.T) *parkedFollower {
-	b := startBroker(t, keepingISR(), withConfig("replica.lag.time.max.ms=3600000", "log.flush.policy=always"))
+	f := openFollower(t, parkedPartitions)
+	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
+	if n := f.session().parking.parked; n != parkedPartitions {
+		t.Fatalf("%d partitions are parked", n)
+	}
+	return f
+}
+
+func openFollower(t *testing.T, partitions int, options ...brokerOption) *parkedFollower {
+	b := startBroker(t, append(options, keepingISR(), withConfig("replica.lag.time.max.ms=3600000", "log.flush.policy=always"))...)
 	b.addBroker(2, false, plaintext("other", 9092))
 	create := controller.CreateTopic{Name: "t", NumPartitions: -1, ReplicationFactor: -1}
-	for n := range parkedPartitions {
+	for n := range partitions {
 		create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(n), Brokers: []int32{1, 2}})
 	}
 	result, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
@@ -31,7 +40,7 @@ func openParkedFollower(t *testing.T) *parkedFollower {
 	f := &parkedFollower{parkedSession: parkedSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
 	f.topic, _ = b.quorum.Image().Topic("t")
 	req := f.fetch(0)
-	for n := range int32(parkedPartitions) {
+	for n := range int32(partitions) {
 		addFetch(req, "t", f.topic.ID, n, 0)
 	}
 	opened := roundTrip[*kmsg.FetchResponse](f.c, req)
@@ -40,10 +49,6 @@ func openParkedFollower(t *testing.T) *parkedFollower {
 	}
 	if !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagPipelined) {
 		t.Fatal("the leader does not offer pipelining")
-	}
-	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
-	if n := f.session().parking.parked; n != parkedPartitions {
-		t.Fatalf("%d partitions are parked", n)
 	}
 	return f
 }

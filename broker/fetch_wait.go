@@ -36,6 +36,7 @@ type fetch struct {
 	near               func(int32) bool
 	wantsHighWatermark bool // the follower also waits for a high watermark to advance
 	reportOnly         bool // the fetch only reports the follower's positions, and gets no records; see kafkaproto.TagPipelined
+	idleFollower       bool // see kafkaproto.TagIdle
 	minBytes           int
 	maxBytes           int
 	maxWait            time.Duration
@@ -51,6 +52,7 @@ type fetch struct {
 	waiter    *partition.Waiter
 	waiting   []*partition.Partition
 	timer     env.Timer
+	dueAt     time.Time // the end of maxWait, if holdIfIdle has postponed the timer
 }
 
 // respondOrWait completes the fetch immediately, or turns it into a delayed fetch. The caller holds mu.
@@ -80,7 +82,27 @@ func (f *fetch) respondOrWait() {
 		f.finish(false)
 		return
 	}
+	if f.idleFollower {
+		f.holdIfIdle()
+	}
 	f.releaseReads()
+}
+
+// holdIfIdle postpones the timer of a follower's fetch if only the waiter can announce anything that the follower needs.
+// partition/fetch_idle.go explains why that delays nothing. It follows the readAll that has registered the waiter.
+func (f *fetch) holdIfIdle() {
+	if deferred := &f.session.parking.deferred; len(deferred[0])+len(deferred[1]) > 0 {
+		return // a parked partition has an offset to send, or records that are not committed
+	}
+	for p := f.session.first; p != nil; p = p.next {
+		if r := &p.result; !p.idle(false) || r.HighWatermark < p.offset {
+			return
+		}
+	}
+	if wait := f.s.partitions.IdleFetchWait(f.session.followerSession); wait > f.maxWait {
+		f.dueAt = f.s.env.Clock.Now().Add(f.maxWait)
+		f.timer.Reset(wait)
+	}
 }
 
 // newWaiter returns a waiter for the events that matter to this client. A consumer waits for the high watermark. A
@@ -113,6 +135,10 @@ func (f *fetch) readAgain() {
 		return
 	}
 	f.releaseReads()
+	if !f.dueAt.IsZero() { // the fetch is no longer idle: its records may be below min.bytes, or throttled
+		f.timer.Reset(max(f.dueAt.Sub(f.s.env.Clock.Now()), 0))
+		f.dueAt = time.Time{}
+	}
 }
 
 // mayComplete returns false if readAll would copy diskless records only to find that they are less than min.bytes. It

@@ -49,6 +49,10 @@ const TagRelaxed = 10007
 // durable records.
 const TagSyncRequired = 10008
 
+// TagIdle is a field of a follower's Fetch request as a whole, without a value: the follower has nothing to report. If the leader has
+// nothing to send either, it may wait for up to 2.5 s instead of the request's maximum.
+const TagIdle = 10009
+
 // FlushedEnd returns a follower's flushed offset in a partition, or -1 if it reports none. allFlushed is whether its
 // request has TagAllFlushed.
 //

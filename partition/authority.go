@@ -39,7 +39,7 @@ type authorityChecker struct {
 	// contactTimeout is how long a fetch counts as evidence that a follower still follows. It is 3/4 of a session
 	// timeout, so that a leader that loses contact with all other nodes at once stops before the controller replaces
 	// it. But it is at least three times replica.fetch.wait.max.ms, because an idle follower fetches only once per that
-	// interval.
+	// interval from a leader without a lease. fetch_idle.go has the longer wait at a leader with one.
 	contactTimeout time.Duration
 
 	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it

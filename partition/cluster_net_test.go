@@ -15,6 +15,8 @@ import (
 
 // fakeNet delays and drops messages. Node 0 is the controller.
 type fakeNet struct {
+	idleFetches atomic.Int64 // requests with kafkaproto.TagIdle
+
 	mu       sync.Mutex
 	rng      *rand.Rand
 	isolated [4]bool // isolated from all other nodes
@@ -90,6 +92,9 @@ func (f *fakeNet) fate() (delay time.Duration, lost bool) {
 }
 
 func (f *fakeNet) count(req *kmsg.FetchRequest) {
+	if kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagIdle) {
+		f.idleFetches.Add(1)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fetches++

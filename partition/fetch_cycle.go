@@ -418,6 +418,9 @@ func (fc *fetchCycle) request(now time.Time) (req *kmsg.FetchRequest, early bool
 	req.SessionID, req.SessionEpoch = fc.session, fc.sessionEpoch
 	if fc.inFlight+fc.staleInFlight == 0 {
 		req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
+		if s.marksIdle && !full && len(topics.list) == 0 {
+			req.UnknownTags.Set(kafkaproto.TagIdle, nil)
+		}
 	}
 	if fc.pipelined && fc.inFlight > 0 {
 		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)

@@ -67,6 +67,7 @@ type replicaSettings struct {
 	servesConsumers bool          // replica.selector.class
 	// defersFetches enables fetchDeferral. A follower that serves consumers needs a waiting fetch for each high watermark.
 	defersFetches bool
+	marksIdle     bool        // see marksIdleFetches
 	cpuBusy       func() bool // Options.CPUBusy
 }
 
@@ -80,6 +81,7 @@ func readReplicaSettings(c *config.Config, cpuBusy func() bool) replicaSettings 
 		backoff:         c.Duration("replica.fetch.backoff.ms"),
 		servesConsumers: config.ReadsByRack(c),
 		defersFetches:   c.Bool("log.flush.pacing.enable") && !config.ReadsByRack(c),
+		marksIdle:       marksIdleFetches(c),
 		cpuBusy:         cpuBusy,
 	}
 }

@@ -1,0 +1,51 @@
+package partition
+
+// Idle fetches
+//
+// A fetch that waits for replica.fetch.wait.max.ms costs both nodes two wake-ups per second, for each of up to hundreds
+// of peers. So a follower marks a request that reports nothing (kafkaproto.TagIdle), and the leader holds it for longer
+// if the follower has every offset, and all of its records are committed (broker/fetch_wait.go). The leader releases
+// all such requests at once, which takes one wake-up. Nothing waits for that response:
+//
+//   - Records, a new log start offset and a change of leader wake the fetch, whatever its timer. The high watermark is
+//     at the log end offset and known to the follower, so it cannot advance without records.
+//   - A follower with something to report sends a second request, which completes the waiting one.
+//   - A fetch with a partition outside the ISR is not held, so the ISR expands as soon as it otherwise would.
+//   - A follower at the log end offset never leaves the ISR. After the next record, its lag counts from the leader's last
+//     read, so a fetch is held for at most an eighth of replica.lag.time.max.ms, like a parked partition.
+//   - The follower's request timeout is unchanged, and so is its detection of a leader that hangs.
+//
+// Fetches are also the evidence of a leader without a lease (replication.Authority). Older evidence can only make it
+// reject writes, never accept them. To avoid that too, IdleFetchWait holds no fetch without a lease that outlasts it,
+// or on a slow network. A lease can be suspended at any moment, however, so the evidence always stays younger than
+// contactTimeout: a fetch is held for at most two thirds of it.
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/config"
+)
+
+// maxIdleFetchWait is part of the definition of kafkaproto.TagIdle. It is below leaderResponseGrace.
+const maxIdleFetchWait = 2500 * time.Millisecond
+
+// marksIdleFetches reports whether a follower's request timeout leaves ample room for maxIdleFetchWait.
+func marksIdleFetches(c *config.Config) bool {
+	return c.Duration("replica.socket.timeout.ms") >= 2*maxIdleFetchWait
+}
+
+// IdleFetchWait returns how long this leader may hold an idle fetch that has just arrived in session s. It returns
+// zero if the fetch must not wait for longer than it has requested.
+func (m *Manager) IdleFetchWait(s *FollowerSession) time.Duration {
+	period := min(maxIdleFetchWait, m.authority.contactTimeout*2/3, m.replica.lag/8)
+	now := m.now()
+	followed, open := s.followedUntil()
+	if roundTrip := now.Sub(followed); !open || roundTrip >= period/10 {
+		return 0
+	}
+	wait := period - m.elapsed()%period
+	if m.lease != nil && m.lease().Before(now.Add(wait+period/2)) {
+		return 0
+	}
+	return wait
+}
