@@ -319,6 +319,11 @@ bench-diskless: build ## Compare diskless and ordinary topics on three nodes wit
 	@go build -o bin/ ./bench/compare
 	@exec bin/compare -diskless='$(or $(ROWS),ordinary|tiered|direct|gateway)' -warm-up=14s -duration=20s -streambus='$(BIN)' $(ARGS)
 
+.PHONY: bench-cluster
+bench-cluster: build ## Put 10 and 100 nodes through faults and operations, verify their records, and print the costs per node (NODES=10,100)
+	@go build -o bin/ ./bench/compare
+	@exec bin/compare -nodes='$(or $(NODES),10,100)' -streambus='$(BIN)' $(ARGS)
+
 .PHONY: bench-targets
 bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .

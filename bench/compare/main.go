@@ -7,7 +7,8 @@
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
 // suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the README);
-// for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go.
+// for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go; for -nodes (`make bench-cluster`)
+// many_nodes.go.
 package main
 
 import (
@@ -61,6 +62,7 @@ func main() {
 	var subjects string
 	targets := flag.Bool("targets", false, "go through the figures that StreamBus is to reach; what follows marked so belongs to it")
 	growth := flag.String("growth", "", "print how costs grow with the causes that this regular expression finds, of "+strings.Join(causeNames(), ", "))
+	nodes := flag.String("nodes", "", "put clusters of these comma-separated sizes through faults and operations, and print the costs per node")
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
 	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka and the ceilings")
@@ -106,6 +108,8 @@ func main() {
 		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir)
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)
+	case *nodes != "":
+		err = s.manyNodes(ctx, *nodes, fullManyNodesPlan)
 	case diskless.rows != "":
 		err = s.diskless(ctx, diskless, plan.rowTimeout)
 	case *targets:

@@ -294,7 +294,7 @@ func (r *running) await(ctx context.Context) error {
 		case <-r.ended:
 			text, _ := os.ReadFile(filepath.Join(r.place.dir, "log"))
 			return errors.Join(fmt.Errorf("exited unexpectedly: %s", text), os.RemoveAll(r.place.dir))
-		case <-time.After(2 * time.Millisecond):
+		case <-time.After(max(2*time.Millisecond, time.Since(r.started)/50)): // many nodes may be starting
 		}
 	}
 }
