@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testwait"
@@ -84,6 +85,32 @@ func TestNewPartialRequestOvertakesStalledOnes(t *testing.T) {
 		testwait.Until(t, fmt.Sprint("waiter ", i, " is served"), func() bool { return len(queued[i]) == 1 })
 		(<-queued[i]).Release()
 	}
+}
+
+func TestManyPrincipalsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Pool{Limit: 800}
+		holders := make([]Holder, 3*candidates)
+		held := []*Lease{take(t, p, new(Holder), false, 400), take(t, p, new(Holder), false, 400)}
+		granted := make(chan *Lease, 2*len(holders))
+		for i := range 2 * len(holders) {
+			go func() {
+				l := p.Lease(&holders[i/2], false)
+				l.Await(t.Context(), 400)
+				granted <- &l
+			}()
+			synctest.Wait()
+		}
+		for i := range 2 * len(holders) {
+			held[i].Release()
+			if held = append(held, <-granted); held[i+2].holder != &holders[i%len(holders)] {
+				t.Fatalf("grant %d is out of turn", i)
+			}
+		}
+		if len(p.completeQueue.principals) != 0 {
+			t.Error("principals without waiters remain")
+		}
+	})
 }
 
 func TestGrowingLeasesNeverDeadlock(t *testing.T) {

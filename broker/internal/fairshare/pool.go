@@ -7,7 +7,6 @@ package fairshare
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -27,7 +26,8 @@ func (h *Holder) Bytes() int64 { return h.bytes.Load() }
 //   - A request larger than half of the pool takes the single oversize slot instead.
 //
 // Waiters therefore hold at most a quarter, need at most a half, and may use three quarters, so they cannot deadlock.
-// The waiter whose principal holds the fewest bytes is served first.
+// The waiter whose principal holds the fewest bytes is served first (see queue). The work for a grant or a release does not depend on the
+// number of waiters.
 type Pool struct {
 	Limit int64
 
@@ -112,7 +112,7 @@ func (l *Lease) Await(ctx context.Context, size int64) bool {
 	w := &waiter{Lease: *l, size: size, granted: make(chan struct{})}
 	defer func() { *l = w.Lease }()
 	p.mu.Lock()
-	q.waiters = append(q.waiters, w)
+	q.push(w)
 	p.waiters.Add(1) // before grant reads the counts: a concurrent release either is seen there, or sees this waiter
 	p.grant()
 	p.mu.Unlock()
@@ -195,48 +195,13 @@ func (p *Pool) grant() {
 }
 
 func (p *Pool) admit(q *queue, w *waiter) {
-	q.newestNext = w.partial && !q.newestNext
-	q.last = w.holder
+	q.served(w)
 	p.remove(q, w)
 	close(w.granted)
 }
 
 func (p *Pool) remove(q *queue, w *waiter) {
-	if i := slices.Index(q.waiters, w); i >= 0 {
-		q.waiters = slices.Delete(q.waiters, i, i+1)
+	if q.remove(w) {
 		p.waiters.Add(-1)
 	}
-}
-
-type waiter struct {
-	Lease
-	size    int64
-	granted chan struct{}
-}
-
-func (w *waiter) missing() int64 { return w.size - w.bytes }
-
-// queue holds waiters in order of arrival. Partial requests are taken alternately from both ends: if a network fault
-// has stalled a thousand clients, a new one need not wait until each of them has been granted memory and timed out.
-type queue struct {
-	waiters    []*waiter
-	newestNext bool
-	last       *Holder // the principal served last, which loses a tie
-}
-
-// next returns the waiter to serve, or nil.
-func (q *queue) next() (best *waiter) {
-	for _, w := range q.waiters {
-		switch {
-		case best == nil:
-			best = w
-		case w.holder == best.holder:
-			if q.newestNext {
-				best = w
-			}
-		case w.holder.Bytes() < best.holder.Bytes(), w.holder.Bytes() == best.holder.Bytes() && best.holder == q.last:
-			best = w
-		}
-	}
-	return best
 }
