@@ -19,15 +19,7 @@ import (
 // that are not batches.
 func (l *Log) Append(a Append) (Appended, error) {
 	e := l.e
-	privileged := a.usesReserve(l)
-	writable := func() error { return e.disk.admits(privileged) }
-	err := writable()
-	if err == nil && a.NoWait {
-		e.flow.inFlight.Add(int64(len(a.Data)))
-	} else if err == nil {
-		err = e.flow.admit(len(a.Data), writable)
-	}
-	if err != nil {
+	if err := e.flow.admit(&a, a.usesReserve(l)); err != nil {
 		if a.Origin == OriginClient && !a.Follower {
 			l.Refused(a.Data)
 		}

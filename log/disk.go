@@ -113,7 +113,7 @@ func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 	wasExhausted := d.exhausted.Swap(exhausted)
 	wasFull := d.full.Swap(full)
 	if wasFull != full || wasExhausted != exhausted {
-		d.e.flow.wakeAll() // appends that wait for a seal must fail now: there may be no seal while the disk is full
+		d.e.flow.rejectWaiters() // appends that wait for a seal must fail now: there may be no seal while the disk is full
 	}
 	if report := d.e.opts.Events.Full; report != nil && wasFull != full {
 		report(full, free)

@@ -64,7 +64,7 @@
 //
 //	API             engine, log, admin, types, errors, tune, deprecated
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
-//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
+//	Writing         append, flow* (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       state, epochs, producers*, transactions, repair*
 //	Files           frame, control, position (formats), scan, file_table, file_list, recycle

@@ -133,7 +133,7 @@ func Open(o Options) (*Engine, error) {
 	e.background.init(e)
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
-	e.flow.init(o.UnsealedMaxBytes)
+	e.flow.init(&o, e.disk.admits)
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.compact.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
@@ -183,7 +183,7 @@ func (e *Engine) Close() error {
 	e.maintenance.close()
 	e.pushHighWatermarks()
 	e.queue.close(asStorageError(ErrClosed))
-	e.flow.wakeAll()
+	e.flow.rejectWaiters()
 	<-e.write.stopped
 	e.write.finish()
 	e.seal.close()
@@ -238,7 +238,7 @@ func (e *Engine) fail(cause error) {
 		return
 	}
 	close(e.failedNow)
-	e.flow.wakeAll()
+	e.flow.rejectWaiters()
 	// This runs on another goroutine, because the caller may hold a log's lock.
 	go func() {
 		e.sync.wakeWaiters()

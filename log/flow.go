@@ -1,84 +1,188 @@
 package log
 
+// Back-pressure
+//
+// All logs of a directory share the write queue and each sync, so a flood of appends delays all other appends in two ways: they wait
+// for admission behind it, and then for a sync of its data. flow bounds both:
+//
+//   - Priority. Appends of followers and coordinators have a queue of their own, which is served first, and limits that are half again as
+//     large. Producers still progress beside saturating followers, because each sync releases about half of the admitted bytes.
+//   - Overtaking. While a class has no capacity, its small appends skip the queue, within an allowance of a quarter of the window
+//     (resources.Overtaking). The allowance is renewed only when the class has capacity, so it cannot starve the queue.
+//   - The window. The admitted bytes are limited to what the disk syncs in a short time (flowWindow).
+//
+// Each queue is FIFO, and a release wakes only the appends that it admits.
+
 import (
+	"container/list"
 	"sync"
 	"sync/atomic"
-)
+	"time"
 
-// maxInFlight is how many bytes may be admitted and not yet written. With FlushAlways, bytes that are not yet synced count too.
-const maxInFlight = 64 << 20
+	"github.com/streambus/streambus/internal/resources"
+)
 
 // minQueued is how many bytes may be admitted and not yet written when the disk is nearly full.
 const minQueued = 2 << 20
 
+// flowClass is the priority of an append. The lowest value is served first.
+type flowClass int
+
+const (
+	flowPriority flowClass = iota
+	flowProducer
+	numFlowClasses
+)
+
 // flow is the engine's back-pressure. Appends wait for its capacity before they take any lock.
 type flow struct {
+	usable      func(usesReserve bool) error
 	maxUnsealed int64
-	maxQueued   atomic.Int64 // limit of inFlight
+	maxQueued   atomic.Int64 // limit of inFlight, for the free disk space
+	window      flowWindow   // limit of inFlight + unsynced
 	inFlight    atomic.Int64 // admitted, not yet written
 	unsynced    atomic.Int64 // written with FlushAlways, not yet synced
 	unsealed    atomic.Int64 // in files that are not sealed, the active one included
-	waiters     atomic.Int32
-	mu          sync.Mutex
-	cond        sync.Cond
+
+	// congested is set while an append waits, or an allowance is partly used. Otherwise neither admission nor release takes mu.
+	congested atomic.Bool
+	mu        sync.Mutex
+	queues    [numFlowClasses]list.List // of *flowWaiter
+	overtaken [numFlowClasses]int64     // bytes
 }
 
-func (f *flow) init(maxUnsealed int64) {
-	f.maxUnsealed = maxUnsealed
-	f.maxQueued.Store(maxInFlight)
-	f.cond.L = &f.mu
+type flowWaiter struct {
+	bytes       int64
+	usesReserve bool
+	result      chan error
+}
+
+func (f *flow) init(o *Options, usable func(usesReserve bool) error) {
+	f.usable = usable
+	f.maxUnsealed = o.UnsealedMaxBytes
+	f.window.init(o.RecentBytes)
+	f.maxQueued.Store(f.window.max)
 }
 
 // limitQueued keeps admitted appends from reaching far into the reserve. headroom is the free space above it.
-func (f *flow) limitQueued(headroom int64) { f.maxQueued.Store(max(headroom/2, minQueued)) }
+func (f *flow) limitQueued(headroom int64) {
+	f.maxQueued.Store(max(headroom/2, minQueued))
+	f.wake()
+}
 
 // hasCapacity reports whether another append may be admitted. It ignores the size of that append, so a request that is
 // larger than a limit is still admitted when the engine is idle.
-func (f *flow) hasCapacity() bool {
-	queued := f.inFlight.Load()
-	return queued < f.maxQueued.Load() && queued+f.unsynced.Load() < maxInFlight && f.unsealed.Load() < f.maxUnsealed
-}
-
-// admit waits for capacity, and counts n bytes as in flight. It stops waiting when usable returns an error.
-func (f *flow) admit(n int, usable func() error) error {
-	if !f.hasCapacity() {
-		if err := f.wait(usable); err != nil {
-			return err
-		}
+func (f *flow) hasCapacity(class flowClass) bool {
+	window := f.window.bytes.Load()
+	maxQueued := f.maxQueued.Load()
+	if class == flowPriority {
+		window += window / 2
+		maxQueued += maxQueued / 2
 	}
-	f.inFlight.Add(int64(n))
-	return nil
+	queued := f.inFlight.Load()
+	return queued < maxQueued && queued+f.unsynced.Load() < window && f.unsealed.Load() < f.maxUnsealed
 }
 
-func (f *flow) wait(usable func() error) error {
-	f.waiters.Add(1)
-	defer f.waiters.Add(-1)
+// admit waits until the append may be queued, and counts its bytes as in flight. It stops waiting when the engine rejects such appends.
+func (f *flow) admit(a *Append, usesReserve bool) error {
+	if err := f.usable(usesReserve); err != nil {
+		return err
+	}
+	n, class := int64(len(a.Data)), flowProducer
+	if a.Priority || a.Origin == OriginCoordinator {
+		class = flowPriority
+	}
+	if a.NoWait || !f.congested.Load() && f.hasCapacity(class) {
+		f.inFlight.Add(n)
+		return nil
+	}
+	w, err := f.overtakeOrEnqueue(class, n, max(n, int64(a.Backlog)), usesReserve)
+	if w == nil {
+		return err
+	}
+	return <-w.result
+}
+
+// overtakeOrEnqueue returns nil if the append need not wait.
+func (f *flow) overtakeOrEnqueue(class flowClass, n, backlog int64, usesReserve bool) (*flowWaiter, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for !f.hasCapacity() {
-		if err := usable(); err != nil {
-			return err
-		}
-		f.cond.Wait()
+	f.congested.Store(true) // before the counts are read: a concurrent release either is seen here, or calls grant
+	defer f.grant()
+	if err := f.usable(usesReserve); err != nil {
+		return nil, err
 	}
-	return nil
+	allowance := min(f.window.bytes.Load(), f.maxQueued.Load(), f.maxUnsealed) / 4
+	switch {
+	case f.queues[class].Len() == 0 && f.hasCapacity(class):
+	case f.overtaken[class]+n <= resources.Overtaking(allowance, backlog):
+		f.overtaken[class] += n
+	default:
+		w := &flowWaiter{bytes: n, usesReserve: usesReserve, result: make(chan error, 1)}
+		f.queues[class].PushBack(w)
+		return w, nil
+	}
+	f.inFlight.Add(n)
+	return nil, nil
+}
+
+// grant admits the waiting appends for which there is capacity. The lock is held.
+func (f *flow) grant() {
+	congested := false
+	for class := range numFlowClasses {
+		q := &f.queues[class]
+		if f.hasCapacity(class) {
+			f.overtaken[class] = 0
+		}
+		for q.Len() > 0 && f.hasCapacity(class) {
+			w := q.Remove(q.Front()).(*flowWaiter)
+			f.inFlight.Add(w.bytes)
+			w.result <- nil
+		}
+		congested = congested || q.Len() > 0 || f.overtaken[class] > 0
+	}
+	f.congested.Store(congested)
 }
 
 func (f *flow) wake() {
-	if f.waiters.Load() > 0 {
-		f.wakeAll()
+	if f.congested.Load() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.grant()
 	}
 }
 
-func (f *flow) wakeAll() {
+// rejectWaiters fails the waiting appends that the engine no longer accepts.
+func (f *flow) rejectWaiters() {
 	f.mu.Lock()
-	f.cond.Broadcast()
-	f.mu.Unlock()
+	defer f.mu.Unlock()
+	for class := range f.queues {
+		q := &f.queues[class]
+		for next := q.Front(); next != nil; {
+			element, w := next, next.Value.(*flowWaiter)
+			next = next.Next()
+			if err := f.usable(w.usesReserve); err != nil {
+				q.Remove(element)
+				w.result <- err
+			}
+		}
+	}
 }
 
-// release releases n admitted bytes that are written or have failed.
-func (f *flow) release(n int64) {
+// release releases n admitted bytes that will not be written.
+func (f *flow) release(n int64) { f.written(n, 0) }
+
+// written releases n admitted bytes, of which some count until they are synced.
+func (f *flow) written(n, unsynced int64) {
+	f.unsynced.Add(unsynced)
 	f.inFlight.Add(-n)
+	f.wake()
+}
+
+// synced records a sync that covered n bytes of FlushAlways. Only the syncer calls it.
+func (f *flow) synced(n int64, took time.Duration) {
+	f.window.observe(n, took)
+	f.unsynced.Add(-n)
 	f.wake()
 }
 
@@ -87,11 +191,5 @@ func (f *flow) addUnsealed(n int64) { f.unsealed.Add(n) }
 // sealed records that n bytes of WAL files have been sealed.
 func (f *flow) sealed(n int64) {
 	f.unsealed.Add(-n)
-	f.wake()
-}
-
-// setUnsynced sets how many bytes of FlushAlways wait for a sync.
-func (f *flow) setUnsynced(n int64) {
-	f.unsynced.Store(n)
 	f.wake()
 }

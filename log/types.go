@@ -242,6 +242,11 @@ type Append struct {
 	Unawaited bool
 	// NoWait exempts a small append from back-pressure, for a caller that must not block.
 	NoWait bool
+	// Priority admits the append before those of producers. OriginCoordinator implies it.
+	Priority bool
+	// Backlog estimates the bytes that the caller is trying to append, to any log. Under back-pressure, an append with a small backlog
+	// overtakes the others. It is at least len(Data).
+	Backlog int
 	// Done, unless nil, is called once when the engine no longer needs Data: with nil if the batches are readable, and
 	// otherwise with an error. That is the queued position (Log.Positions), so nil does not justify an acknowledgement.
 	// Done runs without the log's locks, on the goroutine that is writing: the writer, the syncer, or a caller of

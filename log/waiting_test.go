@@ -276,7 +276,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 				}
 			}
 		}()
-		testwait.Idle(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
+		testwait.Idle(t, "back-pressure", func() bool { return e.flow.congested.Load() })
 		w.advance(time.Second)
 		testwait.Idle(t, "full", e.Full)
 		within(t, "append to a full disk", func() {

@@ -105,7 +105,6 @@ func (s *syncer) request(p position, bytes int64) {
 // requestLocked is request with the lock held.
 func (s *syncer) requestLocked(p position, bytes int64) {
 	s.unsynced += bytes
-	s.e.flow.setUnsynced(s.unsynced)
 	s.want = max(s.want, p)
 	s.signal()
 }
@@ -384,9 +383,9 @@ func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes i
 		s.pacer.cpuBusy = s.e.background.scheduler.CPUBusy()
 		s.pacer.observe(s.e.env.Clock.Now(), s.lastTook, appends, bytes, s.unsynced+int64(s.e.queue.inlineBytes()))
 	}
-	s.e.flow.setUnsynced(s.unsynced)
 	s.done.Broadcast()
 	s.mu.Unlock()
+	s.e.flow.synced(bytes, s.lastTook)
 	for _, f := range done {
 		s.e.files.release(f)
 	}

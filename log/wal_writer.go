@@ -517,6 +517,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 		w.publisher = nil
 	}
 	e.counts.frames.Add(int64(len(plans)))
+	unsyncedBefore := w.unsynced
 	for i := range plans {
 		p := &plans[i]
 		w.payloads = w.payloads[:0]
@@ -551,7 +552,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 			}
 		}
 	}
-	e.flow.release(released)
+	e.flow.written(released, w.unsynced-unsyncedBefore)
 	clear(w.payloads)
 	for i, f := range w.notify {
 		f()

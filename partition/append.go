@@ -33,6 +33,8 @@ type AppendRequest struct {
 	Reference bool
 	// HeldBytes is the request memory that ordinary topics lack while Append waits for the object store.
 	HeldBytes int
+	// Backlog estimates the bytes that the client is trying to write. See log.Append.Backlog.
+	Backlog int
 
 	// Here is set if the caller's goroutine may write a small append to the log inline. It is notified just before the
 	// records become visible. If it is nil, the log's writer goroutine writes them.
@@ -137,7 +139,7 @@ func (p *Partition) Append(r AppendRequest) {
 func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest, now time.Time) {
 	a := log.Append{
 		Data: data, Now: kafkaproto.Timestamp(now.UnixMilli()), LogAppendTime: p.topic.Load().logAppendTime,
-		Origin: log.OriginClient, Inline: r.Here != nil, Done: pd.logDone,
+		Origin: log.OriginClient, Inline: r.Here != nil, Backlog: r.Backlog, Done: pd.logDone,
 	}
 	if !r.Client {
 		a.Origin = log.OriginCoordinator

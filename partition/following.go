@@ -233,7 +233,7 @@ func (f *followerState) append(records []byte, writeInline bool, written func(er
 		return nil, errEpochChanged
 	}
 	l := p.log()
-	_, err = l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Inline: writeInline, Done: written})
+	_, err = l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Priority: true, Inline: writeInline, Done: written})
 	if writeInline && err == nil {
 		inlineLog = l
 	}

@@ -1,0 +1,173 @@
+package log
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// testFlow records the order in which appends are admitted.
+type testFlow struct {
+	flow
+	admitted chan string
+	full     bool
+}
+
+// saturatedFlow returns a flow whose window is filled with unsynced bytes.
+func saturatedFlow() *testFlow {
+	f := &testFlow{admitted: make(chan string, 10_000)}
+	f.init(&Options{UnsealedMaxBytes: 1 << 40}, func(usesReserve bool) error {
+		if f.full && !usesReserve {
+			return ErrFull
+		}
+		return nil
+	})
+	f.unsynced.Store(lowestMaxWindow)
+	return f
+}
+
+var flowData = make([]byte, 8<<20)
+
+func (f *testFlow) start(name string, bytes int, a Append) {
+	a.Data = flowData[:bytes]
+	go func() {
+		if err := f.admit(&a, a.Origin == OriginCoordinator); errors.Is(err, ErrFull) {
+			name += " rejected"
+		}
+		f.admitted <- name
+	}()
+	synctest.Wait()
+}
+
+func (f *testFlow) take() (names []string) {
+	for synctest.Wait(); len(f.admitted) > 0; {
+		names = append(names, <-f.admitted)
+	}
+	return names
+}
+
+func (f *testFlow) want(t *testing.T, names ...string) {
+	t.Helper()
+	if got := f.take(); !slices.Equal(got, names) {
+		t.Errorf("admitted %q, want %q", got, names)
+	}
+}
+
+// flood starts appends until one waits.
+func (f *testFlow) flood(bytes int, a Append) {
+	for f.start("flood", bytes, a); len(f.take()) > 0; {
+		f.start("flood", bytes, a)
+	}
+}
+
+// drain writes and syncs everything until no append waits.
+func (f *testFlow) drain(t *testing.T) {
+	for f.inFlight.Load()+f.unsynced.Load() > 0 {
+		f.release(f.inFlight.Load())
+		f.synced(f.unsynced.Load(), 0)
+	}
+	if f.congested.Load() {
+		t.Error("still congested")
+	}
+}
+
+func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := saturatedFlow()
+		f.flood(4<<10, Append{})
+		f.start("follower", 8<<20, Append{Priority: true})
+		f.start("coordinator", 8<<20, Append{Origin: OriginCoordinator})
+		f.start("link", 8<<20, Append{Follower: true, Origin: OriginReplication})
+		f.want(t, "follower", "coordinator")
+
+		f.flood(1<<20, Append{Priority: true})
+		f.start("commit", 200, Append{Origin: OriginCoordinator})
+		f.start("light producer", 200, Append{})
+		f.want(t, "commit", "light producer")
+		f.drain(t)
+	})
+}
+
+func TestLightAppendOvertakesAFlood(t *testing.T) {
+	for _, bytes := range []int{16 << 10, 100 << 10, 1 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			f := saturatedFlow()
+			f.flood(bytes, Append{Backlog: 4 * bytes})
+			f.start("smaller", bytes/2, Append{Backlog: 2 * bytes})
+			f.start("not pipelined", bytes, Append{})
+			f.want(t, "smaller", "not pipelined")
+			f.drain(t)
+		})
+	}
+}
+
+func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := saturatedFlow()
+		f.start("first", 8<<20, Append{})
+		f.start("second", 8<<20, Append{})
+		f.flood(64<<10, Append{})
+		if admitted := f.inFlight.Load(); admitted == 0 || admitted > lowestMaxWindow/4 {
+			t.Errorf("%d bytes overtook", admitted)
+		}
+		f.written(f.inFlight.Load(), f.inFlight.Load())
+		f.want(t)
+		f.synced(f.unsynced.Load()-lowestMaxWindow+1, 0)
+		f.want(t, "first")
+		f.release(8 << 20)
+		f.want(t, "second")
+		f.drain(t)
+	})
+}
+
+func TestFullDiskRejectsOnlyTheWaitersThatMayNotUseTheReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := saturatedFlow()
+		f.unsynced.Add(lowestMaxWindow)
+		f.start("producer", 8<<20, Append{})
+		f.start("coordinator", 8<<20, Append{Origin: OriginCoordinator})
+		f.full = true
+		f.rejectWaiters()
+		f.want(t, "producer rejected")
+		f.drain(t)
+		f.want(t, "coordinator")
+	})
+}
+
+// One window meets each disk in turn, so it must also recover from the previous one.
+func TestWindowKeepsSyncsShortAndTheDiskBusy(t *testing.T) {
+	var w flowWindow
+	w.init(0)
+	for _, disk := range []struct {
+		name           string
+		latency        time.Duration
+		bytesPerSecond float64
+		minRate        float64
+		maxSync        time.Duration
+	}{
+		{"cloud volume", time.Millisecond, 125e6, 110e6, 25 * time.Millisecond},
+		{"slow syncs", 150 * time.Millisecond, 1e9, 180e6, 200 * time.Millisecond},
+		{"NVMe", 100 * time.Microsecond, 3e9, 2.9e9, 25 * time.Millisecond},
+		{"hard disk", 10 * time.Millisecond, 150e6, 110e6, 150 * time.Millisecond},
+		{"throttled", time.Millisecond, 10e6, 9e6, 400 * time.Millisecond},
+	} {
+		const settle, measured = 50, 100
+		w.observe(4096, 5*time.Second) // a pause
+		var bytes int64
+		var total, longest time.Duration
+		for i := range settle + measured {
+			n := w.bytes.Load() / 2
+			took := disk.latency + time.Duration(float64(n)/disk.bytesPerSecond*float64(time.Second))
+			if w.observe(n, took); i >= settle {
+				bytes += n
+				total += took
+				longest = max(longest, took)
+			}
+		}
+		if rate := float64(bytes) / total.Seconds(); rate < disk.minRate || longest > disk.maxSync {
+			t.Errorf("%s: %.0f MB/s, and syncs of up to %v", disk.name, rate/1e6, longest)
+		}
+	}
+}
