@@ -272,6 +272,7 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
+		Backlog:       frame.backlog,
 		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
 		Reference:     p.r.conn.forwarded && p.acceptReference(part, records),
 	}

@@ -45,20 +45,6 @@ const (
 	lookupCost = 1 << 20
 )
 
-// handlerPool returns the pool for an API's class: writes, polls or admin requests.
-func handlerPool(key kmsg.Key) poolID {
-	switch key {
-	case kmsg.Produce, kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.DeleteRecords:
-		return writeHandlers
-	case kmsg.Fetch, kmsg.ShareFetch, kmsg.ShareAcknowledge, kmsg.OffsetForLeaderEpoch, kmsg.JoinGroup, kmsg.SyncGroup,
-		kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
-		kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
-		kmsg.ReadShareGroupStateSummary:
-		return pollHandlers
-	}
-	return adminHandlers
-}
-
 // requestCost estimates the memory needed to decode and handle a request, excluding its frame.
 func requestCost(key kmsg.Key, frameBytes int, shape kafkaproto.RequestShape) int64 {
 	cost := shape.Elements*elementCost + shape.StringBytes*copies

@@ -14,6 +14,8 @@ type frame struct {
 	refs  atomic.Int32
 	pool  poolID // of the connection when the frame arrived
 	lease fairshare.Lease
+	// backlog decides which requests it may overtake; see conn.backlog.
+	backlog int
 }
 
 // resize enlarges the buffer, and keeps its contents.

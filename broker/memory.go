@@ -10,29 +10,6 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// poolID identifies a pool of request memory. A request that finds its pool exhausted waits. Requests that may depend
-// on each other therefore use different pools: for example, Produce requests must not hold all the memory that the
-// replica fetches which acknowledge them would need.
-type poolID int32
-
-const (
-	// Pools for frames; see reader.go.
-	requestFrames  poolID = iota // queued.max.request.bytes
-	priorityFrames               // small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers
-	gatewayFrames
-	uploadingFrames       // of connections that write to diskless topics, whose requests may wait for the object store
-	unauthenticatedFrames // frames received before authentication
-
-	// Pools for decoded requests; see admission.go.
-	writeHandlers
-	pollHandlers
-	adminHandlers
-	gatewayHandlers
-	uploadingHandlers // of the Produce requests in uploadingFrames
-
-	numPools
-)
-
 // quotaID identifies a limit on memory that clients hold for a long time. Waiting for such memory is pointless, so a
 // charge above the limit fails instead.
 type quotaID int
@@ -49,8 +26,8 @@ const (
 // each kind of memory that a client can make the broker hold has a limit:
 //
 //	memory                        accounted in          at the limit
-//	request frames                pools (reader.go)     the reader waits
-//	decoded requests              pools (admission.go)  the reader waits
+//	request frames                pools (classes.go)    the reader waits
+//	decoded requests              pools (classes.go)    the reader waits
 //	delayed requests              quotas                fetches do not wait for records
 //	fetch and share sessions      quotas                the client gets no session
 //	unsent responses              response_memory.go    responses shrink, then the reader waits
@@ -82,19 +59,10 @@ type account struct {
 	connections   atomic.Int32
 }
 
-// unauthenticatedBytes limits the memory of requests before authentication.
-const unauthenticatedBytes = 32 << 20
-
 func (m *memoryPools) init(s *Server, budget resources.Memory) {
-	m.pools[requestFrames].Limit = s.limits.queuedRequestBytes
-	m.pools[priorityFrames].Limit = s.limits.queuedRequestBytes / 8
-	m.pools[gatewayFrames].Limit = s.limits.queuedRequestBytes
-	m.pools[uploadingFrames].Limit = s.limits.queuedRequestBytes / 2
-	m.pools[unauthenticatedFrames].Limit = min(unauthenticatedBytes, budget.Requests()/8)
-	for id := writeHandlers; id < numPools; id++ {
-		m.pools[id].Limit = budget.Handlers()
+	for id := range numPools {
+		m.pools[id].Limit = id.limit(budget, s.limits.queuedRequestBytes)
 	}
-	m.pools[uploadingHandlers].Limit /= 2
 	for id := range m.quotas {
 		m.quotas[id].Limit = budget.ClientState()
 	}
@@ -177,10 +145,18 @@ func (a *account) unused() bool {
 // blocksOthers reports whether a connection has stalled while it holds memory that other requests are waiting for.
 func (m *memoryPools) blocksOthers(c *conn, now int64) bool {
 	stalled := func(since int64) bool { return since != 0 && now-since > int64(congestedStall) }
-	if stalled(c.memory.received.Load()) && m.pools[c.in.pool()].Congested() {
+	if stalled(c.memory.received.Load()) && m.pools[c.framePool()].Congested() {
 		return true
 	}
 	return c.memory.leases.Load() > 0 && stalled(c.sendingSince.Load()) && m.handlersWait()
+}
+
+// frameBytes returns the memory of authenticated clients' frames.
+func (m *memoryPools) frameBytes() (n int64) {
+	for id := range unauthenticatedFrames {
+		n += m.pools[id].Used()
+	}
+	return n
 }
 
 // handlersWait reports whether any request is waiting for admission.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -26,7 +24,7 @@ type frameReader struct {
 const (
 	readBufferBytes = 8 << 10
 	// frameStep is the size of the first step in which a frame must arrive (see frameStall). It is also the largest
-	// frame that may use priorityFrames.
+	// frame that has priority regardless of other requests (priorityPool).
 	frameStep = 128 << 10
 	// progressBytes must arrive within congestedStall, or the connection counts as stalled.
 	progressBytes = 64 << 10
@@ -116,19 +114,6 @@ func (fr *frameReader) next() (*frame, error) {
 	return f, nil
 }
 
-// pool returns the memory pool that the connection's frames are charged to.
-func (fr *frameReader) pool() poolID {
-	switch {
-	case fr.c.authDeadline.Load() != 0:
-		return unauthenticatedFrames
-	case fr.c.diskless.hasUploaded.Load():
-		return uploadingFrames
-	case fr.c.options.Gateway != nil:
-		return gatewayFrames
-	}
-	return requestFrames
-}
-
 // body reads a frame of size bytes. It doubles the frame's buffer each time that it has been filled; see reserve.
 func (fr *frameReader) body(size int) (*frame, error) {
 	f := &frame{}
@@ -160,8 +145,9 @@ func (fr *frameReader) body(size int) (*frame, error) {
 // Growing costs a copy, which busy producers should not pay. So while the pool has spare capacity, a frame gets its
 // full size at once if that is at most twice the size of an earlier frame on this connection.
 func (fr *frameReader) reserve(f *frame, size int) error {
-	c, m, pool := fr.c, &fr.c.s.memory, fr.pool()
+	c, m, pool := fr.c, &fr.c.s.memory, fr.c.framePool()
 	f.pool = pool
+	f.backlog = c.backlog(size)
 	arrived := fr.w - fr.r
 	if arrived < size {
 		if size <= 2*fr.largest {
@@ -182,19 +168,14 @@ func (fr *frameReader) reserve(f *frame, size int) error {
 		f.resize(size)
 		return nil
 	}
-	if (pool == requestFrames || pool == uploadingFrames && c.options.Gateway == nil) && fr.hasPriority(size) {
-		if f.lease = m.lease(c, priorityFrames, arrived < size); f.lease.TryGrow(int64(size)) {
+	if reserve, ok := c.priorityPool(f, fr.buf[fr.r:fr.w], size); ok {
+		if f.lease = m.lease(c, reserve, arrived < size); f.lease.TryGrow(int64(size)) {
 			f.resize(size)
 			return nil
 		}
 	}
 	f.lease = m.lease(c, pool, arrived < size)
 	return fr.grow(f, 2*arrived, size)
-}
-
-// hasPriority reports whether the frame at the start of the buffer may use priorityFrames.
-func (fr *frameReader) hasPriority(size int) bool {
-	return size >= minHeaderBytes && size <= frameStep && kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
 }
 
 // grow enlarges a frame's buffer to step bytes. If the pool cannot grant that at once, grow waits for the full size

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -108,10 +107,7 @@ func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
 	b := startBroker(t)
 	req := fillInterleaved(b, 1, 1)
 	pool := &b.server.memory.pools[requestFrames]
-	for range 2 {
-		lease := pool.Lease(new(fairshare.Holder), false)
-		lease.TryGrow(pool.Limit / 2)
-	}
+	exhaust(t, pool)
 	b.dial().send(produceRequest("t", 0, batchOf("waits")))
 	testwait.Until(t, "the producer waits", func() bool { return pool.Waiters() == 1 })
 	if got := valuesIn(t, b.dial().fetch(req).RecordBatches); len(got) != 1 {

@@ -380,8 +380,7 @@ func (s *Server) Stats() Stats {
 	n := len(s.conns)
 	s.mu.Unlock()
 	return Stats{
-		Connections: n, HeldBytes: s.memory.pools[requestFrames].Used() + s.memory.pools[priorityFrames].Used() + s.memory.pools[gatewayFrames].Used() +
-			s.memory.pools[uploadingFrames].Used(),
+		Connections: n, HeldBytes: s.memory.frameBytes(),
 		ResponseBytes: s.memory.responses.clients.used.Load() + s.memory.responses.replicas.used.Load(),
 		FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),

@@ -34,7 +34,7 @@ func TestPartialUnauthenticatedRequestsDoNotBlockOthers(t *testing.T) {
 	ready := b.dial()
 	ready.authenticatePlain("alice")
 	const size = 500_000
-	for range 5 + unauthenticatedBytes/size {
+	for range 5 + b.server.memory.pools[unauthenticatedFrames].Limit/size {
 		c := b.dial()
 		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
 	}

@@ -15,9 +15,8 @@ import (
 	"strings"
 )
 
-// Memory is a node's memory budget in bytes. Its methods return the components' shares. Each share is a limit, not a
-// reservation, and the budget is overcommitted: at 1 GiB the shares add up to about nine tenths of it, while metadata and coordinator state
-// may take a further quarter. This relies on the components not all reaching their limits at once.
+// Memory is a node's memory budget in bytes. Its methods return the components' shares. Each share is a limit, not a reservation.
+// README.md lists them, and a test in package broker compares their sum with docs/sizing.md.
 type Memory int64
 
 const (
@@ -41,7 +40,7 @@ func (m Memory) QueuedRequests(configured int64) int64 {
 // RequestCost is the most memory that decoding and handling one request may take.
 func (m Memory) RequestCost() int64 { return max(int64(m)/8, 32<<20) }
 
-// Handlers is the share of large decoded requests, for each of the broker's three request classes.
+// Handlers is the share of large decoded requests, for each of the broker's request classes.
 func (m Memory) Handlers() int64 { return int64(m) / 16 }
 
 // ClientState is the limit for each kind of state that clients make a node keep. A node that is sized as documented stays below it.
