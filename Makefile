@@ -211,11 +211,11 @@ kubernetes-test: build operator-build ## Test the Helm chart and the operator on
 
 # Some tests build the product themselves. CGO_ENABLED=1 is set only for the compilation of the test, so they share the usual build.
 .PHONY: stress
-stress: build bin/gotestsum ## Run the tests changed since BASE=HEAD under the race detector, TIMES=50 times each with one and two processors
+stress: build bin/gotestsum ## Run the tests changed since BASE=HEAD under the race detector, TIMES=50 times each with 1, 2 and 16 processors
 	@changed="$$(go run ./internal/cmd/selecttests changed '$(or $(BASE),HEAD)')"; status=0; \
 	while read -r dir tests; do \
 	  (cd "$$dir" && CGO_ENABLED=1 $(call gotest,stress) -exec='env -u GOGC CGO_ENABLED=0' -race $(RACEFLAGS) \
-	    -count=$(or $(TIMES),50) -cpu=1,2 -timeout=0 -failfast -run="$$tests" . </dev/null) || status=1; \
+	    -count=$(or $(TIMES),50) -cpu=1,2,16 -timeout=0 -failfast -run="$$tests" . </dev/null) || status=1; \
 	done <<<"$$changed"; exit $$status
 
 .PHONY: ci
@@ -327,6 +327,12 @@ bench-cluster: build ## Put 10 and 100 nodes through faults and operations, veri
 .PHONY: bench-targets
 bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
+
+.PHONY: bench-locks
+bench-locks: ## Print the locks that produce and fetch requests contend for at GOMAXPROCS=16; keeps the profile in bin/mutex.pprof
+	@mkdir -p bin
+	GOMAXPROCS=16 go test -run='^$$' -bench=BenchmarkLocks -benchtime=20000x -o bin/embedded.test -mutexprofile=bin/mutex.pprof ./embedded
+	go tool pprof -top -nodecount=40 -sample_index=contentions -ignore='kgo\.' -show='streambus/streambus/' bin/mutex.pprof
 
 .PHONY: bench-go
 bench-go: ## Run the Go microbenchmarks (BENCH=regexp)

@@ -39,7 +39,7 @@ func (s *parkedSession) session() *fetchSession {
 	c := &s.b.server.sessions
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.sessions[s.id]
+	return c.find(s.id)
 }
 
 func (s *parkedSession) next(waitMillis int32) *kmsg.FetchRequest {

@@ -142,14 +142,17 @@ func TestQuotaMeasurementsAreBounded(t *testing.T) {
 	q := newQuotaUsage(2, time.Second)
 	for i := range maxMeasured + 10 {
 		key := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(i))}}
-		q.rate(q.boundedKey(key, "alice", sessionTime), sessionTime)
+		q.lock(key, "alice", sessionTime).mu.Unlock()
 	}
-	if len(q.rates) != maxMeasured+1 {
-		t.Errorf("%d measurements", len(q.rates))
+	if q.count.Load() != maxMeasured+1 {
+		t.Errorf("%d measurements", q.count.Load())
 	}
 	long := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(strings.Repeat("x", 30_000))}}
-	if id := q.boundedKey(long, "alice", sessionTime.Add(time.Minute)).entity.ClientID.Name; len(q.rates) != 0 || id == "" || len(id) > maxNameBytes {
-		t.Errorf("%d idle measurements, and a key of %d bytes", len(q.rates), len(id))
+	q.lock(long, "alice", sessionTime.Add(time.Minute)).mu.Unlock()
+	for key := range q.measurements.Range {
+		if id := key.(sharedQuota).entity.ClientID.Name; q.count.Load() != 1 || id == "" || len(id) > maxNameBytes {
+			t.Fatalf("%d measurements, and a key of %d bytes", q.count.Load(), len(id))
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ package broker
 import (
 	"crypto/sha256"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,15 +28,14 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// quotaUsage measures the usage of those clients that have a quota.
+// quotaUsage measures the usage of those clients that have a quota. Only clients that share a quota share a lock.
 type quotaUsage struct {
 	windows int           // quota.window.num
 	size    time.Duration // quota.window.size.seconds
 
-	mu      sync.Mutex
-	rates   map[sharedQuota]*usedRate
-	buckets map[sharedQuota]*usedBucket
-	swept   time.Time
+	measurements sync.Map // from sharedQuota to *measurement
+	count        atomic.Int64
+	swept        atomic.Pointer[time.Time]
 }
 
 // sharedQuota identifies one measurement: a quota type, and the entity (user, client id or both) whose connections
@@ -45,72 +45,73 @@ type sharedQuota struct {
 	entity security.QuotaEntity
 }
 
-type usedRate struct {
-	*security.Rate
-	last time.Time
-}
-
-type usedBucket struct {
-	security.TokenBucket
-	last time.Time
+// measurement is the usage of one quota. controller_mutation_rate uses bucket, and the other types use rate.
+type measurement struct {
+	mu      sync.Mutex
+	rate    *security.Rate
+	bucket  security.TokenBucket
+	last    time.Time
+	removed bool
 }
 
 // usageExpiry is the idle time after which a client's measurements are removed, as in Kafka.
 const usageExpiry = time.Hour
 
 func newQuotaUsage(windows int, size time.Duration) *quotaUsage {
-	return &quotaUsage{windows: windows, size: size, rates: map[sharedQuota]*usedRate{}, buckets: map[sharedQuota]*usedBucket{}}
+	return &quotaUsage{windows: windows, size: size}
 }
 
 // maxMeasured limits the number of measurements. With a default quota for client ids, every request could create a new
 // one.
 const maxMeasured = 32768
 
-// boundedKey returns the key under which a client is measured. Long client ids are hashed. Beyond maxMeasured, all new
-// client ids of a user share one key. The caller holds mu.
-func (q *quotaUsage) boundedKey(key sharedQuota, user string, now time.Time) sharedQuota {
+// lock returns a client's measurement, which the caller must unlock. Long client ids are hashed. Beyond maxMeasured, all
+// new client ids of a user share one measurement.
+func (q *quotaUsage) lock(key sharedQuota, user string, now time.Time) *measurement {
 	q.sweep(now)
 	if id := &key.entity.ClientID.Name; len(*id) > maxNameBytes {
 		digest := sha256.Sum256([]byte(*id))
 		*id = string(digest[:])
 	}
-	if len(q.rates)+len(q.buckets) >= maxMeasured && q.rates[key] == nil && q.buckets[key] == nil {
-		key.entity = security.QuotaEntity{User: security.Named(user)}
+	for {
+		found, ok := q.measurements.Load(key)
+		if !ok && q.count.Load() >= maxMeasured {
+			key.entity = security.QuotaEntity{User: security.Named(user)}
+			found, ok = q.measurements.Load(key)
+		}
+		if !ok {
+			if found, ok = q.measurements.LoadOrStore(key, &measurement{rate: security.NewRate(q.windows, q.size), last: now}); !ok {
+				q.count.Add(1)
+			}
+		}
+		m := found.(*measurement)
+		m.mu.Lock()
+		if !m.removed {
+			m.last = now
+			return m
+		}
+		m.mu.Unlock()
 	}
-	return key
 }
 
-// rate returns the measurement for a key, and creates it if necessary. The caller holds mu.
-func (q *quotaUsage) rate(key sharedQuota, now time.Time) *usedRate {
-	r := q.rates[key]
-	if r == nil {
-		r = &usedRate{Rate: security.NewRate(q.windows, q.size)}
-		q.rates[key] = r
-	}
-	r.last = now
-	return r
-}
-
-// sweep periodically removes idle measurements, and does so sooner once there are maxMeasured of them. The caller holds
-// mu.
+// sweep periodically removes idle measurements, and does so sooner once there are maxMeasured of them.
 func (q *quotaUsage) sweep(now time.Time) {
 	maxIdle := usageExpiry
-	if len(q.rates)+len(q.buckets) >= maxMeasured {
+	if q.count.Load() >= maxMeasured {
 		maxIdle = 2 * time.Duration(q.windows) * q.size
 	}
-	if now.Sub(q.swept) < maxIdle/10 {
+	if last := q.swept.Load(); last != nil && now.Sub(*last) < maxIdle/10 || !q.swept.CompareAndSwap(last, new(now)) {
 		return
 	}
-	q.swept = now
-	for key, r := range q.rates {
-		if now.Sub(r.last) > maxIdle {
-			delete(q.rates, key)
+	for key, found := range q.measurements.Range {
+		m := found.(*measurement)
+		m.mu.Lock()
+		if !m.removed && now.Sub(m.last) > maxIdle {
+			m.removed = true
+			q.measurements.Delete(key)
+			q.count.Add(-1)
 		}
-	}
-	for key, b := range q.buckets {
-		if now.Sub(b.last) > maxIdle {
-			delete(q.buckets, key)
-		}
+		m.mu.Unlock()
 	}
 }
 
@@ -125,22 +126,22 @@ func (r *request) quotaLimit(kind security.QuotaKind) (limit float64, shared sha
 	return limit, sharedQuota{kind, entity}
 }
 
-// measure calls count, under the lock, with the client's measured rate, and returns the resulting throttle time. It
+// measure calls count, under its lock, with the client's measured rate, and returns the resulting throttle time. It
 // returns 0 if the client has no such quota.
-func (r *request) measure(kind security.QuotaKind, count func(rate *usedRate, now time.Time, limit float64) time.Duration) time.Duration {
+func (r *request) measure(kind security.QuotaKind, count func(rate *security.Rate, now time.Time, limit float64) time.Duration) time.Duration {
 	limit, shared := r.quotaLimit(kind)
 	if limit == 0 {
 		return 0
 	}
-	q, now := r.conn.s.quotas, r.conn.s.env.Clock.Now()
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return count(q.rate(q.boundedKey(shared, r.principal.Name, now), now), now, limit)
+	now := r.conn.s.env.Clock.Now()
+	m := r.conn.s.quotas.lock(shared, r.principal.Name, now)
+	defer m.mu.Unlock()
+	return count(m.rate, now, limit)
 }
 
 // recordUsage adds amount to the client's usage, and returns the throttle time.
 func (r *request) recordUsage(kind security.QuotaKind, amount float64) time.Duration {
-	return r.measure(kind, func(rate *usedRate, now time.Time, limit float64) time.Duration {
+	return r.measure(kind, func(rate *security.Rate, now time.Time, limit float64) time.Duration {
 		rate.Add(now, amount)
 		return rate.Delay(now, limit)
 	})
@@ -149,7 +150,7 @@ func (r *request) recordUsage(kind security.QuotaKind, amount float64) time.Dura
 // recordUnlessExceeded is like recordUsage, but takes the amount back if it exceeds the quota, because the client will
 // not receive the data.
 func (r *request) recordUnlessExceeded(kind security.QuotaKind, amount float64) time.Duration {
-	return r.measure(kind, func(rate *usedRate, now time.Time, limit float64) time.Duration {
+	return r.measure(kind, func(rate *security.Rate, now time.Time, limit float64) time.Duration {
 		rate.Add(now, amount)
 		delay := rate.Delay(now, limit)
 		if delay > 0 {
@@ -166,7 +167,7 @@ func (r *request) recordTime(took time.Duration) {
 
 // timeDelay returns the throttle time for request_percentage, which is at most one quota window.
 func (r *request) timeDelay() time.Duration {
-	return r.measure(security.RequestPercentage, func(rate *usedRate, now time.Time, limit float64) time.Duration {
+	return r.measure(security.RequestPercentage, func(rate *security.Rate, now time.Time, limit float64) time.Duration {
 		return min(rate.Delay(now, limit), r.conn.s.quotas.size)
 	})
 }
@@ -214,16 +215,9 @@ func (r *request) recordMutations(partitions int, strictSince int16) error {
 		return nil
 	}
 	q, now, strict := r.conn.s.quotas, r.conn.s.env.Clock.Now(), r.header.Version >= strictSince
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	shared = q.boundedKey(shared, r.principal.Name, now)
-	b := q.buckets[shared]
-	if b == nil {
-		b = &usedBucket{}
-		q.buckets[shared] = b
-	}
-	b.last = now
-	delay := b.Take(now, float64(partitions), limit, time.Duration(q.windows)*q.size, strict)
+	m := q.lock(shared, r.principal.Name, now)
+	defer m.mu.Unlock()
+	delay := m.bucket.Take(now, float64(partitions), limit, time.Duration(q.windows)*q.size, strict)
 	if r.throttleTime = max(r.throttleTime, delay); strict && delay > 0 {
 		return kafkaproto.ErrThrottlingQuotaExceeded
 	}

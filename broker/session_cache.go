@@ -27,20 +27,34 @@ const (
 //
 // If there is none, the client gets no session and keeps sending full fetches. Each principal's sessions also have a
 // memory quota.
+//
+// mu guards only the adding and removing of sessions. An incremental fetch locks nothing but its own session, and most
+// full fetches that find the cache full lock nothing.
 type sessionCache struct {
 	max  int
 	rand env.Rand
 
 	evicted  atomic.Uint64
-	mu       sync.RWMutex // incremental fetches take only the read lock
-	sessions map[int32]*fetchSession
-	slots    fairshare.Slots // counts unprivileged sessions by principal
-	expired  time.Time       // when idle sessions were last removed
+	sessions sync.Map                  // from int32 to *fetchSession; changed under mu
+	full     atomic.Pointer[rejection] // the last rejection, until a session is removed
+	expired  atomic.Pointer[time.Time] // when idle sessions were last removed
 
-	// A client without a session requests one with every fetch. So after a scan that evicted nothing, sessions that are
-	// no more valuable than the rejected one are rejected without a scan, for rescanInterval.
-	rejected      sessionValue
-	rejectedUntil time.Time
+	mu       sync.Mutex      // acquired before fetchSession.mu
+	count    int             // of sessions
+	slots    fairshare.Slots // counts unprivileged sessions by principal
+	rejected rejection       // the last one
+}
+
+// rejection is the result of a scan that evicted nothing. A client without a session requests one with every fetch, so
+// sessions that are no more valuable than the rejected one are rejected without a scan, for rescanInterval.
+type rejection struct {
+	value    sessionValue
+	until    time.Time
+	dominant *fairshare.Holder // the principal that must yield slots to others, or nil
+}
+
+func (r *rejection) covers(s *fetchSession, now time.Time) bool {
+	return now.Before(r.until) && !r.value.less(s.value()) && (r.dominant == nil || r.dominant == s.charge.Holder())
 }
 
 // sessionIdle is how long a session is protected from eviction (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS).
@@ -48,33 +62,48 @@ const sessionIdle = 2 * time.Minute
 
 const rescanInterval = time.Second
 
+// idleSessionSlots is the number of sessions above which idle ones are removed even if slots are free. Otherwise a large
+// cache would fill with the sessions of clients that have gone, and then be scanned for each new one.
+const idleSessionSlots = 1000
+
 func (c *sessionCache) init(max int, rand env.Rand) {
 	c.max, c.rand = max, rand
-	c.sessions = map[int32]*fetchSession{}
 	c.slots = fairshare.Slots{}
 }
 
 func (c *sessionCache) size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.sessions)
+	return c.count
+}
+
+// find returns a session, or nil.
+func (c *sessionCache) find(id int32) *fetchSession {
+	found, _ := c.sessions.Load(id)
+	s, _ := found.(*fetchSession)
+	return s
 }
 
 // drop removes a session, if it exists.
 func (c *sessionCache) drop(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
+	if s := c.find(id); s != nil {
 		c.remove(s)
 	}
 }
 
 func (c *sessionCache) remove(s *fetchSession) {
-	delete(c.sessions, s.id)
+	c.sessions.Delete(s.id)
+	c.count--
+	c.full.Store(nil)
+	s.mu.Lock()
+	s.cached = false
 	if !s.privileged {
 		c.slots.Add(s.charge.Holder(), -1)
 	}
 	s.release()
+	s.mu.Unlock()
 	s.parking.close()
 }
 
@@ -82,14 +111,14 @@ func (c *sessionCache) remove(s *fetchSession) {
 // fetch. The previous fetch may still be waiting, if the client pipelines or has reconnected. In that case it is
 // returned too, and the caller must complete it before using the session.
 func (c *sessionCache) beginFetch(id, epoch int32, byTopicID bool, now time.Time, f *fetch) (s *fetchSession, previous *fetch, err error) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if s = c.sessions[id]; s == nil {
+	if s = c.find(id); s == nil {
 		return nil, nil, kafkaproto.ErrFetchSessionIDNotFound
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
+	case !s.cached:
+		return nil, nil, kafkaproto.ErrFetchSessionIDNotFound
 	case s.epoch != epoch:
 		return nil, nil, kafkaproto.ErrInvalidFetchSessionEpoch
 	case s.byTopicID != byTopicID:
@@ -110,53 +139,82 @@ func (c *sessionCache) endFetch(s *fetchSession, f *fetch) {
 }
 
 func (c *sessionCache) resize(s *fetchSession, f *fetch) (fits bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fetching == f {
 		s.fetching = nil
 	}
 	s.size = len(s.partitions)
-	return c.sessions[s.id] != s || s.charge.Resize(s.footprint.bytes())
+	return !s.cached || s.charge.Resize(s.footprint.bytes())
 }
 
 // add caches a new session if possible, and assigns its id and epoch. Otherwise the id stays 0, which indicates to the
 // client that it has no session.
 func (c *sessionCache) add(s *fetchSession, now time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	s.size = len(s.partitions)
 	if s.size == 0 || c.max <= 0 {
 		return
 	}
-	if !s.charge.Resize(s.footprint.bytes()) {
-		c.expire(now) // frees quota for the client's next attempt
+	if r := c.full.Load(); r != nil && r.covers(s, now) {
 		return
 	}
-	if len(c.sessions) >= c.max && !c.evict(s, now) {
+	fits := s.charge.Resize(s.footprint.bytes())
+	if !fits && !c.expiryDue(now) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !fits || c.count > idleSessionSlots {
+		c.expire(now) // frees quota for the client's next attempt
+	}
+	if !fits || c.count >= c.max && !c.evict(s, now) {
 		return
 	}
 	if !s.privileged {
 		c.slots.Add(s.charge.Holder(), 1)
 	}
-	for s.id == noSession || c.sessions[s.id] != nil {
+	for s.id == noSession || c.find(s.id) != nil {
 		s.id = int32(c.rand.Uint64() & 0x7fffffff)
 	}
 	s.epoch = nextSessionEpoch(initialEpoch)
 	s.created, s.used = now, now
-	c.sessions[s.id] = s
+	s.cached = true
+	c.count++
+	c.sessions.Store(s.id, s)
+}
+
+// sessionUse is a copy of the fields of a session that its fetches change.
+type sessionUse struct {
+	session *fetchSession
+	used    time.Time
+	value   sessionValue
+}
+
+// uses iterates over the sessions. The caller holds mu.
+func (c *sessionCache) uses(yield func(sessionUse) bool) {
+	c.sessions.Range(func(_, found any) bool {
+		s := found.(*fetchSession)
+		s.mu.Lock()
+		use := sessionUse{s, s.used, s.value()}
+		s.mu.Unlock()
+		return yield(use)
+	})
+}
+
+func (c *sessionCache) expiryDue(now time.Time) bool {
+	last := c.expired.Load()
+	return last == nil || now.Sub(*last) >= rescanInterval
 }
 
 // expire removes idle sessions, whose clients may have gone without closing them.
 func (c *sessionCache) expire(now time.Time) {
-	if now.Sub(c.expired) < rescanInterval {
+	if !c.expiryDue(now) {
 		return
 	}
-	c.expired = now
-	for _, s := range c.sessions {
-		if now.Sub(s.used) > sessionIdle {
-			c.remove(s)
+	c.expired.Store(new(now))
+	for x := range c.uses {
+		if now.Sub(x.used) > sessionIdle {
+			c.remove(x.session)
 			c.evicted.Add(1)
 		}
 	}
@@ -164,31 +222,34 @@ func (c *sessionCache) expire(now time.Time) {
 
 // evict removes one session to free a slot for s. It returns false if no session may be evicted.
 func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
-	dominant := c.slots.Dominant(s.charge.Holder(), c.max)
-	if dominant == nil && now.Before(c.rejectedUntil) && !c.rejected.less(s.value()) {
+	c.rejected.dominant = c.slots.Dominant(nil, c.max)
+	if c.rejected.covers(s, now) {
+		c.full.Store(new(c.rejected))
 		return false
 	}
-	var longestIdle, lowestValue, excess *fetchSession
-	for _, x := range c.sessions {
-		if dominant != nil && x.charge.Holder() == dominant && (excess == nil || x.used.Before(excess.used)) {
+	dominant := c.slots.Dominant(s.charge.Holder(), c.max)
+	var longestIdle, lowestValue, excess sessionUse
+	for x := range c.uses {
+		if dominant != nil && x.session.charge.Holder() == dominant && (excess.session == nil || x.used.Before(excess.used)) {
 			excess = x
 		}
-		if longestIdle == nil || x.used.Before(longestIdle.used) {
+		if longestIdle.session == nil || x.used.Before(longestIdle.used) {
 			longestIdle = x
 		}
-		if now.Sub(x.created) >= sessionIdle && (lowestValue == nil || x.value().less(lowestValue.value())) {
+		if now.Sub(x.session.created) >= sessionIdle && (lowestValue.session == nil || x.value.less(lowestValue.value)) {
 			lowestValue = x
 		}
 	}
 	switch {
-	case longestIdle != nil && now.Sub(longestIdle.used) > sessionIdle:
-		c.remove(longestIdle)
-	case excess != nil:
-		c.remove(excess)
-	case lowestValue != nil && lowestValue.value().less(s.value()):
-		c.remove(lowestValue)
+	case longestIdle.session != nil && now.Sub(longestIdle.used) > sessionIdle:
+		c.remove(longestIdle.session)
+	case excess.session != nil:
+		c.remove(excess.session)
+	case lowestValue.session != nil && lowestValue.value.less(s.value()):
+		c.remove(lowestValue.session)
 	default:
-		c.rejected, c.rejectedUntil = s.value(), now.Add(rescanInterval)
+		c.rejected.value, c.rejected.until = s.value(), now.Add(rescanInterval)
+		c.full.Store(new(c.rejected))
 		return false
 	}
 	c.evicted.Add(1)

@@ -105,8 +105,9 @@ type fetchSession struct {
 	parking         parking
 	footprint       footprint
 
-	// Guarded by sessionCache.mu, or by its read lock together with mu.
+	// Guarded by mu once the session has been cached. created and the charge's holder do not change after that.
 	mu       sync.Mutex
+	cached   bool
 	epoch    int32
 	size     int
 	created  time.Time

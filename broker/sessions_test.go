@@ -170,6 +170,36 @@ func TestPartitionsThatGaveDataGoToTheEnd(t *testing.T) {
 	same(5)
 }
 
+func TestFetchesDoNotTakeTheSessionCacheLock(t *testing.T) {
+	c, add := cacheOf(1)
+	s := add(sessionTime, false, 1)
+	add(sessionTime, false, 1) // the first rejection scans
+	c.mu.Lock()
+	_, _, err := c.beginFetch(s.id, 1, true, sessionTime, nil)
+	must(t, err)
+	c.endFetch(s, nil)
+	if add(sessionTime, false, 1).id != noSession {
+		t.Error("the full cache took a session")
+	}
+	c.mu.Unlock()
+	c.drop(s.id)
+	if add(sessionTime, false, 1).id == noSession {
+		t.Error("the free slot was not used")
+	}
+}
+
+func TestLargeSessionCacheRemovesIdleSessions(t *testing.T) {
+	c, add := cacheOf(10 * idleSessionSlots)
+	for range idleSessionSlots {
+		add(sessionTime, false, 1)
+	}
+	add(sessionTime.Add(sessionIdle), false, 1)
+	add(sessionTime.Add(sessionIdle+time.Second), false, 1)
+	if c.size() != 2 {
+		t.Errorf("%d sessions, want the 2 recent ones", c.size())
+	}
+}
+
 func TestFullSessionCacheIsScannedOncePerInterval(t *testing.T) {
 	_, add := cacheOf(1)
 	add(sessionTime, false, 5)

@@ -3,6 +3,7 @@ package env
 import (
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,7 +19,7 @@ const (
 type CPULoad struct {
 	mu   sync.Mutex
 	last cpuSample
-	busy bool
+	busy atomic.Bool
 }
 
 // cpuSample holds counters of CPU time.
@@ -29,17 +30,19 @@ type cpuSample struct {
 }
 
 // Busy reports whether, since the previous call, the machine's processors were near their limit, or this process was
-// near its own, which may be a container's quota. It is meant to be called about once a second.
+// near its own, which may be a container's quota. It is meant to be called about once a second. It does not wait for a
+// concurrent call, but returns the previous result.
 func (l *CPULoad) Busy() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.last.at) < minLoadPeriod {
-		return l.busy
+	if l.mu.TryLock() {
+		defer l.mu.Unlock()
+		if time.Since(l.last.at) >= minLoadPeriod {
+			now := cpuSample{at: time.Now(), process: UsedCPU()}
+			now.busy, now.total = machineTicks()
+			l.busy.Store(now.busySince(l.last, runtime.GOMAXPROCS(0)))
+			l.last = now
+		}
 	}
-	now := cpuSample{at: time.Now(), process: UsedCPU()}
-	now.busy, now.total = machineTicks()
-	l.busy, l.last = now.busySince(l.last, runtime.GOMAXPROCS(0)), now
-	return l.busy
+	return l.busy.Load()
 }
 
 func (s cpuSample) busySince(before cpuSample, processors int) bool {

@@ -76,6 +76,9 @@ func (m Memory) Diskless() int64 { return min(max(int64(m)/8, 16<<20), 1<<30) }
 // Connections is the maximum number of client connections. An idle one takes 12 to 30 KiB.
 func (m Memory) Connections() int { return int(m / (64 << 10)) }
 
+// FetchSessions is the default number of fetch session slots: one for every four connections, and at least Kafka's default.
+func (m Memory) FetchSessions() int { return min(max(m.Connections()/4, 1000), 32768) }
+
 // RuntimeLimit is the Go runtime's soft memory limit. The runtime does not count the program's code.
 func (m Memory) RuntimeLimit() int64 { return int64(m) - int64(m)/10 }
 

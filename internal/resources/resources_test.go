@@ -103,11 +103,11 @@ func TestComputeLimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	var running atomic.Int32
 	var all sync.WaitGroup
-	for range 10 * cap(processors) {
+	for range 10 * cap(processors.turns) {
 		all.Go(func() {
 			Compute(func() {
 				defer running.Add(-1)
-				if n := int(running.Add(1)); n > cap(processors) {
+				if n := int(running.Add(1)); n > cap(processors.turns) {
 					t.Errorf("%d computations at once", n)
 				}
 				time.Sleep(time.Millisecond)

@@ -12,7 +12,9 @@
 package taskpool
 
 import (
+	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,132 +26,188 @@ const (
 	// maxInline is the maximum number of tasks that one inline turn runs. Larger numbers finish sooner in parallel, on
 	// workers.
 	maxInline = 4
-	// minWorkers is the number of workers on a small machine; larger ones have one for each processor. Tasks don't block, so more
-	// workers would not help.
-	minWorkers = 4
+	// shardWorkers is the number of workers that share a queue and its lock. There is one queue for as many processors.
+	// Tasks don't block, so more workers would not help. With fewer, one slow task would delay those behind it.
+	shardWorkers = 4
 )
 
 // Task is a small unit of work that runs once. It must not wait for the network.
 type Task func()
 
-// Pool is a queue of tasks with its workers. The zero value is ready to use.
+// Pool is a set of task queues with their workers. Tasks run in no particular order. The zero value is ready to use.
 type Pool struct {
-	// Background limits the workers to half of the processors, and makes them yield after each task.
+	// Background limits the workers to half of the processors, and makes them yield after each task. They share one queue.
 	Background bool
 
-	mu       sync.Mutex
-	wake     sync.Cond // on mu
-	queue    []Task
-	next     int // index in queue of the next task to run
-	reserved int // inline turns that are reserved and have not finished
-	idle     int // workers that wait and have not been woken
-	workers  int
-	closed   bool
+	once   sync.Once
+	shards []shard
+	// reserved counts the inline turns that are reserved and have not finished. Run reads it after it has raised a
+	// shard's length, and RunInline reads the lengths after it has lowered reserved, so one of them wakes a worker.
+	reserved atomic.Int32
 }
 
-func (p *Pool) maxWorkers() int {
+// shard is one queue of a Pool.
+type shard struct {
+	maxWorkers int
+	yields     bool
+	length     atomic.Int64 // the number of queued tasks; written under mu
+
+	mu      sync.Mutex
+	wake    sync.Cond // on mu
+	queue   []Task
+	next    int // index in queue of the next task to run
+	idle    int // workers that wait and have not been woken
+	workers int
+	closed  bool
+
+	_ [64]byte // keeps the next shard off this one's cache lines
+}
+
+// allShards returns the shards, which it creates on first use.
+func (p *Pool) allShards() []shard {
+	p.once.Do(func() { p.init(runtime.GOMAXPROCS(0)) })
+	return p.shards
+}
+
+func (p *Pool) init(processors int) {
+	shards, workers := (processors+shardWorkers-1)/shardWorkers, shardWorkers
 	if p.Background {
-		return max(runtime.GOMAXPROCS(0)/2, 1)
+		shards, workers = 1, max(processors/2, 1)
 	}
-	return max(minWorkers, runtime.GOMAXPROCS(0))
+	p.shards = make([]shard, shards)
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.maxWorkers = workers
+		s.yields = p.Background
+		s.wake.L = &s.mu
+	}
 }
 
 // Run schedules a task, on a worker or in a reserved inline turn. It never blocks.
 func (p *Pool) Run(t Task) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.queue = append(p.queue, t)
-	if p.reserved == 0 {
-		p.wakeWorkerLocked()
+	shards := p.allShards()
+	s := &shards[rand.IntN(len(shards))]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pushLocked(t)
+	if p.reserved.Load() == 0 {
+		s.wakeWorkerLocked()
 	}
 }
 
+// pushLocked queues a task. It reuses the space of finished tasks, so that a queue that never empties stays proportional
+// to its length.
+func (s *shard) pushLocked(t Task) {
+	if len(s.queue) == cap(s.queue) && s.next > len(s.queue)/2 {
+		s.queue = slices.Delete(s.queue, 0, s.next)
+		s.next = 0
+	}
+	s.queue = append(s.queue, t)
+	s.length.Add(1)
+}
+
 // wakeWorkerLocked wakes an idle worker, or starts a new one if the limit allows.
-func (p *Pool) wakeWorkerLocked() {
-	if p.idle > 0 {
-		p.idle--
-		p.wake.Signal()
-	} else if p.workers < p.maxWorkers() {
-		p.workers++
-		go p.work()
+func (s *shard) wakeWorkerLocked() {
+	if s.idle > 0 {
+		s.idle--
+		s.wake.Signal()
+	} else if s.workers < s.maxWorkers {
+		s.workers++
+		go s.work()
 	}
 }
 
 // nextLocked takes the next task from the queue. It returns nil if there is none.
-func (p *Pool) nextLocked() Task {
-	if p.next == len(p.queue) {
+func (s *shard) nextLocked() Task {
+	if s.next == len(s.queue) {
 		return nil
 	}
-	t := p.queue[p.next]
-	p.queue[p.next] = nil
-	if p.next++; p.next == len(p.queue) {
-		p.next = 0
-		if p.queue = p.queue[:0]; cap(p.queue) > 1024 {
-			p.queue = nil
+	t := s.queue[s.next]
+	s.queue[s.next] = nil
+	s.length.Add(-1)
+	if s.next++; s.next == len(s.queue) {
+		s.next = 0
+		if s.queue = s.queue[:0]; cap(s.queue) > 1024 {
+			s.queue = nil
 		}
 	}
 	return t
 }
 
-// ReserveInline reserves an inline turn: until RunInline, new tasks wake no worker. The caller must call RunInline
-// promptly, and must not block before then.
-func (p *Pool) ReserveInline() {
-	p.mu.Lock()
-	p.reserved++
-	p.mu.Unlock()
+// take takes a task from any shard. It returns nil if there is none.
+func (p *Pool) take() Task {
+	shards := p.allShards()
+	for i := range shards {
+		if s := &shards[i]; s.length.Load() > 0 {
+			s.mu.Lock()
+			t := s.nextLocked()
+			s.mu.Unlock()
+			if t != nil {
+				return t
+			}
+		}
+	}
+	return nil
 }
 
+// ReserveInline reserves an inline turn: until RunInline, new tasks wake no worker. The caller must call RunInline
+// promptly, and must not block before then.
+func (p *Pool) ReserveInline() { p.reserved.Add(1) }
+
 // RunInline uses the inline turn that ReserveInline reserved. It runs up to maxInline queued tasks, and hands any
-// others to a worker. The caller must hold no lock.
+// others to workers. The caller must hold no lock.
 func (p *Pool) RunInline() {
 	for range maxInline {
-		p.mu.Lock()
-		t := p.nextLocked()
-		p.mu.Unlock()
+		t := p.take()
 		if t == nil {
 			break
 		}
 		t()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.reserved--; p.next < len(p.queue) {
-		p.wakeWorkerLocked()
+	p.reserved.Add(-1)
+	shards := p.allShards()
+	for i := range shards {
+		if s := &shards[i]; s.length.Load() > 0 {
+			s.mu.Lock()
+			s.wakeWorkerLocked()
+			s.mu.Unlock()
+		}
 	}
 }
 
 // work is a worker's goroutine.
-func (p *Pool) work() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.wake.L == nil {
-		p.wake.L = &p.mu
-	}
+func (s *shard) work() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for {
-		t := p.nextLocked()
+		t := s.nextLocked()
 		if t == nil {
-			if p.closed {
-				p.workers--
+			if s.closed {
+				s.workers--
 				return
 			}
-			p.idle++
-			p.wake.Wait()
+			s.idle++
+			s.wake.Wait()
 			continue
 		}
-		p.mu.Unlock()
-		if t(); p.Background {
+		s.mu.Unlock()
+		if t(); s.yields {
 			env.Yield()
 		}
-		p.mu.Lock()
+		s.mu.Lock()
 	}
 }
 
-// Close stops the workers once the queue is empty. Tasks scheduled later still run.
+// Close stops the workers once their queues are empty. Tasks scheduled later still run.
 func (p *Pool) Close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed, p.idle = true, 0
-	p.wake.Broadcast()
+	shards := p.allShards()
+	for i := range shards {
+		s := &shards[i]
+		s.mu.Lock()
+		s.closed, s.idle = true, 0
+		s.wake.Broadcast()
+		s.mu.Unlock()
+	}
 }
 
 const (

@@ -8,10 +8,46 @@ import (
 	"time"
 )
 
+func poolFor(processors int) *Pool {
+	p := &Pool{}
+	p.once.Do(func() { p.init(processors) })
+	return p
+}
+
+func (p *Pool) workers() (n int) {
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.mu.Lock()
+		n += s.workers
+		s.mu.Unlock()
+	}
+	return n
+}
+
+func TestLastingBacklogDoesNotGrowTheQueue(t *testing.T) {
+	const backlog = 100
+	var s shard
+	ran := 0
+	for i := range 100 * backlog {
+		s.pushLocked(func() {
+			if ran != i {
+				t.Fatalf("task %d ran in place %d", i, ran)
+			}
+			ran++
+		})
+		if i >= backlog {
+			s.nextLocked()()
+		}
+	}
+	if cap(s.queue) > 5*backlog {
+		t.Errorf("space for %d tasks, with a backlog of %d", cap(s.queue), backlog)
+	}
+}
+
 func TestInlineTurnRunsQueuedTasks(t *testing.T) { synctest.Test(t, testInlineTurn) }
 
 func testInlineTurn(t *testing.T) {
-	var s Pool
+	s := poolFor(shardWorkers) // one queue, so that tasks start in order
 	defer s.Close()
 	ran := make(chan struct{}, 100)
 	job := func() { ran <- struct{}{} }
@@ -56,6 +92,25 @@ func testInlineTurn(t *testing.T) {
 	<-ran // no inline turn is reserved any more
 }
 
+func TestInlineTurnLeavesNoTaskInAnyShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := poolFor(16)
+		defer s.Close()
+		var ran atomic.Int64
+		s.ReserveInline()
+		for range 100 {
+			s.Run(func() { ran.Add(1) })
+		}
+		if synctest.Wait(); ran.Load() != 0 {
+			t.Error("a task ran before the inline turn")
+		}
+		s.RunInline()
+		if synctest.Wait(); ran.Load() != 100 {
+			t.Errorf("%d tasks ran", ran.Load())
+		}
+	})
+}
+
 func TestTasksAfterCloseStillRun(t *testing.T) {
 	var s Pool
 	ran := make(chan struct{})
@@ -64,15 +119,13 @@ func TestTasksAfterCloseStillRun(t *testing.T) {
 	s.Close()
 	s.Run(func() { ran <- struct{}{} })
 	<-ran
-	for left := 1; left > 0; {
-		s.mu.Lock()
-		left = s.workers
-		s.mu.Unlock()
+	for s.workers() > 0 {
+		runtime.Gosched()
 	}
 }
 
 func TestNoTaskIsLost(t *testing.T) {
-	var s Pool
+	s := poolFor(16)
 	defer s.Close()
 	var ran atomic.Int64
 	const goroutines, each = 8, 2000
@@ -109,11 +162,9 @@ func TestBackgroundTasksLeaveHalfOfTheProcessors(t *testing.T) {
 	for range cap(ran) {
 		s.Run(func() { <-hold; ran <- struct{}{} })
 	}
-	s.mu.Lock()
-	if want := max(runtime.GOMAXPROCS(0)/2, 1); s.workers != want {
-		t.Errorf("%d workers, want %d", s.workers, want)
+	if want := max(runtime.GOMAXPROCS(0)/2, 1); s.workers() != want {
+		t.Errorf("%d workers, want %d", s.workers(), want)
 	}
-	s.mu.Unlock()
 	close(hold)
 	for range cap(ran) {
 		<-ran
