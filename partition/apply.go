@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -24,12 +25,15 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		return
 	}
 	s := newApplyStep(m, next, c)
-	if s.brokerConfigChanged {
+	if c.ConfigsOf(controller.BrokerConfig) {
 		m.setThrottles()
-		m.fetchers.resize()
+		inherited := inheritedSettings(m.config, next)
+		s.defaultsChanged = !slices.Equal(inherited, m.inherited)
+		m.inherited = inherited
 	}
+	m.fetchers.resize() // the default depends on the number of brokers
 	if m.applied {
-		s.prev = m.image
+		s.prev = m.image.Load()
 	} else {
 		s.resolveMoves()
 	}
@@ -54,24 +58,37 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
 }
 
+// inheritedSettings returns the dynamic broker configs on which topicSettings depend. Only a change of one of them
+// reconfigures all partitions, which delays elections on a large node. A drain or a throttle does not.
+func inheritedSettings(c *config.Config, image *controller.Image) []string {
+	values := []string{image.BackStep()}
+	for _, k := range config.Keys() {
+		if k.Scope == config.TopicScope {
+			value, _ := c.TopicDefault(k.Name)
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
 // applyStep holds the work of one Apply. The work is collected first, so that the storage engine can open many logs in
 // one call.
 type applyStep struct {
-	m                   *Manager
-	next                *controller.Image
-	prev                *controller.Image                   // the previous image; nil in the first Apply, and in retries and repairs
-	fullImage           bool                                // next replaces the whole image
-	brokerConfigChanged bool                                // topic defaults may have changed
-	changedConfigs      map[string]bool                     // names of topics whose configs have changed
-	topics              []*controller.Topic                 // topics whose partitions must be updated
-	changed             map[kafkaproto.TopicID]*hostedTopic // new entries of Manager.topics; nil for a deleted topic
-	inDoubt             map[kafkaproto.TopicPartition]bool  // see isInDoubt
-	missing             map[logGroup][]missingLog           // logs to open
-	groups              []logGroup                          // the keys of missing, in insertion order
-	counts              map[*Dir]int                        // logs per directory; nil until a new log needs a directory
-	newLogs             map[kafkaproto.TopicPartition]bool  // partitions of which no directory has a log
-	lost                []kafkaproto.TopicPartition         // replicas that cannot be served
-	leaving             []*Partition                        // replicas that are no longer assigned to this node
+	m               *Manager
+	next            *controller.Image
+	prev            *controller.Image                   // the previous image; nil in the first Apply, and in retries and repairs
+	fullImage       bool                                // next replaces the whole image
+	defaultsChanged bool                                // see inheritedSettings
+	changedConfigs  map[string]bool                     // names of topics whose configs have changed
+	topics          []*controller.Topic                 // topics whose partitions must be updated
+	changed         map[kafkaproto.TopicID]*hostedTopic // new entries of Manager.topics; nil for a deleted topic
+	inDoubt         map[kafkaproto.TopicPartition]bool  // see isInDoubt
+	missing         map[logGroup][]missingLog           // logs to open
+	groups          []logGroup                          // the keys of missing, in insertion order
+	counts          map[*Dir]int                        // logs per directory; nil until a new log needs a directory
+	newLogs         map[kafkaproto.TopicPartition]bool  // partitions of which no directory has a log
+	lost            []kafkaproto.TopicPartition         // replicas that cannot be served
+	leaving         []*Partition                        // replicas that are no longer assigned to this node
 
 	defaults *topicSettings // the settings of topics without configs; nil until first needed
 }
@@ -90,7 +107,7 @@ type missingLog struct {
 
 func newApplyStep(m *Manager, next *controller.Image, c controller.Changes) *applyStep {
 	s := &applyStep{
-		m: m, next: next, fullImage: c.All, brokerConfigChanged: c.ConfigsOf(controller.BrokerConfig), changedConfigs: make(map[string]bool),
+		m: m, next: next, fullImage: c.All, changedConfigs: make(map[string]bool),
 		changed: make(map[kafkaproto.TopicID]*hostedTopic), missing: make(map[logGroup][]missingLog),
 		newLogs: make(map[kafkaproto.TopicPartition]bool),
 	}
@@ -128,7 +145,7 @@ func (s *applyStep) collectChanges(c controller.Changes) {
 			s.collectTopic(t)
 		}
 	}
-	if s.brokerConfigChanged {
+	if s.defaultsChanged {
 		for t := range s.next.Topics() {
 			s.collectTopic(t)
 		}
@@ -192,7 +209,7 @@ func (s *applyStep) requestOpen(w missingLog) {
 
 // settings returns a topic's settings. It reuses the current ones unless a config has changed.
 func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettings {
-	if old != nil && !s.fullImage && !s.brokerConfigChanged && !s.changedConfigs[t.Name] {
+	if old != nil && !s.fullImage && !s.defaultsChanged && !s.changedConfigs[t.Name] {
 		return old.settings
 	}
 	settings := s.newSettings(t.Name)
@@ -301,15 +318,17 @@ func (s *applyStep) publish() {
 	m := s.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.image = s.next
+	m.image.Store(s.next) // first, so that no partition is newer than the image
 	if len(m.topics) == 0 {
 		m.topics = make(map[kafkaproto.TopicID]*hostedTopic, len(s.changed))
 	}
 	for id, h := range s.changed {
 		if h == nil {
 			delete(m.topics, id)
+			m.lookup.Delete(id)
 		} else {
 			m.topics[id] = h
+			m.lookup.Store(id, h)
 		}
 	}
 }
@@ -339,7 +358,7 @@ func (s *applyStep) assignRoles() {
 // partitions must be updated. Callers skip the unchanged partitions, because a reassignment changes one partition of a
 // topic that may have thousands.
 func (s *applyStep) previousStates(t *controller.Topic) []*controller.Partition {
-	if s.prev == nil || s.fullImage || s.brokerConfigChanged || s.changedConfigs[t.Name] || len(s.groups) > 0 {
+	if s.prev == nil || s.fullImage || s.defaultsChanged || s.changedConfigs[t.Name] || len(s.groups) > 0 {
 		return nil
 	}
 	if was, ok := s.prev.TopicByID(t.ID); ok && was.Origin == t.Origin {

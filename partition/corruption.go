@@ -85,9 +85,7 @@ func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 // replaceable returns those of the partitions that have a leader, have this node in their ISR or ELR, and could be led
 // by another active broker.
 func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto.TopicPartition) {
-	m.mu.RLock()
-	image := m.image
-	m.mu.RUnlock()
+	image := m.image.Load()
 	other := func(id int32) bool {
 		b, ok := image.Broker(id)
 		return ok && b.Active() && id != m.nodeID
@@ -178,17 +176,13 @@ func (m *Manager) Suspect(id kafkaproto.TopicPartition, from kafkaproto.Offset) 
 
 // inISR reports whether this node is in the partition's ISR, according to the metadata.
 func (m *Manager) inISR(id kafkaproto.TopicPartition) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	p, ok := m.image.Partition(id)
+	p, ok := m.image.Load().Partition(id)
 	return ok && slices.Contains(p.ISR, m.nodeID)
 }
 
 // eligible reports whether this node is in the partition's ISR or ELR, according to the metadata.
 func (m *Manager) eligible(id kafkaproto.TopicPartition) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	p, ok := m.image.Partition(id)
+	p, ok := m.image.Load().Partition(id)
 	return ok && isEligible(p, m.nodeID)
 }
 

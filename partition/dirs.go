@@ -99,7 +99,7 @@ func (s *applyStep) chooseDir(id kafkaproto.TopicPartition) *Dir {
 		}
 		return d
 	}
-	was, known := m.image.Partition(id)
+	was, known := m.image.Load().Partition(id)
 	if isNew := m.applied && !(known && hasReplica(was, m.nodeID)) || s.newLogs[id]; !isNew {
 		if m.offlineAtStart() {
 			return nil
@@ -181,8 +181,8 @@ func (m *Manager) DirFailed() {
 	if m.closed {
 		return
 	}
-	s := newApplyStep(m, m.image, controller.Changes{})
-	for t := range m.image.Topics() {
+	s := newApplyStep(m, m.image.Load(), controller.Changes{})
+	for t := range m.image.Load().Topics() {
 		if h := m.topics[t.ID]; h != nil {
 			for i, p := range h.partitions {
 				if p != nil {

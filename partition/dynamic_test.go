@@ -50,6 +50,29 @@ func TestBrokersDefaultsReachTheLogsOfTopicsWithoutTheirOwn(t *testing.T) {
 	})
 }
 
+func TestOnlyTopicDefaultsReconfigureAllPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", "retention.ms", "1000000000")
+		for _, c := range []struct {
+			key, value   string
+			reconfigures bool
+		}{
+			{"broker.drain", "2", false},
+			{"leader.replication.throttled.rate", "1000", false},
+			{"log.local.retention.ms", "604800000", true}, // equals the default retention, but not this topic's
+			{"log.local.retention.ms", "604800000", false},
+			{"max.connections", "100", true}, // setOnBrokers removes the previous config
+		} {
+			before := p.topic.Load()
+			n.setOnBrokers(c.key, c.value)
+			if got := p.topic.Load() != before; got != c.reconfigures {
+				t.Errorf("%s=%s: reconfigured is %v", c.key, c.value, got)
+			}
+		}
+	})
+}
+
 func TestAlteredTopicConfigsReachTheLogAndTheRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")

@@ -318,7 +318,7 @@ func (m *Manager) replaceLog(f *followerState, at kafkaproto.Offset) {
 	err := d.Engine.DeleteLogs(ids...)
 	replaced := &hostedTopic{settings: h.settings, partitions: append([]*Partition(nil), h.partitions...)}
 	replaced.partitions[n] = nil
-	s := newApplyStep(m, m.image, controller.Changes{})
+	s := newApplyStep(m, m.image.Load(), controller.Changes{})
 	s.changed[f.p.id.Topic], s.newLogs[f.p.id] = replaced, true
 	if err == nil {
 		s.requestOpen(missingLog{f.p.id, replaced})
@@ -331,7 +331,7 @@ func (m *Manager) replaceLog(f *followerState, at kafkaproto.Offset) {
 		s.emitOffline(ids, err)
 		m.openLater(f.p.id, d)
 	}
-	if t, ok := m.image.TopicByID(f.p.id.Topic); ok {
+	if t, ok := m.image.Load().TopicByID(f.p.id.Topic); ok {
 		s.topics = append(s.topics, t)
 	}
 	s.publish()

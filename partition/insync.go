@@ -80,9 +80,7 @@ func (p *Partition) isrView(now time.Time) replication.View {
 
 // peersOf returns the broker epoch and the state of the given brokers, according to the metadata.
 func (m *Manager) peersOf(ids []int32) []replication.Peer {
-	m.mu.RLock()
-	image := m.image
-	m.mu.RUnlock()
+	image := m.image.Load()
 	peers := make([]replication.Peer, 0, len(ids))
 	for _, id := range ids {
 		if b, ok := image.Broker(id); ok {

@@ -35,7 +35,7 @@ type logReporter struct {
 
 // metadataChanged starts a report if the changes require one. Manager.applyMu is held.
 func (r *logReporter) metadataChanged(c controller.Changes) {
-	image := r.m.image
+	image := r.m.image.Load()
 	r.waiting = r.waiting || c.All || slices.ContainsFunc(c.Topics, func(id kafkaproto.TopicID) bool {
 		t, ok := image.TopicByID(id)
 		return ok && slices.ContainsFunc(t.Partitions, r.leaderless)
@@ -90,7 +90,7 @@ func (r *logReporter) run() {
 	m := r.m
 	m.applyMu.Lock()
 	r.changed = false
-	self, registered := m.image.Broker(m.nodeID)
+	self, registered := m.image.Load().Broker(m.nodeID)
 	logs, waiting := r.collect()
 	r.waiting = waiting
 	confirm := r.confirm
@@ -136,7 +136,7 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	if !r.waiting {
 		return nil, false
 	}
-	for t := range m.image.Topics() {
+	for t := range m.image.Load().Topics() {
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
 			if leadsOffline := p.Leader == m.nodeID && m.lostLogs[id]; !leadsOffline && !r.leaderless(p) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -119,8 +120,9 @@ type Manager struct {
 	// applyMu serializes Apply and all other changes to the set of replicas. It is acquired before all other locks
 	// except fetchCycle.mu.
 	applyMu       sync.Mutex
-	closed        bool // guarded by applyMu, as are the next six fields
-	applied       bool // the first Apply has finished
+	closed        bool     // guarded by applyMu, as are the next seven fields
+	applied       bool     // the first Apply has finished
+	inherited     []string // inheritedSettings at the last Apply
 	retries       pendingRetries
 	lostLogs      map[kafkaproto.TopicPartition]bool // replicas that cannot be served
 	preferredDirs map[futureReplica]*Dir             // directories that clients have chosen for future replicas
@@ -129,9 +131,11 @@ type Manager struct {
 	shadows  map[kafkaproto.TopicPartition]*Dir
 	isrTimer env.Timer // nil without a quorum
 
-	mu     sync.RWMutex // guards image and topics; no callback runs under it
-	image  *controller.Image
+	// Produce and fetch requests read image and lookup without a lock. The other readers of topics hold mu or applyMu.
+	mu     sync.RWMutex // held, with applyMu, to change the next three fields; no callback runs under it
+	image  atomic.Pointer[controller.Image]
 	topics map[kafkaproto.TopicID]*hostedTopic
+	lookup sync.Map // a copy of topics
 }
 
 // hostedTopic holds the replicas of one topic on this node.
@@ -145,9 +149,10 @@ func NewManager(o Options) *Manager {
 	m := &Manager{
 		env: o.Env, nodeID: o.NodeID, dirLost: o.Lost, config: o.Config,
 		events: o.Events, verifier: o.Verifier, started: o.Env.Clock.Now(),
-		image: controller.NewImage(), topics: make(map[kafkaproto.TopicID]*hostedTopic),
+		topics:        make(map[kafkaproto.TopicID]*hostedTopic),
 		preferredDirs: make(map[futureReplica]*Dir), lostLogs: make(map[kafkaproto.TopicPartition]bool), shadows: make(map[kafkaproto.TopicPartition]*Dir),
 	}
+	m.image.Store(controller.NewImage())
 	for _, d := range o.Dirs {
 		m.dirs = append(m.dirs, &d)
 	}
@@ -182,22 +187,34 @@ func NewManager(o Options) *Manager {
 //   - KAFKA_STORAGE_ERROR, if the log could not be opened and no other node leads.
 //   - NOT_LEADER_OR_FOLLOWER otherwise.
 func (m *Manager) Partition(id kafkaproto.TopicPartition) (*Partition, error) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if h := m.topics[id.Topic]; h != nil && id.Partition >= 0 && int(id.Partition) < len(h.partitions) {
-		if p := h.partitions[id.Partition]; p != nil {
+	if h, ok := m.lookup.Load(id.Topic); ok {
+		if p := h.(*hostedTopic).partition(id.Partition); p != nil {
 			return p, nil
 		}
+	}
+	m.mu.RLock() // the error depends on the image, which must match the topics
+	defer m.mu.RUnlock()
+	if p := m.topics[id.Topic].partition(id.Partition); p != nil {
+		return p, nil
 	}
 	return nil, m.noReplicaError(id)
 }
 
+// partition returns this node's open replica of a partition, or nil. h may be nil.
+func (h *hostedTopic) partition(n kafkaproto.PartitionID) *Partition {
+	if h == nil || n < 0 || int(n) >= len(h.partitions) {
+		return nil
+	}
+	return h.partitions[n]
+}
+
 // noReplicaError returns the error for a partition of which this node has no open replica. m.mu is held.
 func (m *Manager) noReplicaError(id kafkaproto.TopicPartition) error {
-	if _, ok := m.image.TopicByID(id.Topic); !ok {
+	image := m.image.Load()
+	if _, ok := image.TopicByID(id.Topic); !ok {
 		return kafkaproto.ErrUnknownTopicID
 	}
-	part, ok := m.image.Partition(id)
+	part, ok := image.Partition(id)
 	switch {
 	case !ok:
 		return kafkaproto.ErrUnknownTopicOrPartition

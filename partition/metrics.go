@@ -98,7 +98,7 @@ func (s *Summary) addLeader(p *controller.Partition, minInSync int) {
 func (m *Manager) published() (*controller.Image, map[kafkaproto.TopicID]*hostedTopic) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.image, maps.Clone(m.topics)
+	return m.image.Load(), maps.Clone(m.topics)
 }
 
 // TopicTraffic counts the traffic of a topic's partitions on this node since it started, under the names of Kafka's BrokerTopicMetrics.

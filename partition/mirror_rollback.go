@@ -42,7 +42,7 @@ func (m Mirror) Cut(to kafkaproto.Offset) error {
 	}
 	manager.applyMu.Lock()
 	defer manager.applyMu.Unlock()
-	part, ok := manager.image.Partition(p.id)
+	part, ok := manager.image.Load().Partition(p.id)
 	if err := p.snapshot(m.Epoch).err; err != nil || !ok || !p.topic.Load().mirror {
 		return errEpochChanged
 	}

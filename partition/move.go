@@ -117,7 +117,7 @@ func (m *Manager) MoveReplica(topic string, id kafkaproto.PartitionID, path stri
 	if m.Cordoned(to) {
 		return kafkaproto.ErrInvalidReplicaAssignment.With("Log directory %s is cordoned", path)
 	}
-	t, known := m.image.Topic(topic)
+	t, known := m.image.Load().Topic(topic)
 	if !known {
 		return m.prefer(topic, id, to)
 	}

@@ -131,9 +131,7 @@ func (q *proposalSender) close() {
 
 // broker returns a broker's metadata, or false if there is no broker with that ID.
 func (m *Manager) broker(id int32) (controller.Broker, bool) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if b, ok := m.image.Broker(id); ok {
+	if b, ok := m.image.Load().Broker(id); ok {
 		return *b, true
 	}
 	return controller.Broker{}, false

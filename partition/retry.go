@@ -79,9 +79,9 @@ func (m *Manager) retry() {
 	if m.closed {
 		return
 	}
-	s := newApplyStep(m, m.image, controller.Changes{})
+	s := newApplyStep(m, m.image.Load(), controller.Changes{})
 	for _, id := range slices.SortedFunc(maps.Keys(u.open), kafkaproto.TopicPartition.Compare) {
-		if t, ok := m.image.TopicByID(id.Topic); ok {
+		if t, ok := m.image.Load().TopicByID(id.Topic); ok {
 			s.collectTopic(t)
 		}
 	}
@@ -91,7 +91,7 @@ func (m *Manager) retry() {
 	s.assignRoles()
 	s.reportLost()
 	s.deleteLogs(slices.DeleteFunc(u.delete, func(id kafkaproto.TopicPartition) bool {
-		p, ok := m.image.Partition(id)
+		p, ok := m.image.Load().Partition(id)
 		return ok && hasReplica(p, m.nodeID) // the replica was assigned to this node again
 	}))
 	for _, stray := range u.quarantine {

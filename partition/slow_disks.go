@@ -203,9 +203,7 @@ func (w *diskMonitor) run() {
 // another check is needed, and urgent that it should follow soon.
 func (w *diskMonitor) check() (busy, urgent bool) {
 	m := w.m
-	m.mu.RLock()
-	image := m.image
-	m.mu.RUnlock()
+	image := m.image.Load()
 	report := controller.ReportSlowReplicas{BrokerID: m.nodeID}
 	for _, d := range w.dirs {
 		state, partitions, incomplete := w.checkDir(d, image)
@@ -298,9 +296,7 @@ func (w *diskMonitor) durableReplicas(status *SlowDisk, image *controller.Image)
 
 // slowReplicasOf returns the replicas of a partition that the metadata marks as slow.
 func (m *Manager) slowReplicasOf(id kafkaproto.TopicPartition) []int32 {
-	m.mu.RLock()
-	slow := controller.SlowReplicas{Image: m.image}
-	m.mu.RUnlock()
+	slow := controller.SlowReplicas{Image: m.image.Load()}
 	if !slow.Exist() {
 		return nil
 	}

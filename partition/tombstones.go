@@ -16,9 +16,7 @@ func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
 	if p, err := c.m.Partition(id); err != nil || p.moving() != nil {
 		return false
 	}
-	c.m.mu.RLock()
-	defer c.m.mu.RUnlock()
-	p, ok := c.m.image.Partition(id)
+	p, ok := c.m.image.Load().Partition(id)
 	return ok && len(p.ISR) == len(p.Replicas)
 }
 

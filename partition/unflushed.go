@@ -126,7 +126,7 @@ func (s *applyStep) noteUnflushed(c controller.Changes) {
 // unflushed is UnflushedTopics among the topics that have changed.
 func (s *applyStep) unflushed(c controller.Changes) (topics []kafkaproto.TopicID, ok bool) {
 	m := s.m
-	if s.fullImage || s.brokerConfigChanged || !m.applied || !durable(FlushPolicy(m.config)) {
+	if s.fullImage || s.defaultsChanged || !m.applied || !durable(FlushPolicy(m.config)) {
 		return UnflushedTopics(m.config, s.next, m.nodeID)
 	}
 	add := func(t *controller.Topic, exists bool) {

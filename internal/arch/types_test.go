@@ -57,7 +57,7 @@ var (
 		"log.Options":               34,
 		"log.Stats":                 32,
 		"log.writer":                31,
-		"partition.Manager":         36,
+		"partition.Manager":         38,
 		"sim.Sim":                   35,
 		"sim.process":               41,
 	}
