@@ -19,7 +19,7 @@ func (c *Config) get(name string) value {
 	if !ok {
 		panic("config: no property " + name)
 	}
-	return v
+	return c.withDerived(name, v)
 }
 
 // IsSet says whether a property has a value: from a source, or a default.

@@ -10,6 +10,7 @@ package config
 
 import (
 	"log/slog"
+	"sync"
 	"sync/atomic"
 )
 
@@ -66,6 +67,7 @@ type Config struct {
 	canonical func() string
 	overlay   atomic.Pointer[overlay]
 	defaults  atomic.Pointer[topicDefaults] // under the overlay
+	derived   sync.Map                      // from a name to its value; see SetDerivedDefault
 	level     atomic.Pointer[slog.Level]    // SetLevel's
 }
 

@@ -172,7 +172,7 @@ func (c *Config) synonyms(of string, names []string, sensitive bool) []Synonym {
 	}
 	for _, name := range names {
 		if k, ok := Lookup(name); ok && !k.NoDefault {
-			add(name, k.defaultValue().text, SourceDefault)
+			add(name, c.withDerived(name, k.defaultValue()).text, SourceDefault)
 		}
 	}
 	first := slices.IndexFunc(all, func(s Synonym) bool { return s.Name == of })
@@ -254,6 +254,7 @@ func (c *Config) describeBroker(name string, k *Key, readOnly bool) Described {
 	}
 	if name == k.Name && !k.Sensitive {
 		if v, ok := c.values[name]; ok {
+			v = c.withDerived(name, v)
 			if o := c.overlay.Load(); o != nil {
 				if over, ok := o.values[name]; ok {
 					v = over

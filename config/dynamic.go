@@ -87,7 +87,7 @@ func (c *Config) under(o *overlay) valuesByName {
 		if v, ok := o.values[name]; ok {
 			return v
 		}
-		return c.values[name]
+		return c.withDerived(name, c.values[name])
 	}
 }
 

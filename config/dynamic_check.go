@@ -54,7 +54,11 @@ func (c *Config) checkInEffect(names []string, set map[string]string, perBroker 
 		if needsRestart(k) && !same(get(name), c.values[name]) {
 			return &Error{Key: name, Text: name + " cannot be changed dynamically: restart the broker with the new value"}
 		}
-		if err := checkChange(name, c.Int64(name), get); err != nil {
+		now := c.Int64(name)
+		if c.Origin(name) == OriginDefault && slices.Contains(derivedKeys, name) {
+			now = min(now, get.number(name)) // any lower value is allowed, because the derived one differs between brokers
+		}
+		if err := checkChange(name, now, get); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ var groupConfigKeys = []Key{
 	{Name: "streams.acceptable.recovery.lag", Type: Long, Default: "10000", Valid: atLeast(0)},
 	{Name: "streams.assignment.interval.ms", Type: Int, Default: "1000", Valid: atLeast(0)},
 	{Name: "streams.assignor.name", Type: String, NoDefault: true,
-		Doc: "Assignor of this streams group. Unset: the first of group.streams.assignors."},
+		Doc: "Assignor of this streams group. The only one is sticky; others are rejected."},
 	{Name: "streams.assignor.offload.enable", Type: Boolean, Default: "true"},
 	{Name: "streams.heartbeat.interval.ms", Type: Int, Default: "5000", Valid: atLeast(1)},
 	{Name: "streams.initial.rebalance.delay.ms", Type: Int, Default: "3000", Valid: atLeast(0)},
@@ -83,6 +83,7 @@ func entityTable(rows []Key, scope Scope) []Key {
 		}
 		if k.Name == "streams.assignor.name" {
 			k.Synonyms = []string{"group.streams.assignors"} // its first element
+			k.Meaning = Accepted
 		}
 	}
 	return finish(rows, scope)

@@ -17,7 +17,7 @@ var replicaKeys = []Key{
 	{Name: "num.replica.alter.log.dirs.threads", Type: Int, NoDefault: true, Meaning: Accepted,
 		Doc: "Threads that move partitions between directories."},
 	{Name: "num.replica.fetchers", Type: Int, Default: "1", Valid: atLeast(1), Update: ClusterWide, Meaning: Served,
-		Doc: "Replica fetcher connections per source broker. Replicas outside the ISR use a separate set of the same size."},
+		Doc: "Replica fetcher connections per source broker. Replicas outside the ISR use a separate set of the same size. Unless set, it is 1 to 8, depending on processors, memory and the number of brokers."},
 	{Name: "replica.fetch.backoff.ms", Type: Int, Default: "1000", Valid: atLeast(0), Meaning: Served,
 		Doc: "Follower backoff after a failed fetch."},
 	{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(0), Meaning: Served,

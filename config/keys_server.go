@@ -57,7 +57,7 @@ var serverKeys = []Key{
 	{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Valid: between{1, 2147483639}, Update: ClusterWide, Meaning: Served,
 		Doc: "Maximum decompressed size of a record in a compressed batch."},
 	{Name: "max.incremental.fetch.session.cache.slots", Type: Int, Default: "1000", Valid: atLeast(0), Meaning: Served,
-		Doc: "Maximum number of cached incremental fetch sessions."},
+		Doc: "Maximum number of cached incremental fetch sessions. Unless set, it is 1,000 to 32,768, depending on node.memory.bytes."},
 	{Name: "max.request.partition.size.limit", Type: Int, Default: "2000", Valid: atLeast(1), Meaning: Served,
 		Doc: "Maximum number of partitions in a DescribeTopicPartitions response."},
 	{Name: "message.max.bytes", Type: Int, Default: "1048588", Valid: atLeast(0), Update: ClusterWide, Meaning: Served,

@@ -54,6 +54,24 @@ func withoutListener(c *Config) []Warning {
 	return warnings
 }
 
+// storeTypeWarnings returns warnings about key and trust stores of a type that can't be read, such as a hardware token.
+func storeTypeWarnings(c *Config) (warnings []Warning) {
+	listeners, _ := c.allListeners()
+	for _, l := range append(listeners, HTTPListeners(c)...) {
+		view := c.Listener(l.Name)
+		for _, property := range []string{"ssl.keystore.type", "ssl.truststore.type"} {
+			if !l.TLS() || slices.Contains([]string{"", "JKS", "PKCS12", "PEM"}, strings.ToUpper(view.String(property))) {
+				continue
+			}
+			w := Warning{Key: view.Name(property), Text: "it has no effect: only JKS, PKCS12 and PEM files are supported, and recognized by their content"}
+			if !slices.Contains(warnings, w) {
+				warnings = append(warnings, w)
+			}
+		}
+	}
+	return warnings
+}
+
 // whyUnread says why no listener reads a value that was set for one; nothing if one does.
 func whyUnread(listeners []Listener, name string, k *Key, v value) string {
 	own, _, _ := strings.Cut(strings.TrimPrefix(name, "listener.name."), ".")

@@ -209,6 +209,8 @@ func (k *Key) shownDefault() string {
 	switch {
 	case k.Scope != BrokerScope && len(k.Synonyms) > 0:
 		return strings.Join(k.Synonyms, ", ")
+	case slices.Contains(derivedKeys, k.Name):
+		return "[derived](sizing.md#derived-defaults)"
 	case k.NoDefault:
 		return "none"
 	case k.Default == "":

@@ -214,6 +214,11 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != d.defaults.trustsCrashedReplicas(d.img) {
 			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
 		}
+		for _, key := range []string{drainKey, drainLeadersKey, backStepKey} {
+			if id.Name != "" && slices.Contains(changed, key) && next[key] != d.img.Config(BrokerConfig, "")[key] {
+				return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", key)
+			}
+		}
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil
 		}

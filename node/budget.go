@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/resources"
@@ -39,7 +40,14 @@ func readBudget(c *config.Config) (budget, error) {
 		return b, fmt.Errorf("the open file limit is %d, but a node needs at least %d: raise it (ulimit -n, LimitNOFILE)", limit, resources.MinDescriptors)
 	}
 	b.descriptors = resources.DivideDescriptors(limit, int(b.dirs))
+	b.deriveDefaults(c, 1)
 	return b, nil
+}
+
+// deriveDefaults sets the defaults that depend on the node's resources and on the number of registered brokers.
+func (b *budget) deriveDefaults(c *config.Config, brokers int) {
+	c.SetDerivedDefault("max.incremental.fetch.session.cache.slots", b.memory.FetchSessions())
+	c.SetDerivedDefault("num.replica.fetchers", resources.ReplicaFetchers(runtime.GOMAXPROCS(0), b.memory, brokers))
 }
 
 // runtimeLimit returns the memory limit for the Go runtime. It is the budget minus the memory that the runtime does not

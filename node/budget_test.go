@@ -7,6 +7,25 @@ import (
 	"github.com/streambus/streambus/config"
 )
 
+func TestBudgetSizesTheFetchSessionCache(t *testing.T) {
+	t.Parallel()
+	const slots = "max.incremental.fetch.session.cache.slots"
+	for settings, want := range map[string]int{
+		"node.memory.bytes=134217728":                     1000,
+		"node.memory.bytes=1073741824":                    4096,
+		"node.memory.bytes=68719476736":                   32768,
+		"node.memory.bytes=1073741824 " + slots + "=1000": 1000,
+	} {
+		c, _, err := config.Load(config.Sources{Set: strings.Fields(settings)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readBudget(c); err != nil || c.Int(slots) != want {
+			t.Errorf("%s: got %d, error %v", settings, c.Int(slots), err)
+		}
+	}
+}
+
 func TestBudgetSizesTheCleaner(t *testing.T) {
 	t.Parallel()
 	for settings, want := range map[string]int64{

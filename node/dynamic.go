@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/config"
@@ -11,6 +12,9 @@ import (
 // partition.Manager gets the image, because topics take their defaults from the configuration. It logs only the names
 // of invalid configs, because values may be secrets (listener.name.X.sasl.jaas.config).
 func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) {
+	if c.All || len(c.Brokers) > 0 {
+		n.settings.budget.deriveDefaults(n.o.Config, len(slices.Collect(next.Brokers())))
+	}
 	if !c.ConfigsOf(controller.BrokerConfig) {
 		return
 	}
