@@ -1,3 +1,3 @@
 // Package arch has the tests that enforce docs/ARCHITECTURE.md: import layers, pure packages, package comments, the API table, allowed
-// dependencies, and size limits. It has no other code. Read layers_test.go first.
+// dependencies, size limits, and that supported properties are read. It has no other code. Read layers_test.go first.
 package arch
