@@ -123,6 +123,7 @@ func (l *link) connect(ctx context.Context, a *attempt) {
 	switch {
 	case err == nil:
 		l.conn = c
+		p.open.Store(l.id, c)
 		p.running.Add(2)
 	case l.closeErr == nil:
 		p.recordFailureLocked(l.id.node, err)
@@ -205,6 +206,7 @@ func (l *link) close(cause error) {
 	}
 	c, nc := l.conn, l.handshaking
 	l.conn = nil
+	l.pool.open.CompareAndDelete(l.id, c) // a new link may have replaced this one
 	l.pool.mu.Unlock()
 	if nc != nil {
 		nc.Close()
@@ -221,6 +223,7 @@ func (p *Pool) connLost(c *conn, responded bool, err error) {
 	closed := c.link.closeErr != nil
 	if c.link.conn == c {
 		c.link.conn = nil
+		p.open.CompareAndDelete(c.link.id, c)
 		delete(p.links, c.link.id)
 	}
 	if !responded && !closed {

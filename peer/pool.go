@@ -89,6 +89,7 @@ type Pool struct {
 
 	mu      sync.Mutex // lock order: conn.mu before Pool.mu. Not held during network calls, Address or Events
 	links   map[linkID]*link
+	open    sync.Map // from linkID to the link's conn; changed under mu
 	backoff map[int32]*backoffState
 	closed  bool
 	running sync.WaitGroup
@@ -304,14 +305,12 @@ func (p *Pool) result(node int32, k *call) (*Frame, error) {
 	return k.response, nil
 }
 
-// openConn returns the open connection of a lane, or nil.
+// openConn returns the open connection of a lane, or nil. It takes no lock, because all replica fetchers call it for each
+// request.
 func (p *Pool) openConn(id linkID) *conn {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if l := p.links[id]; l != nil && !p.closed {
-		return l.conn
-	}
-	return nil
+	found, _ := p.open.Load(id)
+	c, _ := found.(*conn)
+	return c
 }
 
 // timeout returns how long the response to a request may take.
