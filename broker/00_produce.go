@@ -261,7 +261,7 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	}
 	converted := false
 	if err == nil && p.req.Version < 3 && len(records) > magicPosition && records[magicPosition] < 2 {
-		resources.Compute(func() { records, err = kafkaproto.ConvertMessageSet(records, kafkaproto.ConvertOptions{}) })
+		resources.Compute(len(records), func() { records, err = kafkaproto.ConvertMessageSet(records, kafkaproto.ConvertOptions{}) })
 		converted = true
 	}
 	if err != nil || p.req.Version < 3 && len(records) == 0 {

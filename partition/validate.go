@@ -36,7 +36,7 @@ func (t *topicSettings) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]
 		}
 		var checked kafkaproto.Batch
 		if r.Client && t.expensive(batch) {
-			resources.Compute(func() { checked, err = t.validateBatch(batch, &opts) })
+			resources.Compute(len(batch), func() { checked, err = t.validateBatch(batch, &opts) })
 		} else {
 			checked, err = t.validateBatch(batch, &opts)
 		}

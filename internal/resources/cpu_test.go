@@ -8,11 +8,11 @@ import (
 func TestTurnstileAdmitsOneCallerPerSlotInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slots, callers = 3, 10
-		s := newTurnstile(slots)
+		s := turnstile{slots: int64(slots)}
 		for range 2 { // the second round finds all slots free again
 			started, finish := make(chan int, callers), make(chan struct{})
 			for i := range callers {
-				go s.run(func() {
+				go s.run(0, func() {
 					started <- i
 					<-finish
 				})

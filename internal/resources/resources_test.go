@@ -4,10 +4,12 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -99,15 +101,34 @@ func TestSocketsAboveTheCeilingAreClosed(t *testing.T) {
 	}
 }
 
+func TestSmallComputationDoesNotWaitForAFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := turnstile{slots: 1}
+		var order []int
+		for _, bytes := range []int{100_000, 100_001, 100_002, 100_003, 500} {
+			go one.run(bytes, func() {
+				order = append(order, bytes)
+				time.Sleep(time.Second)
+			})
+			synctest.Wait()
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if want := []int{100_000, 100_001, 500, 100_002, 100_003}; !slices.Equal(order, want) {
+			t.Errorf("order %v, want %v", order, want)
+		}
+	})
+}
+
 func TestComputeLimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	var running atomic.Int32
 	var all sync.WaitGroup
-	for range 10 * cap(processors.turns) {
+	for range 10 * int(processors.slots) {
 		all.Go(func() {
-			Compute(func() {
+			Compute(0, func() {
 				defer running.Add(-1)
-				if n := int(running.Add(1)); n > cap(processors.turns) {
+				if n := int(running.Add(1)); n > int(processors.slots) {
 					t.Errorf("%d computations at once", n)
 				}
 				time.Sleep(time.Millisecond)
