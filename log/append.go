@@ -12,7 +12,7 @@ import (
 // leader), stamps the bytes in place and pushes them to the write queue; wal_writer.go describes the following steps.
 // That advances Ends.Next, but none of the Positions yet. Offsets are assigned in call order. Append may block on
 // back-pressure (see flow), but holds no lock meanwhile. When it returns an error or a duplicate, the caller owns the
-// bytes again, and Done is not called.
+// bytes again, which may be stamped, and Done is not called.
 //
 // Errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, TRANSACTION_COORDINATOR_FENCED;
 // KAFKA_STORAGE_ERROR with ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes
@@ -24,6 +24,9 @@ func (l *Log) Append(a Append) (Appended, error) {
 			l.Refused(a.Data)
 		}
 		return Appended{}, err
+	}
+	if a.LogAppendTime && !a.Follower {
+		stampTime(a.Data, a.Now)
 	}
 	l.mu.Lock()
 	r, err := l.append(&a)
@@ -211,8 +214,21 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 	return r, nil
 }
 
-// stamp sets offsets, leader epochs and timestamps in the data, and splits it into items of at most mergeBytes, or of
-// one larger batch. It returns the next offset.
+// stampTime sets the log append time of all batches. That recomputes their CRCs, so it precedes the log's lock, which the
+// writer needs.
+func stampTime(data []byte, now kafkaproto.Timestamp) {
+	for len(data) > 0 {
+		b, rest, err := kafkaproto.NextBatch(data)
+		if err != nil {
+			return // checkProducers reports it
+		}
+		b.StampLogAppendTime(now)
+		data = rest
+	}
+}
+
+// stamp sets offsets and leader epochs in the data, and splits it into items of at most mergeBytes, or of one larger
+// batch. It returns the next offset.
 func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 	next, from, pos := l.next, 0, 0
 	var it *item
@@ -227,9 +243,6 @@ func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 		} else {
 			b.SetBaseOffset(next)
 			b.SetPartitionLeaderEpoch(a.Epoch)
-			if a.LogAppendTime {
-				b.StampLogAppendTime(a.Now)
-			}
 		}
 		if it == nil || len(it.data)+len(b) > mergeBytes {
 			items = append(items, item{log: l, first: base, gap: uint32(min(max(base-next, 0), math.MaxUint32)), maxTime: -1})

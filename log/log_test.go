@@ -355,3 +355,25 @@ func TestNoBatchOvertakesRejectedFirstBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestLogAppendTimeStampsEachBatchExceptOnAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		replicated := spec{time: 70}.batch(t)
+		kafkaproto.Batch(replicated).SetBaseOffset(2)
+		for _, a := range []Append{{Data: append(spec{time: 70}.batch(t), spec{time: 80}.batch(t)...)}, {Data: replicated, Follower: true}} {
+			written := make(chan error, 1)
+			a.LogAppendTime, a.Now, a.Done = true, 900, func(err error) { written <- err }
+			_, err := l.Append(a)
+			must(t, err)
+			must(t, <-written)
+		}
+		batches := readAll(t, l, 0, 1<<20)
+		for i, want := range []kafkaproto.Timestamp{900, 900, 70} {
+			if b := batches[i]; b.MaxTimestamp() != want || b.CheckCRC() != nil {
+				t.Errorf("batch %d has the timestamp %d, want %d; checksum error: %v", i, b.MaxTimestamp(), want, b.CheckCRC())
+			}
+		}
+	})
+}
