@@ -161,7 +161,7 @@ func Open(o Options) (*Engine, error) {
 func (e *Engine) start() {
 	e.maintenance.retained = e.env.Clock.Now()
 	e.maintenance.pushed = e.maintenance.retained
-	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.maintenance.run, e.maintenance.reads.run} {
+	for _, run := range []func(){e.write.run, e.sync.loop, e.sync.loop, e.seal.run, e.maintenance.run, e.maintenance.reads.run} {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()

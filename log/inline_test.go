@@ -191,7 +191,7 @@ func TestAppendsLeftForTheNextSyncAreWrittenWhenTheEngineCloses(t *testing.T) {
 func (e *Engine) syncs() bool {
 	e.sync.mu.Lock()
 	defer e.sync.mu.Unlock()
-	return e.sync.busy || e.sync.want > e.sync.syncedPosition()
+	return e.sync.active > 0 || e.sync.want > e.sync.syncedPosition()
 }
 
 func TestInlineAndOtherAppendsMix(t *testing.T) {

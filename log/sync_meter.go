@@ -16,7 +16,7 @@ type SyncMeter struct {
 	e        *Engine
 	observer atomic.Pointer[SyncObserver]
 	probing  atomic.Bool // a probe waits for the writer
-	written  int64       // counters.writtenBytes when the last sync began; the syncer's goroutine owns it
+	written  int64       // counters.writtenBytes when the last sync began; only the goroutine that syncs uses it
 }
 
 // Observe replaces the observer, from the next sync on.

@@ -13,10 +13,10 @@ import (
 	"github.com/streambus/streambus/internal/planted"
 )
 
-// syncer makes the WAL durable, on its own goroutine. A sync covers everything that was published before it began, so
-// one sync serves all waiting appends (group commit). Writes continue during a sync, and are covered by the next one.
+// syncer makes the WAL durable. A sync covers everything that was published before it began, so one sync serves all
+// waiting appends (group commit). Writes continue during a sync, and are covered by the next one.
 //
-// Each iteration of run does the following:
+// Each iteration of loop does the following:
 //
 //  1. It waits for a request, and then possibly a little longer so that more appends share the sync (gatherAppends,
 //     pace).
@@ -24,23 +24,33 @@ import (
 //  3. Under its lock, it takes the list of dirty logs and reads writer.publishedEnd as the target.
 //  4. It syncs the files without the lock (sync). A failed sync fails the engine and is never retried, because the
 //     contents of the disk are unknown afterwards.
-//  5. It advances synced to the target and the flushed offset of each dirty log (completeSync), and writes a sync mark
-//     (markSynced).
+//  5. It advances synced to the target (completeSync).
+//  6. It advances the flushed offset of each dirty log and calls its listener, which acknowledges appends. Then it
+//     writes a sync mark (report).
+//
+// Two goroutines run loop. One at a time performs steps 1 to 5 (busy), so syncs never overlap. If the next sync is
+// requested before step 6 has ended, the other goroutine starts it, so that the disk does not wait for the listeners.
+//
+// Step 5 does wait for step 6 of the previous sync. Syncs are therefore reported in order, and when wait returns, the
+// listeners of all earlier syncs have returned. Without that, a listener could read a log's positions before a
+// truncation, and report them after the truncated replica has become the leader.
 //
 // A log's flushed offset advances to the end that was recorded in the list, not to its current end: records that were
 // published during the sync may not be durable.
 type syncer struct {
 	e    *Engine
 	mu   sync.Mutex
-	cond sync.Cond // wakes the syncer's goroutine
-	done sync.Cond // wakes the callers of wait
+	idle sync.Cond // wakes a goroutine in acquire
+	cond sync.Cond // wakes the goroutine in gatherAppends
+	done sync.Cond // wakes the callers of wait, and completeSync
 
 	want           position      // a sync is requested up to this position
 	synced         atomic.Uint64 // position up to which everything is durable
 	writtenEnd     atomic.Uint64 // end of the last write; advances before any log does, unlike writer.publishedEnd
 	files          []*file       // may have unsynced bytes; in WAL order, each with a reference
 	logs           []dirtyLog    // written since the last sync began
-	busy           bool          // the goroutine has work to do
+	busy           bool          // a goroutine performs steps 1 to 5; it may use lastBytes and lastTook without the lock
+	active         int           // goroutines in steps 1 to 6, each of which will call acquire again
 	mustWriteQueue bool          // write the queued items before the next sync (acceptQueued)
 	startWriteBack bool          // a write-back is requested
 	waiters        int           // goroutines in wait
@@ -49,7 +59,7 @@ type syncer struct {
 	lastBytes      [2]int64      // such bytes in the last two syncs, newest first
 	meanBytes      atomic.Int64  // moving average of such bytes per sync
 	lastTook       time.Duration // how long the last sync took
-	markDue        bool          // see markSynced; used only by the goroutine
+	markDue        bool          // see markSynced
 	timer          env.Timer     // of requestWithin
 	due            time.Time     // when the timer fires
 	writeBackDue   atomic.Bool   // the timer of writeBackSoon is running
@@ -68,7 +78,7 @@ type dirtyLog struct {
 }
 
 func (s *syncer) init() {
-	s.cond.L, s.done.L = &s.mu, &s.mu
+	s.idle.L, s.cond.L, s.done.L = &s.mu, &s.mu, &s.mu
 	s.dirtyListID = 1
 	s.hurry = make(chan struct{}, 1)
 }
@@ -109,8 +119,12 @@ func (s *syncer) requestLocked(p position, bytes int64) {
 	s.signal()
 }
 
-// signal wakes the syncer's goroutine. The lock is held.
+// signal wakes the goroutine that is about to sync, or else an idle one. The lock is held.
 func (s *syncer) signal() {
+	if !s.busy {
+		s.idle.Signal()
+		return
+	}
 	s.cond.Signal()
 	if s.pacer.paced && s.urgent() {
 		select {
@@ -151,7 +165,7 @@ func (s *syncer) writeBack() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.startWriteBack = true
-	s.cond.Signal()
+	s.signal()
 }
 
 // writeBackDelay is how long frames that need no sync, such as the sync mark, may exist only in the ring.
@@ -234,60 +248,96 @@ func (s *syncer) close() {
 	s.signal()
 }
 
-func (s *syncer) run() {
-	for {
-		s.mu.Lock()
+// loop is the body of the syncer's two goroutines.
+func (s *syncer) loop() {
+	var logs []dirtyLog
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.acquire() {
+		s.active++
+		var target position
+		logs, target = s.syncOnce(logs)
 		s.busy = false
-		for s.want <= s.syncedPosition() && !s.mustWriteQueue && !s.startWriteBack && !s.closed && s.e.Failed() == nil {
-			s.cond.Wait()
+		if len(logs) > 0 && s.hasWork() {
+			s.idle.Signal()
 		}
-		if s.e.Failed() != nil || s.closed && s.want <= s.syncedPosition() {
-			s.done.Broadcast()
-			s.mu.Unlock()
-			s.e.queue.wakeWriter() // it rejects the items that LeaveForSync has left in the queue
-			return
-		}
-		s.busy, s.startWriteBack = true, false
-		if s.want <= s.syncedPosition() && !s.mustWriteQueue { // only a write-back is requested; a sync would include it
-			files := slices.Clone(s.files)
-			s.mu.Unlock()
-			for _, f := range files {
-				_ = f.handle.WriteBack() // the file's next sync reports any error
-			}
-			continue
-		}
-		if s.pacer.paced {
-			s.pace()
-		} else {
-			s.gatherAppends()
-		}
-		if s.mustWriteQueue {
-			s.mustWriteQueue = false
-			s.mu.Unlock()
-			s.e.write.writeQueued(math.MaxInt, nil)
-			s.mu.Lock()
-			if s.want <= s.syncedPosition() {
-				s.mu.Unlock()
-				continue // another goroutine is writing the queued items, and will request a sync
-			}
-		}
-		logs, files := s.logs, slices.Clone(s.files)
-		s.logs = nil
-		s.dirtyListID++
-		appends, bytes := s.newAppends(), s.unsynced
-		s.appendsBefore += appends
-		target := position(s.e.write.publishedEnd.Load())
 		s.mu.Unlock()
-		if err := s.e.Syncs.syncAndMeasure(files); err != nil {
-			s.e.fail(err)
-			continue
+		if target != 0 {
+			s.report(logs, target)
 		}
-		s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
-		if bytes > 0 {
-			s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
+		clear(logs)
+		logs = resetSlice(logs)
+		s.mu.Lock()
+		if s.active--; s.active > 0 {
+			s.done.Broadcast()
 		}
-		s.completeSync(logs, target, appends, bytes)
 	}
+}
+
+// hasWork reports whether acquire would return, once no goroutine is busy. The lock is held.
+func (s *syncer) hasWork() bool {
+	return s.want > s.syncedPosition() || s.mustWriteQueue || s.startWriteBack || s.closed || s.e.Failed() != nil
+}
+
+// acquire waits until there is work and no goroutine is busy, and sets busy. It returns false if the syncer has stopped.
+// The lock is held.
+func (s *syncer) acquire() bool {
+	for s.busy || !s.hasWork() {
+		s.idle.Wait()
+	}
+	if s.e.Failed() != nil || s.closed && s.want <= s.syncedPosition() {
+		s.done.Broadcast()
+		s.idle.Broadcast()
+		s.e.queue.wakeWriter() // it rejects the items that LeaveForSync has left in the queue
+		return false
+	}
+	s.busy = true
+	return true
+}
+
+// syncOnce performs steps 1 to 5. It returns the logs that it has synced and the new durable position, or no logs and 0 if
+// it has not synced. spare is an empty slice, which it exchanges for the list of dirty logs. The lock is held, except
+// during I/O.
+func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
+	s.startWriteBack = false
+	if s.want <= s.syncedPosition() && !s.mustWriteQueue { // only a write-back is requested; a sync would include it
+		files := slices.Clone(s.files)
+		s.mu.Unlock()
+		for _, f := range files {
+			_ = f.handle.WriteBack() // the file's next sync reports any error
+		}
+		s.mu.Lock()
+		return spare, 0
+	}
+	if s.pacer.paced {
+		s.pace()
+	} else {
+		s.gatherAppends()
+	}
+	if s.mustWriteQueue {
+		s.mustWriteQueue = false
+		s.mu.Unlock()
+		s.e.write.writeQueued(math.MaxInt, nil)
+		s.mu.Lock()
+		if s.want <= s.syncedPosition() {
+			return spare, 0 // another goroutine is writing the queued items, and will request a sync
+		}
+	}
+	logs, files := s.logs, slices.Clone(s.files)
+	s.logs = spare
+	s.dirtyListID++
+	appends, bytes := s.newAppends(), s.unsynced
+	s.appendsBefore += appends
+	target := position(s.e.write.publishedEnd.Load())
+	s.mu.Unlock()
+	if err := s.e.Syncs.syncAndMeasure(files); err != nil {
+		s.e.fail(err)
+		logs, target = nil, 0
+	} else {
+		s.completeSync(target, appends, bytes)
+	}
+	s.mu.Lock()
+	return logs, target
 }
 
 const (
@@ -336,7 +386,7 @@ func (s *syncer) gatherAppends() {
 func (s *syncer) acceptQueued() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.busy || s.e.queue.inlineBytes() > MaxInline {
+	if s.active == 0 || s.e.queue.inlineBytes() > MaxInline {
 		return false
 	}
 	s.mustWriteQueue = true
@@ -367,10 +417,17 @@ func (s *syncer) sync(files []*file) error {
 	return nil
 }
 
-// completeSync runs after a successful sync. It advances the durable position to target, wakes the callers of wait, and
-// advances the logs' flushed offsets.
-func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes int64) {
+// completeSync runs after a successful sync. It advances the durable position to target, and wakes the callers of wait.
+// bytes is how much data of logs with FlushAlways the sync has made durable.
+func (s *syncer) completeSync(target position, appends, bytes int64) {
+	s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
+	if bytes > 0 {
+		s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
+	}
 	s.mu.Lock()
+	for s.active > 1 {
+		s.done.Wait()
+	}
 	s.synced.Store(uint64(target))
 	n := 0
 	for n < len(s.files)-1 && s.files[n].id < target.file() {
@@ -379,6 +436,7 @@ func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes i
 	done := slices.Clone(s.files[:n])
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
+	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
 	if s.e.opts.PaceSyncs {
 		s.pacer.cpuBusy = s.e.background.scheduler.CPUBusy()
 		s.pacer.observe(s.e.env.Clock.Now(), s.lastTook, appends, bytes, s.unsynced+int64(s.e.queue.inlineBytes()))
@@ -389,10 +447,14 @@ func (s *syncer) completeSync(logs []dirtyLog, target position, appends, bytes i
 	for _, f := range done {
 		s.e.files.release(f)
 	}
+}
+
+// report performs step 6 for the logs of a sync up to target.
+func (s *syncer) report(logs []dirtyLog, target position) {
 	for i := range logs {
 		logs[i].advanceFlushed()
 	}
-	s.markSynced(target, bytes)
+	s.markSynced(target)
 }
 
 // advanceFlushed advances the log's flushed offset to end, unless the log was truncated since it was marked as dirty.
@@ -426,19 +488,16 @@ func (d *dirtyLog) advanceFlushed() {
 // written during the sync cannot replace the mark, because they carry the previous position. The mark itself needs no
 // sync.
 //
-// bytes is how much data of logs with FlushAlways the sync has made durable. If a further sync is already requested,
-// the mark is left to that one (markDue).
-func (s *syncer) markSynced(target position, bytes int64) {
-	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
+// If a further sync is already requested, the mark is left to that one (markDue).
+func (s *syncer) markSynced(target position) {
 	s.mu.Lock()
-	further := s.want > target
-	s.mu.Unlock()
-	if further {
-		return
+	due := s.markDue && s.want <= target
+	if due {
+		s.markDue = false
 	}
-	if s.markDue && s.e.queue.empty() {
+	s.mu.Unlock()
+	if due && s.e.queue.empty() {
 		_ = s.e.queue.pushAll([]item{{noSync: true}}, true)
 		s.e.write.writeQueued(MaxInline, nil) // cheaper than waking the writer's goroutine
 	}
-	s.markDue = false
 }

@@ -50,8 +50,8 @@ func profile(ctx context.Context, file string, pids []int, work func() error) er
 const serialShare = "largest serial stage"
 
 // serialFunctions matches the functions of the write path that only one goroutine per log directory can run at a time.
-// writeRound is the name of writeGroup in binaries up to release 0.4.0.
-var serialFunctions = regexp.MustCompile(`/log\.\(\*(writer|syncer|sealer)\)\.(run|writeGroup|writeRound)$`)
+// writeRound is the name of writeGroup in binaries up to release 0.4.0, and up to 0.5.0 the syncer's run includes syncOnce and report.
+var serialFunctions = regexp.MustCompile(`/log\.\(\*(writer|syncer|sealer)\)\.(run|writeGroup|writeRound|syncOnce|report)$`)
 
 func serialRow(batchKB int) row {
 	return row{
