@@ -58,7 +58,7 @@ func serialRow(batchKB int) row {
 		name:  fmt.Sprintf("serial-%dk", batchKB),
 		title: fmt.Sprintf("share of produce CPU that cannot run in parallel: batches of %d KB, 10 connections, synced", batchKB),
 		sides: [columns]string{ours: stockSide}, most: 1, metersItself: true,
-		figures: []figure{{serialShare, unit("%.0f%%"), []goal{below(20, "20%")}}},
+		figures: []figure{{serialShare, unit("%.0f%%"), []goal{below(6, "6%")}}},
 		round: func(ctx context.Context, u *suite, side string) (values, error) {
 			load := u.produce(bench.ProduceOptions{BatchRecords: 2 * batchKB, RecordSize: 500, Connections: 10, InFlight: 5, Acks: -1})
 			var file string
