@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -18,6 +19,7 @@ type committedReader struct {
 	waiting []waitingBatch                // from the first open transaction on
 	held    []kafkaproto.Batch            // from the first marker in doubt on
 	emit    func(kafkaproto.Record) error // nil discards the records
+	skip    func(error)                   // accepts an unreadable batch as a gap; if nil, it is ErrGaps
 }
 
 type waitingBatch struct {
@@ -149,19 +151,32 @@ func (r *committedReader) release() error {
 		if r.waiting[n].state == aborted || r.emit == nil {
 			continue
 		}
-		err := kafkaproto.Records(r.waiting[n].Batch, func(rec kafkaproto.Record) error {
-			if rec.Offset < r.log.start {
-				return nil
-			}
-			if b := r.waiting[n]; b.TimestampType() == kafkaproto.LogAppendTime {
-				rec.Timestamp = b.MaxTimestamp()
-			}
-			return r.emit(rec)
-		})
-		if err != nil {
+		if err := r.emitBatch(r.waiting[n].Batch); err != nil {
 			return err
 		}
 	}
 	r.waiting = slices.Delete(r.waiting, 0, n)
+	return nil
+}
+
+func (r *committedReader) emitBatch(b kafkaproto.Batch) error {
+	var emitErr error
+	err := kafkaproto.Records(b, func(rec kafkaproto.Record) error {
+		if rec.Offset >= r.log.start {
+			emitErr = r.emit(rec)
+		}
+		return emitErr
+	})
+	if err == nil || emitErr != nil || !b.Unreadable() {
+		return err
+	}
+	if b.LastOffset() < r.log.start {
+		return nil
+	}
+	gap := fmt.Errorf("%s: the batch with offsets %d to %d is unreadable: %w", r.log.name(r.log.id), b.BaseOffset(), b.LastOffset(), err)
+	if r.skip == nil {
+		return gapsError([]string{gap.Error()})
+	}
+	r.skip(gap)
 	return nil
 }

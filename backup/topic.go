@@ -98,6 +98,7 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 	logs := t.plan.logsOf(t.found.ID)
 	readers := newCommittedReaders(t.plan, logs, emit)
 	for id, h := range logs {
+		readers[id].skip = skip
 		if h.manifest == nil {
 			continue
 		}

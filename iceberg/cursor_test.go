@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -92,6 +93,25 @@ func TestCursorPassesEachCommittedRecordOnce(t *testing.T) {
 		}
 		if err != nil || c.Position.Offset != end || c.Gaps != nil || !slices.Equal(got.added, want.added) || !slices.Equal(got.rejected, want.rejected) {
 			t.Fatalf("seed %d: %v at %+v:\n%v, want\n%v", seed, err, c.partitionResult, *got, want)
+		}
+	}
+}
+
+func TestEachOffsetOfAnUnreadableBatchIsARowOrADeadLetter(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		good := kafkaproto.Batch(badbatch.Good(5))
+		good.SetBaseOffset(badbatch.Offsets)
+		c, got := newCursor(), &flakySink{rng: rand.New(rand.NewPCG(1, 0))}
+		err := errSink
+		for err == errSink {
+			err = c.copyBatches(slices.Concat(bad, good), nil, got, &recordBuffer{maxBytes: 1})
+		}
+		var want []kafkaproto.Offset // a dead letter at the first offset without a row
+		if rows := len(got.added) - badbatch.Offsets; rows < badbatch.Offsets {
+			want = append(want, kafkaproto.Offset(rows))
+		}
+		if err != nil || c.Position.Offset != good.NextOffset() || !slices.Equal(got.rejected, want) {
+			t.Errorf("%s: %v at %d: %v", name, err, c.Position.Offset, *got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ var (
 	errMalformedRecord = ErrInvalidRecord.With("%w", errors.New("record is malformed"))
 	errTrailingRecords = ErrInvalidRecord.With("%w", errors.New("trailing bytes after the last record"))
 	errRecordCount     = ErrInvalidRecord.With("%w", errors.New("record count does not match the batch"))
+	errRecordOffset    = ErrInvalidRecord.With("%w", errors.New("record offset is out of order or outside its batch"))
 )
 
 // Records calls fn for each record of the batch in order, decompressed within MaxDecompressed. It stops at the first
@@ -41,6 +42,12 @@ func RecordTimestamps(b Batch, fn func(Record) error) error {
 	return it.run()
 }
 
+// Unreadable reports whether b is a compressed batch with a valid CRC whose records cannot be read. Sampled validation lets producers
+// store such a batch. All replicas have the same bytes, so readers must not treat it as corruption. Unreadable decompresses the batch.
+func (b Batch) Unreadable() bool {
+	return b.Codec() != CodecNone && b.Codec().Valid() && b.CheckCRC() == nil && RecordTimestamps(b, func(Record) error { return nil }) != nil
+}
+
 // maxHeaders limits the headers that are parsed for one record. An empty header takes 40 bytes, and compresses to nothing.
 const maxHeaders = 1 << 20
 
@@ -49,6 +56,7 @@ type recordIterator struct {
 	// finish is set by callers that collect the records in memory. It runs after the last record, within the decompression budget.
 	finish          func() error
 	withoutContents bool
+	anyOffsets      bool // the caller assigns new ones
 
 	batch          Batch
 	fn             func(Record) error
@@ -105,7 +113,8 @@ func (it *recordIterator) packed() error {
 		return err
 	}
 	defer u.close()
-	for range it.batch.NumRecords() {
+	previous := int64(-1)
+	for left := int64(it.batch.NumRecords()) - 1; left >= 0; left-- {
 		if it.withoutContents {
 			err = u.check(&it.raw)
 		} else {
@@ -114,6 +123,11 @@ func (it *recordIterator) packed() error {
 		if err != nil {
 			return err
 		}
+		// The batch may not have been validated. Offsets must rise and leave room for the remaining records, so only compaction has gaps.
+		if delta := it.raw.offsetDelta; !it.anyOffsets && (delta <= previous || delta+left > int64(it.batch.LastOffsetDelta())) {
+			return errRecordOffset
+		}
+		previous = it.raw.offsetDelta
 		if it.finish != nil {
 			u.workspace.reserve(4 * u.total) // the collected records, their growth, and the output
 		}

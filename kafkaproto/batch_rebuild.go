@@ -12,6 +12,7 @@ func Rebuild(dst []byte, b Batch, codec Codec) ([]byte, error) {
 		to.Append(r)
 		return nil
 	})
+	it.anyOffsets = true
 	it.limit = inMemoryLimit(len(b))
 	it.finish = func() (err error) {
 		dst, err = to.AppendBatch(dst)

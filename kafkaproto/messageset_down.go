@@ -13,7 +13,7 @@ var errZstdFetch = errors.New("zstd can't be read by this version of Fetch")
 // may be empty. The caller must then read further, or the client asks for the same offset for ever.
 //
 // The old formats have no zstd: the set ends before the first batch that uses it. If that is the first of all, the error is
-// ErrUnsupportedCompressionType.
+// ErrUnsupportedCompressionType. Likewise, it ends before a batch whose records cannot be read, or the error is ErrInvalidRecord.
 func DownConvert(batches []byte, magic int8) ([]byte, error) {
 	var out []byte
 	for len(batches) > 0 {
@@ -26,7 +26,7 @@ func DownConvert(batches []byte, magic int8) ([]byte, error) {
 			continue
 		}
 		next, err := downConvertBatch(out, b, magic)
-		if err != nil && len(out) > 0 && (errors.Is(err, ErrUnsupportedCompressionType) || errors.Is(err, errBomb)) {
+		if err != nil && len(out) > 0 && (errors.Is(err, ErrUnsupportedCompressionType) || errors.Is(err, ErrInvalidRecord)) {
 			return out, nil
 		}
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/security"
@@ -73,6 +74,25 @@ func TestLostBatchesAreDeterministic(t *testing.T) {
 	want := []string{"0 v0 [{streambus.lost.offset 100}]", "20 v2 [{streambus.lost.offset 120} {streambus.lost.transaction 2}]"}
 	if err != nil || !slices.Equal(all, parts) || !slices.Equal(got, want) {
 		t.Errorf("%v; the same bytes: %v; records %q", err, slices.Equal(all, parts), got)
+	}
+}
+
+func TestUnreadableBatchIsSavedWholeAsALostRecord(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		var rewriter lostRewriter
+		out, err := rewriter.rewrite(bad)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		err = kafkaproto.Records(out, func(r kafkaproto.Record) error {
+			if !slices.Equal(r.Value, bad) || fmt.Sprintf("%s", r.Headers) != "[{streambus.lost.unreadable 3} {streambus.lost.offset 0}]" {
+				t.Errorf("%s: saved %+v", name, r)
+			}
+			return nil
+		})
+		if b := kafkaproto.Batch(out); err != nil || b.NumRecords() != 1 || b.LastSequence() != badbatch.Offsets-1 {
+			t.Errorf("%s: %d records up to sequence %d, %v", name, b.NumRecords(), b.LastSequence(), err)
+		}
 	}
 }
 

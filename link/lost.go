@@ -24,7 +24,8 @@ const (
 	// offsetHeader holds a record's original offset, and transactionHeader the producer ID of a transactional record.
 	offsetHeader      = "streambus.lost.offset"
 	transactionHeader = "streambus.lost.transaction"
-	lostBytes         = 512 << 10 // bytes per read
+	unreadableHeader  = "streambus.lost.unreadable" // the value is a whole batch, and the header has its record count
+	lostBytes         = 512 << 10                   // bytes per read
 )
 
 // lostBatches are batches for a partition of TOPIC.lost. Saving them is idempotent: their producer ID is a hash that
@@ -111,14 +112,21 @@ func (t *lostRewriter) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, erro
 	}
 	to := kafkaproto.NewBuilder()
 	to.Codec, to.ProducerID, to.ProducerEpoch, to.BaseSequence = b.Codec(), t.producer, 0, int32(b.NextOffset()-t.from)-b.NumRecords()
-	err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
+	add := func(r kafkaproto.Record) error {
 		r.Headers = append(slices.Clip(r.Headers), kafkaproto.Header{Key: offsetHeader, Value: strconv.AppendInt(nil, int64(r.Offset), 10)})
 		if b.IsTransactional() {
 			r.Headers = append(r.Headers, kafkaproto.Header{Key: transactionHeader, Value: strconv.AppendInt(nil, int64(b.ProducerID()), 10)})
 		}
 		to.Append(r)
 		return nil
-	})
+	}
+	err := kafkaproto.Records(b, add)
+	if err != nil && b.Unreadable() {
+		to.Reset()
+		to.BaseSequence += b.NumRecords() - 1
+		count := kafkaproto.Header{Key: unreadableHeader, Value: strconv.AppendInt(nil, int64(b.NumRecords()), 10)}
+		err = add(kafkaproto.Record{Offset: b.BaseOffset(), Timestamp: b.MaxTimestamp(), Value: b, Headers: []kafkaproto.Header{count}})
+	}
 	if t.records += to.Count(); err != nil {
 		return nil, err
 	}

@@ -271,8 +271,10 @@ func (d *dirtyPart) unlessOutdated(err error) error {
 func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset, err error) {
 	var salt [16]byte
 	j.e.env.Rand.Read(salt[:])
-	for mapBytes := d.mapBytes(j.e); ; mapBytes *= 2 {
+	unreadable := false // the dirty part has such a batch
+	for mapBytes := d.mapBytes(j.e); ; {
 		m, end = newCleanMap(int(mapBytes)), d.bound
+		m.omitUnreadable = unreadable
 		if err := m.begin(d.from, salt, aborted); err != nil {
 			return nil, 0, err
 		}
@@ -286,13 +288,17 @@ func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset,
 				end = b.BaseOffset()
 				return errStop
 			}
+			unreadable = unreadable || err != nil && b.Unreadable()
 			return d.unlessOutdated(err)
 		})
 		switch {
+		case unreadable && !m.omitUnreadable:
+			continue // the map may have keys of that batch
 		case full && end > d.from:
 			return m, end, nil
 		case full:
-			continue // not even one batch fits: try a larger map
+			mapBytes *= 2 // not even one batch fits
+			continue
 		case err != nil:
 			return nil, 0, err
 		}

@@ -30,6 +30,10 @@ type cleanMap struct {
 	latest offset // last offset that is in the map
 	order  cleanOrder
 	txns   cleanTxns
+
+	// omitUnreadable makes add check each batch beforehand, which decompresses it twice. A key from the readable beginning of an
+	// unreadable batch would remove the last value that consumers can read.
+	omitUnreadable bool
 }
 
 // cleanSlot holds a key's hash and the offset after its last record, which is 0 in an empty slot.
@@ -82,6 +86,7 @@ func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
 	case b.IsControl():
 		_, err = m.txns.addMarker(b)
 	case m.txns.addData(b) || b.LastOffset() < m.from:
+	case m.omitUnreadable && b.Unreadable():
 	default:
 		full, err = m.addRecords(b)
 	}

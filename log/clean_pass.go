@@ -26,6 +26,8 @@ import (
 //     delete.retention.ms, into the batch.
 //   - A transaction marker, in the same two stages, once its transaction has no batch left.
 //
+// It keeps an unreadable batch whole. The topic may have had sampled validation before it was compacted.
+//
 // It keeps an empty batch header for:
 //
 //   - The last batch of each producer. Sequence numbers are checked against it after the producer state is rebuilt from
@@ -186,7 +188,9 @@ func (p *cleanPass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, er
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil && b.Unreadable() {
+		return b, int(b.NumRecords()), nil
+	} else if err != nil {
 		return nil, 0, err
 	}
 	p.counts.keyless += keyless

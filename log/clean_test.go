@@ -104,7 +104,6 @@ func TestBrokenBatchesEndAPass(t *testing.T) {
 		"record delta":        set(keyed(t, 0, 0, 3), kafkaproto.BatchHeaderLen+3, 4), // the first record has delta 2
 		"record length":       set(keyed(t, 0, 0, 3), kafkaproto.BatchHeaderLen, 100),
 		"codec":               set(keyed(t, 0, 0, 3), 22, 7),
-		"not gzip":            set(keyed(t, 0, 0, 3), 22, 1),
 		"marker without type": set(bytes.Clone(marker), 22, 0x30|1),
 		"no marker":           set(bytes.Clone(marker), 57, 0, 0, 0, 0),
 		"many markers":        set(bytes.Clone(marker), 57, 0x7f, 0xff, 0xff, 0xff),
@@ -232,7 +231,7 @@ func fuzzCleaned(t *testing.T, b, out kafkaproto.Batch, upTo offset) {
 	if out.BaseOffset() != b.BaseOffset() || out.LastOffset() != b.LastOffset() || out.LastSequence() != b.LastSequence() {
 		t.Errorf("%x became %x", b[:kafkaproto.BatchHeaderLen], out[:kafkaproto.BatchHeaderLen])
 	}
-	if b.BaseOffset() >= upTo || b.IsControl() {
+	if b.BaseOffset() >= upTo || b.IsControl() || b.Unreadable() && bytes.Equal(b, out) {
 		return
 	}
 	prev := out.BaseOffset() - 1

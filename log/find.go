@@ -22,6 +22,7 @@ func (l *Log) FindMaxTimestamp(upTo kafkaproto.Offset) (TimestampOffset, bool, e
 		return TimestampOffset{}, false, err
 	}
 	s.min = best
+	s.byHeader = true
 	return s.run(l)
 }
 
@@ -29,6 +30,8 @@ func (l *Log) FindMaxTimestamp(upTo kafkaproto.Offset) (TimestampOffset, bool, e
 type timeSearch struct {
 	min  int64
 	upTo offset
+	// byHeader: min is the max timestamp in a batch's header, which sampled validation may not have compared with the records.
+	byHeader bool
 
 	from, end offset  // the log's start and the end of the search
 	bound     offset  // Log.sealed
@@ -178,10 +181,14 @@ func (s *timeSearch) inBatch(b kafkaproto.Batch) (found TimestampOffset, ok bool
 		found, ok = TimestampOffset{ts, r.Offset, b.PartitionLeaderEpoch()}, true
 		return errStop
 	})
-	if errors.Is(err, errStop) {
-		err = nil
+	whole := b.NumRecords() > 0 && b.BaseOffset() >= s.from && b.LastOffset() < s.end
+	switch {
+	case ok:
+		return found, true, nil
+	case err == nil && s.byHeader && whole, err != nil && b.Unreadable(): // the start of the batch skips no record
+		return TimestampOffset{b.MaxTimestamp(), max(b.BaseOffset(), s.from), b.PartitionLeaderEpoch()}, true, nil
 	}
-	return found, ok, err
+	return found, false, err
 }
 
 // largest returns the largest timestamp of the records below upTo, -1 if there is none.

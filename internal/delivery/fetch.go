@@ -314,7 +314,7 @@ func (f *fetcher) decode(resp *kmsg.FetchResponse, targets []fetchTarget) {
 		opts.Topic = t.partition.Topic
 		opts.Partition = part.Partition
 		opts.Offset = t.offset
-		decoded, end := kgo.ProcessFetchPartition(opts, part, f.decompressor, nil)
+		decoded, end := kgo.ProcessFetchPartition(opts, part, &checkingDecompressor{f.decompressor, part.RecordBatches}, nil)
 		t.records = decoded.Records
 		t.end = end
 		t.endEpoch = lastEpoch(part.RecordBatches, end)

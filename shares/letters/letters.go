@@ -7,6 +7,7 @@ package letters
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"strconv"
@@ -148,19 +149,19 @@ type sourceReader struct {
 	last    kafkaproto.Offset // last offset that will be requested
 	next    kafkaproto.Offset // first offset that has not been read
 	records map[kafkaproto.Offset]kafkaproto.Record
-	err     error // why the remaining records are missing
+	err     error // why records are missing
 }
 
 // at returns the key and value at an offset, or an empty record if it cannot be read. Offsets must be requested in
 // ascending order.
 func (o *sourceReader) at(offset kafkaproto.Offset) kafkaproto.Record {
 	if offset >= o.next {
-		o.err = o.read(offset)
+		o.err = cmp.Or(o.read(offset), o.err)
 	}
 	return o.records[offset]
 }
 
-// read loads the batch that contains offset. If that fails, all remaining records are treated as missing.
+// read loads the batch that contains offset. If it cannot be fetched, all remaining records are treated as missing.
 func (o *sourceReader) read(offset kafkaproto.Offset) error {
 	o.next, o.records = o.last+1, map[kafkaproto.Offset]kafkaproto.Record{}
 	batches, err := o.awaitBatch(offset)
@@ -177,9 +178,7 @@ func (o *sourceReader) read(offset kafkaproto.Offset) error {
 		}
 		return nil
 	})
-	if err == nil {
-		o.next = batch.NextOffset()
-	}
+	o.next = batch.NextOffset() // the batches after an unreadable one can be read
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -43,5 +44,24 @@ func TestCopyWaitsForTieredStorage(t *testing.T) {
 				t.Errorf("with a download of %v: copied %q, %v", row.download, got.Value, source.err)
 			}
 		})
+	}
+}
+
+// storedBatches is a partition with batches of badbatch.Offsets offsets each.
+type storedBatches [][]byte
+
+func (p storedBatches) Read(r partition.ReadRequest) partition.ReadResult {
+	b := kafkaproto.Batch(p[r.Offset/badbatch.Offsets])
+	b.SetBaseOffset(r.Offset / badbatch.Offsets * badbatch.Offsets)
+	return partition.ReadResult{Read: log.ReadOf([]env.Span{env.InMemory(b, 0, len(b))}, b.NextOffset(), func() {})}
+}
+
+func TestCopyContinuesAfterAnUnreadableBatch(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		source := sourceReader{s: &Sender{Clock: env.System().Clock, Ending: t.Context()}, from: storedBatches{bad, badbatch.Good(5)}, last: 5}
+		source.at(0)
+		if got := source.at(badbatch.Offsets); string(got.Value) != "good" || !errors.Is(source.err, kafkaproto.ErrInvalidRecord) {
+			t.Errorf("after %s: copied %q, and reported %v", name, got.Value, source.err)
+		}
 	}
 }

@@ -112,11 +112,14 @@ func firstSince(data []byte, t kafkaproto.Timestamp, from, below kafkaproto.Offs
 			found, ok = log.TimestampOffset{Timestamp: at, Offset: r.Offset, LeaderEpoch: b.PartitionLeaderEpoch()}, true
 			return io.EOF
 		})
-		if err == io.EOF || err != nil {
-			if ok {
-				err = nil
-			}
-			return found, ok, err
+		switch {
+		case ok:
+			return found, true, nil
+		case err == nil:
+		case !b.Unreadable():
+			return found, false, err
+		case b.BaseOffset() < below: // the start of the batch skips no record
+			return log.TimestampOffset{Timestamp: b.MaxTimestamp(), Offset: max(b.BaseOffset(), from), LeaderEpoch: b.PartitionLeaderEpoch()}, true, nil
 		}
 	}
 	return found, false, nil

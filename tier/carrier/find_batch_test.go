@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -39,5 +40,13 @@ func TestFindBatchAndReadStopAtEveryTieredBatch(t *testing.T) {
 			t.Fatalf("read up to %d: %d bytes up to %d", want.NextOffset(), read.Bytes, read.Next)
 		}
 		read.Release()
+	}
+}
+
+func TestSearchByTimeStopsAtAnUnreadableBatch(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		if found, ok, err := firstSince(bad, 5, 2, 100); err != nil || !ok || found.Offset != 2 {
+			t.Errorf("%s: %v, %v, %v", name, found, ok, err)
+		}
 	}
 }

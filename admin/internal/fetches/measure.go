@@ -21,7 +21,7 @@ const (
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // measure returns the memory that decoding a response allocates. It removes the batches beyond limit, which the consumer then fetches
-// again, and replaces a partition's first batch with an error if that is too large.
+// again, and replaces a partition's first batch with an error if that is too large or unreadable.
 func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse, limit int) (total int, shortened bool, err error) {
 	var partitions []*kmsg.FetchResponseTopicPartition
 	for _, t := range resp.Topics {
@@ -40,9 +40,9 @@ func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse, limit in
 				break
 			}
 			cost, err := r.batchCost(ctx, batch)
-			if errors.Is(err, kafkaproto.ErrMessageTooLarge) {
+			if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrInvalidRecord) {
 				if len(rest) == len(p.RecordBatches) {
-					p.ErrorCode = kafkaproto.ErrMessageTooLarge.Num
+					p.ErrorCode = kafkaproto.Code(err)
 				}
 				break
 			}
@@ -76,10 +76,13 @@ func (r *Reader) batchCost(ctx context.Context, batch kafkaproto.Batch) (int, er
 		return 0, nil // the consumer reports the corruption
 	}
 	cost := len(records) + recordsCost(records)
-	if err != nil || cost > maxBatchBytes { // an intact batch was validated when it was produced, so only its size can fail here
-		return 0, kafkaproto.ErrMessageTooLarge
+	switch {
+	case err == nil && cost <= maxBatchBytes:
+		return cost, nil
+	case batch.Unreadable():
+		return 0, kafkaproto.ErrInvalidRecord
 	}
-	return cost, nil
+	return 0, kafkaproto.ErrMessageTooLarge
 }
 
 // recordsCost counts records and headers without decoding them.

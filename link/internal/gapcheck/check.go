@@ -217,7 +217,7 @@ func (p *pass) sourceBatch(b kafkaproto.Batch) error {
 	if t := p.transactionOf(b); t != nil && b.BaseOffset() < p.End {
 		t.retained = true
 	}
-	if p.settled() {
+	if p.settled() || b.Unreadable() { // compaction ignores the keys of such a batch
 		return nil
 	}
 	return p.eachKey(b, func(key uint64, r kafkaproto.Record) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -68,6 +69,23 @@ func readerOf(batches []kafkaproto.Batch, end kafkaproto.Offset) Reader {
 			}
 		}
 		return nil, end, nil
+	}
+}
+
+func TestUnreadableBatchAtTheSourceExplainsNothing(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(writtenAt) {
+		kafkaproto.Batch(bad).SetBaseOffset(2)
+		mirror, end := parseLog(t, "k")
+		for source, want := range map[string]error{"_ _ _ _ _ k": nil, "_ _ _ _ _ z": ErrExpired} {
+			later, sourceEnd := parseLog(t, source)
+			in := Input{
+				Mirror: readerOf(mirror, end), Source: readerOf(append([]kafkaproto.Batch{bad}, later...), sourceEnd), End: end, MaxKeys: 100,
+				Aborted: func(kafkaproto.Batch) (bool, error) { return false, nil },
+			}
+			if _, err := Check(in); !errors.Is(err, want) {
+				t.Errorf("%s, then %s: %v", name, source, err)
+			}
+		}
 	}
 }
 

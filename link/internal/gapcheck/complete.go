@@ -117,7 +117,7 @@ func (p *completeness) mirrored(remote kafkaproto.Batch, mirror *cursor) (func(k
 
 func (p *completeness) batch(b kafkaproto.Batch, mirror *cursor) error {
 	mirrored, err := p.mirrored(b, mirror)
-	if err != nil {
+	if err != nil || mirrored(b.BaseOffset()) && b.Unreadable() { // compaction ignores the keys of such a batch
 		return err
 	}
 	w := p.committed

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -211,6 +212,15 @@ func TestPageEndsInsideALargeBatch(t *testing.T) {
 	}
 	if !slices.Equal(records, []int{maxPageRecords, 5}) {
 		t.Errorf("records per page: %v", records)
+	}
+}
+
+func TestUnreadableBatchHasAFingerprintPerOffset(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		s := NewScanner(Query{To: 100, Records: true}, nil)
+		if more, err := s.Add(bad, false); !more || err != nil || len(s.Page().Fingerprints) != badbatch.Offsets*fingerprintBytes {
+			t.Errorf("%s: %d bytes of fingerprints, %v, %v", name, len(s.Page().Fingerprints), more, err)
+		}
 	}
 }
 

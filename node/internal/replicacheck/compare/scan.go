@@ -130,13 +130,21 @@ func (s *Scanner) addRecords(b kafkaproto.Batch) error {
 }
 
 // recordsOf is kafkaproto.Records, except that a diskless reference yields its checksum as the value at each of its offsets. Replicas
-// with equal references serve equal records, so the comparison does not read the object store.
+// with equal references serve equal records, so the comparison does not read the object store. The same goes for an unreadable batch,
+// after the records that can be read.
 func recordsOf(b kafkaproto.Batch, visit func(kafkaproto.Record) error) error {
+	next := b.BaseOffset()
 	if !b.IsReference() {
-		return kafkaproto.Records(b, visit)
+		err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
+			next = r.Offset + 1
+			return visit(r)
+		})
+		if !errors.Is(err, kafkaproto.ErrInvalidRecord) || !b.Unreadable() {
+			return err
+		}
 	}
 	checksum := binary.BigEndian.AppendUint32(nil, b.CRC())
-	for offset := b.BaseOffset(); offset < b.NextOffset(); offset++ {
+	for offset := next; offset < b.NextOffset(); offset++ {
 		key := binary.BigEndian.AppendUint64(nil, uint64(offset)) // unique, so that a logical query omits none
 		if err := visit(kafkaproto.Record{Offset: offset, Key: key, Value: checksum}); err != nil {
 			return err
