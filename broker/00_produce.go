@@ -274,6 +274,7 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
 		Backlog:       frame.backlog,
 		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
+		Sampler:       &p.r.conn.sampler,
 		Reference:     p.r.conn.forwarded && p.acceptReference(part, records),
 	}
 	if part.Diskless() {

@@ -131,6 +131,9 @@ func (s *Server) checkConfigCombination(configs map[string]*string) error {
 	if err == nil {
 		err = config.CheckDeliveryDelay(config.DeliveryDelay(set), &effective)
 	}
+	if _, own := set[config.MessageValidationKey]; own && err == nil { // the broker's default yields to the topic's other configs
+		err = config.CheckSampledValidation(set, &effective)
+	}
 	if err == nil && s.partitions != nil {
 		err = config.IcebergModeOf(set).Check(s.config)
 	}

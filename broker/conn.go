@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
 )
 
@@ -96,6 +97,7 @@ type peer struct {
 	subject          *subject            // see authorizer; nil before the first request
 	standby          standby.Conn
 	commits          commitRun
+	sampler          partition.Sampler
 	usesLeaders      bool // it has sent Produce or Fetch (isolation.go)
 
 	software, softwareVersion string                   // from ApiVersions

@@ -36,7 +36,7 @@ var releases = []earlierRelease{
 }
 
 // newestLevel is this release's highest streambus.version.
-const newestLevel = 6
+const newestLevel = 7
 
 func lastRelease() earlierRelease { return releases[len(releases)-1] }
 

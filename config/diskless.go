@@ -28,6 +28,7 @@ func CheckDiskless(set map[string]string) error {
 		reason   string
 	}{
 		{"cleanup.policy", slices.Contains(policy, "compact"), "compaction needs the records on the brokers' disks"},
+		{MessageValidationKey, value(MessageValidationKey) == "sampled", "gateways validate every record"},
 		{"remote.storage.enable", value("remote.storage.enable") == false, tiered},
 		{"remote.log.copy.disable", value("remote.log.copy.disable") == true, tiered},
 		{"remote.copy.lag.ms", value("remote.copy.lag.ms") != int64(0), timing},

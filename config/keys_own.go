@@ -80,6 +80,8 @@ var ownKeys = []Key{
 		Doc: "Format of the server log."},
 	{Name: "log.level", Type: String, Default: "info", Valid: oneOfFold{"debug", "info", "warn", "error"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Minimum level of the server log."},
+	{Name: "log.message.validation", Type: String, Default: "full", Valid: oneOf{"full", "sampled"}, Update: ClusterWide, Meaning: Own,
+		Doc: "Default of message.validation. Topics that need every record checked, such as compacted ones, are always validated fully."},
 	{Name: "log.quarantine.ms", Type: Long, Default: "604800000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "How long a log is kept if the metadata neither lists it nor proves its deletion, as after a quorum recovery."},
 	{Name: "log.scrub.bytes.per.second", Type: Long, Default: "4194304", Valid: atLeast(0), Meaning: Own,

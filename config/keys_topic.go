@@ -77,6 +77,8 @@ var topicKeys = []Key{
 		Doc: "How far a record's CreateTime may be behind the broker's clock."},
 	{Name: "message.timestamp.type", Type: String, Default: "CreateTime", Valid: oneOf{"CreateTime", "LogAppendTime"}, Meaning: Served,
 		Doc: "Whether record timestamps are set by the producer or the broker."},
+	{Name: "message.validation", Type: String, Default: "full", Valid: oneOf{"full", "sampled"}, Meaning: Own,
+		Doc: "sampled: decompress only some produced batches to validate them. A faulty producer can then store batches that consumers cannot read."},
 	{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Valid: between{0, 1}, Meaning: Served,
 		Doc: "Minimum dirty ratio at which a log is compacted."},
 	{Name: "min.compaction.lag.ms", Type: Long, Default: "0", Valid: atLeast(0), Meaning: Served,

@@ -38,6 +38,7 @@ var topicSynonyms = map[string][]string{
 	"message.timestamp.after.max.ms":  {"log.message.timestamp.after.max.ms"},
 	"message.timestamp.before.max.ms": {"log.message.timestamp.before.max.ms"},
 	"message.timestamp.type":          {"log.message.timestamp.type"},
+	"message.validation":              {"log.message.validation"},
 	"min.cleanable.dirty.ratio":       {"log.cleaner.min.cleanable.ratio"},
 	"min.compaction.lag.ms":           {"log.cleaner.min.compaction.lag.ms"},
 	"min.insync.replicas":             {"min.insync.replicas"},

@@ -32,6 +32,8 @@ type TopicConfig struct {
 	TimestampBeforeMax time.Duration // how far a CreateTime may lie behind the broker's clock
 	TimestampAfterMax  time.Duration // how far it may lie ahead
 
+	SampledValidation bool // message.validation is sampled; it applies only if CheckSampledValidation agrees
+
 	MinInSyncReplicas int
 	UncleanElection   bool
 

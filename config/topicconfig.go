@@ -205,6 +205,7 @@ func typedTopic(values map[string]any) TopicConfig {
 		LogAppendTime:               text("message.timestamp.type") == LogAppendTime,
 		TimestampBeforeMax:          millis("message.timestamp.before.max.ms"),
 		TimestampAfterMax:           millis("message.timestamp.after.max.ms"),
+		SampledValidation:           text(MessageValidationKey) == "sampled",
 		MinInSyncReplicas:           int(integer("min.insync.replicas")),
 		UncleanElection:             flag("unclean.leader.election.enable"),
 		FlushMessages:               integer("flush.messages"), FlushInterval: millis("flush.ms"),

@@ -13,12 +13,18 @@ import (
 // their records immediately. Iceberg topics need the same level, because an earlier release would not hold retention for them.
 const DeliveryDelayLevel = 5
 
-// checkGatedConfigs checks that a topic or group may have the delay, Iceberg and diskless configs among keys.
+// messageValidationLevel is the first level with the topic config message.validation. An earlier release would not know the name, and
+// would replace all configs of the topic, including its retention, with the broker's defaults.
+const messageValidationLevel = 7
+
+// checkGatedConfigs checks that a topic or group may have the delay, Iceberg, diskless and validation configs among keys.
 func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
 	for _, key := range slices.Sorted(keys) {
 		var required int16
 		if key == config.DisklessKey {
 			required = DisklessLevel
+		} else if key == config.MessageValidationKey {
+			required = messageValidationLevel
 		} else if config.DelaysDelivery(key) || config.IsIcebergKey(key) {
 			required = DeliveryDelayLevel
 		}

@@ -141,6 +141,22 @@ func (b Batch) Validate(opts ValidateOptions) error {
 	return nil
 }
 
+// HasPlausibleHeader reports whether a client's batch passes the checks of Validate that need only its header, apart from the CRC, and has
+// the header of an ordinary producer. If not, the batch may still be valid, and Validate decides.
+//
+// An ordinary batch has at most one record per byte, even when compressed. That bounds the offsets that a false count can take, and the
+// memory of readers that allocate per offset.
+func (b Batch) HasPlausibleHeader(opts ValidateOptions) bool {
+	first, latest := int64(b.BaseTimestamp()), int64(b.MaxTimestamp())
+	switch {
+	case opts.MaxBytes > 0 && len(b) > opts.MaxBytes, b.validateHeader(&opts) != nil:
+		return false
+	case int(b.NumRecords()) > len(b.RecordBytes()), b.TimestampType() == LogAppendTime, b.HasDeleteHorizon():
+		return false
+	}
+	return opts.TimestampType == LogAppendTime || 0 <= first && first <= latest && opts.inWindow(first) && opts.inWindow(latest)
+}
+
 func (b Batch) validateHeader(opts *ValidateOptions) error {
 	count, codec := b.NumRecords(), b.Codec()
 	switch {

@@ -20,10 +20,10 @@ var contentConfigs = []string{
 	"max.message.bytes", "message.timestamp.type", "compression.type",
 }
 
-// isClusterLocalConfig reports whether a config refers to brokers or to an object store. Such configs are not copied.
+// isClusterLocalConfig reports whether a config refers to brokers, to an object store or to the trust in producers. Such configs are not copied.
 func isClusterLocalConfig(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas") ||
-		config.IsIcebergKey(name)
+		config.IsIcebergKey(name) || name == config.MessageValidationKey
 }
 
 // readConfigs returns the configs to set on mirrors, by mirror name. It adds the topics whose configs cannot be read or

@@ -44,6 +44,9 @@ type AppendRequest struct {
 	Schemas   topicconfig.Validator
 	inspector kafkaproto.RecordInspector
 
+	// Sampler belongs to the client's connection. If it is nil, the batches are validated fully, whatever message.validation says.
+	Sampler *Sampler
+
 	// AdmitProducer is called for each batch whose producer id the partition does not know. An error rejects the append. May be nil.
 	AdmitProducer func() error
 

@@ -82,6 +82,8 @@ type Events struct {
 	SlowDisk func(SlowDisk)
 	// BadConfig reports that a topic's configs are invalid, so that the broker's defaults apply to it.
 	BadConfig func(topic string, err error)
+	// SamplingStopped reports that an invalid batch has returned a topic with sampled validation to full validation.
+	SamplingStopped func(topic string, cause error)
 	// LeaseChanged reports that the lease has expired or was renewed, or that a broker without one has started or
 	// stopped rejecting writes.
 	LeaseChanged func(expired bool, l Leaderships)
@@ -116,6 +118,8 @@ type Manager struct {
 	moveThrottle throttle        // limits the copying between directories
 	ctx          context.Context // cancelled by Close
 	cancel       context.CancelFunc
+
+	samplingFailures atomic.Uint64 // Summary.SamplingFailures
 
 	// applyMu serializes Apply and all other changes to the set of replicas. It is acquired before all other locks
 	// except fetchCycle.mu.

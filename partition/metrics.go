@@ -31,6 +31,8 @@ type Summary struct {
 	ISRShrinks       uint64
 	ISRExpands       uint64
 	FailedISRUpdates uint64
+
+	SamplingFailures uint64 // invalid batches for topics with message.validation=sampled, since the node started
 }
 
 // isrCounters counts the controller's responses to proposals.
@@ -56,6 +58,7 @@ func (c *isrCounters) count(p *replication.Proposal, err error) {
 func (m *Manager) Summary() Summary {
 	s := Summary{
 		ISRShrinks: m.proposals.counters.shrinks.Load(), ISRExpands: m.proposals.counters.expands.Load(), FailedISRUpdates: m.proposals.counters.failed.Load(),
+		SamplingFailures: m.samplingFailures.Load(),
 	}
 	image, topics := m.published()
 	for t := range image.Topics() {
@@ -152,6 +155,8 @@ type traffic struct {
 	replicationBytesIn, replicationBytesOut          atomic.Uint64
 	produces, failedProduces, fetches, failedFetches atomic.Uint64
 	store                                            carrier.Traffic
+
+	fullValidationUntil atomic.Int64 // in Unix milliseconds; see stopSampling
 }
 
 // TopicTraffic returns the counters of all topics of which this node has replicas, sorted by name.

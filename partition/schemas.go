@@ -48,6 +48,9 @@ func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now 
 	if r.Reference {
 		return t.validateReference(r)
 	}
+	if t.sampled && r.Sampler != nil && r.Client && !t.log.Internal {
+		return t.validateSampled(p.manager, r, now)
+	}
 	if !t.validation.Enabled() || !r.Client {
 		return t.validate(r, now)
 	}

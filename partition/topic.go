@@ -22,6 +22,7 @@ type topicSettings struct {
 	keepCodec bool             // keep the producer's compression instead (compression.type=producer)
 
 	logAppendTime bool // message.timestamp.type
+	sampled       bool // message.validation; see validate_sample.go
 	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
 
 	delay    time.Duration // delivery.delay.ms; see delay.go
@@ -65,6 +66,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.log.HoldBytes = iceberg.RetentionBytes
 	t.registryOwned = topicconfig.Owned(overrides)
 	t.validation = topicconfig.ValidationOf(overrides)
+	t.sampled = c.SampledValidation && err == nil && config.CheckSampledValidation(overrides, &c) == nil
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)
 	if t.log.Policy != log.FlushDefault {
 		policy = t.log.Policy

@@ -33,6 +33,8 @@ var replicaRows = []struct {
 		func(s *partition.Summary) uint64 { return s.ISRExpands }},
 	{desc("streambus_isr_failed_updates_total", "ISR updates that were rejected by the controller or got no response."), prometheus.CounterValue,
 		func(s *partition.Summary) uint64 { return s.FailedISRUpdates }},
+	{desc("streambus_sampled_validation_failures_total", "Invalid batches produced to topics with sampled validation."), prometheus.CounterValue,
+		func(s *partition.Summary) uint64 { return s.SamplingFailures }},
 }
 
 // Describe implements prometheus.Collector.

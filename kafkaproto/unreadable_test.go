@@ -1,0 +1,77 @@
+package kafkaproto
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/streambus/streambus/internal/badbatch"
+)
+
+func TestUnreadableBatchesYieldOnlyCorrectOffsetsAndAnError(t *testing.T) {
+	good := Batch(badbatch.Good(5))
+	if err := good.Validate(ValidateOptions{Now: 5}); err != nil || good.Unreadable() {
+		t.Fatal("the good batch is not:", err)
+	}
+	converted, _ := DownConvert(good, 1)
+	all := badbatch.Unreadable(5)
+	all["bomb"] = badbatch.Bomb(5)
+	for name, data := range all {
+		b := Batch(data)
+		if !b.HasPlausibleHeader(ValidateOptions{Now: 5}) || !b.Unreadable() {
+			t.Errorf("%s: not a plausible, unreadable batch", name)
+		}
+		next := Offset(0)
+		err := Records(b, func(r Record) error {
+			if r.Offset != next || next >= badbatch.Offsets {
+				t.Errorf("%s: record %d has offset %d", name, next, r.Offset)
+			}
+			next++
+			return nil
+		})
+		_, filterErr := b.AppendFiltered(nil, []bool{true}, NoTimestamp)
+		_, convertErr := DownConvert(b, 1)
+		for _, err := range []error{err, filterErr, convertErr} {
+			if !errors.Is(err, ErrInvalidRecord) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if got, err := DownConvert(slices.Concat(good, b, good), 1); err != nil || !slices.Equal(got, converted) {
+			t.Errorf("%s: the message set does not end before it: %v", name, err)
+		}
+		if b[len(b)-1] ^= 1; b.Unreadable() {
+			t.Errorf("%s: corruption counts as unreadable", name)
+		}
+	}
+}
+
+func TestImplausibleHeaders(t *testing.T) {
+	const now = 10_000
+	count := func(b Batch, n, lastDelta uint32) {
+		binary.BigEndian.PutUint32(b[57:], n)
+		binary.BigEndian.PutUint32(b[23:], lastDelta)
+	}
+	for name, spoil := range map[string]func(Batch, *ValidateOptions){
+		"too large":             func(_ Batch, o *ValidateOptions) { o.MaxBytes = 70 },
+		"count against delta":   func(b Batch, _ *ValidateOptions) { count(b, 3, 3) },
+		"more records than fit": func(b Batch, _ *ValidateOptions) { count(b, 1<<30, 1<<30-1) },
+		"unknown codec":         func(b Batch, _ *ValidateOptions) { b[22] |= 6 },
+		"control":               func(b Batch, _ *ValidateOptions) { b[22] |= attrControl },
+		"delete horizon":        func(b Batch, _ *ValidateOptions) { b[22] |= attrDeleteHorizon },
+		"log append time":       func(b Batch, _ *ValidateOptions) { b[22] |= attrLogAppendTime },
+		"base offset":           func(b Batch, _ *ValidateOptions) { b.SetBaseOffset(1) },
+		"no max timestamp":      func(b Batch, _ *ValidateOptions) { b.setMaxTimestamp(NoTimestamp) },
+		"max below the first":   func(b Batch, _ *ValidateOptions) { b.setMaxTimestamp(now - 1) },
+		"too new":               func(b Batch, _ *ValidateOptions) { b.setMaxTimestamp(now + 101) },
+		"too old":               func(b Batch, o *ValidateOptions) { o.Now += 101; b.setMaxTimestamp(o.Now) },
+	} {
+		b, opts := Batch(badbatch.Good(now)), ValidateOptions{Now: now, BeforeMax: 100, AfterMax: 100}
+		if !b.HasPlausibleHeader(opts) {
+			t.Fatal("the good header is implausible")
+		}
+		if spoil(b, &opts); b.HasPlausibleHeader(opts) {
+			t.Errorf("%s is plausible", name)
+		}
+	}
+}

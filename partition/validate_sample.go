@@ -1,0 +1,88 @@
+package partition
+
+// Sampled validation (message.validation=sampled).
+//
+// Decompression is most of the cost of validating a batch. Faulty encoders usually fail on most of their batches, so a topic may choose to
+// decompress only a connection's first batches and a random sample of the others. Uncompressed batches are cheap, and always validated.
+//
+// A failure ends the sampling in two scopes: for the connection until it closes, and for the whole topic on this node for
+// fullValidationPeriod. A client can change its connection, its address and its client id, but not the topic. The worst that it can do to
+// other producers is to bring back the default.
+//
+// The log may therefore hold compressed batches that are intact but not readable: see kafkaproto.Batch.Unreadable.
+
+import (
+	"errors"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	probationBatches     = 100 // a connection's first compressed batches, all of which are validated
+	sampleInterval       = 100 // then one in this many, on average
+	fullValidationPeriod = time.Hour
+)
+
+// Sampler chooses the batches of one connection that sampled validation decompresses. The zero value is that of a new connection.
+// Appends that share a Sampler must not be concurrent.
+type Sampler struct {
+	passed int // batches of the probation
+	skip   int // batches until the next sample
+	failed bool
+}
+
+// notePassed counts a batch that full validation has accepted unchanged.
+func (s *Sampler) notePassed(random env.Rand) {
+	if s.passed = min(s.passed+1, probationBatches); s.passed == probationBatches {
+		s.skip = int(random.Uint64() % (2*sampleInterval - 1))
+	}
+}
+
+// validateSampled is validate for a client's append to a topic with sampled validation.
+func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+	b, skippable := t.skippable(r, now)
+	s := r.Sampler
+	if skippable && s.skip > 0 && !s.failed && int64(now) >= t.traffic.fullValidationUntil.Load() && b.CheckCRC() == nil {
+		s.skip--
+		return b, nil
+	}
+	var sent uint32
+	if skippable {
+		sent = b.CRC()
+	}
+	data, err := t.validate(r, now)
+	switch {
+	case errors.Is(err, kafkaproto.ErrMessageTooLarge), errors.Is(err, kafkaproto.ErrRecordListTooLarge): // producers split and retry
+	case err != nil:
+		t.stopSampling(m, s, now, err)
+	case !skippable:
+	case kafkaproto.Batch(data).CRC() != sent:
+		t.stopSampling(m, s, now, errBatchCorrected)
+	default:
+		s.notePassed(m.env.Rand)
+	}
+	return data, err
+}
+
+var errBatchCorrected = errors.New("the broker had to correct the offsets or the max timestamp of a batch")
+
+// skippable returns the request's batch, and whether its header allows storing it without a look at its records.
+func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (kafkaproto.Batch, bool) {
+	b, err := kafkaproto.SingleBatch(r.Records)
+	if err != nil || r.Version < produceOneBatch || b.Codec() == kafkaproto.CodecNone || !t.keepCodec && b.Codec() != t.codec {
+		return nil, false
+	}
+	return b, len(b) <= t.segmentBytes() && b.HasPlausibleHeader(t.validateOptions(r, now))
+}
+
+// stopSampling returns the connection and the topic to full validation.
+func (t *topicSettings) stopSampling(m *Manager, s *Sampler, now kafkaproto.Timestamp, cause error) {
+	s.failed = true
+	m.samplingFailures.Add(1)
+	before := t.traffic.fullValidationUntil.Swap(int64(now) + fullValidationPeriod.Milliseconds())
+	if before <= int64(now) && m.events.SamplingStopped != nil {
+		m.events.SamplingStopped(t.name, cause)
+	}
+}

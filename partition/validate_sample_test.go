@@ -1,0 +1,123 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const sampledByDefault = "log.message.validation=sampled"
+
+// trusted returns the Sampler of a connection whose next batches are not in the sample.
+func trusted() *Sampler { return &Sampler{passed: probationBatches, skip: 10} }
+
+func (n *testNode) accepts(p *Partition, s *Sampler, records []byte) bool {
+	n.t.Helper()
+	r := AppendRequest{Records: slices.Clone(records), Acks: 1, Timeout: time.Hour, Client: true, Version: 13, CurrentLeaderEpoch: -1, Sampler: s}
+	return n.request(p, r).wait().Err == nil
+}
+
+func garbage() []byte { return badbatch.Unreadable(int64(testTime))["garbage"] }
+
+// fixedRand always returns the same number.
+type fixedRand struct {
+	env.Rand
+	n uint64
+}
+
+func (r fixedRand) Uint64() uint64 { return r.n }
+
+func TestSampledValidationChecksTheFirstBatchesAndASample(t *testing.T) {
+	n := startNode(t, "never")
+	settings := n.one("t", "message.validation", "sampled").topic.Load()
+	good, bad := badbatch.Good(int64(testTime)), garbage()
+	const gap = 7
+	m := &Manager{env: env.Env{Rand: fixedRand{n: gap}}}
+	var s Sampler
+	for i := range probationBatches + 3*(gap+1) {
+		probe := s
+		_, err := settings.named("probe").validateSampled(m, &AppendRequest{Records: bad, Client: true, Version: 13, Sampler: &probe}, testTime)
+		if want := i < probationBatches || (i-probationBatches)%(gap+1) == gap; (err != nil) != want {
+			t.Errorf("as batch %d, garbage gives %v", i, err)
+		}
+		for _, records := range [][]byte{good, batch("uncompressed batches do not count")} {
+			_, err = settings.validateSampled(m, &AppendRequest{Records: records, Client: true, Version: 13, Sampler: &s}, testTime)
+			n.must(err)
+		}
+	}
+}
+
+func TestFailureEndsSamplingForTheConnectionAndTheTopic(t *testing.T) {
+	corrupt := badbatch.Good(int64(testTime))
+	corrupt[len(corrupt)-1] ^= 1
+	for name, c := range map[string]struct {
+		records  []byte
+		sampler  *Sampler
+		accepted bool
+	}{
+		"invalid records":   {garbage(), &Sampler{passed: probationBatches}, false},
+		"wrong CRC":         {corrupt, trusted(), false},
+		"future timestamp":  {badbatch.Good(int64(testTime) + 1e9), trusted(), false},
+		"corrected header":  {badbatch.Overstated(int64(testTime), int64(testTime)+1), &Sampler{}, true},
+		"corrected offsets": {badbatch.Unreadable(int64(testTime))["equal offsets"], &Sampler{}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startNode(t, "never", sampledByDefault)
+			topic, other := n.topic("t", 2), n.one("other")
+			if n.accepts(n.partition(topic, 0), c.sampler, c.records) != c.accepted || n.manager.Summary().SamplingFailures != 1 {
+				t.Fatal("wrong result, or the failure was not counted")
+			}
+			n.happen(setConfigs("t", "retention.ms", "-1")...)
+			if n.accepts(n.partition(topic, 1), trusted(), garbage()) {
+				t.Error("another connection escapes full validation")
+			}
+			if !n.accepts(other, trusted(), garbage()) {
+				t.Error("another topic lost its sampling")
+			}
+			later := testTime + kafkaproto.Timestamp(fullValidationPeriod.Milliseconds())
+			skips := func(s *Sampler) bool {
+				r := &AppendRequest{Records: garbage(), Client: true, Version: 13, Sampler: s}
+				_, err := n.partition(topic, 0).topic.Load().validateSampled(n.manager, r, later)
+				return err == nil
+			}
+			c.sampler.skip = 10
+			if !skips(trusted()) || skips(c.sampler) {
+				t.Error("after the period, all connections but the failed one must be sampled again")
+			}
+		})
+	}
+}
+
+func TestSamplingAppliesOnlyWhereNoRecordIsNeeded(t *testing.T) {
+	n := startNode(t, "never", sampledByDefault)
+	for topic, c := range map[string]struct {
+		configs []string
+		sampled bool
+	}{
+		"default":             {nil, true},
+		"same-codec":          {[]string{"compression.type", "gzip"}, true},
+		"append-time":         {[]string{"message.timestamp.type", "LogAppendTime"}, true},
+		"delayed":             {[]string{"delivery.delay.ms", "1000"}, true},
+		"full":                {[]string{"message.validation", "full"}, false},
+		"compacted":           {[]string{"cleanup.policy", "delete,compact"}, false},
+		"recompressed":        {[]string{"compression.type", "lz4"}, false},
+		"record-limit":        {[]string{"max.decompressed.message.bytes", "1000"}, false},
+		"schemas":             {[]string{"confluent.value.schema.validation", "true"}, false},
+		"__share_group_state": {nil, false},
+	} {
+		if got := n.accepts(n.one(topic, c.configs...), trusted(), garbage()); got != c.sampled {
+			t.Errorf("%s accepts garbage: %v", topic, got)
+		}
+	}
+	if n.accepts(n.one("no-connection"), nil, garbage()) {
+		t.Error("an append without a connection was not validated")
+	}
+	strict := startNode(t, "never")
+	if strict.accepts(strict.one("t"), trusted(), garbage()) {
+		t.Error("sampling is the default")
+	}
+}
