@@ -306,7 +306,7 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 
 .PHONY: bench-headline
 bench-headline: ## Measure the README's performance figures and rewrite them and their chart (needs an idle machine; ROWS=regexp)
-	@$(MAKE) --no-print-directory bench PAIRS=3 ROWS='$(or $(ROWS),^sustained-)' ARGS='-results=bin/results/headline -duration=5s -kafka-warm-up=20s $(ARGS)'
+	@$(MAKE) --no-print-directory bench PAIRS=5 SIZE=1000000000 ROWS='$(or $(ROWS),^sustained-)' ARGS='-results=bin/results/headline -duration=5s -kafka-warm-up=20s $(ARGS)'
 	@bin/compare -headline=. -results=bin/results/headline
 
 .PHONY: bench-growth

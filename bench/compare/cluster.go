@@ -86,10 +86,10 @@ func (r *running) pids() []int {
 	return pids
 }
 
-// endUnusedClusters stops the clusters that a row does not need. Even idle, they would take memory and CPU from it.
+// endUnusedClusters stops the clusters, and the brokers with sampled validation, that a row does not need. Even idle, they would take memory and CPU from it.
 func (u *suite) endUnusedClusters(r row) (err error) {
 	for side, b := range u.pool {
-		if len(b.peers) > 0 && !slices.Contains(r.sides[:], side) {
+		if (len(b.peers) > 0 || strings.HasSuffix(side, sampledSuffix)) && !slices.Contains(r.sides[:], side) {
 			err = errors.Join(err, u.end(side, false))
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/streambus/streambus/bench"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	readmePath    = "README.md"
 	detailsPath   = "docs/benchmarks.md"
 	chartPath     = "docs/benchmarks.svg"
+
+	minHeadlineRounds = 5
 )
 
 // headline looks up the figures of the sustained rows, and remembers those that it lacks.
@@ -25,25 +29,37 @@ type headline struct {
 	missing    []string
 }
 
-// figure takes a row's name without its prefix.
-func (h *headline) figure(row, name string) (m measured) {
+// figure takes a row's name without its prefix. The row must have the figure for Kafka and for the column.
+func (h *headline) figure(row, name string, column int) (m measured) {
 	row = "sustained-" + row
 	if i := slices.IndexFunc(h.outcomes, func(o outcome) bool { return o.row.name == row }); i >= 0 {
 		m = h.outcomes[i].measured(name)
 	}
-	if m.pairs[theirs] == 0 && !slices.Contains(h.missing, row) {
+	if min(m.count[column], m.count[theirs]) < minHeadlineRounds && !slices.Contains(h.missing, row) {
 		h.missing = append(h.missing, row)
 	}
 	return m
 }
 
-func (h *headline) ratio(row, name string) float64 { return h.figure(row, name).ratio[theirs].Median }
+// ratio formats the ratio of a column to Kafka, with its range.
+func (h *headline) ratio(row, name string, column int) string {
+	m := h.figure(row, name, column)
+	return withRange(m.toKafka[column], unit("%.2fx"), unit("%.2f"))
+}
+
+// withRange formats a median and the extremes of the rounds.
+func withRange(q bench.Quartiles, median, extreme func(float64) string) string {
+	return fmt.Sprintf("%s (%s to %s)", median(q.Median), extreme(q.Min), extreme(q.Max))
+}
 
 // checkSteadyState returns an error unless most rounds had the background work that the headline claims.
 func (h *headline) checkSteadyState() error {
 	for _, o := range h.outcomes {
-		if deleted := o.measured(deletedShare).value; deleted[ours].Median <= 0 || deleted[theirs].Median <= 0 {
-			return fmt.Errorf("retention deleted nothing in most rounds of %s: raise -size and -duration", o.row.name)
+		deleted := o.measured(deletedShare)
+		for column, rounds := range deleted.count {
+			if rounds > 0 && deleted.value[column].Median <= 0 {
+				return fmt.Errorf("retention deleted nothing in most rounds of %s: raise -size and -duration", o.row.name)
+			}
 		}
 		if o.row.name == "sustained-fleet" && o.measured(sortedShare).value[ours].Median <= 0 {
 			return fmt.Errorf("StreamBus sorted nothing in most rounds of %s: raise -duration", o.row.name)
@@ -60,7 +76,7 @@ func publishHeadline(checkout, results string) (err error) {
 	}
 	files := map[string]string{readmePath: h.summary(), detailsPath: h.details(), chartPath: h.chart()}
 	if len(h.missing) > 0 {
-		return fmt.Errorf("the headline needs rows that were not measured beside Kafka: %s", strings.Join(h.missing, ", "))
+		return fmt.Errorf("the headline needs rows that were not measured beside Kafka for at least %d rounds: %s", minHeadlineRounds, strings.Join(h.missing, ", "))
 	}
 	if err := h.checkSteadyState(); err != nil {
 		return err
@@ -85,18 +101,18 @@ func publishHeadline(checkout, results string) (err error) {
 	return nil
 }
 
-// spread formats the range of a figure's ratios over the codecs.
-func (h *headline) spread(name string) string {
+// spread formats the range of a column's ratios over the codecs.
+func (h *headline) spread(name string, column int) string {
 	var ratios []float64
 	for _, codec := range stockCodecs {
-		ratios = append(ratios, h.ratio(codec.name, name))
+		ratios = append(ratios, h.figure(codec.name, name, column).toKafka[column].Median)
 	}
 	return fmt.Sprintf("%.2fx to %.2fx", slices.Min(ratios), slices.Max(ratios))
 }
 
 // latencies formats the median and the p99 of both sides.
 func (h *headline) latencies(row string, digits int) string {
-	median, tail := h.figure(row, p50).value, h.figure(row, p99).value
+	median, tail := h.figure(row, p50, ours).value, h.figure(row, p99, ours).value
 	return fmt.Sprintf("%.[1]*[2]f / %.[1]*[3]f ms (Kafka: %.[1]*[4]f / %.[1]*[5]f)", digits,
 		median[ours].Median, tail[ours].Median, median[theirs].Median, tail[theirs].Median)
 }
@@ -110,26 +126,29 @@ func (h *headline) method() string {
 	if len(pairs) == 0 {
 		return ""
 	}
-	rounds := count(slices.Max(pairs), "pair")
+	rounds := count(slices.Max(pairs), "round")
 	if fewest := slices.Min(pairs); fewest < slices.Max(pairs) {
 		rounds = fmt.Sprint(fewest, " to ", rounds)
 	}
-	return fmt.Sprintf("Medians of %s of rounds. %s\n", rounds, h.conditions)
+	return fmt.Sprintf("A ratio divides the medians of %s; parentheses show the range of single rounds.\n%s\n", rounds, h.conditions)
 }
 
 // summary is the README's part.
 func (h *headline) summary() string {
 	var b strings.Builder
 	b.WriteString("| Load | Throughput vs. Kafka | Broker CPU per record vs. Kafka | Produce latency, median / p99 |\n|---|---|---|---|\n")
-	fmt.Fprintf(&b, "| Kafka's `ProducerPerformance`, by codec | %s | %s | |\n", h.spread(recordsSec), h.spread(cpuRecord))
-	fmt.Fprintf(&b, "| The same with lz4, three nodes and three replicas | %.2fx | %.2fx | |\n", h.ratio("x3-lz4", recordsSec), h.ratio("x3-lz4", cpuRecord))
-	fmt.Fprintf(&b, "| Kafka's `ConsumerPerformance`, by codec | %s | %s | |\n", h.spread(consumedSec), h.spread(cpuConsumed))
-	fmt.Fprintf(&b, "| `ProducerPerformance` at 10,000 records/s | Fixed rate | %.2fx | %s |\n", h.ratio("latency", cpuRecord), h.latencies("latency", 0))
-	fmt.Fprintf(&b, "| Fleet: %s | Fixed rate | %.2fx | %s |\n", fleetTitle, h.ratio("fleet", cpuRequest), h.latencies("fleet", 1))
-	fmt.Fprintf(&b, "| Saturation: StreamBus's load driver replays an lz4 batch | %.2fx (%s records/s) | %.2fx | |\n",
-		h.ratio("replay", recordsSec), thousands(h.figure("replay", recordsSec).value[ours].Median), h.ratio("replay", cpuRecord))
+	fmt.Fprintf(&b, "| Kafka's `ProducerPerformance`, by codec | %s | %s | |\n", h.spread(recordsSec, ours), h.spread(cpuRecord, ours))
+	fmt.Fprintf(&b, "| The same with the opt-in [sampled validation](docs/validation.md), which checks less than Kafka | %s | %s | |\n",
+		h.spread(recordsSec, sampledColumn), h.spread(cpuRecord, sampledColumn))
+	fmt.Fprintf(&b, "| `ProducerPerformance` with lz4, three nodes and three replicas | %s | %s | |\n",
+		h.ratio("x3-lz4", recordsSec, ours), h.ratio("x3-lz4", cpuRecord, ours))
+	fmt.Fprintf(&b, "| Kafka's `ConsumerPerformance`, by codec | %s | %s | |\n", h.spread(consumedSec, ours), h.spread(cpuConsumed, ours))
+	fmt.Fprintf(&b, "| `ProducerPerformance` at 10,000 records/s | Fixed rate | %s | %s |\n", h.ratio("latency", cpuRecord, ours), h.latencies("latency", 0))
+	fmt.Fprintf(&b, "| Fleet: %s | Fixed rate | %s | %s |\n", fleetTitle, h.ratio("fleet", cpuRequest, ours), h.latencies("fleet", 1))
+	fmt.Fprintf(&b, "| Saturation: StreamBus's load driver replays an lz4 batch | %s, %s records/s | %s | |\n",
+		h.ratio("replay", recordsSec, ours), thousands(h.figure("replay", recordsSec, ours).value[ours].Median), h.ratio("replay", cpuRecord, ours))
 	b.WriteString("\nThis is the steady state: with small segments and short retention, both brokers delete as much as they receive, and StreamBus sorts small\n" +
-		"batches. CPU and latency include that work. ")
+		"batches. CPU and latency include that work.\n")
 	return b.String() + h.method()
 }
 
@@ -146,32 +165,48 @@ StreamBus runs against Apache Kafka %s, with JSON records of 500 bytes and 12 pa
 - *Deleted* is the ratio of the records that retention deleted in a round to those written. *Copied* is that of the bytes that StreamBus rewrote.
 
 `, kafkaVersion, h.method(), smallWALFileBytes>>20)
+	h.writeTable(&b, ours)
+	b.WriteString("\n### With sampled validation\nA second StreamBus with [`log.message.validation=sampled`](validation.md) takes turns with the other two brokers, " +
+		"so Kafka's figures are those above.\nUncompressed batches are still validated fully.\n\n")
+	h.writeTable(&b, sampledColumn)
+	return b.String()
+}
+
+// writeTable writes all figures that a column has, beside Kafka's.
+func (h *headline) writeTable(b *strings.Builder, column int) {
 	b.WriteString("| Load | Figure | StreamBus | Kafka | Ratio |\n|---|---|---|---|---|\n")
 	for _, o := range h.outcomes {
 		load := strings.TrimPrefix(o.row.title, sustainedTitle)
 		for _, f := range o.row.figures {
 			m := o.measured(f.name)
-			kafka, ratio := "", ""
-			if m.pairs[theirs] > 0 {
-				kafka, ratio = f.format(m.value[theirs].Median), fmt.Sprintf("%.2f", m.ratio[theirs].Median)
+			if m.count[column] == 0 {
+				continue
 			}
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", load, strings.Replace(f.name, "CPU a ", "CPU per ", 1), f.format(m.value[ours].Median), kafka, ratio)
+			number := func(v float64) string { return strings.Fields(f.format(v))[0] } // without the unit
+			kafka, ratio := "", ""
+			if m.count[theirs] > 0 {
+				kafka = withRange(m.value[theirs], f.format, number)
+			}
+			if m.value[theirs].Median > 0 {
+				ratio = withRange(m.toKafka[column], unit("%.2f"), unit("%.2f"))
+			}
+			name := strings.Replace(f.name, "CPU a ", "CPU per ", 1)
+			fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", load, name, withRange(m.value[column], f.format, number), kafka, ratio)
 			load = ""
 		}
 	}
-	return b.String()
 }
 
 func (h *headline) chart() string {
 	panels := []chartPanel{{title: "Java producer: CPU per record, µs"}, {title: "Java consumer: CPU per record, µs"}}
 	for i, name := range []string{cpuRecord, cpuConsumed} {
 		for _, codec := range stockCodecs {
-			m := h.figure(codec.name, name)
+			m := h.figure(codec.name, name, ours)
 			panels[i].bars = append(panels[i].bars, barPair{codec.name, m.value[ours].Median, m.value[theirs].Median})
 		}
 	}
 	fleetPanel := func(title, name string) chartPanel {
-		m := h.figure("fleet", name)
+		m := h.figure("fleet", name, ours)
 		return chartPanel{title, []barPair{{"fleet", m.value[ours].Median, m.value[theirs].Median}}}
 	}
 	fleet := []chartPanel{fleetPanel("300 clients: CPU per produce request, µs", cpuRequest), fleetPanel("300 clients: p99 produce latency, ms", p99)}

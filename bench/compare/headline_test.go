@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// headlineFixture has a checkout, and the saved results of all sustained rows. Kafka's figures are 10, and StreamBus's the row's number.
+// headlineFixture has a checkout, and the saved results of all sustained rows. Kafka's figures are 10, StreamBus's the row's number,
+// and half of that with sampled validation.
 type headlineFixture struct {
 	checkout, results string
 	outcomes          []outcome
@@ -25,12 +26,15 @@ func newHeadlineFixture(t *testing.T) headlineFixture {
 		err = errors.Join(err, os.WriteFile(filepath.Join(f.checkout, page), []byte(unpublished), 0o600))
 	}
 	for i, r := range sustainedRows() {
-		pair := [columns]values{ours: {}, theirs: {}}
+		pair := [columns]values{ours: {}, sampledColumn: {}, theirs: {}}
 		for _, figure := range r.figures {
 			pair[ours][figure.name] = float64(i + 1)
 			pair[theirs][figure.name] = 10
+			if r.sides[sampledColumn] != "" {
+				pair[sampledColumn][figure.name] = float64(i+1) / 2
+			}
 		}
-		f.outcomes = append(f.outcomes, outcome{row: r, pairs: [][columns]values{pair}})
+		f.outcomes = append(f.outcomes, outcome{row: r, pairs: slices.Repeat([][columns]values{pair}, minHeadlineRounds)})
 		err = errors.Join(err, saveResult(f.results, "conditions", f.outcomes[i]))
 	}
 	if err != nil {
@@ -51,10 +55,14 @@ func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
 	}
 	for page, wanted := range map[string][]string{
 		readmePath: {
-			"before\n" + headlineBegin + "|", "0.10x to 0.50x", "three replicas | 0.90x | 0.90x", "6 / 6 ms (Kafka: 10 / 10)",
-			"4 KB | Fixed rate | 0.70x | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0)", "1 pair of rounds. conditions\n" + headlineEnd + "after\n",
+			"before\n" + headlineBegin + "|", "0.10x to 0.50x", "checks less than Kafka | 0.05x to 0.25x | 0.05x to 0.25x |",
+			"three replicas | 0.90x (0.90 to 0.90) | 0.90x (0.90 to 0.90)", "6 / 6 ms (Kafka: 10 / 10)",
+			"4 KB | Fixed rate | 0.70x (0.70 to 0.70) | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0)", "of 5 rounds;", "conditions\n" + headlineEnd + "after\n",
 		},
-		detailsPath: {"| Java clients, compression lz4 | records/s | 2 | 10 | 0.20 |", headlineEnd + "after\n"},
+		detailsPath: {
+			"| Java clients, compression lz4 | records/s | 2 (2 to 2) | 10 (10 to 10) | 0.20 (0.20 to 0.20) |",
+			"| Java clients, compression lz4 | records/s | 1 (1 to 1) | 10 (10 to 10) | 0.10 (0.10 to 0.10) |", headlineEnd + "after\n",
+		},
 	} {
 		for _, want := range wanted {
 			if got := f.read(page); !strings.Contains(got, want) {
@@ -67,13 +75,28 @@ func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
 	}
 }
 
+func TestHeadlineRatiosAgreeWithItsMedians(t *testing.T) {
+	o := outcome{row: sustainedLatencyRow()}
+	for _, cpu := range [][2]float64{{10, 12}, {11, 14}, {15, 20}, {16, 8}, {17, 20}} { // the median of their ratios is 0.83
+		o.pairs = append(o.pairs, [columns]values{ours: {cpuRecord: cpu[0]}, theirs: {cpuRecord: cpu[1]}})
+	}
+	h := headline{outcomes: []outcome{o}}
+	if got, want := h.details(), "| 15.00 µs (10.00 to 17.00) | 14.00 µs (8.00 to 20.00) | 1.07 (0.75 to 2.00) |"; !strings.Contains(got, want) {
+		t.Errorf("no %q in\n%s", want, got)
+	}
+	if got, want := h.summary(), "| 1.07x (0.75 to 2.00) |"; !strings.Contains(got, want) {
+		t.Errorf("no %q in\n%s", want, got)
+	}
+}
+
 func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 	for want, spoil := range map[string]func(o *outcome, conditions *string){
-		"not measured beside Kafka: sustained-fleet": func(o *outcome, _ *string) { o.err = errors.New("failed") },
-		"not measured beside Kafka":                  func(o *outcome, _ *string) { o.pairs[0][theirs] = nil },
-		"different conditions":                       func(_ *outcome, conditions *string) { *conditions = "another disk" },
-		"retention deleted nothing":                  func(o *outcome, _ *string) { o.pairs[0][theirs][deletedShare] = 0 },
-		"sorted nothing":                             func(o *outcome, _ *string) { o.pairs[0][ours][sortedShare] = 0 },
+		"5 rounds: sustained-fleet": func(o *outcome, _ *string) { o.err = errors.New("failed") },
+		"not measured beside Kafka": func(o *outcome, _ *string) { o.pairs[0][theirs] = nil },
+		"at least 5 rounds":         func(o *outcome, _ *string) { o.pairs = o.pairs[:4] },
+		"different conditions":      func(_ *outcome, conditions *string) { *conditions = "another disk" },
+		"retention deleted nothing": func(o *outcome, _ *string) { o.pairs[0][theirs][deletedShare] = 0 },
+		"sorted nothing":            func(o *outcome, _ *string) { o.pairs[0][ours][sortedShare] = 0 },
 	} {
 		f := newHeadlineFixture(t)
 		fleet := f.outcomes[slices.IndexFunc(f.outcomes, func(o outcome) bool { return o.row.name == "sustained-fleet" })]

@@ -43,7 +43,7 @@ func fleetRow(name, title, side string, cpuGoals, latencyGoals []goal) row {
 func fleetFigures(cpuGoals, latencyGoals []goal) []figure {
 	return []figure{
 		{cpuRequest, unit("%.0f µs"), cpuGoals}, {requestsSec, thousands, nil},
-		{p50, unit("%.1f ms"), nil}, {p99, unit("%.1f ms"), latencyGoals}, {endToEndP99, unit("%.1f ms"), nil},
+		{p50, unit("%.2f ms"), nil}, {p99, unit("%.1f ms"), latencyGoals}, {endToEndP99, unit("%.1f ms"), nil},
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,13 +22,27 @@ const (
 	sustainedSide      = "streambus-sustained"
 	sustainedSmallSide = "streambus-sustained-small"
 
+	// sampledSuffix, after the name of one of them, selects sampled validation. Its figures are in sampledColumn.
+	sampledSuffix = "-sampled"
+	sampledColumn = beside
+
 	sustainedTitle = "steady state, only StreamBus syncs: "
 
 	defaultWALFileBytes = 128 << 20
 	smallWALFileBytes   = 16 << 20
 	// promptRetention replaces the default of five minutes on both sides.
 	promptRetention = "log.retention.check.interval.ms=500"
+
+	sampledValidation = "log.message.validation=sampled"
 )
+
+func sustainedSubject(walFileBytes int, extra ...string) subject {
+	args := []string{"--set", noJoinDelay, "--set", promptRetention}
+	if walFileBytes != defaultWALFileBytes {
+		args = append(args, "--set", fmt.Sprint("log.wal.file.bytes=", walFileBytes))
+	}
+	return subject{title: "StreamBus", command: streambusCommand(append(args, extra...)...)}
+}
 
 // sustainedTopic is the topic of a row.
 type sustainedTopic struct {
@@ -185,9 +200,11 @@ func (u *suite) measureProducer(ctx context.Context, b *running, load func() err
 func sustainedStockRow(codec stockCodec, cluster string) row {
 	side, topic := sizesFor(codec.sorted, codec.name)
 	title := "Java clients, compression " + codec.name
+	produceGoals := []goal{ofKafkas(codec.cpuTarget), sampledGoal}
 	consumeGoals := []goal{ofKafkas(0.55)}
 	if cluster != "" {
 		title += ", three nodes with three replicas"
+		produceGoals = produceGoals[:1]
 		consumeGoals = nil
 		topic.retained /= 3
 	}
@@ -205,14 +222,27 @@ func sustainedStockRow(codec stockCodec, cluster string) row {
 			return nil, err
 		}
 		v[cpuRecord] = used.microsPer(records)
+		// Sampled validation does not affect consumers, and only a JVM needs them in its warm-up.
+		if slices.Contains(b.cmd.Args, sampledValidation) || u.warms && !b.isKafka() {
+			return v, nil
+		}
 		consumed, err := u.consumeRetained(ctx, client, b, t)
 		maps.Copy(v, consumed)
 		return v, err
 	}
-	return sustainedRow(codec.name, title, side, cluster, topic, load,
-		figure{recordsSec, thousands, nil}, figure{cpuRecord, unit("%.2f µs"), []goal{ofKafkas(codec.cpuTarget)}},
-		figure{consumedSec, thousands, nil}, figure{cpuConsumed, unit("%.2f µs"), consumeGoals})
+	r := sustainedRow(codec.name, title, side, cluster, topic, load,
+		figure{recordsSec, thousands, nil}, figure{cpuRecord, unit("%.2f µs"), produceGoals},
+		figure{consumedSec, thousands, nil}, figure{cpuConsumed, unit("%.3f µs"), consumeGoals})
+	if cluster == "" {
+		r.sides[sampledColumn] = side + sampledSuffix
+		r.reference = "sampled validation"
+	}
+	return r
 }
+
+var sampledGoal = goal{"sampled: 0.3 of Kafka's", func(m measured) (met, known bool) {
+	return m.toKafka[sampledColumn].Median <= 0.3, m.count[sampledColumn] > 0 && m.count[theirs] > 0
+}}
 
 // consumeRetained reads the topic from its start, in a new group.
 func (u *suite) consumeRetained(ctx context.Context, client stockClient, b *running, t bench.Target) (v values, err error) {
@@ -245,7 +275,7 @@ func sustainedLatencyRow() row {
 		if err != nil {
 			return nil, err
 		}
-		records := int64(2 * u.duration.Seconds() * stockRate)
+		records := int64(1.5 * u.duration.Seconds() * stockRate)
 		used, err := u.measureProducer(ctx, b, func() (err error) {
 			v, err = client.produce(ctx, t, "none", records, stockRate)
 			return err

@@ -88,10 +88,10 @@ var measures = map[string]subject{
 	"streambus-stock-never": {title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", "log.flush.policy=never")},
 	"ceiling-decompress":    {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
 
-	sustainedSide: {title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", promptRetention)},
-	sustainedSmallSide: {
-		title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", promptRetention, "--set", fmt.Sprint("log.wal.file.bytes=", smallWALFileBytes)),
-	},
+	sustainedSide:                      sustainedSubject(defaultWALFileBytes),
+	sustainedSmallSide:                 sustainedSubject(smallWALFileBytes),
+	sustainedSide + sampledSuffix:      sustainedSubject(defaultWALFileBytes, "--set", sampledValidation),
+	sustainedSmallSide + sampledSuffix: sustainedSubject(smallWALFileBytes, "--set", sampledValidation),
 
 	withSlowSyncs:  {title: "StreamBus with slow syncs", command: withSyncDelay(streambusCommand())},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},

@@ -214,6 +214,7 @@ func (u *suite) rounds(ctx context.Context, o *outcome) error {
 	if err := u.warmKafka(ctx, o.row); err != nil {
 		return err
 	}
+	kafkaIsWarm := o.row.sharesWarmUp && u.plan.kafkaWarmUp > 0 // it has just had rounds that do not count
 	pairs := u.plan.pairs
 	if o.row.most > 0 {
 		pairs = min(pairs, o.row.most)
@@ -228,6 +229,9 @@ func (u *suite) rounds(ctx context.Context, o *outcome) error {
 		}
 		var pair [columns]values
 		for _, c := range order {
+			if u.warms && c == theirs && kafkaIsWarm {
+				continue
+			}
 			v, err := u.round(ctx, o.row, c)
 			if err != nil {
 				return err
