@@ -30,7 +30,7 @@ func (q *Quorum) Describe() (controller.QuorumState, error) {
 		if err == nil {
 			return state, nil
 		}
-		if err := q.forwarder.backOff(ctx, leader, attempt); err != nil {
+		if err := q.forwarder.backOff(ctx, leader, q.forwarder.retryDelay(attempt, 0)); err != nil {
 			return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 		}
 	}

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -24,6 +25,8 @@ type forwarder struct {
 	q          *Quorum
 	commands   *leaderLink
 	heartbeats *leaderLink
+
+	lastHeartbeat atomic.Uint64 // see numberHeartbeat
 }
 
 // forward sends a command to the active controller on another node, and waits until the local watchers have seen its
@@ -135,10 +138,29 @@ func timeout(ctx context.Context) time.Duration {
 // millisLeft returns the timeout of reqCommand. It is at least 1.
 func millisLeft(ctx context.Context) uint32 { return uint32(max(timeout(ctx).Milliseconds(), 1)) }
 
+// numberHeartbeat returns the next number if c is a routine heartbeat of this node's broker, and otherwise 0.
+func (w *forwarder) numberHeartbeat(c controller.Command) uint64 {
+	if h, ok := c.(controller.BrokerHeartbeat); !ok || h.ID != w.q.options.NodeID || h.WantFenced || h.WantShutdown {
+		return 0
+	}
+	return w.lastHeartbeat.Add(1)
+}
+
+// retryDelay returns the backoff after an attempt. heartbeat is the command's result of numberHeartbeat.
+//
+// A broker pipelines its heartbeats, so they accumulate while there is no active controller. If all were retried
+// promptly, a hundred brokers would send 10,000 requests a second to a voter that is struggling to be elected. Only the
+// newest one is needed to renew the session and the lease.
+func (w *forwarder) retryDelay(attempt int, heartbeat uint64) time.Duration {
+	if heartbeat != 0 && heartbeat != w.lastHeartbeat.Load() {
+		return min(w.q.options.Defaults.Session()/5, time.Second)
+	}
+	return backoff.Delay(minRetryBackoff, maxRetryBackoff, attempt)
+}
+
 // backOff waits before the next attempt, or until the leader changes.
-func (w *forwarder) backOff(ctx context.Context, leader leadership, attempt int) error {
+func (w *forwarder) backOff(ctx context.Context, leader leadership, wait time.Duration) error {
 	q := w.q
-	wait := backoff.Delay(minRetryBackoff, maxRetryBackoff, attempt)
 	t := q.options.Env.Clock.NewTimer(wait)
 	defer t.Stop()
 	current, changed := q.leader.watch()

@@ -158,3 +158,19 @@ func TestMetadataFollowerDoesNotWarnOfElections(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheNewestHeartbeatIsRetriedPromptly(t *testing.T) {
+	w := &forwarder{q: &Quorum{options: Options{NodeID: 1, Defaults: controller.Defaults{SessionTimeout: 5 * time.Second}}}}
+	older := w.numberHeartbeat(controller.BrokerHeartbeat{ID: 1})
+	shutdown := w.numberHeartbeat(controller.BrokerHeartbeat{ID: 1, WantShutdown: true})
+	newest := w.numberHeartbeat(controller.BrokerHeartbeat{ID: 1})
+	other := w.numberHeartbeat(controller.CreateTopics{})
+	for _, number := range []uint64{shutdown, newest, other} {
+		if delay := w.retryDelay(20, number); delay > maxRetryBackoff {
+			t.Errorf("command %d waits for %v", number, delay)
+		}
+	}
+	if delay := w.retryDelay(0, older); delay != time.Second {
+		t.Errorf("a superseded heartbeat waits for %v", delay)
+	}
+}

@@ -163,6 +163,7 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 	if r, ok := c.(controller.Randomized); ok {
 		c = r.Randomize(q.options.Env.Rand.Read)
 	}
+	heartbeat := q.forwarder.numberHeartbeat(c)
 	for attempt := 0; ; attempt++ {
 		leader, err := q.leader.await(ctx)
 		if err != nil {
@@ -176,7 +177,7 @@ func (q *Quorum) Submit(ctx context.Context, c controller.Command) (any, error) 
 		if err != errRetry && !(err == errUnknownOutcome && controller.Repeatable(c)) {
 			return value, err
 		}
-		if err := q.forwarder.backOff(ctx, leader, attempt); err != nil {
+		if err := q.forwarder.backOff(ctx, leader, q.forwarder.retryDelay(attempt, heartbeat)); err != nil {
 			return nil, err
 		}
 	}
