@@ -76,7 +76,7 @@ func (r *manyNodesRun) run(ctx context.Context, n int) (err error) {
 	if err := c.place(n); err != nil {
 		return err
 	}
-	if r.load, err = newCheckedLoad(c.nodes[:voterCount], n*writesPerNode); err != nil {
+	if r.load, err = newCheckedLoad(c.nodes[:voterCount]); err != nil {
 		return err
 	}
 	defer r.load.close()
@@ -131,7 +131,7 @@ func (r *manyNodesRun) bootstrap(ctx context.Context) error {
 	if err := r.addTopics(ctx, voterCount, "first"); err != nil {
 		return err
 	}
-	r.load.start()
+	r.load.start(backgroundWrites)
 	return nil
 }
 
@@ -182,10 +182,11 @@ func (r *manyNodesRun) measureCosts(ctx context.Context) error {
 	if _, err := r.load.takeSlowest(ctx); err != nil {
 		return err
 	}
-	r.load.start()
+	r.load.start(measuredWritesPerNode * len(r.cluster.nodes))
 	if err := r.addCosts(ctx, "Load"); err != nil {
 		return err
 	}
+	r.load.start(backgroundWrites)
 	return r.addSlowestWrite(ctx, "Load")
 }
 

@@ -13,7 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const writesPerNode = 2 // per second
+// Rates of the load, per second. Outside the measurement it does not grow with the cluster, whose nodes share one machine.
+const (
+	measuredWritesPerNode = 2
+	backgroundWrites      = 20
+)
 
 type topicPartition struct {
 	topic     string
@@ -34,11 +38,10 @@ func storedRecordOf(r *kgo.Record) storedRecord {
 // checkedLoad is an idempotent producer with acks=all, which writes to random partitions at a fixed rate and keeps
 // every acknowledgement.
 type checkedLoad struct {
-	client   *kgo.Client
-	options  []kgo.Opt
-	interval time.Duration
-	topics   []string
-	stop     func() // returns when no further record is sent
+	client  *kgo.Client
+	options []kgo.Opt
+	topics  []string
+	stop    func() // returns when no further record is sent
 
 	mu           sync.Mutex
 	partitions   []topicPartition
@@ -49,12 +52,12 @@ type checkedLoad struct {
 	err          error // of the first write that has failed, although the client retries indefinitely
 }
 
-func newCheckedLoad(seeds []*running, perSecond int) (l *checkedLoad, err error) {
+func newCheckedLoad(seeds []*running) (l *checkedLoad, err error) {
 	var addresses []string
 	for _, node := range seeds {
 		addresses = append(addresses, node.place.address(0))
 	}
-	l = &checkedLoad{interval: time.Second / time.Duration(perSecond), stop: func() {}, pending: map[int]bool{}}
+	l = &checkedLoad{stop: func() {}, pending: map[int]bool{}}
 	l.options = []kgo.Opt{kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(500 * time.Millisecond)}
 	l.client, err = kgo.NewClient(append(l.options,
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.MaxBufferedRecords(1<<20))...)
@@ -83,7 +86,9 @@ func (l *checkedLoad) addTopics(ctx context.Context, partitions int, topics []st
 	return err
 }
 
-func (l *checkedLoad) start() {
+// start starts the load, or changes its rate.
+func (l *checkedLoad) start(perSecond int) {
+	l.stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	var writing sync.WaitGroup
 	l.stop = func() {
@@ -91,7 +96,7 @@ func (l *checkedLoad) start() {
 		writing.Wait()
 	}
 	writing.Go(func() {
-		for due := time.Now(); pause(ctx, time.Until(due)) == nil; due = due.Add(l.interval) {
+		for due := time.Now(); pause(ctx, time.Until(due)) == nil; due = due.Add(time.Second / time.Duration(perSecond)) {
 			l.mu.Lock()
 			to := l.partitions[rand.IntN(len(l.partitions))]
 			l.mu.Unlock()
