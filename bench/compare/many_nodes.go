@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,6 +24,7 @@ const (
 	rackCount         = 5
 	voterCount        = 3
 	replicationFactor = 3
+	topicsPerRequest  = 20 // a request may create at most 10,000 partitions
 	stepTimeout       = 5 * time.Minute
 )
 
@@ -163,9 +165,11 @@ func (r *manyNodesRun) addTopics(ctx context.Context, partitions int, topics ...
 	admin := kadm.NewClient(r.load.client)
 	admin.SetTimeoutMillis(int32(stepTimeout.Milliseconds()))
 	configs := map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}
-	created, err := admin.CreateTopics(ctx, int32(partitions), replicationFactor, configs, topics...)
-	if err = errors.Join(err, created.Error()); err != nil {
-		return err
+	for some := range slices.Chunk(topics, topicsPerRequest) {
+		created, err := admin.CreateTopics(ctx, int32(partitions), replicationFactor, configs, some...)
+		if err = errors.Join(err, created.Error()); err != nil {
+			return err
+		}
 	}
 	return r.load.addTopics(ctx, partitions, topics)
 }
@@ -221,10 +225,15 @@ func (r *manyNodesRun) crash(ctx context.Context, step string, victims []*runnin
 	if err := r.timed(step+": restart to full ISRs", func() error { return c.restart(ctx, victims) }); err != nil {
 		return err
 	}
-	if _, err := request(ctx, witness, kmsg.NewPtrElectLeadersRequest()); err != nil {
-		return err
+	elected := func(m *kmsg.MetadataResponse) error {
+		unmet := leadAsPreferred(victims)(m)
+		if unmet == nil {
+			return nil
+		}
+		_, err := request(ctx, witness, kmsg.NewPtrElectLeadersRequest())
+		return errors.Join(unmet, err)
 	}
-	if err := c.await(ctx, witness, leadAsPreferred(victims)); err != nil {
+	if err := c.await(ctx, witness, elected); err != nil {
 		return err
 	}
 	_, err := r.load.takeSlowest(ctx)
