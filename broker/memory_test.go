@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -221,4 +222,27 @@ func TestTLSOverheadDoesNotHideAStalledFrame(t *testing.T) {
 		writeChunks(t, raw.Conn, raw.pending)
 	}
 	testwait.Until(t, "the frames count as stalled", b.server.memory.pools[requestFrames].Congested)
+}
+
+func TestConcurrentQuotaMeasurementsAreCounted(t *testing.T) {
+	q := newQuotaUsage(2, time.Second)
+	var clients sync.WaitGroup
+	for range 8 {
+		clients.Go(func() {
+			for round := range 200 { // each round is late enough for a sweep
+				now := sessionTime.Add(time.Duration(round) * usageExpiry / 2)
+				m := q.lock(sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(round % 5))}}, "alice", now)
+				m.rate.Add(now, 1)
+				m.mu.Unlock()
+			}
+		})
+	}
+	clients.Wait()
+	var stored int64
+	for range q.measurements.Range {
+		stored++
+	}
+	if stored != q.count.Load() {
+		t.Errorf("%d measurements, counted as %d", stored, q.count.Load())
+	}
 }

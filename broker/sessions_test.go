@@ -2,9 +2,11 @@ package broker
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -207,6 +209,44 @@ func TestFullSessionCacheIsScannedOncePerInterval(t *testing.T) {
 	for _, after := range []time.Duration{0, rescanInterval / 2, rescanInterval} {
 		if added := add(lastYoung.Add(after), false, 1).id != noSession; added != (after == rescanInterval) {
 			t.Errorf("%s after the scan: added %v", after, added)
+		}
+	}
+}
+
+// Sessions are evicted and closed while fetches use them. Afterwards no memory may be left charged.
+func TestConcurrentSessionsReturnTheirMemory(t *testing.T) {
+	c, _ := cacheOf(4)
+	quota := fairshare.Quota{Limit: 1 << 20}
+	holders := make([]fairshare.Holder, 8)
+	var clients sync.WaitGroup
+	for i := range holders {
+		clients.Go(func() {
+			for round := range 200 {
+				now := sessionTime.Add(time.Duration(round) * sessionIdle)
+				s := newFetchSession(true, false)
+				s.charge = quota.Charge(&holders[i])
+				s.put(partitionKey{})
+				if c.add(s, now); s.id == noSession {
+					s.release()
+					continue
+				}
+				if _, _, err := c.beginFetch(s.id, 1, true, now, nil); err == nil {
+					s.put(partitionKey{partition: 1})
+					c.endFetch(s, nil)
+				}
+				if round%4 == 0 {
+					c.drop(s.id)
+				}
+			}
+		})
+	}
+	clients.Wait()
+	for id := range c.sessions.Range {
+		c.drop(id.(int32))
+	}
+	for i := range holders {
+		if bytes := holders[i].Bytes(); bytes != 0 || c.size() != 0 || len(c.slots) != 0 {
+			t.Fatalf("%d bytes, %d sessions and %d principals remain", bytes, c.size(), len(c.slots))
 		}
 	}
 }
