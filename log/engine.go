@@ -130,6 +130,7 @@ func Open(o Options) (*Engine, error) {
 		failedNow: make(chan struct{}),
 	}
 	e.files = newFileTable(e.fs, filepath.Join(e.dir, walDir), o.Directory.ID())
+	e.files.maxOpen = max(minOpenFiles, o.MaxReadFiles/readFilesPerOpenFile)
 	e.background.init(e)
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes

@@ -64,6 +64,7 @@ func (t *fileTable) unlist(ids []uint32) {
 func (t *fileTable) remove(f *file) {
 	f.releaseMemory()
 	delete(t.byID, f.id)
+	t.readable.Delete(f.id)
 	t.lists.counts[f.kind]--
 	if f.listed {
 		t.lists.replace(f, nil)

@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"container/list"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +17,13 @@ import (
 	"github.com/streambus/streambus/log/internal/ring"
 )
 
-// maxIdleFiles is the number of open files above which unreferenced ones are closed.
-const maxIdleFiles = 32
+const (
+	// Above minOpenFiles, or one in readFilesPerOpenFile of Options.MaxReadFiles if that is more, unreferenced files are closed.
+	minOpenFiles         = 32
+	readFilesPerOpenFile = 8
+	// maxIdleSearch is how many open files are examined to make room for another.
+	maxIdleSearch = 64
+)
 
 // file is a WAL file, a sorted file or a linked file. Its descriptor is open while there are references, and is closed some time later.
 type file struct {
@@ -29,17 +35,19 @@ type file struct {
 	// direct is set before the file has readers, if this process writes it with direct I/O (wal_io.go).
 	direct *ring.File
 
-	// Changed under fileTable.mu or its read lock.
+	// refs is 0 while the file is closed. Otherwise it counts the references, and one of the table. It changes from and to 0 only
+	// under fileTable.mu, so a reader that raises it from any other value needs no lock.
 	refs     atomic.Int32
-	lastUsed atomic.Uint64
+	used     atomic.Bool // acquired since closeIdle last examined it
+	unlinked atomic.Bool // the last reference closes it
 
-	// Guarded by fileTable.mu.
+	// Guarded by fileTable.mu. A reference allows reading the first three.
 	handle           env.File
-	spans            spanFile // wraps handle for readers outside the engine
-	ringSpans        spanFile // replaces spans for data in the ring
-	unlinked         bool
-	createdByProcess bool // this process created the file
-	listed           bool // a WAL file may list it
+	spans            spanFile      // wraps handle for readers outside the engine
+	ringSpans        spanFile      // replaces spans for data in the ring
+	queued           *list.Element // in fileTable.open
+	createdByProcess bool          // this process created the file
+	listed           bool          // a WAL file may list it
 
 	end int64 // where the last frame ends; set by the writer or the replay when the file is full
 	// Sockets may still read the file's bytes without a reference (see recycle.go). lent counts the outstanding loans,
@@ -60,11 +68,13 @@ type file struct {
 type fileTable struct {
 	fs        env.FS
 	dir       string
-	directory [16]byte     // the data directory's id, which is part of the frames' checksums
-	mu        sync.RWMutex // readers of open files share it
+	directory [16]byte // the data directory's id, which is part of the frames' checksums
+	maxOpen   int
+	readable  sync.Map // the open files of byID, so that readers of an open file take no lock
+
+	mu        sync.Mutex
 	byID      map[uint32]*file
-	open      map[uint32]*file // those with a descriptor
-	tick      atomic.Uint64    // counts references, for file.lastUsed
+	open      list.List // the files with a descriptor, in the order in which closeIdle examines them
 	spares    spares
 	leftovers []string // paths that are no longer in the table, and could not be removed
 
@@ -101,7 +111,7 @@ func parseFileName(name string) (id uint32, kind fileKind, ok bool) {
 }
 
 func newFileTable(f env.FS, dir string, directory [16]byte) *fileTable {
-	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}, open: map[uint32]*file{}}
+	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}, maxOpen: minOpenFiles}
 }
 
 func (t *fileTable) path(kind fileKind, id uint32) string {
@@ -126,20 +136,20 @@ func (t *fileTable) add(id uint32, kind fileKind) *file {
 
 // acquire takes a reference to a file, and opens it if it is not open.
 func (t *fileTable) acquire(id uint32) (*file, error) {
-	t.mu.RLock()
-	f := t.byID[id]
-	open := f != nil && f.handle != nil
-	if open {
-		f.retain()
+	if f, ok := t.readable.Load(id); ok && f.(*file).retain() {
+		return f.(*file), nil
 	}
-	t.mu.RUnlock()
-	switch {
-	case open:
-		return f, nil
-	case f == nil:
+	f := t.lookup(id)
+	if f == nil {
 		return nil, unlinkedError(id)
 	}
 	return t.openAndRetain(f)
+}
+
+func (t *fileTable) lookup(id uint32) *file {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byID[id]
 }
 
 // acquireFor is acquire for reading an entry. It reports a file that is missing or unreadable.
@@ -154,10 +164,7 @@ func (t *fileTable) acquireFor(ent *entry) (*file, error) {
 
 // reportLoss is file.readFailed for callers that have no reference to the file. It ignores errors that indicate no data loss.
 func (t *fileTable) reportLoss(id uint32, pos, n int64, err error) {
-	t.mu.RLock()
-	f := t.byID[id]
-	t.mu.RUnlock()
-	if f != nil && isDataLoss(err) {
+	if f := t.lookup(id); f != nil && isDataLoss(err) {
 		f.readFailed(pos, n, err)
 	}
 }
@@ -181,68 +188,89 @@ func (t *fileTable) openAndRetain(f *file) (*file, error) {
 	case err != nil:
 		return nil, err
 	case f.handle == nil:
-		f.setHandle(h)
-		t.open[f.id] = f
+		t.setOpen(f, h, 1)
+	default:
+		f.retain()
 	}
-	f.retain()
 	return f, nil
 }
 
-// setHandle is called with fileTable.mu held.
-func (f *file) setHandle(h env.File) {
+// setOpen gives a closed file its descriptor and its first references. The lock is held.
+func (t *fileTable) setOpen(f *file, h env.File, refs int32) {
 	f.handle = h
 	f.spans = spanFile{h, f}
 	if f.direct != nil {
 		f.handle = &directHandle{h, f.direct}
 		f.ringSpans = spanFile{f.handle, f}
 	}
+	f.refs.Store(1 + refs)
+	f.queued = t.open.PushBack(f)
+	t.readable.Store(f.id, f)
+	t.closeIdle(maxIdleSearch)
 }
 
-func (f *file) retain() {
-	f.refs.Add(1)
-	f.lastUsed.Store(f.table.tick.Add(1))
+// retain takes a reference, unless the file is closed.
+func (f *file) retain() bool {
+	for n := f.refs.Load(); n > 0; n = f.refs.Load() {
+		if f.refs.CompareAndSwap(n, n+1) {
+			if !f.used.Load() {
+				f.used.Store(true)
+			}
+			return true
+		}
+	}
+	return false
 }
 
 // release releases a reference. A file that was unlinked meanwhile is closed with its last reference, so readers can always finish.
 func (t *fileTable) release(f *file) {
-	t.mu.RLock()
-	closes := f.refs.Add(-1) == 0 && (f.unlinked || len(t.open) > maxIdleFiles)
-	t.mu.RUnlock()
-	if !closes {
+	if f.refs.Add(-1) != 1 || !f.unlinked.Load() {
 		return
 	}
-	var last env.File
 	t.mu.Lock()
-	if f.unlinked && f.refs.Load() == 0 {
-		last, f.handle = f.handle, nil
-		delete(t.open, f.id)
-	} else if len(t.open) > maxIdleFiles {
-		t.closeIdlest()
-	}
+	last := t.takeHandle(f)
 	t.mu.Unlock()
 	if last != nil {
 		_ = last.Close() // frees the file's blocks, which takes too long for the lock
 	}
 }
 
-func (t *fileTable) close(f *file) {
-	if f.handle != nil {
-		_ = f.handle.Close()
-		f.handle = nil
-		delete(t.open, f.id)
+// takeHandle marks a file as closed, and returns the descriptor to close. It returns nil if the file has references, or is
+// closed already. The lock is held.
+func (t *fileTable) takeHandle(f *file) env.File {
+	if !f.refs.CompareAndSwap(1, 0) {
+		return nil
+	}
+	h := f.handle
+	f.handle = nil
+	t.open.Remove(f.queued)
+	t.readable.CompareAndDelete(f.id, f)
+	return h
+}
+
+// closeUnused closes a file unless it has references, and reports whether it is closed now. The lock is held.
+func (t *fileTable) closeUnused(f *file) bool {
+	if h := t.takeHandle(f); h != nil {
+		_ = h.Close()
+	}
+	return f.handle == nil
+}
+
+// closeIdle closes files while too many are open, and examines at most limit of them. It spares a file once if that was
+// used since its last turn (the clock algorithm). The lock is held.
+func (t *fileTable) closeIdle(limit int) {
+	for ; limit > 0 && t.open.Len() > t.maxOpen; limit-- {
+		if f := t.open.Front().Value.(*file); f.used.Swap(false) || !t.closeUnused(f) {
+			t.open.MoveToBack(f.queued)
+		}
 	}
 }
 
-func (t *fileTable) closeIdlest() {
-	var oldest *file
-	for _, f := range t.open {
-		if f.refs.Load() == 0 && (oldest == nil || f.lastUsed.Load() < oldest.lastUsed.Load()) {
-			oldest = f
-		}
-	}
-	if oldest != nil {
-		t.close(oldest)
-	}
+// closeExcess closes the files that stayed open beyond the limit because they had references.
+func (t *fileTable) closeExcess() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closeIdle(2 * t.open.Len())
 }
 
 // unlink removes the file's name. Its bytes stay until the last reference is released.
@@ -261,12 +289,8 @@ func (t *fileTable) detach(id uint32) (f *file, unused bool) {
 		return nil, false
 	}
 	t.remove(f)
-	f.unlinked = true
-	if f.refs.Load() > 0 {
-		return f, false
-	}
-	t.close(f)
-	return f, true
+	f.unlinked.Store(true) // before the references are counted, so that either this call or release closes the file
+	return f, t.closeUnused(f)
 }
 
 // removePaths removes files that are not in the table, if they exist. It keeps failed removals for removeLeftovers,
@@ -293,14 +317,7 @@ func (t *fileTable) removeLeftovers() error {
 }
 
 // forget removes a file from the table without unlinking it.
-func (t *fileTable) forget(id uint32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if f := t.byID[id]; f != nil {
-		t.close(f)
-		t.remove(f)
-	}
-}
+func (t *fileTable) forget(id uint32) { t.detach(id) }
 
 func (t *fileTable) ids() []uint32 {
 	t.mu.Lock()
@@ -320,17 +337,15 @@ func (t *fileTable) closeAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
-		if f.refs.Load() == 0 {
-			t.close(f)
-		}
-		f.unlinked = true // closed by its last reader
+		f.unlinked.Store(true) // closed by its last reader
+		t.closeUnused(f)
 	}
 }
 
 func (t *fileTable) counts() (open, files int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.open), len(t.byID)
+	return t.open.Len(), len(t.byID)
 }
 
 // filePath returns the path of a file.

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"os"
+	"sync"
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
@@ -66,5 +67,96 @@ func TestFileTableChangesDuringOpen(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// memoryTable returns a table of empty files with the numbers from 0.
+func memoryTable(t *testing.T, files uint32) *fileTable {
+	table := newFileTable(env.NewMem(), "/", [16]byte{})
+	for id := range files {
+		h, err := table.fs.Create(table.add(id, fileSorted).path)
+		must(t, err)
+		must(t, h.Close())
+	}
+	return table
+}
+
+func mustAcquire(t *testing.T, table *fileTable, id uint32) *file {
+	t.Helper()
+	f, err := table.acquire(id)
+	must(t, err)
+	return f
+}
+
+func TestOpenFileIsReadWithoutTheTableLock(t *testing.T) {
+	table := memoryTable(t, 4*minOpenFiles)
+	for id := range uint32(4 * minOpenFiles) {
+		mustAcquire(t, table, id)
+	}
+	table.release(table.lookup(1))
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	table.release(mustAcquire(t, table, 1))
+}
+
+func TestIdleFilesAreClosedBeforeBusyOnes(t *testing.T) {
+	const files = 10 * minOpenFiles
+	table := memoryTable(t, files)
+	busy := mustAcquire(t, table, 0)
+	handle := busy.handle
+	table.release(busy)
+	for id := range uint32(files) {
+		table.release(mustAcquire(t, table, id))
+		table.release(mustAcquire(t, table, 0))
+		if open, _ := table.counts(); open > minOpenFiles || busy.handle != handle {
+			t.Fatalf("%d files are open; the busy one was reopened: %v", open, busy.handle != handle)
+		}
+	}
+	var held []*file
+	for id := range uint32(files) {
+		held = append(held, mustAcquire(t, table, id))
+	}
+	for _, f := range held {
+		if f.handle == nil {
+			t.Fatalf("file %d was closed under its reader", f.id)
+		}
+		table.release(f)
+	}
+	table.closeExcess()
+	if open, _ := table.counts(); open != minOpenFiles {
+		t.Errorf("%d files stay open", open)
+	}
+}
+
+func TestFilesStayOpenUnderConcurrentReaders(t *testing.T) {
+	const files = 8
+	table := memoryTable(t, files)
+	table.maxOpen = 1
+	var wg sync.WaitGroup
+	for reader := range uint32(4) {
+		wg.Go(func() {
+			for i := range uint32(2000) {
+				f, err := table.acquire(i / (reader + 1) % files)
+				if errors.Is(err, errUnlinked) {
+					continue
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if _, err := f.handle.Size(); err != nil {
+					t.Error(err)
+				}
+				if i%500 == 499 {
+					table.forget(f.id)
+				}
+				table.release(f)
+			}
+		})
+	}
+	wg.Wait()
+	table.closeAll()
+	if open, _ := table.counts(); open != 0 {
+		t.Errorf("%d files are still open", open)
 	}
 }

@@ -74,6 +74,7 @@ func (m *maintenance) tick() {
 	m.e.disk.check()
 	m.checkCPU()
 	m.e.files.recent.expire()
+	m.e.files.closeExcess()
 	m.e.seal.retry()
 	now := m.e.env.Clock.Now()
 	if now.Sub(m.pushed).Abs() >= highWatermarkInterval {

@@ -53,9 +53,7 @@ func (files *fileTable) resolveTime(id uint32, t int64) (int64, error) {
 	if t != -1 {
 		return t, nil
 	}
-	files.mu.Lock()
-	f := files.byID[id]
-	files.mu.Unlock()
+	f := files.lookup(id)
 	if f == nil {
 		return 0, errUnlinked
 	}

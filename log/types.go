@@ -100,6 +100,7 @@ type Options struct {
 	// where a corrupt range may have held a truncation, although the records there are intact.
 	Refetch bool
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
+	// An eighth of that number, and at least 32 files, stay open between reads.
 	MaxReadFiles int
 	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them, while the disk or the
 	// processors are near their limit.

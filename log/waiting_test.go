@@ -110,7 +110,7 @@ func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushNever, 4<<10 })
 		l := mustLog(t, e, topic(1, 0))
-		for range 2 * maxIdleFiles {
+		for range 2 * minOpenFiles {
 			mustAppend(t, l, spec{size: 4 << 10})
 		}
 		readAll(t, l, 0, 1<<20) // many files are open
@@ -119,7 +119,7 @@ func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		for i := range offset(2 * maxIdleFiles) {
+		for i := range offset(2 * minOpenFiles) {
 			r, err := l.Read(ReadRequest{From: i, UpTo: i + 1, MaxBytes: 1 << 20})
 			if err != nil {
 				t.Fatal(err)

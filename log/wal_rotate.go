@@ -85,9 +85,7 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	}
 	w.e.files.mu.Lock()
 	f.createdByProcess = true
-	f.setHandle(h)
-	f.refs.Store(2) // the writer's, until the file is sealed, and the syncer's, until the file is durable
-	w.e.files.open[id] = f
+	w.e.files.setOpen(f, h, 2) // the writer's reference, until the file is sealed, and the syncer's, until it is durable
 	w.e.files.mu.Unlock()
 	if f.staleEnd > 0 {
 		w.e.counts.recycled.Add(1)
