@@ -26,7 +26,7 @@ import (
 //
 //   - Files are sealed in order, one at a time. The index always reflects exactly the sealed files, so it can be
 //     rebuilt from them. After startup only the sealer's goroutine changes it. Other goroutines submit a job (runJob),
-//     which runs between two seals.
+//     which runs between two seals. Jobs and seals alternate, so appends wait for one job at most.
 //   - Data that a file invalidates (truncated, below the log start offset, deleted) is removed from the index when that
 //     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above.
 //   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
@@ -191,12 +191,13 @@ func (s *sealer) wake() {
 
 func (s *sealer) run() {
 	defer close(s.stopped)
-	for {
+	for afterJob := false; ; {
 		s.mu.Lock()
 		for len(s.jobs) == 0 && (len(s.full) == 0 || s.failed != nil) && !s.closed && s.e.Failed() == nil {
 			s.cond.Wait()
 		}
-		if len(s.jobs) > 0 && s.e.Failed() == nil {
+		sealFirst := afterJob && len(s.full) > 0 && s.failed == nil
+		if afterJob = len(s.jobs) > 0 && s.e.Failed() == nil && !sealFirst; afterJob {
 			job := s.jobs[0]
 			s.jobs = s.jobs[1:]
 			s.mu.Unlock()

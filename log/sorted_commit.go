@@ -210,6 +210,14 @@ func (p *replacement) replaces(o *run, e *entry) bool {
 	})
 }
 
+// replacesAll reports whether one copied run replaces all entries of the old run o. It is false in a rebuild.
+func (p *replacement) replacesAll(o *run) bool {
+	return !p.rebuilding && slices.ContainsFunc(p.runs, func(i int) bool {
+		r := &p.f.table[i]
+		return o.base >= r.first && o.last <= r.last && o.sourceWAL <= r.sourceWAL
+	})
+}
+
 // truncationOffset returns the offset at which a copied run starts inside an entry of an old run, or -1 if none does.
 // This occurs only in a rebuild, and implies that the entry was truncated there.
 func (p *replacement) truncationOffset(o *run, e *entry) offset {
@@ -229,6 +237,11 @@ func (p *replacement) removeReplaced() error {
 		b.countRun(p.id, o, -1)
 		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
 		b.set(offsetKey(nil, keyRun, p.id, o.last), nil)
+		if p.replacesAll(o) { // the usual case, which must not cost the sealer a lookup for each frame
+			p.removeEntries(o.base, o.last)
+			p.end = max(p.end, o.last+1)
+			continue
+		}
 		var left run
 		first := offset(-1) // first and last delimit adjacent entries to remove
 		flush := func() {
