@@ -16,7 +16,8 @@ package log
 //	unhurried   scrubbing, the size of zeros ahead          never
 //
 // All but the last also run at full speed when the disk is nearly full, and while a caller waits for Engine.Compact,
-// Clean or Retain.
+// Clean or Retain. Copying can use more than one processor: it runs a job for each maxBacklogGrowth by which it is behind,
+// and all of Options.CopyJobs for a near deadline or a waiting caller.
 
 import (
 	"sync"
@@ -30,8 +31,8 @@ import (
 const (
 	// maxBacklogGrowth is small enough that sorting still finds its input in memory. From the disk it would be slower.
 	maxBacklogGrowth = 1 << 30
-	// maxBacklogJump is the most that one observation adds to a backlog's growth. A single event, such as the deletion of
-	// a large topic, causes much work but no hurry.
+	// maxBacklogJump is the most that one observation adds to a backlog's growth, unless producers have written more. A
+	// single event, such as the deletion of a large topic, causes much work but no hurry.
 	maxBacklogJump = maxBacklogGrowth / 4
 	maxBacklog     = 256 << 30
 	// A step that takes longer than usualStepTime delays other steps, for example the compaction of an internal topic.
@@ -63,7 +64,8 @@ type background struct {
 func (b *background) init(e *Engine) {
 	b.e = e
 	clock := env.RunningClock(e.env.Clock)
-	b.copyGrowth.clock, b.cleanGrowth.clock = clock, clock
+	b.copyGrowth = backlogGrowth{clock: clock, jobs: e.opts.CopyJobs}
+	b.cleanGrowth = backlogGrowth{clock: clock, jobs: 1}
 	b.scheduler = iosched.New(clock, e.counts.appends.Load)
 	b.copying = b.newTask(b.copyPressure)
 	b.cleaning = b.newTask(b.cleanGrowth.pressure)
@@ -80,7 +82,10 @@ func (b *background) init(e *Engine) {
 
 func (b *background) newTask(pressure func() float64) *iosched.Task {
 	return b.scheduler.NewTask(func() float64 {
-		if b.waiters.Load() > 0 || b.e.disk.low.Load() {
+		switch {
+		case b.waiters.Load() > 0:
+			return iosched.Urgent
+		case b.e.disk.low.Load():
 			return 1
 		}
 		return pressure()
@@ -95,7 +100,7 @@ func (b *background) hurry() (done func()) {
 
 func (b *background) copyPressure() float64 {
 	if b.deadlineNear.Load() {
-		return 1
+		return iosched.Urgent
 	}
 	return b.copyGrowth.pressure()
 }
@@ -115,25 +120,31 @@ func (b *background) sealPressure() float64 {
 // size whether the job keeps up.
 type backlogGrowth struct {
 	clock    env.Clock
+	jobs     int // that may run at once
 	mu       sync.Mutex
 	backlog  int64
+	appended int64
 	growth   int64
 	observed time.Time
 }
 
-// observe records the backlog at the start of a step, or 0 if there is nothing to do.
-func (g *backlogGrowth) observe(backlog int64) {
+// observe records the backlog at the start of a step, or 0 if there is nothing to do. appended counts the bytes of the
+// appends that cause the work.
+func (g *backlogGrowth) observe(backlog, appended int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	change := min(backlog-g.backlog, maxBacklogJump)
+	change := min(backlog-g.backlog, max(maxBacklogJump, appended-g.appended))
 	if g.backlog == 0 {
 		change = 0 // the work has just become due
 	}
-	g.backlog, g.observed = backlog, g.clock.Now()
-	g.growth = min(max(g.growth+change, 0), backlog, maxBacklogGrowth)
+	g.backlog = backlog
+	g.appended = appended
+	g.observed = g.clock.Now()
+	g.growth = min(max(g.growth+change, 0), backlog, int64(g.jobs)*maxBacklogGrowth)
 }
 
-// pressure reaches 1 at maxBacklogGrowth, maxBacklog or maxStepTime.
+// pressure reaches 1 at maxBacklogGrowth, maxBacklog or maxStepTime. Only growth raises it further: more jobs would not
+// speed up a slow disk.
 func (g *backlogGrowth) pressure() float64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -141,7 +152,7 @@ func (g *backlogGrowth) pressure() float64 {
 		return 0
 	}
 	overtime := float64(g.clock.Now().Sub(g.observed)-usualStepTime) / float64(maxStepTime-usualStepTime)
-	return max(float64(g.growth)/maxBacklogGrowth, float64(g.backlog)/maxBacklog, overtime)
+	return max(float64(g.growth)/maxBacklogGrowth, min(max(float64(g.backlog)/maxBacklog, overtime), 1))
 }
 
 // Background marks the read as bulk work that no client waits for, such as an upload. ReadAt of its spans, and so Append

@@ -115,10 +115,10 @@ func TestSealYieldsUntilItIsUrgent(t *testing.T) {
 }
 
 func TestBacklogPressureFollowsGrowthMoreThanSize(t *testing.T) {
-	g := backlogGrowth{clock: env.System().Clock}
+	g := backlogGrowth{clock: env.System().Clock, jobs: 1}
 	observe := func(gigabytes ...int64) float64 {
 		for _, n := range gigabytes {
-			g.observe(n << 30)
+			g.observe(n<<30, 0)
 		}
 		return g.pressure()
 	}
@@ -140,17 +140,35 @@ func TestBacklogPressureFollowsGrowthMoreThanSize(t *testing.T) {
 	}
 }
 
+func TestOnlyGrowthAsksForMoreJobs(t *testing.T) {
+	g := backlogGrowth{clock: env.System().Clock, jobs: 4}
+	for _, c := range []struct {
+		name              string
+		backlog, appended int64
+		want              float64
+	}{
+		{"much work at once", 1000, 0, 1},
+		{"producers are faster than one job", 1002, 3, 2},
+		{"than all jobs", 1012, 20, 4},
+		{"catching up", 1011, 21, 3},
+	} {
+		if g.observe(c.backlog<<30, c.appended<<30); g.pressure() != c.want {
+			t.Errorf("%s: pressure %v, want %v", c.name, g.pressure(), c.want)
+		}
+	}
+}
+
 func TestLongStepCreatesPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := backlogGrowth{clock: env.System().Clock}
-		g.observe(1)
+		g := backlogGrowth{clock: env.System().Clock, jobs: 1}
+		g.observe(1, 0)
 		if time.Sleep(usualStepTime); g.pressure() > 0.01 {
 			t.Errorf("pressure %v after the usual time", g.pressure())
 		}
 		if time.Sleep(maxStepTime); g.pressure() < 1 {
 			t.Errorf("pressure %v after the max time", g.pressure())
 		}
-		g.observe(0)
+		g.observe(0, 0)
 		if time.Sleep(maxStepTime); g.pressure() > 0 {
 			t.Errorf("pressure %v without work", g.pressure())
 		}

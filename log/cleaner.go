@@ -85,7 +85,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 		backlog += due[i].dirty
 	}
 	c.backlog.Store(backlog)
-	c.e.background.cleanGrowth.observe(backlog)
+	c.e.background.cleanGrowth.observe(backlog, 0)
 	if len(due) == 0 {
 		return false, skipped
 	}
@@ -114,7 +114,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 // current state: another job may have moved their runs since they were found.
 func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
 	e := c.e
-	e.compact.planning.lock()
+	e.compact.lockPlanning()
 	defer e.compact.planning.unlock()
 	claimed := c.claims()
 	var logs []*Log

@@ -2,7 +2,9 @@ package log
 
 import (
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,13 +14,31 @@ import (
 //   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads.
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
-// The compactor's goroutine performs the first two in bounded steps: pick files (picker.go), find their runs
-// (compact_plan.go), read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink
-// the sources (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes
-// long.
+// The compactor performs the first two in bounded steps: pick files (picker.go), find their runs (compact_plan.go),
+// read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink the sources
+// (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes long.
 //
-// If two jobs copy the same run, the second copy is discarded (copy_check.go). To avoid that waste, a cleaner claims
-// the offsets of its pass between two steps of the compactor, and later steps skip the claimed runs.
+// Normally one step runs at a time. When copying falls behind, the I/O scheduler admits more, up to Options.CopyJobs.
+// A round is the time from the start of a step until no step runs. One goroutine picks all steps of a round, and each
+// step is planned, copied and installed on a goroutine of its own. The invariants:
+//
+//   - Disjoint inputs. No file is the source of two running steps, so no run is. Two steps may copy adjacent runs of a
+//     log, but a step joins only runs of its own files. The source WAL files of a log's runs therefore never decrease
+//     with their offsets, whichever copy is installed first.
+//   - Installation. The sealer installs one step at a time, in the order in which they finish, and recovery replays the
+//     same order from the WAL. It need not be the order of the file numbers: a rebuild orders runs by their source WAL
+//     file, and uses the number only to prefer a copy to its source, which is always older (replay_sorted.go). A step
+//     that fails or is cut off by a crash leaves its sources in place, and affects no other step's copy.
+//   - Truncation, deletion and moves to another directory never wait for a step. Each step's installation omits the
+//     records that its logs have lost (sorted_commit.go), or is discarded (copy_check.go). That check depends only on the
+//     index, not on the other steps.
+//   - Compaction by key. A cleaner claims the offsets of its pass between two rounds, and steps skip the claimed runs.
+//     So no step holds a copy of records that a cleaner removes. A round starts no step while a cleaner waits.
+//   - Disk space. A step is picked only if it fits beside the whole output of the running ones, so none can leave
+//     another half done. When space is low, it is picked only if no other runs.
+//   - Memory. Each step has one copy buffer, and the input of all steps fits into Options.PageCacheBytes.
+//   - Shutdown. A step stops at its next frame and removes its files, unless they are valid already. A round ends only
+//     when all its steps have, and Engine.Close waits for that before it stops the writer and the sealer.
 
 const (
 	// A file that a step could not empty is picked again after retryDelay, or after lowSpaceRetryDelay if the disk is nearly full.
@@ -38,9 +58,10 @@ type compactor struct {
 
 	installing fifoLock // held while sorted files are checked and installed
 
-	planning  fifoLock // held during a step, and while a cleaner claims logs; guards the next two fields
-	stepCount int
-	wasLow    bool
+	planningWaiters atomic.Int32
+	planning        fifoLock // held during a round, and while a cleaner claims logs; guards the next two fields
+	stepCount       int
+	wasLow          bool
 }
 
 // fifoLock is a mutex that is granted in request order, and may be held while waiting for the clock or the disk.
@@ -76,7 +97,7 @@ func (c *compactor) run() {
 		for more := true; more && c.e.usable() == nil; {
 			c.cleaner.startWorkers()
 			var err error
-			more, err = c.step(true)
+			more, err = c.round(true)
 			if more && err == nil {
 				err = c.e.unlink.runThrottled()
 			}
@@ -94,13 +115,13 @@ func (c *compactor) report(operation string, err error) {
 	}
 }
 
-// Compact runs all reclamation and sorting that is due, without throttling. The engine also does this in the background. If work remains
+// Compact runs all reclamation and sorting that is due, at full speed. The engine also does this in the background. If work remains
 // because the disk is full, the error wraps ErrFull.
 func (e *Engine) Compact() error {
 	defer e.background.hurry()()
 	for more := true; more; {
 		var err error
-		if more, err = e.compact.step(false); err != nil {
+		if more, err = e.compact.round(false); err != nil {
 			return err
 		}
 	}
@@ -120,13 +141,20 @@ func (c *compactor) picker() picker {
 	}
 	return picker{
 		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2),
-		fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
+		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
 }
 
-// pick returns the next step, and the bytes that wait to be copied.
-func (c *compactor) pick() (s step, backlog int64) {
+// lockPlanning takes compactor.planning. The current round starts no further step meanwhile.
+func (c *compactor) lockPlanning() {
+	c.planningWaiters.Add(1)
+	defer c.planningWaiters.Add(-1)
+	c.planning.lock()
+}
+
+// pick returns the next step beside the running ones, and the bytes that wait to be copied.
+func (c *compactor) pick(running ...*step) (s step, backlog int64) {
 	p := c.picker()
 	p.stepCount = c.stepCount
 	if p.lowSpace && !c.wasLow {
@@ -138,48 +166,99 @@ func (c *compactor) pick() (s step, backlog int64) {
 	defer c.e.seal.mu.Unlock()
 	p.catalog.resume(now)
 	reclaim, sort := p.backlogs()
-	s = p.pick()
+	s = p.pickBeside(running)
 	deadlineNear := p.catalog.deleted.countUpTo(now.Add(-c.e.opts.DeletionDeadline/4*3)) > 0
-	c.e.background.deadlineNear.Store(deadlineNear && s.kind != jobNone)
+	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone || len(running) > 0))
 	return s, reclaim + sort
 }
 
-// step performs one step of copying. more is false if there was nothing to do.
-func (c *compactor) step(background bool) (more bool, err error) {
-	c.planning.lock()
+// round performs a step, and further ones beside it for as long as the scheduler admits them. more is false if there was nothing to do.
+// After an error it only waits for the running steps.
+func (c *compactor) round(background bool) (more bool, err error) {
+	c.lockPlanning()
 	defer c.planning.unlock()
+	type result struct {
+		step *step
+		err  error
+	}
+	results := make(chan result)
+	var running []*step
+	for {
+		for err == nil && c.admits(len(running)) {
+			var s *step
+			if s, err = c.next(running); s == nil {
+				break
+			}
+			running = append(running, s)
+			go func() { results <- result{s, c.perform(s, background)} }()
+		}
+		if len(running) == 0 {
+			return false, err
+		}
+		r := <-results
+		running = slices.DeleteFunc(running, func(s *step) bool { return s == r.step })
+		if err = errors.Join(err, r.err); len(running) == 0 {
+			return err == nil, err
+		}
+		if err == nil && background { // as run does between rounds, because this one may last
+			c.cleaner.startWorkers()
+			err = c.e.unlink.runThrottled()
+		}
+	}
+}
+
+// admits reports whether a step may start beside the running ones.
+func (c *compactor) admits(running int) bool {
+	return running == 0 ||
+		running < c.e.opts.CopyJobs && c.planningWaiters.Load() == 0 && c.e.usable() == nil && c.e.background.copying.Admits(running)
+}
+
+// next returns the step to start, or nil.
+func (c *compactor) next(running []*step) (*step, error) {
 	if err := c.e.seal.retryPending(); err != nil {
-		return false, err
+		return nil, err
 	}
-	c.report("compact the index", c.e.index.dropGarbage(c.picker().reclaimSpace, c.stop))
-	s, backlog := c.pick()
+	space := c.picker().reclaimSpace
+	for _, s := range running {
+		space -= s.bytes
+	}
+	c.report("compact the index", c.e.index.dropGarbage(space, c.stop))
+	s, backlog := c.pick(running...)
 	if s.kind == jobNone {
-		c.e.background.copyGrowth.observe(0)
-		return false, nil
+		if len(running) == 0 {
+			c.e.background.copyGrowth.observe(0, 0)
+		}
+		return nil, nil
 	}
-	c.e.background.copyGrowth.observe(backlog)
+	c.e.background.copyGrowth.observe(backlog, c.e.counts.appendedBytes.Load())
 	c.stepCount++
-	tasks, err := c.plan(s)
-	if err != nil {
-		return false, err
+	if len(running) > 0 {
+		c.e.counts.parallelCopies.Add(1)
 	}
-	j := newJob(c.e, s.kind, background)
-	j.backlog = backlog
-	if err := j.copy(tasks); errors.Is(err, errSourcesChanged) {
+	return &s, nil
+}
+
+// perform plans a step, and writes and installs its copies.
+func (c *compactor) perform(s *step, background bool) error {
+	tasks, err := c.plan(*s)
+	if err != nil {
+		return err
+	}
+	if err := newJob(c.e, s.kind, background).copy(tasks); errors.Is(err, errSourcesChanged) {
 		c.report("reclaim space or sort records", err) // a later step plans again
 	} else if err != nil {
-		return false, err
+		return err
 	} else if s.kind == jobSort {
 		c.e.counts.sorts.Add(1)
 	}
 	c.postponeUnchanged(s.files)
-	return true, nil
+	return nil
 }
 
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
 func (c *compactor) postponeUnchanged(files []*fileInfo) {
 	delay := min(retryDelay, c.e.opts.DeletionDeadline/8)
-	if c.wasLow {
+	if c.e.disk.low.Load() {
 		delay = lowSpaceRetryDelay
 	}
 	until := c.e.env.Clock.Now().Add(delay)

@@ -105,7 +105,7 @@ func (l *sourceLog) expiresSoon(r *run, now time.Time) bool {
 	return l.cfg.Delete && (byTime || bySize)
 }
 
-// plan returns the copy tasks of a step. It merges adjacent runs of a log. The caller holds compactor.planning.
+// plan returns the copy tasks of a step. It merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
 func (c *compactor) plan(s step) ([]copyTask, error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {

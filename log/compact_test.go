@@ -24,7 +24,6 @@ import (
 // compacting sets thresholds at which little data triggers compaction.
 func compacting(o *Options) {
 	o.FileBytes, o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 16<<10, 3<<10, 1<<10, 24<<10
-	o.CompactBytesPerSecond = 1 << 62 // or the compactor would wait for the clock
 }
 
 // scattered spreads six logs over many files, truncates one, advances the start offset of another and deletes a third.
@@ -485,27 +484,35 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 	})
 }
 
-func TestJobsKeepToTheirByteRate(t *testing.T) {
-	const ms = time.Millisecond
-	for _, c := range []struct {
-		name           string
-		byKey          bool
-		bytes, backlog int64
-		took, want     time.Duration
+func TestJobsKeepOnlyConfiguredRateLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind                jobKind
+		copyRate, cleanRate int64
+		behind              bool
+		want                time.Duration
 	}{
-		{name: "the work counts towards the rate", bytes: 1e6, took: ms, want: 9 * ms},
-		{name: "a backlog raises it", bytes: 1e6, backlog: 4 << 30, took: ms, want: ms},
-		{name: "but only eightfold", bytes: 8e6, backlog: 1 << 40, took: ms, want: 9 * ms},
-		{name: "compaction by key has no limit by default", byKey: true, bytes: 25e3, took: ms},
+		"sorting has no limit by default":    {kind: jobSort, cleanRate: 1e6},
+		"a configured limit":                 {kind: jobSort, copyRate: 1e6, want: 3 * time.Second},
+		"a backlog lifts it":                 {kind: jobSort, copyRate: 1e6, behind: true},
+		"the cleaner has no limit either":    {kind: jobClean, copyRate: 1e6},
+		"its configured limit always counts": {kind: jobClean, cleanRate: 1e6, behind: true, want: 3 * time.Second},
 	} {
-		j := &job{e: &Engine{opts: Options{CompactBytesPerSecond: 1e8}}, kind: jobSort, backlog: c.backlog}
-		j.e.counts.appends.Add(1)
-		if c.byKey {
-			j.kind = jobClean
-		}
-		if got := j.pause(c.bytes, c.took); (got - c.want).Abs() > time.Microsecond {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
-		}
+		testwait.Run(t, name, func(t *testing.T) {
+			e := newWorld(t).open(func(o *Options) {
+				manual(o)
+				o.Env.Clock = env.System().Clock
+				o.CompactBytesPerSecond = c.copyRate
+			})
+			e.SetCleaning(0, 0, c.cleanRate)
+			e.background.deadlineNear.Store(c.behind)
+			j, began := newJob(e, c.kind, true), time.Now()
+			for range 2 {
+				must(t, j.pace(1.5e6))
+			}
+			if took := time.Since(began); took != c.want {
+				t.Errorf("3 MB took %v, want %v", took, c.want)
+			}
+		})
 	}
 }
 

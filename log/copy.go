@@ -3,23 +3,29 @@ package log
 import (
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
-// maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
-const maxSorted = 3 << 30
+const (
+	// maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
+	maxSorted = 3 << 30
+	// A job with a rate limit pauses once it has processed burstBytes, and they are worth minPause.
+	burstBytes = 256 << 10
+	minPause   = 2 * time.Millisecond
+)
 
 // job copies runs to sorted files. It belongs to one goroutine, and lasts for one step of the compactor or one
 // iteration of a cleaner.
 type job struct {
 	e          *Engine
 	kind       jobKind
-	background bool  // it is throttled
-	backlog    int64 // bytes that waited to be copied when it began
+	background bool // configured rate limits apply
 	worker     *iosched.Worker
-	burst      burst
+	unpaced    int64 // bytes since the last pause for a rate limit
 	window     readWindow
 	loader     frameLoader
 }
@@ -34,8 +40,51 @@ func newJob(e *Engine, kind jobKind, background bool) *job {
 		task = e.background.cleaning
 	}
 	j.worker = task.NewWorker()
-	j.beginBurst()
 	return j
+}
+
+// pace yields to the scheduler, and keeps a configured rate limit. It fails if the engine is closed or has failed.
+func (j *job) pace(bytes int64) error {
+	if err := j.e.usable(); err != nil {
+		return err
+	}
+	j.worker.Yield()
+	if j.unpaced += bytes; j.unpaced < burstBytes {
+		return nil
+	}
+	rate := j.rateLimit()
+	if rate > 0 && ratelimit.Cost(j.unpaced, rate) < minPause {
+		return nil
+	}
+	// A pause lasts a second at most, so that a full disk or a new limit takes effect soon.
+	for ; rate > 0 && j.unpaced > 0; rate = j.rateLimit() {
+		part := min(j.unpaced, rate)
+		j.unpaced -= part
+		timer := j.e.env.Clock.NewTimer(ratelimit.Cost(part, rate))
+		select {
+		case <-timer.C():
+			j.worker.Resume()
+		case <-j.e.compact.stop:
+			timer.Stop()
+			return errStop
+		}
+	}
+	j.unpaced = 0
+	return nil
+}
+
+// rateLimit returns the bytes per second that the configuration allows the job, or 0. By default there is no limit.
+func (j *job) rateLimit() int64 {
+	e := j.e
+	switch {
+	case !j.background:
+		return 0
+	case j.kind != jobClean && e.background.copying.Pressure() < 1:
+		return e.opts.CompactBytesPerSecond
+	case j.kind == jobClean && e.tuned.cleanRate.Load() > 0 && !e.Full(): // reclamation may be waiting for the claimed runs
+		return max(e.tuned.cleanRate.Load()/max(e.compact.cleaner.running.Load(), 1), 1)
+	}
+	return 0
 }
 
 // floor returns the free space that the job must leave when it copies logs of a class.

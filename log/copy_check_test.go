@@ -119,7 +119,7 @@ func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 			return err
 		})
 		copied := e.Stats().Compacted
-		if _, again := e.compact.step(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
+		if _, again := e.compact.round(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
 			t.Errorf("commit: %v; the next step copied %d bytes: %v", err, e.Stats().Compacted-copied, again)
 		}
 		w.fault.Set(env.FaultHooks{})

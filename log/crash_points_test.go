@@ -63,6 +63,7 @@ type crashCounts struct {
 	ended      int // crashes that were followed by more appends and another crash
 	operations int
 	compacted  int64 // bytes
+	parallel   int64 // steps
 	// Started operations over all crashes: those that had to survive, those that survived without a guarantee, and
 	// those that were lost.
 	promised, survived, gone int
@@ -76,6 +77,7 @@ func (c *crashCounts) add(o crashCounts) {
 	c.ended += o.ended
 	c.operations += o.operations
 	c.compacted += o.compacted
+	c.parallel += o.parallel
 	c.promised += o.promised
 	c.survived += o.survived
 	c.gone += o.gone
@@ -164,6 +166,10 @@ func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *cra
 	r.options = func(o *Options) {
 		compacting(o)
 		o.FlushPolicy, o.FileBytes, o.RetentionInterval, o.CleanInterval = policy, fileBytes, time.Second, time.Second
+		o.CopyJobs = testCopyJobs
+		if fileBytes < 64<<10 {
+			o.SortedFileBytes = fileBytes / 2 // a step has one file, so that several are due at once
+		}
 	}
 	policies := []FlushPolicy{FlushDefault, FlushDefault, FlushDefault, FlushAlways, FlushInterval, FlushNever}
 	for i := range 6 {
@@ -198,6 +204,7 @@ func (r *crashTrial) useDirectIO() {
 
 func (r *crashTrial) run() crashCounts {
 	r.e = r.w.open(r.options)
+	r.e.background.hurry() // steps run in parallel
 	r.nextGap()
 	r.w.fault.Set(r.hooks(r.pass))
 	var running sync.WaitGroup
@@ -211,7 +218,7 @@ func (r *crashTrial) run() crashCounts {
 	stop()
 	r.w.fault.Set(env.FaultHooks{})
 	r.mu.Lock() // the index may still be compacting, behind a hook that it has seen
-	counts := crashCounts{points: len(r.taken), passed: r.passed, compacted: r.e.Stats().Compacted}
+	counts := crashCounts{points: len(r.taken), passed: r.passed, compacted: r.e.Stats().Compacted, parallel: r.e.Stats().ParallelCopies}
 	r.mu.Unlock()
 	for _, g := range r.logs {
 		counts.operations += len(g.states) - 1

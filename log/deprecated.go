@@ -2,6 +2,11 @@ package log
 
 import "github.com/streambus/streambus/kafkaproto"
 
+// DefaultCompactRate was the default of Options.CompactBytesPerSecond.
+//
+// Deprecated: There is no limit by default.
+const DefaultCompactRate = 64 << 20
+
 // Deprecated: Use [MaxInline].
 const MaxHeld = MaxInline
 

@@ -15,8 +15,8 @@ import (
 
 // Engine is the storage engine of one data directory. It has seven goroutines, whatever the number of logs: the writer
 // (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
-// checker (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. Workers for compaction by key
-// (cleaner.go) run only while there is work.
+// checker (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. The compactor's steps and the workers for
+// compaction by key (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
 // and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
@@ -62,6 +62,9 @@ type Engine struct {
 
 type counters struct {
 	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, compacted, sorts, cleaned, cleanedAway, recycled atomic.Int64
+
+	parallelCopies atomic.Int64
+	scrubLate      atomic.Bool
 }
 
 func (o *Options) setDefaults() error {
@@ -78,7 +81,7 @@ func (o *Options) setDefaults() error {
 	setDefault(&o.MaintenanceInterval, defaultMaintenance)
 	setDefault(&o.RetentionInterval, defaultRetention)
 	setDefault(&o.CompactRunBytes, DefaultCompactRun)
-	setDefault(&o.CompactBytesPerSecond, DefaultCompactRate)
+	o.CopyJobs = max(o.CopyJobs, 1)
 	setDefault(&o.SortedFileBytes, DefaultSortedFile)
 	setDefault(&o.CleanInterval, DefaultCleanInterval)
 	setDefault(&o.CleanMapBytes, DefaultCleanMap)
@@ -391,7 +394,9 @@ func (e *Engine) Stats() Stats {
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
+	s.ScrubLate = c.scrubLate.Load()
 	s.Sorts = c.sorts.Load()
+	s.ParallelCopies = c.parallelCopies.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
 	s.BackgroundPaused = e.background.scheduler.Paused()

@@ -50,6 +50,9 @@ func testIOErrors(t *testing.T, mode WALIO) {
 			t.Fatalf("the workload does not run job %d", kind)
 		}
 	}
+	if !faultless.overlapped {
+		t.Fatal("the workload does not run two steps at once")
+	}
 	selected := ioSelection(t)
 	if mode == WALDirect { // which treats other files no differently
 		maps.DeleteFunc(counter.counts, func(site ioSite, _ int) bool { return !strings.HasPrefix(site.file, "wal") })
@@ -86,7 +89,7 @@ func ioSelection(t *testing.T) func(*ioInjector) bool {
 		t.Fatalf("-log.io-errors=%s is not K/N with K from 1 to N", *flagIOErrors)
 	}
 	return func(in *ioInjector) bool {
-		rewrite := in.point.activity == "compact" || in.point.activity == "clean"
+		rewrite := in.point.activity == "compact" || in.point.activity == "clean" || in.point.activity == "overlap"
 		if *flagIOErrors == "" && rewrite && in.point.op == "create" && in.point.file != "sst" && in.fault.name == "ENOSPC" && in.duration == ioOnce {
 			return true
 		}
@@ -129,18 +132,19 @@ type ioLog struct {
 
 // ioRun is one run of the workload. The test's goroutine does all work, including the steps of the background jobs.
 type ioRun struct {
-	t        *testing.T
-	w        *world
-	in       *ioInjector
-	rng      *rand.Rand
-	e        *Engine
-	stopped  *atomic.Bool // the engine's process has ended, so its file system injects nothing
-	logs     [ioLogs]ioLog
-	ran      map[jobKind]bool
-	restarts int
-	mode     WALIO
-	midJob   func() // runs when a job creates its next sorted file, between planning and reading
-	trace    []string
+	t          *testing.T
+	w          *world
+	in         *ioInjector
+	rng        *rand.Rand
+	e          *Engine
+	stopped    *atomic.Bool // the engine's process has ended, so its file system injects nothing
+	logs       [ioLogs]ioLog
+	ran        map[jobKind]bool
+	restarts   int
+	overlapped bool // two steps have run at once
+	mode       WALIO
+	midJob     func() // runs when a job creates its next sorted file, between planning and reading
+	trace      []string
 }
 
 // ioBase is the directory that each run starts with. It has enough small files for a merge.
@@ -219,6 +223,7 @@ func (r *ioRun) workload() {
 	r.clean(func() { r.append(ioCompacted) })
 	r.w.clock.Advance(r.e.opts.DeletionDeadline)
 	r.compact(func() { r.advanceStart(ioTruncated) }) // purges
+	r.overlapSteps()
 	r.restart(r.closeAndLoseIndex)
 
 	r.appendToAll(1)
@@ -403,13 +408,40 @@ func (r *ioRun) compact(meanwhile func()) {
 		if !r.job("compact", meanwhile, func() (err error) {
 			next, _ := r.e.compact.pick()
 			r.ran[next.kind] = true
-			more, err = r.e.compact.step(false)
+			more, err = r.e.compact.round(false)
 			return err
 		}) {
 			more = true
 			failures++
 		}
 	}
+	r.tick()
+	r.compare()
+}
+
+// overlapSteps runs two steps at once, on adjacent runs of the same logs. The second is installed first.
+func (r *ioRun) overlapSteps() {
+	for range 2 {
+		r.appendToAll(5)
+		r.seal()
+	}
+	var first, second *step
+	r.step("overlap", func() (err error) {
+		sortedFileBytes := r.e.opts.SortedFileBytes
+		defer func() { r.e.opts.SortedFileBytes = sortedFileBytes }()
+		r.e.opts.SortedFileBytes = 1 // one file in each step
+		if first, err = r.e.compact.next(nil); first != nil {
+			second, err = r.e.compact.next([]*step{first})
+		}
+		return err
+	})
+	if second == nil || r.e.Failed() != nil {
+		return
+	}
+	c := &r.e.compact
+	r.job("overlap", func() {
+		r.overlapped = r.step("overlap", func() error { return c.perform(second, false) })
+	}, func() error { return c.perform(first, false) })
 	r.tick()
 	r.compare()
 }

@@ -198,6 +198,8 @@ type simulation struct {
 	// maybe are the states that a crash may leave, oldest first: what was durable last, and after each operation since.
 	maybe []model
 	trace []string
+
+	copies []unfinishedCopy
 }
 
 func TestRandomOperationsMatchModel(t *testing.T) {
@@ -213,6 +215,12 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 			o.FlushPolicy, o.FileBytes = FlushNever, 256<<10
 		},
 		"interval, tiny files": func(o *Options) { o.FlushPolicy, o.FileBytes = FlushInterval, 4<<10 },
+		"parallel copies": func(o *Options) {
+			o.FlushPolicy = FlushNever
+			o.FileBytes = 4 << 10
+			o.SortedFileBytes = 1 << 10
+			o.CopyJobs = testCopyJobs
+		},
 	}
 	optionSets["imported, always"], optionSets["imported, tiny files"] = optionSets["always"], optionSets["interval, tiny files"]
 	for _, name := range slices.Sorted(maps.Keys(optionSets)) {
@@ -250,6 +258,9 @@ func (s *simulation) run(ops int) {
 	s.reopen()
 	s.durable()
 	for range ops {
+		if s.e.opts.CopyJobs > 1 {
+			s.overlapCopies()
+		}
 		s.step()
 		s.checkLink()
 		if s.t.Failed() {
@@ -529,6 +540,9 @@ func (s *simulation) retain() {
 }
 
 func (s *simulation) compact() {
+	for len(s.copies) > 0 {
+		s.installCopy(0)
+	}
 	before := s.e.Stats().Compacted
 	// Vary the picker's inputs, so that every job runs: with low space, and with all deletions due.
 	s.e.disk.low.Store(len(s.trace)%3 == 1)

@@ -55,6 +55,39 @@ type picker struct {
 	reclaimBytes, sortBytes int64
 	// Free space with and without the part of the reserve that reclamation may use. No step exceeds it.
 	reclaimSpace, sortSpace int64
+	cacheBytes              int64 // Options.PageCacheBytes
+
+	busy    map[uint32]bool // sources of the running steps
+	freeing int64           // bytes of deleted records in them
+}
+
+// pickBeside is pick while other steps run. It decides as if they had used all their space, and had freed none yet. But it does not
+// reclaim more than is necessary once they have.
+func (p *picker) pickBeside(running []*step) step {
+	if len(running) == 0 {
+		return p.pick()
+	}
+	if p.lowSpace {
+		return step{}
+	}
+	p.busy = map[uint32]bool{}
+	copying := int64(0)
+	for _, s := range running {
+		copying += s.bytes
+		for _, f := range s.files {
+			p.busy[f.id] = true
+			if !f.onlyExpired() {
+				p.freeing += f.deadBytes()
+			}
+		}
+	}
+	p.reclaimSpace -= copying
+	p.sortSpace -= copying
+	s := p.pick()
+	if p.cacheBytes > 0 && copying+s.bytes > p.cacheBytes { // see copy_load.go
+		return step{}
+	}
+	return s
 }
 
 // pick returns the next step. Its kind is jobNone if there is nothing to do.
@@ -85,7 +118,7 @@ func (p *picker) pick() step {
 
 // needsSpace reports whether space is scarce enough to justify copying more bytes than the copy frees.
 func (p *picker) needsSpace() bool {
-	return p.lowSpace || (p.catalog.dead-p.catalog.expiredDead)*100 > p.catalog.live*maxDeadPercent
+	return p.lowSpace || (p.catalog.dead-p.catalog.expiredDead-p.freeing)*100 > p.catalog.live*maxDeadPercent
 }
 
 // reclaim takes the emptiest files first: they free the most space for each byte copied.
@@ -167,6 +200,9 @@ func (p *picker) purge() (s step) {
 
 // extend adds a file to a step if there is space for its copy. It returns false when the step is complete.
 func (p *picker) extend(s *step, f *fileInfo) bool {
+	if p.busy[f.id] {
+		return true
+	}
 	if len(s.files) > 0 && s.bytes+f.live > p.reclaimBytes {
 		return false
 	}
@@ -180,6 +216,9 @@ func (p *picker) extend(s *step, f *fileInfo) bool {
 func (p *picker) sort() (s step) {
 	runs := 0
 	for f := range p.catalog.files(p.catalog.fragmented) {
+		if p.busy[f.id] {
+			continue
+		}
 		if s.bytes+f.live > p.sortSpace {
 			break
 		}
@@ -195,13 +234,15 @@ func (p *picker) sort() (s step) {
 // merge takes a full step of small files, if their records fit into one file of each retention class, so that the
 // number of files decreases.
 func (p *picker) merge() (s step) {
-	if len(p.catalog.small) < maxStepFiles {
-		return s
+	for f := range p.catalog.files(p.catalog.small) {
+		if !p.busy[f.id] {
+			s.add(f)
+		}
+		if len(s.files) == maxStepFiles {
+			break
+		}
 	}
-	for f := range p.catalog.files(p.catalog.small[:maxStepFiles]) {
-		s.add(f)
-	}
-	if s.bytes > min(p.sortSpace, p.reclaimBytes) {
+	if len(s.files) < maxStepFiles || s.bytes > min(p.sortSpace, p.reclaimBytes) {
 		return step{}
 	}
 	return s

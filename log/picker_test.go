@@ -54,3 +54,30 @@ func TestPicker(t *testing.T) {
 	p.sortSpace = 500
 	expect("small files", jobMerge, small...)
 }
+
+func TestPickerBesideRunningSteps(t *testing.T) {
+	t.Parallel()
+	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
+	for id, live := range []int64{1000, 600, 700, 700, 900, 900} { // two reclaimed files meet maxDeadPercent
+		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1})
+	}
+	for _, want := range []struct {
+		space int64
+		files []uint32
+	}{{5000, []uint32{1, 2}}, {1250, []uint32{1}}} {
+		var running []*step
+		var files []uint32
+		for {
+			p := picker{catalog: &c, reclaimBytes: 1, reclaimSpace: want.space}
+			s := p.pickBeside(running)
+			if s.kind == jobNone {
+				break
+			}
+			running = append(running, &s)
+			files = append(files, s.files[0].id)
+		}
+		if !slices.Equal(files, want.files) {
+			t.Errorf("with %d bytes of space: steps for files %v, want %v", want.space, files, want.files)
+		}
+	}
+}

@@ -324,7 +324,7 @@ func TestCrashDuringReclamationLosesNothing(t *testing.T) {
 			for more := true; more; {
 				must(t, e.unlink.runThrottled())
 				var err error
-				more, err = e.compact.step(true)
+				more, err = e.compact.round(true)
 				must(t, err)
 			}
 		}), want)

@@ -150,6 +150,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	})
 	o.FS = scheduledFS{o.FS, e.background.index}
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
+	o.CompactionConcurrencyRange = func() (int, int) { return 1, e.opts.CopyJobs } // more than one only if they fall behind
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
 	x, err := openIndexWith(e.dir, o)
 	if err != nil {

@@ -31,7 +31,6 @@ const (
 	DefaultUnsealed           = 2 << 30
 	DefaultCompactRun         = 256 << 10
 	DefaultCompactDead        = 1 << 20
-	DefaultCompactRate        = 64 << 20
 	DefaultSortedFile         = 512 << 20
 	DefaultCleanInterval      = 15 * time.Second
 	DefaultCleanMap           = 128 << 20
@@ -68,8 +67,12 @@ type Options struct {
 	// CompactDeadBytes is how many bytes of a file must be dead before reclamation copies its live records (1 MiB, or
 	// less for small WAL files).
 	CompactDeadBytes int64
-	// CompactBytesPerSecond is the copy rate of reclamation and sorting (64 MiB). A large backlog raises it.
+	// CompactBytesPerSecond limits the copy rate of reclamation and sorting, unless they fall behind or space is low. Zero leaves the
+	// rate to the I/O scheduler.
 	CompactBytesPerSecond int64
+	// CopyJobs is how many steps of reclamation and sorting may run at once when they fall behind (1). It also limits the parallel
+	// compactions of the index.
+	CopyJobs int
 	// CleanInterval is how often compaction by key looks for logs to compact (15 s). CleanMapBytes is the memory for the keys of one pass
 	// (128 MiB).
 	CleanInterval time.Duration
@@ -83,9 +86,10 @@ type Options struct {
 	ExpiryDelay time.Duration
 	// QuarantineTime is how long a quarantined log is kept (7 days).
 	QuarantineTime time.Duration
-	// CopyBufferBytes is the read buffer of reclamation and sorting (32 MiB). Each cleaner thread uses another quarter of that.
+	// CopyBufferBytes is the read buffer of each copy job (32 MiB). Each cleaner thread uses another quarter of that.
 	CopyBufferBytes int64
-	// PageCacheBytes is the page cache that the directory can count on. It limits the input of a sorting step. Zero means unknown.
+	// PageCacheBytes is the page cache that the directory can count on. It limits the input of a sorting step, and of parallel steps.
+	// Zero means unknown.
 	PageCacheBytes int64
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
 	IndexCacheBytes int64
@@ -331,8 +335,10 @@ type Stats struct {
 	Writes, Syncs, Seals, Unlinks                int64
 	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
+	ScrubLate                                    bool  // its current or last pass has exceeded ScrubOptions.Deadline
 	Compacted                                    int64 // bytes of batches that compaction copied
 	Sorts                                        int64 // completed steps of the sorting job
+	ParallelCopies                               int64 // steps of reclamation and sorting that began beside another
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
 	Backlog                                      Backlog
 	BackgroundPaused                             time.Duration // total pauses of background work in favour of producers
@@ -372,7 +378,9 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.Clean += o.Backlog.Clean
 	s.Backlog.DeadBytes += o.Backlog.DeadBytes
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
+	s.ScrubLate = s.ScrubLate || o.ScrubLate
 	s.Sorts += o.Sorts
+	s.ParallelCopies += o.ParallelCopies
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway
 	s.Quarantined, s.Full = append(s.Quarantined, o.Quarantined...), s.Full || o.Full

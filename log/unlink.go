@@ -190,9 +190,12 @@ func (u *unlinker) worthSealing() bool {
 // sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.
 func (e *Engine) sealActive() error {
 	before := position(e.write.publishedEnd.Load()).file()
-	e.write.rotateNow.Store(true)
-	if err := e.waitWritten(item{noSync: true}); err != nil {
-		return err
+	// Another write group may take the request and fail to rotate, for example that of a concurrent call on a full disk.
+	for newest := e.write.lastFile.Load(); uint64(position(e.write.publishedEnd.Load()).file()) <= newest; {
+		e.write.rotateNow.Store(true)
+		if err := e.waitWritten(item{noSync: true}); err != nil {
+			return err
+		}
 	}
 	return e.seal.wait(before)
 }

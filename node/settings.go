@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -185,6 +186,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		IndexOpenFiles:     b.descriptors.IndexFiles,
 		IndexCacheBytes:    b.memory.IndexCache(b.dirs),
 		CopyBufferBytes:    b.memory.CopyBuffer(b.dirs),
+		CopyJobs:           b.memory.CopyJobs(runtime.GOMAXPROCS(0), b.dirs),
 		PageCacheBytes:     b.system.PageCache(b.memory) / b.dirs,
 		FlushPolicy:        partition.FlushPolicy(c),
 		FileBytes:          c.Int64("log.wal.file.bytes"),
@@ -199,6 +201,9 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		DeletionDeadline:   c.Duration("log.deletion.deadline.ms"),
 		QuarantineTime:     c.Duration("log.quarantine.ms"),
 		AcceptCorruption:   c.Bool("unsafe.accept.corruption"),
+	}
+	if o.UnsealedMaxBytes == 0 && o.FlushPolicy == log.FlushAlways {
+		o.UnsealedMaxBytes = b.memory.UnsealedBytes(runtime.GOMAXPROCS(0), b.dirs, log.DefaultUnsealedAlways)
 	}
 	if d := c.Duration("log.deletion.expiry.delay.ms"); d > 0 {
 		o.ExpiryDelay = d

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -28,6 +29,7 @@ type checks struct {
 	stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	deleted, compacted int
+	parallelCopies     atomic.Int64
 	parts              map[kafkaproto.TopicPartition]*partHistory
 	lastReported       map[groupPart]*commitHistory
 	shares             map[groupGeneration]map[kafkaproto.TopicPartition]string

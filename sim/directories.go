@@ -64,7 +64,7 @@ func (l *process) openDirectory(e env.Env, path string) (err error) {
 		return err
 	}
 	l.dirs = append(l.dirs, d)
-	d.Engine, err = log.Open(log.Options{
+	o := log.Options{
 		Directory: d.Directory, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
 		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
 		CPUBusy:      func() bool { return true },
@@ -79,7 +79,14 @@ func (l *process) openDirectory(e env.Env, path string) (err error) {
 			},
 		},
 		OnFailed: l.directoryFailed,
-	})
+	}
+	if s.plan.parallelCopies { // each step has one file, and every deletion is soon close to its deadline
+		o.CopyJobs = 3
+		o.SortedFileBytes = 1 << 10
+		o.DeletionDeadline = 2 * time.Second
+		o.ExpiryDelay = -1
+	}
+	d.Engine, err = log.Open(o)
 	return err
 }
 
@@ -97,6 +104,9 @@ func (l *process) directoryFailed(err error) {
 
 func (l *process) closeDirectories() {
 	for _, d := range l.dirs {
+		if d.Engine != nil && l.s.plan.parallelCopies {
+			l.s.check.parallelCopies.Add(d.Engine.Stats().ParallelCopies)
+		}
 		if d.Engine != nil && d.Engine.Close() == nil && d.Failed() == nil && l.epoch > 0 {
 			l.noteIfNotStored(d.epochNotes().StoreEpoch(l.epoch, true))
 		}

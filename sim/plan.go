@@ -43,21 +43,22 @@ type Options struct {
 
 // plan is what a seed becomes before anything happens.
 type plan struct {
-	seed          uint64
-	length        time.Duration // with faults
-	nodes         int           // brokers
-	outage        *outage       // nil: no liveness phase
-	policy        policy        // of the brokers
-	config        *config.Config
-	flushInterval time.Duration
-	fileBytes     int64
-	snapshotGap   int
-	topics        []topicPlan
-	cleanups      []cleanupPlan
-	groupShards   int
-	producers     int
-	membersOf     []int  // members of each group
-	newer         []bool // whether the coordinator assigns the group's partitions
+	seed           uint64
+	length         time.Duration // with faults
+	nodes          int           // brokers
+	outage         *outage       // nil: no liveness phase
+	policy         policy        // of the brokers
+	config         *config.Config
+	flushInterval  time.Duration
+	fileBytes      int64
+	parallelCopies bool // the storage engines rewrite several files at once
+	snapshotGap    int
+	topics         []topicPlan
+	cleanups       []cleanupPlan
+	groupShards    int
+	producers      int
+	membersOf      []int  // members of each group
+	newer          []bool // whether the coordinator assigns the group's partitions
 	// assignmentInterval is how long such groups keep an assignment at least.
 	assignmentInterval time.Duration
 	powered            bool // all lose power at once, once

@@ -97,6 +97,23 @@ func TestNothingIsLostWhenThePowerFailsEverywhere(t *testing.T) {
 	}
 }
 
+func TestGuaranteesHoldWithParallelCopies(t *testing.T) {
+	var copies int64
+	for seed := range uint64(few(6)) {
+		o := Options{Seed: 3000 + seed}
+		p := makePlan(o)
+		p.parallelCopies = true
+		r := runPlan(o, p)
+		if collect(); len(r.Findings) > 0 {
+			t.Errorf("seed %d:\n%s\n%s\n%s", o.Seed, r.Plan, r.Log, strings.Join(r.Findings, "\n"))
+		}
+		copies += r.parallelCopies
+	}
+	if t.Logf("%d steps began beside another", copies); copies == 0 {
+		t.Error("no storage engine has rewritten files in parallel")
+	}
+}
+
 // Faults stay in place, and the nodes outside them keep serving.
 func TestClusterServesDuringOutages(t *testing.T) {
 	served := 0

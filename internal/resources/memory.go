@@ -58,8 +58,21 @@ func (m Memory) Cleaner() int64 { return int64(m) / 8 }
 // IndexCache is the share of the index's block cache in each of dirs log directories.
 func (m Memory) IndexCache(dirs int64) int64 { return max(min(int64(m)/128, 256<<20)/dirs, 4<<20) }
 
-// CopyBuffer is the share of reclamation and sorting in each of dirs log directories.
+// CopyBuffer is the buffer of one job of reclamation or sorting, on a node with dirs log directories.
 func (m Memory) CopyBuffer(dirs int64) int64 { return min(max(int64(m)/16/dirs, 2<<20), 32<<20) }
+
+// CopyJobs is how many of those jobs each directory may run. Together they take at most half of the processors, and their buffers
+// a sixteenth of the budget. Eight jobs keep up with the most that one directory can write.
+func (m Memory) CopyJobs(processors int, dirs int64) int {
+	return int(max(min(int64(processors)/2/dirs, int64(m)/16/dirs/m.CopyBuffer(dirs), 8), 1))
+}
+
+// UnsealedBytes is how far the index of each directory may lag behind synced appends, given the default for a small machine.
+// More processors append faster, while sealing a file takes as long. It is at most 1 GiB, because a recovery replays these bytes
+// on one thread, and an eighth of the budget, because their index entries are in memory.
+func (m Memory) UnsealedBytes(processors int, dirs, smallest int64) int64 {
+	return max(min(int64(processors)*(32<<20)/dirs, int64(m)/8/dirs, 1<<30), smallest)
+}
 
 // RecentData is the share of recent WAL data in all log directories. It is outside the Go heap.
 func (m Memory) RecentData() int64 { return int64(m) / 8 }

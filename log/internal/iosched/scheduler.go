@@ -7,6 +7,7 @@
 //
 //   - It falls when syncs that overlap background I/O are slower than others (feedback.go), and when the processors are busy.
 //   - It rises with the pressure of a task, which reports that the task is falling behind.
+//   - A task that falls behind even without pauses gets further workers, while processors are spare (Task.Admits).
 //   - Without appends there are no pauses.
 //
 // Tasks take turns by reserving time in a shared timetable, not by holding a lock. Their slices may therefore overlap a

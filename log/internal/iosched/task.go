@@ -1,6 +1,7 @@
 package iosched
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 )
@@ -14,9 +15,22 @@ type Task struct {
 }
 
 // NewTask returns a task. pressure reports how far it has fallen behind: from 0, if it may yield to producers, to 1, if
-// it must run at full speed. It is called often, and must not block.
+// it must run at full speed. A pressure of n above that asks for n workers (Admits). It is called often, and must not block.
 func (s *Scheduler) NewTask(pressure func() float64) *Task {
 	return &Task{s: s, pressure: pressure}
+}
+
+// Urgent is the pressure of a task that needs all its workers, even if the processors are busy.
+const Urgent = math.MaxFloat64
+
+// Pressure returns the task's current pressure.
+func (t *Task) Pressure() float64 { return t.pressure() }
+
+// Admits reports whether the task may start a worker beside the running ones. That takes a spare processor, and a
+// pressure at which the task no longer pauses: workers that take turns would gain nothing.
+func (t *Task) Admits(running int) bool {
+	pressure := t.pressure()
+	return running == 0 || pressure >= Urgent || pressure >= float64(running+1) && !t.s.cpuBusy.Load()
 }
 
 func (t *Task) updateLevel() level {
