@@ -129,6 +129,8 @@ var (
 
 	syncsSlow = &Check{"syncs_slow", Info, "Writes wait for slow syncs, and no other broker is far faster",
 		"Check the storage that the brokers share, and the load on their disks and processors", ""}
+	scrubLate = &Check{"scrub_late", Info, "The scrubber cannot read all files within a week, so corruption may stay undetected for longer",
+		"Spread the data over more disks or brokers, or accept a longer period with `log.scrub.interval.ms`", ""}
 	recordsLost = &Check{"records_lost", Info, "Consumers skip records whose loss was accepted",
 		"Until retention or `streambus topic delete-records` removes these offsets, the partitions cannot be compacted, moved or given more replicas", ""}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
@@ -168,7 +170,7 @@ var ClusterChecks = []*Check{
 	clockSkew, identityProviderDegraded, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,
-	syncsSlow, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
+	syncsSlow, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
 	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 

@@ -138,6 +138,7 @@ type NodeStatus struct {
 	HangingTransactions []PartitionIssue   `json:"hangingTransactions,omitempty"`
 	TieredTopics        []TieredTopic      `json:"tieredTopics,omitempty"`
 	OverdueDeletions    map[string]int     `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
+	LateScrubs          []string           `json:"lateScrubs,omitempty"`       // log directories
 	Groups              []GroupLag         `json:"groups,omitempty"`
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`

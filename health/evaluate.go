@@ -183,6 +183,9 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 		case DiskUnknown:
 			fs.add(notChecked, dir, "free space: %s", d.Error)
 		}
+		if slices.Contains(n.LateScrubs, d.Path) {
+			fs.add(scrubLate, dir, "%d MB to read", d.LogBytes/1e6)
+		}
 		if files := n.OverdueDeletions[d.Path]; files > 0 {
 			fs.add(compactionBacklog, dir, "%d files hold deleted records past the deletion deadline", files)
 		} else if d.TotalBytes > 0 && d.CompactionBacklogBytes > min(d.FreeBytes, d.TotalBytes/100*MaxBacklogPercent) {

@@ -50,3 +50,12 @@ func TestProbationIsReportedWithTheTimeLeft(t *testing.T) {
 		t.Errorf("%+v", r.Findings)
 	}
 }
+
+func TestLateScrubIsReported(t *testing.T) {
+	c := healthyCluster()
+	c.Nodes[0].Disks = []Disk{{Path: "/data", State: DiskOK}}
+	c.Nodes[0].LateScrubs = []string{"/data"}
+	if r := Evaluate(c, Options{}); !r.Healthy || checksOf(r.Findings) != "scrub_late" {
+		t.Errorf("%s with %q", r.Status, checksOf(r.Findings))
+	}
+}

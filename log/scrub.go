@@ -17,6 +17,8 @@ import (
 type ScrubOptions struct {
 	BytesPerSecond int64         // must be above 0
 	Interval       time.Duration // minimum time between the starts of two passes
+	// Deadline, if above 0, raises the rate so that a pass takes no longer. Stats.ScrubLate reports if it does anyway.
+	Deadline time.Duration
 	// Damaged is called when records of a log are corrupt; from is the first of them. It must not block.
 	Damaged func(id tp, from offset)
 	// Passed is called at the end of each pass. It must not block. It may be nil.
@@ -33,6 +35,8 @@ type scrubber struct {
 	o      ScrubOptions
 	worker *iosched.Worker // belongs to run
 
+	began   time.Time // of the current pass
+	total   int64     // size of the files at that time
 	files   int
 	bytes   int64
 	unpaced int64 // bytes read since the last pause
@@ -53,19 +57,38 @@ func (e *Engine) Scrub(o ScrubOptions) {
 
 func (s *scrubber) run() {
 	for {
-		began := s.e.env.Clock.Now()
-		s.files, s.bytes = 0, 0
+		s.began = s.e.env.Clock.Now()
+		s.total, s.files, s.bytes = 0, 0, 0
+		for _, f := range s.e.seal.sealedFiles(true) {
+			s.total += f.end
+		}
 		s.worker.Resume()
 		if !s.pass() {
 			return
 		}
+		s.e.counts.scrubLate.Store(s.late())
 		if s.o.Passed != nil {
 			s.o.Passed(s.files, s.bytes)
 		}
-		if !s.wait(max(s.o.Interval-s.e.env.Clock.Now().Sub(began), time.Second)) {
+		if !s.wait(max(s.o.Interval-s.elapsed(), time.Second)) {
 			return
 		}
 	}
+}
+
+func (s *scrubber) elapsed() time.Duration { return s.e.env.Clock.Now().Sub(s.began) }
+
+func (s *scrubber) late() bool { return s.o.Deadline > 0 && s.elapsed() > s.o.Deadline }
+
+// pauseFor returns the pause after reading some bytes. With a deadline it is short enough to read the remaining files by
+// three quarters of that. The last quarter, without pauses, is for a disk that is slow or busy.
+func (s *scrubber) pauseFor(bytes int64) time.Duration {
+	pause := ratelimit.Cost(bytes, s.o.BytesPerSecond)
+	if s.o.Deadline <= 0 {
+		return pause
+	}
+	share := float64(bytes) / float64(max(s.total-s.bytes, 0)+bytes)
+	return min(pause, time.Duration(share*float64(max(s.o.Deadline/4*3-s.elapsed(), 0))))
 }
 
 // wait waits for d. It returns false if the engine is closed or fails meanwhile.
@@ -179,7 +202,10 @@ func (s *scrubber) keepPace(read int64) bool {
 	if s.unpaced += read; s.unpaced < scrubChunk {
 		return true
 	}
-	d := ratelimit.Cost(s.unpaced, s.o.BytesPerSecond)
+	if s.late() {
+		s.e.counts.scrubLate.Store(true)
+	}
+	d := s.pauseFor(s.unpaced)
 	s.unpaced = 0
 	defer s.worker.Resume()
 	return s.wait(d)

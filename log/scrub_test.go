@@ -186,3 +186,41 @@ func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
 		})
 	}
 }
+
+func TestScrubKeepsItsDeadlineOrReportsThatItIsLate(t *testing.T) {
+	t.Parallel()
+	const deadline = time.Hour
+	for name, c := range map[string]struct {
+		options  ScrubOptions
+		readTime time.Duration
+		from, to time.Duration // duration of the pass
+		late     bool
+	}{
+		"a fixed rate":      {options: ScrubOptions{BytesPerSecond: 100}, from: 5 * deadline, to: 6 * deadline},
+		"a sufficient rate": {options: ScrubOptions{BytesPerSecond: 1 << 20, Deadline: deadline}, from: time.Second, to: 3 * time.Second},
+		"a raised rate":     {options: ScrubOptions{BytesPerSecond: 100, Deadline: deadline}, from: deadline / 2, to: deadline},
+		"a slow disk":       {options: ScrubOptions{BytesPerSecond: 100, Deadline: deadline}, readTime: deadline, from: deadline, to: 1000 * deadline, late: true},
+	} {
+		testwait.Run(t, name, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(func(o *Options) {
+				manual(o)
+				o.Env.Clock = env.System().Clock
+				o.FileBytes = 1 << 20
+			})
+			for range 8 {
+				mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: scrubChunk})
+			}
+			must(t, e.sealActive())
+			w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) error { time.Sleep(c.readTime); return nil }})
+			passed, began := make(chan struct{}, 1), time.Now()
+			c.options.Interval = 10000 * deadline
+			c.options.Passed = func(int, int64) { passed <- struct{}{} }
+			e.Scrub(c.options)
+			<-passed
+			if took := time.Since(began); took < c.from || took > c.to || e.Stats().ScrubLate != c.late {
+				t.Errorf("the pass took %v; late: %v", took, e.Stats().ScrubLate)
+			}
+		})
+	}
+}

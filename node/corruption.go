@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/repairplan"
 )
@@ -161,10 +163,15 @@ func (n *Node) startScrubbers() {
 	for _, d := range n.dirs {
 		d.serving.Store(true)
 	}
-	if rate := n.o.Config.Int64("log.scrub.bytes.per.second"); rate > 0 {
+	const rateKey, week = "log.scrub.bytes.per.second", 7 * 24 * time.Hour
+	interval, deadline := n.o.Config.Duration("log.scrub.interval.ms"), time.Duration(0)
+	if n.o.Config.Origin(rateKey) == config.OriginDefault {
+		deadline = max(interval, week) // a short interval asks for continuous scrubbing, not for a high rate
+	}
+	if rate := n.o.Config.Int64(rateKey); rate > 0 {
 		for e := range n.engines {
 			e.Scrub(log.ScrubOptions{
-				BytesPerSecond: rate, Interval: n.o.Config.Duration("log.scrub.interval.ms"), Damaged: n.manager.Suspect,
+				BytesPerSecond: rate, Interval: interval, Deadline: deadline, Damaged: n.manager.Suspect,
 				Passed: func(files int, bytes int64) {
 					n.log.Debug("scrub completed", "files", files, "bytes", bytes)
 				},

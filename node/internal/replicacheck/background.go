@@ -3,6 +3,7 @@ package replicacheck
 import (
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -14,15 +15,18 @@ const (
 	settleTime = time.Hour
 	// partitionPause limits the request rate of a run over many small partitions.
 	partitionPause = 20 * time.Millisecond
+
+	rateKey = "replica.verify.bytes.per.second"
+	week    = 7 * 24 * time.Hour
 )
 
 // runBackground checks the partitions that this broker leads, once per interval. It never repairs.
 func (s *Service) runBackground() {
-	rate := s.o.Config.Int64("replica.verify.bytes.per.second")
 	interval := s.o.Config.Duration("replica.verify.interval.ms")
 	clock := s.o.Env.Clock
 	var incomplete []kafkaproto.TopicPartition
-	for rate > 0 && env.Sleep(s.ctx, clock, min(interval, settleTime)) {
+	for s.o.Config.Int64(rateKey) > 0 && env.Sleep(s.ctx, clock, min(interval, settleTime)) {
+		rate := backgroundRate(s.o.Config, s.ledBytes())
 		started, resumeAt := s.state.lastRun()
 		if resumeAt != "" || clock.Now().Sub(started).Abs() >= interval {
 			incomplete = s.checkAll(resumeAt, rate)
@@ -30,6 +34,26 @@ func (s *Service) runBackground() {
 			incomplete = s.checkLed(incomplete, rate)
 		}
 	}
+}
+
+// backgroundRate returns the rate for a run over the given bytes. Unless it is configured, it is high enough that the pauses take half of
+// the interval, or of a week if that is longer. The other half is for reading.
+func backgroundRate(c *config.Config, bytes int64) int64 {
+	if c.Origin(rateKey) != config.OriginDefault {
+		return c.Int64(rateKey)
+	}
+	return max(c.Int64(rateKey), bytes/int64(max(c.Duration("replica.verify.interval.ms"), week)/2/time.Second))
+}
+
+// ledBytes returns the size of the partitions that this broker leads.
+func (s *Service) ledBytes() (bytes int64) {
+	image := s.o.Image()
+	for _, p := range s.o.Partitions.Partitions() {
+		if state, ok := image.Partition(p.ID()); ok && state.Leader == s.o.NodeID {
+			bytes += p.Size()
+		}
+	}
+	return bytes
 }
 
 // checkAll checks the topics in name order, starting at resumeAt, and returns the partitions whose result was
