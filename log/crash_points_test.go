@@ -167,8 +167,8 @@ func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *cra
 		compacting(o)
 		o.FlushPolicy, o.FileBytes, o.RetentionInterval, o.CleanInterval = policy, fileBytes, time.Second, time.Second
 		o.CopyJobs = testCopyJobs
-		if fileBytes < 64<<10 {
-			o.SortedFileBytes = fileBytes / 2 // a step has one file, so that several are due at once
+		if (seed+uint64(policy))%2 == 0 {
+			o.SortedFileBytes = min(o.SortedFileBytes, fileBytes/2) // a step has one file, so that several are due at once
 		}
 	}
 	policies := []FlushPolicy{FlushDefault, FlushDefault, FlushDefault, FlushAlways, FlushInterval, FlushNever}
