@@ -20,7 +20,6 @@ const testCopyJobs = 3
 // parallelCopies makes each file of scattered a step of its own.
 func parallelCopies(o *Options) {
 	manual(o)
-	o.FileBytes = 8 << 10
 	o.SortedFileBytes = 2 << 10
 	o.CopyJobs = testCopyJobs
 }
@@ -66,7 +65,7 @@ func TestNumberOfParallelSteps(t *testing.T) {
 		}, 1},
 		"small page cache": {func(_ *world, e *Engine) {
 			e.background.hurry()
-			e.opts.PageCacheBytes = e.opts.FileBytes
+			e.opts.PageCacheBytes = 1
 		}, 1},
 		"low space": {func(w *world, e *Engine) {
 			e.background.hurry()
@@ -84,6 +83,7 @@ func TestNumberOfParallelSteps(t *testing.T) {
 			if held.Load() != c.want {
 				t.Errorf("%d jobs run, want %d", held.Load(), c.want)
 			}
+			e.compact.planningWaiters.Add(1) // ends the round
 			close(resume)
 			must(t, <-done)
 			mustKeep(t, w, e, want)
@@ -162,7 +162,7 @@ func TestCrashDuringParallelStepsLosesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(func(o *Options) { parallelCopies(o); o.FileBytes = 16 << 10 })
+		e := w.open(parallelCopies)
 		want := scattered(t, w, e)
 		checkClones(t, w, cloned(w, func() { mustCompact(t, e) }), want)
 		if e.Stats().ParallelCopies == 0 {

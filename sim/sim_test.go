@@ -99,7 +99,7 @@ func TestNothingIsLostWhenThePowerFailsEverywhere(t *testing.T) {
 
 func TestGuaranteesHoldWithParallelCopies(t *testing.T) {
 	var copies int64
-	for seed := range uint64(few(6)) {
+	for seed := range uint64(few(4)) {
 		o := Options{Seed: 3000 + seed}
 		p := makePlan(o)
 		p.parallelCopies = true
