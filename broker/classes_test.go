@@ -65,7 +65,7 @@ var shareRows = map[string]string{
 }
 
 // otherMethods are divided among the request classes, or are no shares.
-var otherMethods = []string{"Requests", "QueuedRequests", "Handlers", "RequestCost", "ClientState", "Connections", "FetchSessions", "RuntimeLimit"}
+var otherMethods = []string{"Requests", "QueuedRequests", "Handlers", "RequestCost", "ClientState", "Connections", "FetchSessions", "RuntimeLimit", "CopyJobs", "UnsealedBytes"}
 
 func sharesOf(t *testing.T, budget resources.Memory) map[string]int64 {
 	shares := map[string]int64{}

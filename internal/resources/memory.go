@@ -61,10 +61,10 @@ func (m Memory) IndexCache(dirs int64) int64 { return max(min(int64(m)/128, 256<
 // CopyBuffer is the buffer of one job of reclamation or sorting, on a node with dirs log directories.
 func (m Memory) CopyBuffer(dirs int64) int64 { return min(max(int64(m)/16/dirs, 2<<20), 32<<20) }
 
-// CopyJobs is how many of those jobs each directory may run. Together they take at most half of the processors, and their buffers
-// a sixteenth of the budget. Eight jobs keep up with the most that one directory can write.
+// CopyJobs is how many of those jobs each directory may run. Several take at most half of the processors, and their buffers
+// 1/32 of the budget. Eight jobs keep up with the most that one directory can write.
 func (m Memory) CopyJobs(processors int, dirs int64) int {
-	return int(max(min(int64(processors)/2/dirs, int64(m)/16/dirs/m.CopyBuffer(dirs), 8), 1))
+	return int(max(min(int64(processors)/2/dirs, int64(m)/32/dirs/m.CopyBuffer(dirs), 8), 1))
 }
 
 // UnsealedBytes is how far the index of each directory may lag behind synced appends, given the default for a small machine.

@@ -31,7 +31,7 @@ func TestStorageLimitsGrowWithTheMachine(t *testing.T) {
 		{4 << 30, 2, 1, 1, 256 << 20},
 		{16 << 30, 16, 1, 8, 512 << 20},
 		{16 << 30, 16, 4, 2, 256 << 20},
-		{1 << 30, 64, 1, 2, 256 << 20},
+		{2 << 30, 64, 1, 2, 256 << 20},
 		{64 << 30, 128, 1, 8, 1 << 30},
 	} {
 		jobs, unsealed := c.budget.CopyJobs(c.processors, c.dirs), c.budget.UnsealedBytes(c.processors, c.dirs, 256<<20)
