@@ -233,3 +233,21 @@ func BenchmarkStart(b *testing.B) {
 		})
 	}
 }
+
+func TestDescribeConfigsShowsDerivedDefaults(t *testing.T) {
+	c := streambustest.Start(t, embedded.Options{Nodes: 3, Topics: orders, Config: map[string]string{"node.memory.bytes": "1073741824"}})
+	described, err := kadm.NewClient(connect(t, c)).DescribeBrokerConfigs(deadline(t), 1)
+	must(t, err)
+	want := map[string]string{"max.incremental.fetch.session.cache.slots": "4096", "num.replica.fetchers": "1"}
+	if runtime.GOMAXPROCS(0) >= 16 {
+		want["num.replica.fetchers"] = "2" // four, divided among the other brokers
+	}
+	for _, config := range described[0].Configs {
+		if want[config.Key] == config.MaybeValue() {
+			delete(want, config.Key)
+		}
+	}
+	if len(want) > 0 {
+		t.Errorf("not described: %v", want)
+	}
+}
