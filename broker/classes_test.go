@@ -82,7 +82,7 @@ func sharesOf(t *testing.T, budget resources.Memory) map[string]int64 {
 	return shares
 }
 
-func TestSharesAddUpToWhatTheManualSays(t *testing.T) {
+func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 	table, err := os.ReadFile("../internal/resources/README.md")
 	must(t, err)
 	manual, err := os.ReadFile("../docs/sizing.md")

@@ -140,7 +140,7 @@ func TestBacklogPressureFollowsGrowthMoreThanSize(t *testing.T) {
 	}
 }
 
-func TestOnlyGrowthAsksForMoreJobs(t *testing.T) {
+func TestOnlyGrowthRequestsMoreJobs(t *testing.T) {
 	g := backlogGrowth{clock: env.System().Clock, jobs: 4}
 	for _, c := range []struct {
 		name              string
