@@ -64,6 +64,6 @@ func (o *offsets) inFile() offset { return min(o.written, max(o.ringStart, o.flu
 // is called when Positions has advanced.
 func (l *Log) RequestSync() {
 	if p, _ := l.Positions(); !p.AllDurable() {
-		l.e.sync.request(position(l.e.sync.writtenEnd.Load()), 0)
+		l.e.sync.request(position(l.e.sync.writtenEnd.Load()))
 	}
 }

@@ -31,7 +31,7 @@ func (m *SyncMeter) Probe() {
 	written := func(err error) {
 		m.probing.Store(false)
 		if err == nil {
-			m.e.sync.request(position(m.e.write.publishedEnd.Load()), 0)
+			m.e.sync.request(position(m.e.write.publishedEnd.Load()))
 		}
 	}
 	if err := m.e.queue.push(item{noSync: true, done: written}); err != nil {

@@ -72,7 +72,7 @@ func TestPublishDuringSyncIsFlushedByNextSync(t *testing.T) {
 	close(g.pass) // the second write has both; the writer stops before it marks the third log as dirty
 	testwait.Until(t, "second log written", func() bool { return second.Ends().Written == 1 })
 	at := position(e.write.publishedEnd.Load())
-	e.sync.request(at, 0)
+	e.sync.request(at)
 	testwait.Until(t, "sync", func() bool { return e.sync.syncedPosition() >= at })
 	third.mu.Unlock()
 	for _, l := range []*Log{first, second, third} {

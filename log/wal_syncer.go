@@ -105,16 +105,26 @@ func (s *syncer) markDirty(l *Log, end offset, truncations uint32) {
 	s.logs = append(s.logs, dirtyLog{l, end, truncations})
 }
 
-// request requests a sync up to p. bytes is the size of the appends that wait for it.
-func (s *syncer) request(p position, bytes int64) {
+// published advances writer.publishedEnd to p. bytes is the size of the new appends that wait for a sync.
+//
+// A sync reads both under the lock, so it releases from the flow's window exactly the bytes that it covers. If they were counted later,
+// a sync for another caller could cover them first, and no further sync would release them.
+func (s *syncer) published(p position, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.requestLocked(p, bytes)
+	s.unsynced += bytes
+	s.e.write.publishedEnd.Store(uint64(p))
+}
+
+// request requests a sync up to p.
+func (s *syncer) request(p position) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requestLocked(p)
 }
 
 // requestLocked is request with the lock held.
-func (s *syncer) requestLocked(p position, bytes int64) {
-	s.unsynced += bytes
+func (s *syncer) requestLocked(p position) {
 	s.want = max(s.want, p)
 	s.signal()
 }
@@ -198,7 +208,7 @@ func (s *syncer) requestWithin(d time.Duration) {
 		s.due = time.Time{}
 		s.mu.Unlock()
 		if at := position(s.e.write.publishedEnd.Load()); at > s.syncedPosition() {
-			s.request(at, 0)
+			s.request(at)
 		}
 	})
 }
@@ -209,7 +219,7 @@ func (s *syncer) wait(p position) error {
 	defer s.mu.Unlock()
 	s.waiters++
 	defer func() { s.waiters-- }()
-	s.requestLocked(p, 0)
+	s.requestLocked(p)
 	for s.syncedPosition() < p {
 		if err := s.e.Failed(); err != nil {
 			return err

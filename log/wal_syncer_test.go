@@ -81,3 +81,39 @@ func TestASyncThatFailsDuringListenersAdvancesNothing(t *testing.T) {
 		}
 	})
 }
+
+// The writer requests the sync after its callbacks. By then a sync for another caller may have covered the append, and no further one follows.
+func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(func(o *Options) {
+			o.FlushPolicy = FlushAlways
+			o.FileBytes = 16 * minWindow
+			o.UnsealedMaxBytes = 64 * minWindow
+		})
+		l := mustLog(t, e, topic(1, 0))
+		flush(t, e)
+		synctest.Wait()
+		e.flow.window.max = minWindow
+		written, resume := make(chan error), make(chan struct{})
+		_, err := l.Append(Append{Data: spec{size: minWindow}.batch(t), Done: func(err error) {
+			written <- err
+			<-resume
+		}})
+		must(t, err)
+		must(t, <-written)
+		flush(t, e)
+		close(resume)
+		synctest.Wait()
+
+		next := spec{size: minWindow}.batch(t)
+		admitted := make(chan error, 1)
+		go func() {
+			_, err := l.Append(Append{Data: next})
+			admitted <- err
+		}()
+		if synctest.Wait(); len(admitted) == 0 {
+			t.Fatal("an append waits for admission, although everything is synced")
+		}
+		must(t, <-admitted)
+	})
+}

@@ -540,7 +540,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 	//     appends would stay unacknowledged until some later write caused another sync.
 	//   - It must precede the callbacks below. A goroutine that they wake may wait for a sync up to publishedEnd, and
 	//     relies on that position to include its own frame.
-	w.publishedEnd.Store(uint64(at(w.active.id, w.pos)))
+	e.sync.published(at(w.active.id, w.pos), w.unsynced-unsyncedBefore)
 	released := int64(0)
 	for i := range plans {
 		for j := plans[i].head; j != noItem; j = items[j].next {
@@ -652,7 +652,7 @@ func (w *writer) afterGroup() {
 	switch {
 	case w.wantSync:
 		w.wantSync, w.sinceSync = false, 0
-		w.e.sync.request(position(w.publishedEnd.Load()), w.unsynced)
+		w.e.sync.request(position(w.publishedEnd.Load()))
 		w.unsynced = 0
 	case w.sinceSync >= writeBackBytes:
 		w.sinceSync = 0
