@@ -6,7 +6,7 @@ package log
 // for admission behind it, and then for a sync of its data. flow bounds both:
 //
 //   - Priority. Appends of followers and coordinators have a queue of their own, which is served first, and limits that are half again as
-//     large. Producers still progress beside saturating followers, because each sync releases about half of the admitted bytes.
+//     large. Followers that catch up could thus take all capacity, so waiting producers earn one byte per priorityWeight bytes of that class.
 //   - Overtaking. While a class has no capacity, its small appends skip the queue, within an allowance of a quarter of the window
 //     (resources.Overtaking). The allowance is renewed only when the class has capacity, so it cannot starve the queue.
 //   - The window. The admitted bytes are limited to what the disk syncs in a short time (flowWindow).
@@ -24,6 +24,9 @@ import (
 
 // minQueued is how many bytes may be admitted and not yet written when the disk is nearly full.
 const minQueued = 2 << 20
+
+// priorityWeight lets followers keep up with producers that saturate all nodes, up to a replication factor of 5.
+const priorityWeight = 4
 
 // flowClass is the priority of an append. The lowest value is served first.
 type flowClass int
@@ -49,6 +52,7 @@ type flow struct {
 	mu        sync.Mutex
 	queues    [numFlowClasses]list.List // of *flowWaiter
 	overtaken [numFlowClasses]int64     // bytes
+	credit    [numFlowClasses]int64     // bytes that the queue may admit although the class has no capacity
 }
 
 type flowWaiter struct {
@@ -122,8 +126,16 @@ func (f *flow) overtakeOrEnqueue(class flowClass, n, backlog int64, usesReserve 
 		f.queues[class].PushBack(w)
 		return w, nil
 	}
-	f.inFlight.Add(n)
+	f.addAdmitted(class, n)
 	return nil, nil
+}
+
+// addAdmitted counts n bytes as in flight. The lock is held.
+func (f *flow) addAdmitted(class flowClass, n int64) {
+	f.inFlight.Add(n)
+	if class == flowPriority && f.queues[flowProducer].Len() > 0 {
+		f.credit[flowProducer] += n / priorityWeight
+	}
 }
 
 // grant admits the waiting appends for which there is capacity. The lock is held.
@@ -132,11 +144,17 @@ func (f *flow) grant() {
 	for class := range numFlowClasses {
 		q := &f.queues[class]
 		if f.hasCapacity(class) {
-			f.overtaken[class] = 0
+			f.overtaken[class], f.credit[class] = 0, 0
 		}
-		for q.Len() > 0 && f.hasCapacity(class) {
-			w := q.Remove(q.Front()).(*flowWaiter)
-			f.inFlight.Add(w.bytes)
+		for q.Len() > 0 {
+			w := q.Front().Value.(*flowWaiter)
+			if w.bytes <= f.credit[class] {
+				f.credit[class] -= w.bytes
+			} else if !f.hasCapacity(class) {
+				break
+			}
+			q.Remove(q.Front())
+			f.addAdmitted(class, w.bytes)
 			w.result <- nil
 		}
 		congested = congested || q.Len() > 0 || f.overtaken[class] > 0

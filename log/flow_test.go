@@ -78,9 +78,12 @@ func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
 		f := saturatedFlow()
 		f.flood(4<<10, Append{})
 		f.start("follower", 8<<20, Append{Priority: true})
+		if got := f.take(); !slices.Contains(got, "follower") { // the flood's small append follows on its credit
+			t.Errorf("admitted %q", got)
+		}
 		f.start("coordinator", 8<<20, Append{Origin: OriginCoordinator})
 		f.start("link", 8<<20, Append{Follower: true, Origin: OriginReplication})
-		f.want(t, "follower", "coordinator")
+		f.want(t, "coordinator")
 
 		f.flood(1<<20, Append{Priority: true})
 		f.start("commit", 200, Append{Origin: OriginCoordinator})
@@ -118,6 +121,32 @@ func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 		f.want(t, "first")
 		f.release(8 << 20)
 		f.want(t, "second")
+		f.drain(t)
+	})
+}
+
+// Followers that catch up take all the capacity that each sync releases.
+func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const bytes = 8 << 20
+		appends := map[string]Append{"producer": {}, "follower": {Priority: true}}
+		f := saturatedFlow()
+		for range 12 {
+			f.start("producer", bytes, appends["producer"])
+			f.start("follower", bytes, appends["follower"])
+		}
+		admitted := map[string]int{}
+		for range 100 {
+			for _, name := range f.take() {
+				admitted[name]++
+				f.start(name, bytes, appends[name])
+			}
+			f.written(f.inFlight.Load(), f.inFlight.Load())
+			f.synced(2*bytes, 0)
+		}
+		if want := admitted["follower"] / priorityWeight; want < 30 || admitted["producer"] < want-1 || admitted["producer"] > want+1 {
+			t.Errorf("admitted %v", admitted)
+		}
 		f.drain(t)
 	})
 }
