@@ -5,7 +5,7 @@ package log
 // All logs of a directory share the write queue and each sync, so a flood of appends delays all other appends in two ways: they wait
 // for admission behind it, and then for a sync of its data. flow bounds both:
 //
-//   - Priority. Appends of followers and coordinators have a queue of their own, which is served first, and limits that are half again as
+//   - Priority. Appends of followers and coordinators have a queue of their own, which is served first, and a window that is half again as
 //     large. Followers that catch up could thus take all capacity, so waiting producers earn one byte per priorityWeight bytes of that class.
 //   - Overtaking. While a class has no capacity, its small appends skip the queue, within an allowance of a quarter of the window
 //     (resources.Overtaking). The allowance is renewed only when the class has capacity, so it cannot starve the queue.

@@ -1,6 +1,9 @@
 package log
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // A log that is deleted and created again with the same ID gets a new incarnation: the sequence number of the frame
 // that created it. Frames of an earlier incarnation must not be applied.
@@ -56,14 +59,28 @@ func (r *replay) ofEarlierIncarnation(h *frameHeader, id tp) bool {
 	return h.sequence < r.incarnations[id]
 }
 
-// controls calls each with the control records in the valid part of a file, and skips accepted corruption as
-// replayFrames does. A record is valid only during the call. more is false if the replay will stop in this file.
+// controls calls each with the control records in the valid part of a file, at least those that needsReadAhead names,
+// and skips accepted corruption as replayFrames does. A record is valid only during the call. more is false if the
+// replay will stop in this file.
 func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (more bool, err error) {
 	s, err = s.reopen()
 	if err != nil {
 		return false, err
 	}
 	defer s.close()
+	if offsets := r.surveyed[s.id]; offsets != nil {
+		s.sparse = true
+		for _, off := range offsets {
+			h, payload, err := s.frame(int64(off))
+			if err != nil {
+				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)
+			}
+			if err := visitControls(&h, payload, each); err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	}
 	limit := min(r.validEnd(s), s.size)
 	for off := int64(fileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
@@ -79,15 +96,8 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 			}
 			continue
 		}
-		for h.kind == frameControl && len(payload) > 0 {
-			c, rest, err := nextControl(payload)
-			if err != nil {
-				return false, err
-			}
-			if err := each(&h, &c); err != nil {
-				return false, err
-			}
-			payload = rest
+		if err := visitControls(&h, payload, each); err != nil {
+			return false, err
 		}
 		off += h.span()
 	}
@@ -95,4 +105,18 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		return true, nil
 	}
 	return r.shouldSkip(at(s.id, s.size))
+}
+
+func visitControls(h *frameHeader, payload []byte, each func(*frameHeader, *control) error) error {
+	for h.kind == frameControl && len(payload) > 0 {
+		c, rest, err := nextControl(payload)
+		if err != nil {
+			return err
+		}
+		if err := each(h, &c); err != nil {
+			return err
+		}
+		payload = rest
+	}
+	return nil
 }

@@ -44,6 +44,7 @@ func (e *Engine) recover() error {
 		return err
 	}
 	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
+	r.progress.reported = began
 	r.loss.init(e)
 	e.seal.sealed, e.seal.storedNewest = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence

@@ -25,7 +25,7 @@ import (
 //     (findIncarnations). Applying the frames in order would not reveal these in time, because the file with the
 //     original record may have been unlinked.
 //  3. replayFile applies each file and passes it to the sealer. A rebuild inserts the runs of sorted files between them
-//     (insertRuns).
+//     (insertRuns). Other goroutines read the next files meanwhile (replay_parallel.go).
 //  4. reportCorruption decides whether the invalid data found on the way is a torn tail or corruption. Corruption fails
 //     the startup, unless Options.AcceptCorruption is set (replay_corruption.go).
 //  5. startNewFile (recover.go) creates a new WAL file. Its first frame records where the WAL ended, so later startups
@@ -83,11 +83,16 @@ type replay struct {
 	hasRebuildMarker bool            // see markIncomplete
 	sealEach         bool            // seal each file as soon as it was applied
 
+	// See replay_parallel.go.
+	surveyed map[uint32][]uint32 // by file, the offsets of the frames for controls; nil: it must read the whole file
+	progress replayProgress
+
 	// See replay_sorted.go.
-	sortedIDs []uint32       // the sorted files that exist
-	toInsert  []runGroup     // runs that are not in the index yet, in the order in which they are inserted
-	toLoad    []unloadedFile // ordered by source WAL file
-	cleaned   []extent       // offsets of the inserted runs that were compacted by key
+	sortedIDs []uint32                                  // the sorted files that exist
+	loading   *prefetcher[unloadedFile, readSortedFile] // toLoad
+	toInsert  []runGroup                                // runs that are not in the index yet, in the order in which they are inserted
+	toLoad    []unloadedFile                            // ordered by source WAL file
+	cleaned   []extent                                  // offsets of the inserted runs that were compacted by key
 
 	// See replay_holes.go.
 	claims map[tp][]extent
@@ -116,6 +121,10 @@ func (r *replay) run(ids []uint32) error {
 		return err
 	}
 	r.end = at(r.state.sealed, r.state.end)
+	r.progress.total = len(r.chain)
+	if r.state.sealed == 0 {
+		r.progress.total += len(r.sortedIDs)
+	}
 	if err := r.excludeUnlinking(); err != nil {
 		return err
 	}
@@ -131,6 +140,10 @@ func (r *replay) run(ids []uint32) error {
 	if err := r.openLinked(); err != nil {
 		return err
 	}
+	r.loading = prefetch(r.e, r.toLoad, func(f unloadedFile) readSortedFile { return readSorted(r.e, f.fileEnd) })
+	defer r.loading.close()
+	verified := prefetch(r.e, r.chain, r.verifyFrames)
+	defer verified.close()
 	for _, s := range r.chain {
 		if err := r.checkMissingBefore(s.id); err != nil {
 			return err
@@ -138,9 +151,10 @@ func (r *replay) run(ids []uint32) error {
 		if err := r.insertRuns(s.id); err != nil {
 			return err
 		}
-		if err := r.replayFile(s); err != nil {
+		if err := r.replayFile(s, verified.next()); err != nil {
 			return err
 		}
+		r.countFile()
 	}
 	for _, s := range r.torn {
 		if err := r.scanTornFile(s); err != nil {
@@ -275,6 +289,7 @@ func (r *replay) excludeUnlinking() error {
 	if r.state.sealed > 0 || r.neverSorted() {
 		return nil
 	}
+	r.survey()
 	unlinking := map[uint32]bool{}
 	if err := r.readAhead(func(_ *frameHeader, c *control) error { noteUnlink(c, unlinking); return nil }); err != nil {
 		return err
@@ -337,7 +352,7 @@ func (r *replay) checkMissingBefore(before uint32) error {
 
 // replayFile applies one file of the chain. If the file is shorter than its recorded end, the frames that it still has
 // are valid, so the missing part is recorded only after they are applied.
-func (r *replay) replayFile(s *scanner) (err error) {
+func (r *replay) replayFile(s *scanner, verified []verifiedFrame) (err error) {
 	s, err = s.reopen()
 	if err != nil {
 		return err
@@ -352,7 +367,7 @@ func (r *replay) replayFile(s *scanner) (err error) {
 	r.e.recovery.Files++
 	r.e.recovery.Bytes += limit
 	r.e.files.add(s.id, fileWAL) // applying a truncation may have to read this file
-	end, err := r.replayFrames(s, limit)
+	end, err := r.replayFrames(s, verified, limit)
 	if err != nil {
 		return err
 	}
@@ -396,12 +411,19 @@ func (r *replay) endsIn(id uint32) bool { return r.end.file() == id }
 
 // replayFrames applies the frames of a file below limit, and returns the end of the last one that it applied. After
 // invalid data it resynchronizes to the next intact frame. If that data stopped the replay, the remaining frames only
-// contribute to D and maxSequence.
-func (r *replay) replayFrames(s *scanner, limit int64) (end int64, err error) {
+// contribute to D and maxSequence. verified holds the first frames, which it need not read again.
+func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64) (end int64, err error) {
 	end = fileHeaderLen
 	var prevSequence uint64
 	for off := int64(fileHeaderLen); off < limit; {
-		h, payload, err := s.frame(off)
+		var h frameHeader
+		var payload []byte
+		var err error
+		if len(verified) > 0 && verified[0].header.at.off() == off {
+			h, payload, verified = verified[0].header, verified[0].payload, verified[1:]
+		} else {
+			h, payload, err = s.frame(off)
+		}
 		// Sequence numbers are consecutive within a file. There is no predecessor to compare with at the start of the
 		// file and after a resynchronization, and the check ends once any invalid data has been found.
 		if err == nil && prevSequence != 0 && h.sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {

@@ -89,8 +89,9 @@ func (r *replay) loadNext(before uint32) error {
 	for len(r.toLoad) > 0 && r.toLoad[0].sourceWAL < before && (len(r.toInsert) == 0 || r.toLoad[0].sourceWAL <= r.toInsert[0].sourceWAL) {
 		next := r.toLoad[0]
 		r.toLoad = r.toLoad[1:]
-		r.e.files.forget(next.id) // loadSorted registers it again if it is readable
-		f, err := r.loadSorted(next.fileEnd)
+		r.e.files.forget(next.id) // addSorted registers it again if it is readable
+		f, err := r.addSorted(r.loading.next())
+		r.countFile()
 		if err != nil {
 			return err
 		}
@@ -137,14 +138,27 @@ func (r *replay) neverSorted() bool {
 	return len(r.sortedIDs) == 0
 }
 
-// loadSorted reads a valid sorted file and records any corruption in it. It returns nil if that makes the file
-// unusable.
-func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
+// readSortedFile is the result of readSorted.
+type readSortedFile struct {
+	file    *sortedFile
+	skipped []*CorruptionError
+	err     error
+}
+
+// readSorted reads a valid sorted file. Any goroutine may call it.
+func readSorted(e *Engine, c fileEnd) (read readSortedFile) {
 	var accept func(*CorruptionError)
-	if r.e.opts.AcceptCorruption {
-		accept = func(c *CorruptionError) { r.invalid = append(r.invalid, c) }
+	if e.opts.AcceptCorruption {
+		accept = func(c *CorruptionError) { read.skipped = append(read.skipped, c) }
 	}
-	f, err := loadSorted(r.e, c, accept)
+	read.file, read.err = loadSorted(e, c, accept)
+	return read
+}
+
+// addSorted registers a sorted file and records any corruption in it. It returns nil if that makes the file unusable.
+func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
+	f, err := read.file, read.err
+	r.invalid = append(r.invalid, read.skipped...)
 	var corrupt *CorruptionError
 	if errors.As(err, &corrupt) {
 		r.invalid = append(r.invalid, corrupt)
@@ -166,8 +180,8 @@ func (r *replay) loadSorted(c fileEnd) (*sortedFile, error) {
 			return nil, err
 		}
 	}
-	r.e.files.add(c.id, fileSorted)
-	r.e.files.list(c.id, c.end)
+	r.e.files.add(f.id, fileSorted)
+	r.e.files.list(f.id, uint32(f.end))
 	return f, nil
 }
 
@@ -201,7 +215,7 @@ func (r *replay) applySorted(c fileEnd) error {
 	if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
 		return nil
 	}
-	f, err := r.loadSorted(c)
+	f, err := r.addSorted(readSorted(r.e, c))
 	if err != nil || f == nil {
 		return err
 	}

@@ -35,8 +35,9 @@ type scanner struct {
 	table    []sortedRun // the table in the first frame of a sorted file
 	firstEnd int64       // where the first frame ends
 
-	buf []byte
-	at  int64 // position of buf
+	sparse bool // bytes reads no more than requested
+	buf    []byte
+	at     int64 // position of buf
 }
 
 // openScanner opens a file and reads its header and its first frame. open is env.FS.Open or OpenDisk. An invalid header
@@ -130,7 +131,9 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 			return nil, io.ErrUnexpectedEOF
 		}
 		want := int(min(max(int64(n), scanWindow), s.size-off))
-		if off == 0 {
+		if s.sparse {
+			want = n
+		} else if off == 0 {
 			want = min(want, max(n, headWindow))
 		}
 		if cap(s.buf) < want {

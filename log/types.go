@@ -71,7 +71,7 @@ type Options struct {
 	// rate to the I/O scheduler.
 	CompactBytesPerSecond int64
 	// CopyJobs is how many steps of reclamation and sorting may run at once when they fall behind (1). It also limits the parallel
-	// compactions of the index.
+	// compactions of the index. A recovery reads one more file than that at once.
 	CopyJobs int
 	// CleanInterval is how often compaction by key looks for logs to compact (15 s). CleanMapBytes is the memory for the keys of one pass
 	// (128 MiB).
@@ -131,6 +131,8 @@ type Events struct {
 	Full       func(full bool, free uint64)
 	Recovered  func(Recovery)
 	Corruption func(*CorruptionError)
+	// Recovering is called every 10 seconds while Open reads the files of a directory, with how many of those reads are done.
+	Recovering func(dir string, done, total int)
 	// IndexRebuilt is called when a lost or corrupt index is rebuilt from the files.
 	IndexRebuilt func(reason error)
 	Quarantined  func(id kafkaproto.TopicPartition)

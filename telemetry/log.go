@@ -42,6 +42,7 @@ func (m *Metrics) LogEvents() log.Events {
 			}
 			l.Info("disk space available, accepting produce requests", "free", free)
 		},
+		Recovering: func(dir string, done, total int) { l.Info("recovering the log", "dir", dir, "percent", 100*done/total) },
 		Recovered: func(r log.Recovery) {
 			l.Info("log recovered", "clean", r.Clean, "logs", r.Logs, "files", r.Files, "frames", r.Frames, "bytes", r.Bytes,
 				"took", r.Took)

@@ -1,0 +1,170 @@
+package log
+
+// Parallel reads of a replay
+//
+// Frames must be applied in order, but reading and verifying them takes nine tenths of a replay's time. So other goroutines do that for the
+// next few files, and change no state of the replay:
+//
+//   - survey finds the control frames that a rebuild reads ahead (incarnations.go), so that the files are not read again for each question.
+//   - verifyFrames returns the frames of a WAL file without their records, which the replay does not need.
+//   - readSorted returns the entries of a sorted file.
+//
+// The first two report nothing. They stop at the first error of any kind, and the replay then reads the rest of that file itself. So only
+// replay.go decides what invalid data means.
+
+import (
+	"encoding/binary"
+	"time"
+	"unsafe"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// maxVerifiedBytes limits the memory for the verified frames of one file. That is 40,000 frames of one batch. If a file has more, applying
+// them takes longer than reading them.
+const maxVerifiedBytes = 8 << 20
+
+// progressInterval is how often a replay calls Events.Recovering.
+const progressInterval = 10 * time.Second
+
+// prefetcher calls read for its items on several goroutines, and returns the results in order.
+type prefetcher[T, R any] struct {
+	items   []T // not started yet
+	read    func(T) R
+	running []chan R
+}
+
+func prefetch[T, R any](e *Engine, items []T, read func(T) R) *prefetcher[T, R] {
+	p := &prefetcher[T, R]{items: items, read: read}
+	for range e.opts.CopyJobs + 1 {
+		p.startNext()
+	}
+	return p
+}
+
+func (p *prefetcher[T, R]) startNext() {
+	if len(p.items) == 0 {
+		return
+	}
+	item, result := p.items[0], make(chan R, 1)
+	p.items, p.running = p.items[1:], append(p.running, result)
+	go func() { result <- p.read(item) }()
+}
+
+func (p *prefetcher[T, R]) next() R {
+	result := <-p.running[0]
+	p.running = p.running[1:]
+	p.startNext()
+	return result
+}
+
+// close waits for the reads in progress.
+func (p *prefetcher[T, R]) close() {
+	for _, result := range p.running {
+		<-result
+	}
+}
+
+// visitIntact calls each for the frames of a file of the chain, until it returns false. It reports whether it has visited all of them.
+func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byte) bool) bool {
+	s, err := s.reopen()
+	if err != nil {
+		return false
+	}
+	defer s.close()
+	for off := int64(fileHeaderLen); off < r.validEnd(s); {
+		h, payload, err := s.frame(off)
+		if err != nil || !each(&h, payload) {
+			return false
+		}
+		off += h.span()
+	}
+	return true
+}
+
+// survey fills surveyed for the intact files of the chain.
+func (r *replay) survey() {
+	files := prefetch(r.e, r.chain, func(s *scanner) (offsets []uint32) {
+		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
+			if h.kind == frameControl && needsReadAhead(payload) {
+				offsets = append(offsets, uint32(h.at.off()))
+			}
+			return true
+		})
+		if !intact || s.size < r.validEnd(s) {
+			return nil
+		}
+		return offsets
+	})
+	r.surveyed = map[uint32][]uint32{}
+	r.progress.total += len(r.chain)
+	for _, s := range r.chain {
+		r.surveyed[s.id] = files.next()
+		r.countFile()
+	}
+}
+
+// needsReadAhead reports whether a control frame has a record that the callers of replay.controls use, or an invalid one.
+func needsReadAhead(payload []byte) bool {
+	for len(payload) > 0 {
+		c, rest, err := nextControl(payload)
+		if err != nil || c.kind == ctlEnd || c.kind == ctlSorted || c.kind == ctlUnlink || c.kind == ctlCreate || c.kind == ctlCheckpoint {
+			return true
+		}
+		payload = rest
+	}
+	return false
+}
+
+// verifiedFrame is an intact frame. The batches in the payload of a data frame have only their headers, except for control batches.
+type verifiedFrame struct {
+	header  frameHeader
+	payload []byte
+}
+
+// verifyFrames returns the first frames of a file of the chain.
+func (r *replay) verifyFrames(s *scanner) (frames []verifiedFrame) {
+	size := 0
+	r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
+		f := verifiedFrame{header: *h}
+		if h.kind == frameControl {
+			f.payload = append(f.payload, payload...)
+		} else {
+			f.payload = withoutRecords(payload)
+		}
+		frames = append(frames, f)
+		size += int(unsafe.Sizeof(f)) + cap(f.payload)
+		return size < maxVerifiedBytes
+	})
+	return frames
+}
+
+// withoutRecords copies the headers of verified batches, and control batches whole.
+func withoutRecords(batches []byte) (out []byte) {
+	const lengthField, lengthEnd = 8, 12
+	for len(batches) > 0 {
+		b, rest, _ := kafkaproto.NextBatch(batches)
+		if !b.IsControl() {
+			b = b[:kafkaproto.BatchHeaderLen]
+		}
+		out = append(out, b...)
+		binary.BigEndian.PutUint32(out[len(out)-len(b)+lengthField:], uint32(len(b)-lengthEnd))
+		batches = rest
+	}
+	return out
+}
+
+// replayProgress counts the reads of whole files.
+type replayProgress struct {
+	done, total int
+	reported    time.Time
+}
+
+func (r *replay) countFile() {
+	p, now := &r.progress, r.e.env.Clock.Now()
+	p.done++
+	if report := r.e.opts.Events.Recovering; report != nil && now.Sub(p.reported) >= progressInterval {
+		p.reported = now
+		report(r.e.dir, p.done, p.total)
+	}
+}
