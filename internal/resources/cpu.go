@@ -8,7 +8,7 @@ import (
 )
 
 // processors limits the running computations. It is global because all nodes of a process share Go's scheduler.
-var processors = turnstile{slots: int64(runtime.GOMAXPROCS(0))}
+var processors = newTurnstile(runtime.GOMAXPROCS(0))
 
 // Compute runs CPU-intensive client work on an input of the given size, at most one function per processor at a time. Work of similar
 // size runs in order of arrival, so a small batch does not wait behind a flood of large ones. work must not block.
@@ -33,10 +33,21 @@ type turnstile struct {
 	slots   int64
 	callers atomic.Int64 // running or waiting
 
-	mu     sync.Mutex
-	queues [sizeClasses][]chan struct{}
-	last   int // the queue that was served last
-	spare  int // slots that were passed on before their caller had joined a queue
+	// A channel serves its receivers in order. None is made on demand, because tests in different synctest bubbles share them.
+	queues [sizeClasses]chan struct{}
+
+	mu      sync.Mutex
+	waiting [sizeClasses]int
+	last    int // the queue that was served last
+	spare   int // slots that were passed on before their caller had joined a queue
+}
+
+func newTurnstile(slots int) *turnstile {
+	t := &turnstile{slots: int64(slots)}
+	for class := range t.queues {
+		t.queues[class] = make(chan struct{}, slots) // so that passSlot never blocks
+	}
+	return t
 }
 
 func (t *turnstile) run(bytes int, work func()) {
@@ -58,10 +69,9 @@ func (t *turnstile) wait(class int) {
 		t.mu.Unlock()
 		return
 	}
-	turn := make(chan struct{})
-	t.queues[class] = append(t.queues[class], turn)
+	t.waiting[class]++
 	t.mu.Unlock()
-	<-turn
+	<-t.queues[class]
 }
 
 func (t *turnstile) passSlot() {
@@ -69,9 +79,9 @@ func (t *turnstile) passSlot() {
 	defer t.mu.Unlock()
 	for range sizeClasses {
 		t.last = (t.last + 1) % sizeClasses
-		if q := t.queues[t.last]; len(q) > 0 {
-			close(q[0])
-			t.queues[t.last] = q[1:]
+		if t.waiting[t.last] > 0 {
+			t.waiting[t.last]--
+			t.queues[t.last] <- struct{}{}
 			return
 		}
 	}

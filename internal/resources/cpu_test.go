@@ -1,14 +1,16 @@
 package resources
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestTurnstileAdmitsOneCallerPerSlotInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slots, callers = 3, 10
-		s := turnstile{slots: int64(slots)}
+		s := newTurnstile(slots)
 		for range 2 { // the second round finds all slots free again
 			started, finish := make(chan int, callers), make(chan struct{})
 			for i := range callers {
@@ -30,6 +32,30 @@ func TestTurnstileAdmitsOneCallerPerSlotInOrder(t *testing.T) {
 			}
 		}
 	})
+}
+
+// All tests of a process share Compute, so a caller in a synctest bubble may get its slot from outside. The runtime aborts if
+// it waits on a channel of the bubble.
+func TestComputePassesASlotIntoABubble(t *testing.T) {
+	var others sync.WaitGroup
+	defer others.Wait()
+	running, finish := make(chan struct{}), make(chan struct{})
+	for range processors.slots {
+		others.Go(func() {
+			Compute(0, func() {
+				running <- struct{}{}
+				<-finish
+			})
+		})
+		<-running
+	}
+	others.Go(func() {
+		for waits := false; !waits; time.Sleep(time.Millisecond) {
+			waits = processors.callers.Load() > processors.slots
+		}
+		close(finish)
+	})
+	synctest.Test(t, func(*testing.T) { Compute(0, func() {}) })
 }
 
 func TestReplicaFetchersAreDividedAmongBrokers(t *testing.T) {

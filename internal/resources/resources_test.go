@@ -103,7 +103,7 @@ func TestSocketsAboveTheCeilingAreClosed(t *testing.T) {
 
 func TestSmallComputationDoesNotWaitForAFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := turnstile{slots: 1}
+		one := newTurnstile(1)
 		var order []int
 		for _, bytes := range []int{100_000, 100_001, 100_002, 100_003, 500} {
 			go one.run(bytes, func() {
