@@ -253,6 +253,10 @@ func (s *simulation) startCopy() {
 	for len(tasks) > 0 {
 		n, bytes := nextFile(tasks, s.e.opts.SortedFileBytes)
 		f, err := c.job.write(tasks[:n], bytes)
+		if errors.Is(err, errSourcesChanged) { // a seal has followed the plan; job.copy also installs the earlier files
+			s.note("abandon a step: %v", err)
+			break
+		}
 		must(s.t, err)
 		s.note("write sorted file %d: %v", f.id, f.table)
 		c.files = append(c.files, f)
