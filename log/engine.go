@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Engine is the storage engine of one data directory. It has seven goroutines, whatever the number of logs: the writer
-// (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
+// Engine is the storage engine of one data directory. It has eight goroutines, whatever the number of logs: the writer
+// (wal_writer.go), two syncers (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
 // checker (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. The compactor's steps and the workers for
 // compaction by key (cleaner.go) run only while there is work.
 //
