@@ -36,3 +36,17 @@ func TestConsumerStopsAtAnUnreadableBatchWithAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestOverflowedTimestampsAreRestoredBeforeAnUnreadableBatch(t *testing.T) {
+	const micros = 1_700_000_000_000_000
+	f := fetcher{decompressor: kgo.DefaultDecompressor()}
+	for name, bad := range badbatch.Unreadable(5) {
+		binary.BigEndian.PutUint64(bad, badbatch.Offsets)
+		part := kmsg.FetchResponseTopicPartition{RecordBatches: slices.Concat(badbatch.Good(micros), bad)}
+		targets := []fetchTarget{{chunk: chunk{partition: &partition{}}}}
+		f.decode(&kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{part}}}}, targets)
+		if got := targets[0]; got.err != nil || len(got.records) != 3 || got.records[2].Timestamp.UnixMilli() != micros {
+			t.Errorf("before %s: %d records, %v", name, len(got.records), got.err)
+		}
+	}
+}

@@ -41,6 +41,12 @@ func RestoreTimestamps(records []*kgo.Record, batches []byte, decompressor kgo.D
 			break
 		}
 		batches = batches[batchLengthEnd+int(batch.Length):]
+		for len(records) > 0 && records[0].Offset < batch.FirstOffset {
+			records = records[1:]
+		}
+		if len(records) == 0 || records[0].Offset > batch.FirstOffset+int64(batch.LastOffsetDelta) {
+			continue // the batch has none of the records, and may be unreadable
+		}
 		data, err := decompressor.Decompress(batch.Records, kgo.CompressionCodecType(batch.Attributes&codecBits))
 		if err != nil {
 			return err
