@@ -25,10 +25,11 @@ const (
 
 // Reasons why a dead letter cannot be sent.
 var (
-	errNoSource        = errors.New("its headers name no record")
-	errForeignSource   = errors.New("the group does not read that partition")
-	errOriginalDeleted = errors.New("the record is deleted, and the dead letter has no copy")
-	errOriginalNewer   = errors.New("the record is newer than the dead letter, so the topic may have been recreated (--ignore-timestamps sends it)")
+	errNoSource           = errors.New("its headers name no record")
+	errForeignSource      = errors.New("the group does not read that partition")
+	errOriginalDeleted    = errors.New("the record is deleted, and the dead letter has no copy")
+	errOriginalNewer      = errors.New("the record is newer than the dead letter, so the topic may have been recreated (--ignore-timestamps sends it)")
+	errOriginalUnreadable = errors.New("the record is in an unreadable batch, and the dead letter has no copy")
 )
 
 // deadLetter is a record of the dead-letter topic.
@@ -167,23 +168,40 @@ func (r *deadLetterReader) findOriginals(ctx context.Context, chunk []*deadLette
 		}
 		originals[l.source.topicPartition][l.source.offset] = nil
 	}
+	unreadable := map[recordPosition]bool{}
 	for p, records := range originals {
-		var ranges []OffsetRange
-		for _, offset := range slices.Sorted(maps.Keys(records)) {
-			ranges = append(ranges, OffsetRange{offset, offset + 1})
-		}
-		err := r.scanner.scan(ctx, p, ranges, func(_ kafkaproto.Batch, record kafkaproto.Record) error {
-			records[int64(record.Offset)] = cloneRecord(record)
-			return nil
-		})
-		if err != nil && !errors.Is(err, errPastEnd) { // as after the topic was recreated
+		if err := r.readOriginals(ctx, p, records, unreadable); err != nil && !errors.Is(err, errPastEnd) { // as after the topic was recreated
 			return fmt.Errorf("read %v: %w", p, err)
 		}
 	}
 	for _, l := range chunk {
 		l.match(originals[l.source.topicPartition][l.source.offset], r.o.IgnoreTimestamps)
+		if errors.Is(l.unsendable, errOriginalDeleted) && unreadable[l.source] {
+			l.unsendable = errOriginalUnreadable
+		}
 	}
 	return nil
+}
+
+// readOriginals reads the records at the offsets that are the keys of records. It adds the offsets in unreadable batches to unreadable.
+func (r *deadLetterReader) readOriginals(ctx context.Context, p topicPartition, records map[int64]*kafkaproto.Record, unreadable map[recordPosition]bool) error {
+	var ranges []OffsetRange
+	for _, offset := range slices.Sorted(maps.Keys(records)) {
+		ranges = append(ranges, OffsetRange{offset, offset + 1})
+	}
+	for {
+		err := r.scanner.scan(ctx, p, ranges, func(_ kafkaproto.Batch, record kafkaproto.Record) error {
+			records[int64(record.Offset)] = cloneRecord(record)
+			return nil
+		})
+		batch, ok := errors.AsType[*unreadableBatchError](err)
+		if !ok {
+			return err
+		}
+		for ; len(ranges) > 0 && ranges[0].Start < batch.offsets.End; ranges = ranges[1:] {
+			unreadable[recordPosition{p, ranges[0].Start}] = ranges[0].Start >= batch.offsets.Start
+		}
+	}
 }
 
 // match decides whether the record that is now at the dead letter's source offset is its original. found may be nil.

@@ -22,6 +22,16 @@ const (
 
 var errPastEnd = errors.New("the leader's log ends before it")
 
+// unreadableBatchError ends a scan at a batch that sampled validation has stored, although its records cannot be read.
+type unreadableBatchError struct {
+	offsets OffsetRange
+	cause   error
+}
+
+func (e *unreadableBatchError) Error() string {
+	return fmt.Sprintf("cannot read the batch with offsets %d to %d: %v", e.offsets.Start, e.offsets.End-1, e.cause)
+}
+
 // recordScanner reads chosen offsets with single Fetch requests. Unlike a consumer, it does not prefetch, jumps over the offsets between
 // ranges, and can read records that are not due yet. It includes the records of open and aborted transactions.
 type recordScanner struct {
@@ -82,7 +92,8 @@ func visitBatch(b kafkaproto.Batch, from int64, ranges []OffsetRange, visit reco
 	if err := b.CheckCRC(); err != nil {
 		return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 	}
-	return kafkaproto.Records(b, func(r kafkaproto.Record) error {
+	var visitErr error
+	err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
 		offset := int64(r.Offset)
 		for len(ranges) > 0 && ranges[0].End <= offset {
 			ranges = ranges[1:]
@@ -90,8 +101,13 @@ func visitBatch(b kafkaproto.Batch, from int64, ranges []OffsetRange, visit reco
 		if len(ranges) == 0 || offset < max(from, ranges[0].Start) {
 			return nil
 		}
-		return visit(b, r)
+		visitErr = visit(b, r)
+		return visitErr
 	})
+	if err != nil && visitErr == nil && b.Unreadable() {
+		return &unreadableBatchError{OffsetRange{int64(b.BaseOffset()), int64(b.NextOffset())}, err}
+	}
+	return err
 }
 
 // fetch returns the batches at offset, or at the log start offset if that is greater, and which of the two it used. It returns no batches

@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// scanUnreadable returns a scanner, and a partition with an unreadable batch at offsets 3 to 5 between two good ones.
+func scanUnreadable(t *testing.T, bad []byte) (*recordScanner, topicPartition) {
+	client, err := fake(t, kfake.SeedTopics(1, "jobs")).connect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	scanner := newRecordScanner(client, time.Minute)
+	topic, err := scanner.topic(t.Context(), "jobs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, batch := range [][]byte{badbatch.Good(5), bad, badbatch.Good(5)} {
+		kafkaproto.Batch(batch).SetPartitionLeaderEpoch(kafkaproto.NoLeaderEpoch)
+		req := &kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "jobs", TopicID: topic.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
+		}}
+		resp, err := req.RequestWith(t.Context(), client.Broker(int(topic.Partitions[0].Leader)))
+		if err == nil {
+			err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return scanner, topicPartition{"jobs", 0}
+}
+
+func TestScanNamesTheOffsetsOfAnUnreadableBatch(t *testing.T) {
+	scanner, p := scanUnreadable(t, badbatch.Unreadable(5)["too few records"])
+	err := scanner.scan(t.Context(), p, []OffsetRange{{0, 9}}, func(kafkaproto.Batch, kafkaproto.Record) error { return nil })
+	if err == nil || !strings.Contains(err.Error(), "offsets 3 to 5") {
+		t.Errorf("the batch's error: %v", err)
+	}
+	err = scanner.scan(t.Context(), p, []OffsetRange{{3, 9}}, func(kafkaproto.Batch, kafkaproto.Record) error { return errPageFull })
+	if err != errPageFull {
+		t.Errorf("the visitor's error: %v", err)
+	}
+}
+
+// A share group turns an unreadable batch into dead letters. They must not block the redrive of all others.
+func TestUnreadableOriginalIsUnsendable(t *testing.T) {
+	for name, bad := range badbatch.Unreadable(5) {
+		scanner, p := scanUnreadable(t, bad)
+		letter := func(offset int64) *deadLetter { return &deadLetter{source: recordPosition{p, offset}, written: 6} }
+		before, copied, unreadable, after := letter(2), letter(4), letter(5), letter(6)
+		copied.value = []byte("copy")
+		if err := (&deadLetterReader{scanner: scanner}).findOriginals(t.Context(), []*deadLetter{before, copied, unreadable, after}); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if before.original == nil || after.original == nil || copied.unsendable != nil {
+			t.Errorf("%s: the other dead letters are %+v, %+v and %+v", name, before, copied, after)
+		}
+		if name != "too many records" && !errors.Is(unreadable.unsendable, errOriginalUnreadable) { // its first three records can be read
+			t.Errorf("%s: %+v", name, unreadable)
+		}
+	}
+}
