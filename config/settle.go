@@ -97,6 +97,13 @@ func (c *Config) shadowed() []Warning {
 	if c.Int64(beat)*2 > c.Int64(session) {
 		warnings = append(warnings, Warning{Key: beat, Text: "it is too close to " + session + ": brokers will send heartbeats more often"})
 	}
+	const wait, lag, timeout = "replica.fetch.wait.max.ms", "replica.lag.time.max.ms", "replica.socket.timeout.ms"
+	if c.Int64(wait) > c.Int64(lag) { // Kafka refuses to start
+		warnings = append(warnings, Warning{Key: lag, Text: "it is below " + wait + ": followers may leave the ISR while their fetches wait"})
+	}
+	if c.Int64(timeout) <= 0 {
+		warnings = append(warnings, Warning{Key: timeout, Text: "it has no effect: it must be positive, so the default applies"})
+	}
 	const deadline, delay = "log.deletion.deadline.ms", "log.deletion.expiry.delay.ms"
 	if c.Origin(deadline) != OriginDefault && c.Origin(delay) == OriginDefault {
 		warnings = append(warnings, Warning{Key: deadline, Text: "records that expire by retention may stay on disk 15 times as long: set " +
