@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,6 +47,8 @@ func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 // after some deliveries, whether anybody has looked at it or not.
 func (s *sharer) join(ctx context.Context, t Target) error {
 	opts := []kgo.Opt{kgo.ShareGroup(s.o.Group), kgo.ConsumeTopics(s.o.Topics...), kgo.FetchMaxWait(500 * time.Millisecond), kgo.ShareAckCallback(s.acknowledged)}
+	s.decompressor = &shareDecompressor{Decompressor: kgo.DefaultDecompressor()}
+	opts = append(opts, kgo.WithDecompressor(s.decompressor))
 	if s.most = maxShared; s.o.Count > 0 {
 		s.most = min(s.most, s.o.Count-s.summary.Records)
 		opts = append(opts, kgo.ShareMaxRecords(int32(s.most)), kgo.ShareMaxRecordsStrict())
@@ -75,6 +78,24 @@ type sharer struct {
 	summary ConsumeSummary
 	most    int64 // records that the broker gives at once
 	refused error // why the broker has not taken an acknowledgement; kgo sets it until FlushAcks has returned
+
+	decompressor *shareDecompressor
+}
+
+// shareDecompressor turns a failure into a batch without records. kgo ignores a decompression error that follows other records, and
+// acknowledges all later offsets of the response as gaps, which discards good records. For an empty batch, it releases them and reports an error.
+type shareDecompressor struct {
+	kgo.Decompressor
+	failure atomic.Pointer[error]
+}
+
+func (d *shareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	records, err := d.Decompressor.Decompress(src, codec)
+	if err != nil {
+		d.failure.Store(new(fmt.Errorf("cannot decompress a batch: %w", err)))
+		return nil, nil
+	}
+	return records, nil
 }
 
 func (s *sharer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
@@ -95,11 +116,6 @@ func (s *sharer) run(ctx context.Context) error {
 			s.client.MarkAcks(kgo.AckRelease)
 			return ctx.Err()
 		}
-		for _, e := range fetches.Errors() {
-			if err := fatalInGroup(e); err != nil {
-				return fmt.Errorf("consume as member of share group %s: %w", s.o.Group, err)
-			}
-		}
 		err := restoreTimestamps(ctx, s.client, fetches)
 		if err == nil {
 			err = s.take(fetches)
@@ -107,6 +123,14 @@ func (s *sharer) run(ctx context.Context) error {
 		if err != nil {
 			s.client.MarkAcks(kgo.AckRelease)
 			return err
+		}
+		for _, e := range fetches.Errors() {
+			if cause := s.decompressor.failure.Load(); cause != nil && e.Topic != "" {
+				e.Err = fmt.Errorf("%w: %w", *cause, e.Err)
+			}
+			if err := fatalInGroup(e); err != nil {
+				return fmt.Errorf("consume as member of share group %s: %w", s.o.Group, err)
+			}
 		}
 	}
 	return nil

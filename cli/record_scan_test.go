@@ -14,9 +14,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// scanUnreadable returns a scanner, and a partition with an unreadable batch at offsets 3 to 5 between two good ones.
-func scanUnreadable(t *testing.T, bad []byte) (*recordScanner, topicPartition) {
-	client, err := fake(t, kfake.SeedTopics(1, "jobs")).connect(t.Context())
+// storeUnreadable returns a cluster and a scanner for it. The partition jobs:0 has a bad batch at offsets 3 to 5, between two good ones.
+func storeUnreadable(t *testing.T, bad []byte) (Target, *recordScanner) {
+	target := fake(t, kfake.SeedTopics(1, "jobs"))
+	client, err := target.connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,11 +40,12 @@ func scanUnreadable(t *testing.T, bad []byte) (*recordScanner, topicPartition) {
 			t.Fatal(err)
 		}
 	}
-	return scanner, topicPartition{"jobs", 0}
+	return target, scanner
 }
 
 func TestScanNamesTheOffsetsOfAnUnreadableBatch(t *testing.T) {
-	scanner, p := scanUnreadable(t, badbatch.Unreadable(5)["too few records"])
+	_, scanner := storeUnreadable(t, badbatch.Unreadable(5)["too few records"])
+	p := topicPartition{"jobs", 0}
 	err := scanner.scan(t.Context(), p, []OffsetRange{{0, 9}}, func(kafkaproto.Batch, kafkaproto.Record) error { return nil })
 	if err == nil || !strings.Contains(err.Error(), "offsets 3 to 5") {
 		t.Errorf("the batch's error: %v", err)
@@ -57,7 +59,8 @@ func TestScanNamesTheOffsetsOfAnUnreadableBatch(t *testing.T) {
 // A share group turns an unreadable batch into dead letters. They must not block the redrive of all others.
 func TestUnreadableOriginalIsUnsendable(t *testing.T) {
 	for name, bad := range badbatch.Unreadable(5) {
-		scanner, p := scanUnreadable(t, bad)
+		_, scanner := storeUnreadable(t, bad)
+		p := topicPartition{"jobs", 0}
 		letter := func(offset int64) *deadLetter { return &deadLetter{source: recordPosition{p, offset}, written: 6} }
 		before, copied, unreadable, after := letter(2), letter(4), letter(5), letter(6)
 		copied.value = []byte("copy")

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/badbatch"
+)
+
+func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	target, scanner := storeUnreadable(t, badbatch.Unreadable(5)["garbage"])
+	earliest := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+	}}}
+	if _, err := earliest.RequestWith(ctx, scanner.client); err != nil {
+		t.Fatal(err)
+	}
+	o := ConsumeGroupOptions{Group: "workers"}
+	o.Topics = []string{"jobs"}
+	o.Template = `%s\n`
+	var out strings.Builder
+	_, err := ConsumeShare(ctx, target, o, &out)
+	if out.String() != "good\ngood\ngood\n" || err == nil || !strings.Contains(err.Error(), "gzip") {
+		t.Errorf("printed %q, %v", out.String(), err)
+	}
+	offsets, err := sharePartitions(t.Context(), kadm.NewClient(scanner.client), "workers")
+	if start := offsets[topicPartition{"jobs", 0}].StartOffset; err != nil || start != 3 {
+		t.Errorf("the group is at offset %d, %v", start, err)
+	}
+}
