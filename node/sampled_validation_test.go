@@ -75,6 +75,30 @@ func storeUnvalidated(t *testing.T, n *Node, u apiUser, name string, at int64, b
 	return ""
 }
 
+func TestShareGroupSuspendsSampling(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"probation","configs":{"message.validation":"sampled"}}`)
+		at := time.Now().UnixMilli()
+		garbage := badbatch.Unreadable(at)["garbage"]
+		topic := storeUnvalidated(t, n, u, "jobs", at, garbage)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		client(t, n, kgo.ShareGroup("workers"), kgo.ConsumeTopics(topic)).PollFetches(ctx)
+
+		c := client(t, n)
+		for range 100 {
+			if err := produceBatch(t, n, c, topic, badbatch.Good(at)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if produceBatch(t, n, c, topic, garbage) == nil {
+			t.Error("an unreadable batch was stored")
+		}
+	})
+}
+
 func TestReadersSurviveUnvalidatedBatches(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

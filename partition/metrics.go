@@ -157,6 +157,7 @@ type traffic struct {
 	store                                            carrier.Traffic
 
 	fullValidationUntil atomic.Int64 // in Unix milliseconds; see stopSampling
+	sharedUntil         atomic.Int64 // the same; see NoteShareFetch
 }
 
 // TopicTraffic returns the counters of all topics of which this node has replicas, sorted by name.

@@ -43,8 +43,8 @@ func (s *Sampler) notePassed(random env.Rand) {
 // validateSampled is validate for a client's append to a topic with sampled validation.
 func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
 	b, skippable := t.skippable(r, now)
-	s := r.Sampler
-	if skippable && s.skip > 0 && !s.failed && int64(now) >= t.traffic.fullValidationUntil.Load() && b.CheckCRC() == nil {
+	s, suspendedUntil := r.Sampler, max(t.traffic.fullValidationUntil.Load(), t.traffic.sharedUntil.Load())
+	if skippable && s.skip > 0 && !s.failed && int64(now) >= suspendedUntil && b.CheckCRC() == nil {
 		s.skip--
 		return b, nil
 	}
@@ -75,6 +75,14 @@ func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (k
 		return nil, false
 	}
 	return b, len(b) <= t.segmentBytes() && b.HasPlausibleHeader(t.validateOptions(r, now))
+}
+
+// NoteShareFetch suspends the topic's sampled validation for fullValidationPeriod. A share consumer acknowledges the offsets that it has
+// not decoded as gaps, so one unreadable batch can make its group discard the good records after it.
+func (p *Partition) NoteShareFetch() {
+	if t := p.topic.Load(); t.sampled {
+		t.traffic.sharedUntil.Store(p.manager.now().Add(fullValidationPeriod).UnixMilli())
+	}
 }
 
 // stopSampling returns the connection and the topic to full validation.

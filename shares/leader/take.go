@@ -45,6 +45,7 @@ type Got struct {
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
 // share partition is still loading or busy with another fetch, it registers w.Waiter and returns an empty result.
 func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wanted) (got Got, err error) {
+	part.NoteShareFetch()
 	sp, err := l.getOrLoadLocked(k, part)
 	switch {
 	case err != nil:
