@@ -16,6 +16,7 @@ OUT      ?= bin/benchmarks.md
 ARGS     ?=
 SEED     ?= 0
 N        ?= 50
+NODES    ?= 10,100
 COUNT    ?= 2000
 SIMARGS  ?=
 ARCH     ?= $(shell go env GOARCH)
@@ -322,7 +323,7 @@ bench-diskless: build ## Compare diskless and ordinary topics on three nodes wit
 .PHONY: bench-cluster
 bench-cluster: build ## Put 10 and 100 nodes through faults and operations, verify their records, and print the costs per node (NODES=10,100)
 	@go build -o bin/ ./bench/compare
-	@exec bin/compare -nodes='$(or $(NODES),10,100)' -streambus='$(BIN)' $(ARGS)
+	@exec bin/compare -nodes='$(NODES)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-targets
 bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
