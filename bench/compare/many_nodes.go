@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -24,7 +25,7 @@ const (
 	rackCount         = 5
 	voterCount        = 3
 	replicationFactor = 3
-	topicsPerRequest  = 20 // a request may create at most 10,000 partitions
+	topicsPerRequest  = 10
 	stepTimeout       = 5 * time.Minute
 )
 
@@ -166,12 +167,23 @@ func (r *manyNodesRun) addTopics(ctx context.Context, partitions int, topics ...
 	admin.SetTimeoutMillis(int32(stepTimeout.Milliseconds()))
 	configs := map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}
 	for some := range slices.Chunk(topics, topicsPerRequest) {
-		created, err := admin.CreateTopics(ctx, int32(partitions), replicationFactor, configs, some...)
-		if err = errors.Join(err, created.Error()); err != nil {
+		create := func(*kmsg.MetadataResponse) error { // repeated if the active controller changes
+			created, err := admin.CreateTopics(ctx, int32(partitions), replicationFactor, configs, some...)
+			for _, topic := range created {
+				if !errors.Is(topic.Err, kerr.TopicAlreadyExists) {
+					err = errors.Join(err, topic.Err)
+				}
+			}
+			return err
+		}
+		if err := r.cluster.await(ctx, r.cluster.nodes[0], create); err != nil {
+			return err
+		}
+		if err := r.load.addTopics(ctx, partitions, some); err != nil {
 			return err
 		}
 	}
-	return r.load.addTopics(ctx, partitions, topics)
+	return r.cluster.await(ctx, r.cluster.nodes[0], hasFullISRs)
 }
 
 // measureCosts measures the nodes without any load, and then with it.

@@ -8,8 +8,10 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,8 +23,9 @@ import (
 )
 
 const (
-	maxStarting  = 20 // processes that start at once
-	metadataPoll = 250 * time.Millisecond
+	maxStarting     = 20 // processes that start at once
+	maxNodesPerCore = 20
+	metadataPoll    = 250 * time.Millisecond
 	// The nodes' ports are below the ephemeral range, so that no outgoing connection takes one during a restart.
 	firstPort, lastPort = 10000, 20000
 )
@@ -84,12 +87,19 @@ func freePortAfter(port int) (int, error) {
 	return 0, fmt.Errorf("no free port below %d", lastPort)
 }
 
+// crowded reports whether the nodes saturate the machine when several of them start. They then wait for a processor for seconds, and
+// with the default timeouts, the resulting fencing and fetches would keep the machine saturated.
+func (c *nodeCluster) crowded() bool { return len(c.nodes) > maxNodesPerCore*runtime.NumCPU() }
+
 // start starts nodes, and returns when their ports are open.
 func (c *nodeCluster) start(ctx context.Context, nodes []*running) error {
 	var group errgroup.Group
 	group.SetLimit(maxStarting)
 	for _, node := range nodes {
 		args := []string{"--set", fmt.Sprint("broker.rack=rack-", rackOf(node)), "--set", "node.memory.bytes=536870912", "--set", "log.wal.file.bytes=16777216"}
+		if c.crowded() {
+			args = append(args, "--set", "broker.session.timeout.ms=30000", "--set", "replica.fetch.wait.max.ms=2500", "--set", "log.dir.slow.sync.ms=0")
+		}
 		if node.place.voters == "" {
 			args = append(args, "--node-id", fmt.Sprint(node.place.nodeID), "--set", "process.roles=broker")
 			for _, voter := range c.nodes[:voterCount] {
@@ -98,7 +108,11 @@ func (c *nodeCluster) start(ctx context.Context, nodes []*running) error {
 		}
 		delete(c.stopped, node)
 		group.Go(func() error {
-			if err := node.exec(ctx, streambusCommand(args...)(c.s, node.place)); err != nil {
+			cmd := streambusCommand(args...)(c.s, node.place)
+			if c.crowded() && node.place.voters == "" { // so that the voters get more than their share
+				cmd = exec.Command("nice", cmd.Args...)
+			}
+			if err := node.exec(ctx, cmd); err != nil {
 				return fmt.Errorf("node %d: %w", node.place.nodeID, err)
 			}
 			return nil
