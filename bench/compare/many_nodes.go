@@ -26,7 +26,7 @@ const (
 	voterCount        = 3
 	replicationFactor = 3
 	topicsPerRequest  = 10
-	stepTimeout       = 5 * time.Minute
+	stepTimeout       = 15 * time.Minute
 )
 
 // manyNodesPlan sizes a run.
