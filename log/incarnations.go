@@ -68,9 +68,9 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		return false, err
 	}
 	defer s.close()
-	if offsets := r.surveyed[s.id]; offsets != nil {
+	if s.surveyed != nil {
 		s.sparse = true
-		for _, off := range offsets {
+		for _, off := range s.surveyed {
 			h, payload, err := s.frame(int64(off))
 			if err != nil {
 				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)

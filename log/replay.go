@@ -83,8 +83,6 @@ type replay struct {
 	hasRebuildMarker bool            // see markIncomplete
 	sealEach         bool            // seal each file as soon as it was applied
 
-	// See replay_parallel.go.
-	surveyed map[uint32][]uint32 // by file, the offsets of the frames for controls; nil: it must read the whole file
 	progress replayProgress
 
 	// See replay_sorted.go.

@@ -82,7 +82,7 @@ func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byt
 	return true
 }
 
-// survey fills surveyed for the intact files of the chain.
+// survey sets scanner.surveyed for the intact files of the chain.
 func (r *replay) survey() {
 	files := prefetch(r.e, r.chain, func(s *scanner) (offsets []uint32) {
 		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
@@ -96,10 +96,9 @@ func (r *replay) survey() {
 		}
 		return offsets
 	})
-	r.surveyed = map[uint32][]uint32{}
 	r.progress.total += len(r.chain)
 	for _, s := range r.chain {
-		r.surveyed[s.id] = files.next()
+		s.surveyed = files.next()
 		r.countFile()
 	}
 }

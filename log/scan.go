@@ -34,6 +34,7 @@ type scanner struct {
 	sorted   []fileEnd   // the valid sorted files, which the first frame of a WAL file lists
 	table    []sortedRun // the table in the first frame of a sorted file
 	firstEnd int64       // where the first frame ends
+	surveyed []uint32    // offsets of the frames that replay.controls needs; nil: it must read the whole file
 
 	sparse bool // bytes reads no more than requested
 	buf    []byte
