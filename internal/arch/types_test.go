@@ -44,7 +44,7 @@ var (
 		"link.source":              121,
 		"log.Log":                  144,
 		"node.Node":                135,
-		"partition.Partition":      142,
+		"partition.Partition":      143,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Options":            32,
