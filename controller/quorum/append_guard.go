@@ -1,9 +1,11 @@
 package quorum
 
-// Guards against faults in Raft 1.8's handling of a leader's requests, each of which can make a node's metadata diverge.
+// Guards against faults in Raft 1.8's handling of a leader's requests, most of which can make a node's metadata diverge.
 // TestSeededFaults fails without limitCommitIndex or handleHeartbeat.
 
 import (
+	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -93,6 +95,37 @@ func (t *transport) admitSnapshot(rpc raft.RPC) bool {
 		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: t.header(), Term: request.Term, Success: err == nil}, err)
 	}()
 	return false
+}
+
+var errSnapshotStalled = errors.New("the leader has stopped sending the snapshot")
+
+// withStallTimeout makes the data of a snapshot fail if none arrives for a request timeout. Raft reads it in its main loop without
+// a deadline, so a leader that fell silent meanwhile would keep this node from voting for a successor.
+func (t *transport) withStallTimeout(rpc raft.RPC) raft.RPC {
+	if rpc.Reader == nil {
+		return rpc
+	}
+	reader, writer := io.Pipe()
+	responses := make(chan raft.RPCResponse, 1)
+	timeout := t.q.options.Timeouts.withDefaults().Request
+	go func() {
+		defer context.AfterFunc(t.stream.lifetime(), func() { _ = reader.Close() })()
+		var err error
+		for buf := make([]byte, 64<<10); err == nil; {
+			stalled := time.AfterFunc(timeout, func() { _ = writer.CloseWithError(errSnapshotStalled) })
+			var n int
+			n, err = rpc.Reader.Read(buf)
+			stalled.Stop()
+			_, _ = writer.Write(buf[:n]) // after a stall, this discards the rest
+		}
+		_ = writer.CloseWithError(err)
+		select { // only now, because the connection's next request is read after the response
+		case response := <-responses:
+			rpc.RespChan <- response
+		case <-t.closing:
+		}
+	}()
+	return raft.RPC{Command: rpc.Command, Reader: reader, RespChan: responses}
 }
 
 // awaitMainLoop returns when Raft has handled all earlier requests. It sends one of term 0, which has no effect.

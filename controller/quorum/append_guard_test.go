@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"io"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -110,6 +111,30 @@ func TestLateSnapshotIsNotInstalled(t *testing.T) {
 		if applied := follower.raft.Load().AppliedIndex(); err != nil || !resp.Success || applied <= meta.Index {
 			t.Errorf("%+v, error %v: the follower is at index %d after a snapshot of index %d", resp, err, applied, meta.Index)
 		}
+	})
+}
+
+func TestVoterRecoversFromAStalledSnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		r := leader.raft.Load()
+		data, sender := io.Pipe()
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		defer sender.Close()
+		sending.Go(func() {
+			_ = leader.transport.NetworkTransport.InstallSnapshot(follower.id, addressFor(follower.id, raft.ServerAddress(follower.options.Advertise)), &raft.InstallSnapshotRequest{
+				RPCHeader: leader.transport.header(), SnapshotVersion: 1, Term: r.CurrentTerm(), LastLogIndex: r.LastIndex() + 1, LastLogTerm: r.CurrentTerm(),
+				Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()), Size: 2 << 20,
+			}, &raft.InstallSnapshotResponse{}, data)
+		})
+		if _, err := sender.Write(make([]byte, 1<<20)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * defaultRequestTimeout)
+		register(t, leader, 1)
+		mustCreate(t, leader, "later")
+		awaitTopic(t, follower, "later")
 	})
 }
 

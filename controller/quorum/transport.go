@@ -85,7 +85,7 @@ func (t *transport) forward() {
 			t.votes.filter(m)
 			limitCommitIndex(m)
 			if t.admitSnapshot(m) {
-				t.deliver(m)
+				t.deliver(t.withStallTimeout(m))
 			}
 		case <-t.closing:
 			return
