@@ -24,9 +24,12 @@ type idlePipeline struct {
 	fetchTimeout time.Duration
 
 	// Only Raft's goroutine for the member uses these fields.
-	last   emptyRequest // zero after a request with entries
-	sentAt time.Time
+	last      emptyRequest // zero after a request with entries
+	sentAt    time.Time
+	droppedAt time.Time
 }
+
+const repeatPause = time.Millisecond
 
 // emptyRequest is the content of a request without entries.
 type emptyRequest struct{ term, previous, commit uint64 }
@@ -42,6 +45,11 @@ func (p *idlePipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft
 	if len(args.Entries) == 0 {
 		request = emptyRequest{args.Term, args.PrevLogEntry, args.LeaderCommitIndex}
 		if request == p.last && !p.needsRepeat(now) {
+			// A leadership transfer repeats the request without a pause until the member has acknowledged the last entry.
+			if now.Sub(p.droppedAt) < repeatPause {
+				time.Sleep(repeatPause)
+			}
+			p.droppedAt = now
 			return nil, nil
 		}
 	}

@@ -174,3 +174,20 @@ func TestOnlyTheNewestHeartbeatIsRetriedPromptly(t *testing.T) {
 		t.Errorf("a superseded heartbeat waits for %v", delay)
 	}
 }
+
+// Raft's leadership transfer sends in a loop, and relies on the pipeline to block.
+func TestDroppedRequestsCannotSpin(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		leader, follower := idlePair(t)
+		sent := &countingPipeline{}
+		p := leader.transport.withoutRepeats(follower.id, sent)
+		request := &raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm(), PrevLogEntry: 1}
+		began := time.Now()
+		for range 100 {
+			_, _ = p.AppendEntries(request, nil)
+		}
+		if time.Since(began) == 0 {
+			t.Error("no request has blocked")
+		}
+	})
+}
